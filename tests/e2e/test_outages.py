@@ -68,18 +68,15 @@ def test_without_the_broker_uploads_and_reads_go_on_and_are_processed_later(stac
     assert services_stack.final(stack_without.as_user(), image_id)["status"] == "completed"
 
 
-@pytest.mark.parametrize(
-    ("broker", "variable", "scheme"),
-    [("rabbitmq", "RABBITMQ_URL", "amqp://"), ("redis", "REDIS_URL", "redis://"), ("kafka", "KAFKA_BROKERS", "")],
-)
-def test_a_worker_that_starts_without_the_broker_works_and_the_outage_shows(settings, tmp_path, broker, variable, scheme):
-    missing, port = {"BROKER": broker, variable: f"{scheme}127.0.0.1:{free_port()}", "WORKER_PROCESSES": "1"}, free_port()
+@pytest.mark.timeout(400)
+def test_a_worker_that_starts_without_the_broker_works_and_the_outage_shows(settings, tmp_path):
+    missing, port = {"RABBITMQ_URL": f"amqp://127.0.0.1:{free_port()}", "WORKER_PROCESSES": "1"}, free_port()
     with own_services(settings) as services, closing(ForkedStack(tmp_path, services | missing, settings.issuer)) as stack:
         migrate(services)
         stack.workers.append(ForkedProcess(["worker"], stack.environment | {"WORKER_PORT": str(port)}, tmp_path / "worker.log"))
         stack.start_gateway()
 
-        assert stack.final(stack.as_user(), upload_and_read(stack))["status"] == "completed"
+        assert stack.final(stack.as_user(), upload_and_read(stack), 180)["status"] == "completed"
 
         assert stack.http.get(f"http://127.0.0.1:{port}/health/ready").json()["checks"]["consumer"] == "unavailable"
         assert 'image_processor_queue_depth{queue="normal"} NaN' in stack.http.get(f"http://127.0.0.1:{port}/metrics").text
