@@ -74,8 +74,9 @@ async def consume(
         for task in running:
             task.cancel()
         await asyncio.gather(*running, return_exceptions=True)
-    if not receiving.cancelled():
-        receiving.result()
+    for task in tasks:
+        if not task.cancelled():
+            task.result()
 
 
 class _Messages:

@@ -61,6 +61,8 @@ class TimedRenderer(FakeRenderer):
 
 
 class Fleet(World):
+    is_receiving = True
+
     def __init__(self, folder):
         super().__init__(folder)
         self.receiving = asyncio.Lock()
