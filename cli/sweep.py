@@ -8,6 +8,7 @@ import typer
 from cli.installation import run_with_ports
 from cli.messages import RequestFailed, counted
 from common.config.settings import Settings
+from common.domain.confirmed_reads import confirmed_reads
 from common.ports import Ports
 from worker.upkeep.sweep import Findings, sweep
 
@@ -25,7 +26,8 @@ def run_sweep(settings: Settings, grace_seconds: float, *, dry_run: bool, howeve
         if ports.shares_blobs and not dry_run:
             raise RequestFailed("The bucket may have another user, so nothing is removed. If it has none, run `claim-bucket`.")
         grace = timedelta(seconds=grace_seconds)
-        found = await sweep(ports, grace, pause, dry_run=dry_run, however_many=however_many)
+        with confirmed_reads(enabled=False):  # the sweep confirms the few reads that remove a file
+            found = await sweep(ports, grace, pause, dry_run=dry_run, however_many=however_many)
         if dry_run or not found.is_doubtful:
             _say(found, "would be removed" if dry_run else "removed")
         if found.is_doubtful:

@@ -18,6 +18,8 @@ from common.errors import WrongConfiguration
 # One or several hosts, each with or without a port.
 _HOST = r"(?:\[[0-9A-Fa-f:.]+\]|[^:@,\[\]]*)(?::[0-9]{1,5})?"
 _AUTHORITY = re.compile(rf"(?:.*@)?{_HOST}(?:,{_HOST})*", re.DOTALL)
+# A further URL, or a host with a login of its own. Only PostgreSQL's driver ends the password at the first @.
+_SECOND_LOGIN = re.compile(r"[^?]*[,;] *(postgres(ql)?|amqps?|rediss?)://|postgres(ql)?://[^/@]*@[^/@,]*,[^/@]*@")
 # Variables of Compose, the commands and libraries, which share `.env` with the settings and look like some of them.
 _OF_OTHERS = re.compile(
     r"(postgres|redis|rabbitmq|minio)_(admin|owner|monitoring)_.*|"  # image-processor accounts
@@ -51,6 +53,8 @@ def check_authority(variable: str, url: str) -> None:
     password."""
     if not _AUTHORITY.fullmatch(re.split("[/?#]", url.partition("://")[2])[0]):
         raise WrongConfiguration(variable, "has a malformed host or port; in a password write %2F for / and %23 for #")
+    if _SECOND_LOGIN.match(url):
+        raise WrongConfiguration(variable, "name several hosts after one login, as in USER:PASSWORD@HOST:PORT,HOST:PORT/NAME")
 
 
 def is_secret(annotation: object) -> bool:

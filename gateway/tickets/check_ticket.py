@@ -9,6 +9,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from uuid import UUID
 
+from common.domain.confirmed_reads import confirmed_reads
 from common.domain.image import Image
 from common.domain.principal import Principal
 from common.domain.rendition import AskedBy
@@ -25,7 +26,8 @@ from gateway.rate_limit import check_rate
 async def valid_ticket(ports: Ports, limits: WorkLimits, secret: str, *, is_direct: bool = False) -> Ticket:
     """Returns the ticket, also if its uploads are used up. Raises InvalidTicket and TicketExpired."""
     async with limits.reads.slot(holders_of("*")):
-        ticket = await ports.tickets.ticket_with(hash_of(secret))
+        with confirmed_reads(enabled=False):  # anybody can ask, and must not cause a write
+            ticket = await ports.tickets.ticket_with(hash_of(secret))
     if ticket is None or ticket.is_direct != is_direct or ticket.owner in ports.erasing:
         raise InvalidTicket("There is no such ticket. Use its address exactly as you got it, or ask for a new one.")
     if ticket.expires_at <= datetime.now(UTC):

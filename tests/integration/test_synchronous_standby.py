@@ -97,9 +97,10 @@ async def test_commit_whose_wait_an_operator_cancels_is_no_success(site):
     assert uploading.result().status_code == 503
 
 
-async def test_usual_upload_asks_nothing_about_standbys(site):
+async def test_neither_an_upload_nor_a_stranger_costs_a_confirmation(site):
     with patch("common.adapters.sql.connections.standby.Standby.confirm") as confirm:
         assert (await site.upload({"Idempotency-Key": "one", "Prefer": "wait=1"})).status_code == 202
+        assert (await site.http.put("/t/unknown/file")).status_code == 403
     confirm.assert_not_called()
 
 

@@ -65,6 +65,8 @@ def _usable_url(variable: str, url: str, *, has_sentinels: bool) -> str:
     """Removes the parameters that can't take effect, and warns of them once. Raises WrongConfiguration, which names `variable`."""
     address, _, query = url.partition("#")[0].partition("?")
     has_tls, usable = url.startswith("rediss:"), []
+    if re.search(r"sentinel_password=[^&#]*(#|&[^=&]+(&|$))", url):
+        raise WrongConfiguration(variable, "in sentinel_password, write %26 for & and %23 for #")
     for name, value in parse_qsl(query):
         if has_sentinels and name in _SENTINEL_LOGIN:
             usable.append((name, value))

@@ -72,7 +72,7 @@ async def _keep_if_preferred(connection: Any, target: str | None, seconds: float
     finally:
         if not is_preferred:
             connection.terminate()
-    return is_preferred
+    return bool(is_preferred)
 
 
 class _PinnedLoop:

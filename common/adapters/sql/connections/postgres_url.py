@@ -89,7 +89,7 @@ def _hosts(server: str, asked: dict[str, str]) -> list[tuple[str, int]]:
     parse = connect_utils._parse_hostlist  # type: ignore[attr-defined]  # the stubs lack private names
     try:
         if listed := urlsplit(server).netloc.split("@", 1)[-1]:
-            hosts, ports = parse(listed, None, unquote=True)
+            hosts, ports = parse(listed.replace(" ", ""), None, unquote=True)
         else:
             hosts, ports = parse(asked["host"], [int(port) for port in asked["port"].split(",")] if "port" in asked else None)
     except (ValueError, LookupError):
