@@ -220,6 +220,58 @@ services:
     # More than SHUTDOWN_SECONDS for jobs, and than RENDER_SECONDS for the pictures by path beside them.
     stop_grace_period: 80s
 
+  # Publishes the services for workers on other machines, once `scripts/share` has put SHARED_ADDRESS into `.env`.
+  # Docker can't start a container whose address is missing, as after a reboot. So nothing depends on this one, and it starts last.
+  forwarder:
+    <<: *program
+    scale: 0${SHARED_ADDRESS:+1}
+    image: ${NGINX_IMAGE:-nginx:stable}
+    user: "101:101"
+    entrypoint: [sh, -c, 'echo "$$0" > /tmp/nginx.conf && exec nginx -e stderr -c /tmp/nginx.conf']
+    command:
+      - |
+        include /etc/nginx/modules-enabled/*.conf;
+        daemon off;
+        pid /tmp/nginx.pid;
+        error_log stderr warn;
+        worker_rlimit_nofile 16384;
+        events { worker_connections 8192; }
+        stream {
+          # With a variable, nginx looks the name up again, and finds a container that was replaced.
+          resolver 127.0.0.11 valid=2s ipv6=off;
+          map $$server_port $$service { 5432 postgres; 5672 rabbitmq; 6379 redis; 9000 minio; }
+          server {
+            # Keepalives end the connections of a lost machine, which may hold locks.
+            listen 5432 so_keepalive=15s:5s:3;
+            listen 5672 so_keepalive=15s:5s:3;
+            listen 6379 so_keepalive=15s:5s:3;
+            listen 9000 so_keepalive=15s:5s:3;
+            proxy_connect_timeout 3s;
+            proxy_timeout 5m;
+            proxy_pass $$service:$$server_port;
+          }
+        }
+    tmpfs: ["/tmp:size=1m,mode=1777"]
+    ports:
+      - ${SHARED_ADDRESS:-127.0.0.1}:5432:5432
+      - ${SHARED_ADDRESS:-127.0.0.1}:5672:5672
+      - ${SHARED_ADDRESS:-127.0.0.1}:6379:6379
+      - ${SHARED_ADDRESS:-127.0.0.1}:9000:9000
+    networks: [internal, public]
+    depends_on:
+      nginx: { condition: service_started }
+      worker: { condition: service_started }
+    healthcheck:
+      test: [CMD, test, -s, /tmp/nginx.pid]
+      interval: 5s
+      timeout: 5s
+      retries: 12
+    mem_limit: 256m
+    cpus: 1
+    pids_limit: 64
+    # The image's own signal waits for the connections, which never end.
+    stop_signal: SIGTERM
+
   # As the owner of the database. Nothing else is its business, so it has no other address or secret.
   migrate:
     <<: *program

@@ -73,6 +73,7 @@ nav:
   - Operations:
       - operations/deployment.md
       - operations/kubernetes.md
+      - operations/more-workers.md
       - operations/machines.md
       - operations/proxy.md
       - operations/brokers.md

@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
 # What the scripts for the production stack share. They run in the checkout's folder.
 env_file=${ENV_FILE:-.env}
+# shellcheck disable=SC2034 # for share and join
+workers_file=${WORKERS_FILE:-workers.env}
 
 die() {
     echo "${0##*/}: $*" >&2
@@ -40,6 +42,9 @@ keycloak_address() {
 }
 
 run_once() { compose run --rm -T --no-deps "$@"; }
+
+# workers_env SERVICE COMMAND [ARGUMENT]: runs compose/workers_env.py in a new container of the service
+workers_env() { run_once --entrypoint python "$1" -c "$(cat compose/workers_env.py)" "${@:2}"; }
 
 # with_objects FOLDER SCRIPT: runs the script with the store's client, and with the folder as /objects
 with_objects() {
