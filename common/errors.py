@@ -303,6 +303,25 @@ class Unavailable(ImageProcessorError):
         self.reason = reason
 
 
+class StoreFault(Unavailable):
+    """A failure that one damaged object can cause, unlike throttling or a refused connection. `read_object` finds out."""
+
+
+class Unreadable(Unavailable):
+    """An object that keeps failing while the store works. It may come back, so nothing is deleted for this."""
+
+    def __init__(self, reason: str) -> None:
+        detail = "The image's file is unreadable in the object store. If it stays so, restore it from a backup, or upload it again."
+        super().__init__("object store", reason, detail)
+
+
+class Archived(Unavailable):
+    """An object in cold storage, such as Glacier. It is neither overwritten nor made again."""
+
+    def __init__(self, reason: str) -> None:
+        super().__init__("object store", reason, "The image's file is archived. Restore it with the object store's own tools.")
+
+
 class ResultLost(Unavailable):
     """A result whose object is missing or damaged. It can be made again."""
 

@@ -133,6 +133,9 @@ ERRORS: dict[type[ImageProcessorError], Kind] = {
     errors.Unavailable: UNAVAILABLE,
     errors.Full: UNAVAILABLE,
     errors.VariantLost: UNAVAILABLE,
+    errors.StoreFault: UNAVAILABLE,
+    errors.Unreadable: UNAVAILABLE,
+    errors.Archived: UNAVAILABLE,
     errors.ResultLost: UNAVAILABLE,
     errors.RemakePending: UNAVAILABLE,
     # A request can't cause these, so here they are bugs.

@@ -24,7 +24,7 @@ from uuid import uuid4
 
 from common.adapters.files.listing import sorted_files
 from common.adapters.threads import THREADS, run_to_end
-from common.errors import DISK_FULL, BlobNotFound, Full, Unavailable
+from common.errors import DISK_FULL, BlobNotFound, Full, StoreFault, Unavailable
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket, Head, UploadLink
 from common.runtime.disk import flush_to_disk
 
@@ -33,6 +33,8 @@ T = TypeVar("T")
 # The file with a random id that a server's data folder shares with its backups.
 BACKUP_ID = "backup.id"
 ABSENT = (FileNotFoundError, NotADirectoryError, IsADirectoryError)
+# These errors say nothing about a file.
+EXHAUSTED = (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
 # A delete removes folders that it has emptied, perhaps just when a put needs them. That doesn't happen so often in a row.
 MOVE_ATTEMPTS = 100
 # Space for an ordinary upload and its result. A larger file that doesn't fit is refused by itself.
@@ -238,7 +240,7 @@ class FileBlobStore:
         try:
             return await run_to_end(self._threads, call)
         except OSError as error:
-            kind = Full if error.errno in DISK_FULL else Unavailable
+            kind = Full if error.errno in DISK_FULL else Unavailable if error.errno in EXHAUSTED else StoreFault
             raise kind("object store", f"{type(error).__name__}: {error}") from error
 
 

@@ -7,14 +7,21 @@ from contextlib import suppress
 from http import HTTPStatus
 from xml.etree.ElementTree import ParseError, fromstring
 
-from aiohttp import ClientConnectionError, ClientConnectorCertificateError, ClientConnectorError, ClientError
+from aiohttp import (
+    ClientConnectionError,
+    ClientConnectorCertificateError,
+    ClientConnectorError,
+    ClientError,
+    ClientPayloadError,
+    ServerDisconnectedError,
+)
 from aiohttp.http import HttpProcessingError
 from minio.error import MinioException, S3Error
 from urllib3 import Retry
 from urllib3.exceptions import HTTPError, MaxRetryError
 
 from common.adapters.http_retries import BACKOFF_SECONDS, JITTER_SECONDS, MAX_RETRIES
-from common.errors import BlobNotFound, Unavailable
+from common.errors import Archived, BlobNotFound, StoreFault, Unavailable
 
 NO_OBJECT = "NoSuchKey"
 NO_BUCKET = "NoSuchBucket"
@@ -43,6 +50,8 @@ FAILURES = (MinioException, HTTPError, ErrorResponse, ClientError, HttpProcessin
 BUSY = (408, 429, 500, 502, 503, 504)
 # These also come with the status 400, or with a copy's 200.
 TRANSIENT_CODES = ("RequestTimeout", "InternalError", "SlowDown", "ServiceUnavailable")
+# What a damaged object can cause. Despite its name, MinIO's SlowDownRead means that too few disks have a good copy.
+FAULT_CODES = ("SlowDownRead", "InternalError")
 RETRIES = Retry(
     total=MAX_RETRIES,
     status_forcelist=BUSY,
@@ -66,7 +75,11 @@ def translated(error: Exception, region: str, timeout_seconds: float) -> BlobNot
         return BlobNotFound("The object is shorter than it was stored.")
     if isinstance(error, TimeoutError):
         return Unavailable("object store", f"timed out: the store was silent for {timeout_seconds} s")
-    return Unavailable("object store", reason_of(error, region)[:500])
+    code, reason = error.code if isinstance(error, ErrorResponse) else "", reason_of(error, region)[:500]
+    if code == "InvalidObjectState":
+        return Archived(reason)
+    is_fault = code in FAULT_CODES or isinstance(error, ClientPayloadError | ServerDisconnectedError)
+    return (StoreFault if is_fault else Unavailable)("object store", reason)
 
 
 def reason_of(error: Exception, region: str, setting: str = "MINIO_REGION=") -> str:
