@@ -244,7 +244,9 @@ class FileLost(ImageNotFound):
     """An image whose stored file is missing or cut short."""
 
     def __init__(
-        self, detail: str = "The image's file is lost or damaged. Restore it from a backup, or upload it again under its key."
+        self,
+        detail: str = "The image's file is lost or damaged. If the image has a key and isn't in the trash, "
+        "upload it again under its key. Otherwise `image-processor verify` tells the operator how to restore it.",
     ) -> None:
         super().__init__(detail)
 
@@ -311,7 +313,7 @@ class Unreadable(Unavailable):
     """An object that keeps failing while the store works. It may come back, so nothing is deleted for this."""
 
     def __init__(self, reason: str) -> None:
-        detail = "The image's file is unreadable in the object store. If it stays so, restore it from a backup, or upload it again."
+        detail = "The image's file is unreadable in the object store. `image-processor verify` says how to restore it."
         super().__init__("object store", reason, detail)
 
 

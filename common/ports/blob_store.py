@@ -98,7 +98,7 @@ class BlobStore(Protocol):
         """Returns the web origin of `upload_link`'s URLs. Returns None if there are none, or they lead to the gateway's proxy."""
 
     async def head(self, bucket: Bucket, key: str, count: int, *, with_sha256: bool = False) -> Head:
-        """Reads up to `count` bytes from the object's beginning, in one request. Raises BlobNotFound.
+        """Reads up to `count` bytes from the object's beginning, in one request unless it is empty. Raises BlobNotFound.
 
         `with_sha256`: also asks for the digest that the store has checked. A store that refuses this costs a second request."""
 

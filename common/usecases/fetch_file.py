@@ -5,16 +5,17 @@ import hashlib
 import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from uuid import UUID, uuid4
 from weakref import WeakValueDictionary
 
 from common.domain.image import RawObject, Upload
 from common.domain.rendition import FailureCode
-from common.errors import DISK_FULL, BlobNotFound, Full, PictureRefused, RenderInterrupted
+from common.errors import DISK_FULL, Archived, BlobNotFound, Full, PictureRefused, RenderInterrupted, Unreadable
 from common.ports import Ports
 from common.ports.blob_store import IN_MEMORY_BYTES, Bucket
+from common.usecases.read_object import read_object
 
 # A worker keeps this many files of marks in its memory, and this many bytes. The latest one stays whatever its size.
 MAX_CACHED_MARKS = 1000
@@ -50,11 +51,11 @@ async def fetch_file(ports: Ports, file: RawObject, new_path: NewPath) -> Path |
     content: Path | bytes
     if file.size_bytes <= IN_MEMORY_BYTES:
         # One more byte shows an object that has grown.
-        content = await ports.blobs.read(Bucket.RAW, file.key, file.size_bytes + 1)
+        content = await read_object(ports.blobs, Bucket.RAW, partial(ports.blobs.read, Bucket.RAW, file.key, file.size_bytes + 1))
         sha256 = hashlib.sha256(content).hexdigest()
     else:
         content = new_path()
-        sha256 = await ports.blobs.fetch(Bucket.RAW, file.key, content)
+        sha256 = await read_object(ports.blobs, Bucket.RAW, partial(ports.blobs.fetch, Bucket.RAW, file.key, content))
     if sha256 != file.sha256:  # the result would be another picture's
         detail = "The object store gives back other bytes than were uploaded. Upload it again."
         raise RenderInterrupted(FailureCode.SOURCE_MISSING, detail)
@@ -62,15 +63,19 @@ async def fetch_file(ports: Ports, file: RawObject, new_path: NewPath) -> Path |
 
 
 async def matches_checksum(ports: Ports, upload: Upload) -> bool:
-    """Reads the whole original from the store. Returns False if it is missing or has other bytes."""
+    """Reads the whole original from the store. Returns False if it is missing or has other bytes. Raises as `read_object` does."""
     return await stored_sha256(ports, Bucket.RAW, upload.raw_key) == upload.sha256
 
 
-async def stored_sha256(ports: Ports, bucket: Bucket, key: str) -> str:
-    """Reads the whole object. A missing one counts as empty."""
+async def stored_sha256(ports: Ports, bucket: Bucket, key: str, part: range | None = None) -> str:
+    """Reads the whole object, or this part. A missing one counts as empty. Raises as `read_object` does."""
+    return await read_object(ports.blobs, bucket, partial(_sha256_of, ports, bucket, key, part))
+
+
+async def _sha256_of(ports: Ports, bucket: Bucket, key: str, part: range | None) -> str:
     digest = hashlib.sha256()
     with suppress(BlobNotFound):
-        async with ports.blobs.open(bucket, key) as blob:
+        async with ports.blobs.open(bucket, key, part) as blob:
             async for chunk in blob.chunks:
                 digest.update(chunk)
     return digest.hexdigest()
@@ -116,6 +121,9 @@ async def _fetch_mark(ports: Ports, mark: RawObject, new_path: NewPath) -> Path 
         return await fetch_file(ports, mark, new_path)
     except BlobNotFound:
         raise mark_is_gone(UUID(mark.key)) from None
+    except (Unreadable, Archived) as error:
+        error.detail = f"The watermark {mark.key} can't be used. {error.detail}"
+        raise
     except RenderInterrupted as error:
         detail = f"The object store gives back other bytes than were uploaded for the watermark {mark.key}. Upload it again."
         raise RenderInterrupted(error.failure_code, detail, UUID(mark.key)) from None

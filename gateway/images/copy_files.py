@@ -25,6 +25,7 @@ from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket
 from common.ports.origin import LocalOrigin
 from common.usecases.announce import announce_images
 from common.usecases.fetch_file import matches_checksum
+from common.usecases.read_object import read_object
 
 T = TypeVar("T")
 
@@ -167,9 +168,10 @@ async def is_stored(ports: Ports, upload: Upload) -> bool:
     if (new := ports.new_files.get(upload.id)) and new.storing:
         await asyncio.wait([new.storing])
     try:
-        return (await ports.blobs.head(Bucket.RAW, upload.raw_key, 1)).size_bytes == upload.size_bytes
+        head = await read_object(ports.blobs, Bucket.RAW, lambda: ports.blobs.head(Bucket.RAW, upload.raw_key, 1))
     except BlobNotFound:
         return False
+    return head.size_bytes == upload.size_bytes
 
 
 async def _is_whole(ports: Ports, copy: Upload) -> bool:

@@ -10,6 +10,7 @@ from common.domain.image import Image, Upload
 from common.domain.principal import Principal
 from common.domain.rendition import FailureCode, Rendition
 from common.errors import (
+    Archived,
     BlobNotFound,
     FileLost,
     ImageNotFound,
@@ -17,12 +18,16 @@ from common.errors import (
     ProcessingFailed,
     ResultLost,
     ResultNotReady,
+    StoreFault,
+    Unreadable,
     VariantLost,
 )
 from common.formats import Format
+from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket
 from common.ports.work_limits import Slots, WorkLimits
+from common.usecases.fetch_file import stored_sha256
 from gateway.images.copy_files import opened_in_folder, prepare_download
 from gateway.images.get_image import get_image
 
@@ -157,7 +162,7 @@ async def _loss_of(ports: Ports, content: Content) -> Exception:
 async def opened(ports: Ports, content: Content, part: range | None = None, read_bytes: int = CHUNK_BYTES) -> AsyncIterator[Blob]:
     """Opens the object, or the given part of it.
 
-    If it is missing or has the wrong length, raises VariantLost, ResultLost, or for an original FileLost or ImageNotFound."""
+    If it is missing, unreadable or cut, raises VariantLost, ResultLost, or for an original FileLost or ImageNotFound."""
     if content.is_variant:
         part = part or range(content.size_bytes)
     try:
@@ -167,6 +172,17 @@ async def opened(ports: Ports, content: Content, part: range | None = None, read
             yield blob
     except BlobNotFound:
         raise await _loss_of(ports, content) from None
+    except Archived as error:
+        if content.bucket is Bucket.RAW:
+            raise FileLost(error.detail) from None
+        raise
+    except StoreFault:
+        try:
+            await stored_sha256(ports, content.bucket, content.key, part)
+        except Unreadable as error:
+            log.warning("a file is unreadable", key=content.key, reason=error.reason)
+            raise (FileLost(error.detail) if content.bucket is Bucket.RAW else await _loss_of(ports, content)) from None
+        raise
 
 
 @asynccontextmanager
@@ -192,18 +208,17 @@ async def opened_in_parts(ports: Ports, content: Content, part: range | None, re
             blob, digest = first, hashlib.sha256() if is_hashed else None
             for start in (0, *range(PART_BYTES, len(whole), part_bytes)):
                 if start:
-                    await current.aclose()
                     blob = await current.enter_async_context(opened(ports, content, whole[start : start + part_bytes], read_bytes))
-                async for chunk in blob.chunks:
-                    if digest:
-                        digest.update(chunk)
-                    yield chunk
+                async with current:  # so that `opened` sees an error in the body
+                    async for chunk in blob.chunks:
+                        if digest:
+                            digest.update(chunk)
+                        yield chunk
             if digest and digest.hexdigest() != content.sha256:
-                await current.aclose()
                 raise await (damaged_variant if content.is_variant else _loss_of)(ports, content)
 
         async with aclosing(chunks()) as all_chunks:
-            if is_hashed and is_small and len(whole) <= read_bytes:
+            if is_small and len(whole) <= read_bytes:
                 # One read has it all, so damage can show before the response begins.
                 yield Blob(size_bytes=len(whole), chunks=_replay([chunk async for chunk in all_chunks]))
             else:

@@ -9,7 +9,7 @@ from common.domain.image import Priority, Upload
 from common.domain.processing import Processing, parse
 from common.domain.remake import ImageEdit, remove_name, request_remake, request_repair
 from common.domain.rendition import AskedBy, Rendition
-from common.errors import FileLost, ImageNotFound, NoSuchRendition, QuotaExceeded
+from common.errors import Archived, FileLost, ImageNotFound, NoSuchRendition, QuotaExceeded, Unreadable
 from common.ports import Ports
 from common.usecases.announce import announce_images
 from common.usecases.fetch_file import matches_checksum
@@ -56,9 +56,12 @@ async def repair_result(
     Raises ImageNotFound, Unavailable, and FileLost if the original is lost too. A wrong store looks so too, so no row changes."""
     if (first := await ports.images.job(rendition.image_id)) is None:
         raise ImageNotFound
-    await keep_original(ports, first.upload)
-    if not await is_stored(ports, first.upload):
-        raise FileLost
+    try:
+        await keep_original(ports, first.upload)
+        if not await is_stored(ports, first.upload):
+            raise FileLost
+    except (Unreadable, Archived) as error:
+        raise FileLost(error.detail) from error
     edit = await _edit(ports, first.id, partial(request_repair, lost=rendition, is_request=is_request, is_for_link=is_for_link))
     if edit.queued:
         await publish(ports, edit.queued, stale_after)

@@ -20,13 +20,14 @@ from common.domain.processing import Processing, parse
 from common.domain.rendition import AskedBy, FailureCode, Rendition
 from common.domain.steps.plugin import AbsentStep
 from common.domain.variant import SMALL_BYTES
-from common.errors import BlobNotFound, ImageNotFound, InvalidProcessing, QuotaExceeded
+from common.errors import BlobNotFound, ImageNotFound, InvalidProcessing, QuotaExceeded, Unreadable
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.status_cache import CACHED_SECONDS
 from common.ports.work_limits import Client, WorkLimits
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
+from common.usecases.read_object import read_object
 from gateway.client_wait import LONGEST_WAIT_SECONDS, waiting_client
 from gateway.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
 from gateway.images.copy_files import keep_original
@@ -158,9 +159,10 @@ class LinkedPictures:
             return LinkedPicture(rendition)
         if known and known.body and known.rendition.result == result:
             return LinkedPicture(rendition, known.body)
-        with suppress(BlobNotFound):
+        read = partial(self._ports.blobs.read, Bucket.PROCESSED, result.key, result.size_bytes + 1)
+        with suppress(BlobNotFound, Unreadable):
             async with self._limits.transfers.slot(visitors_of(rendition.owner)):
-                body = await self._ports.blobs.read(Bucket.PROCESSED, result.key, result.size_bytes + 1)
+                body = await read_object(self._ports.blobs, Bucket.PROCESSED, read)
             if hashlib.sha256(body).hexdigest() == result.sha256:
                 return LinkedPicture(rendition, body)
         return LinkedPicture(rendition, is_lost=True)

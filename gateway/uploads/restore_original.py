@@ -8,6 +8,7 @@ from pathlib import Path
 from common.domain.image import Image, Upload
 from common.domain.rendition import FailureCode
 from common.domain.steps import Watermark
+from common.errors import Unreadable
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
@@ -37,7 +38,11 @@ async def restore_original(
     `source` must have the image's checksum. Returns the image if anything was done, and it still exists.
     Raises Unavailable, and is then safe to repeat."""
     async with new_slot():
-        if is_lost := not await matches_checksum(ports, stored):
+        try:
+            is_lost = not await matches_checksum(ports, stored)
+        except Unreadable:
+            is_lost = True
+        if is_lost:
             await write_original(ports, stored, source)
             # A deletion marks the row before it removes the object, so one of the two removes this file.
             if await is_deleted(ports, stored.id):

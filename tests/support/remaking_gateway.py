@@ -11,8 +11,9 @@ from tests.support.remakes import library
 
 
 @asynccontextmanager
-async def served_library(folder, original=b"a picture"):
+async def served_library(folder, original=b"a picture", blobs=None):
     async with library(folder) as shelf:
+        shelf.ports = replace(shelf.ports, blobs=blobs or shelf.blobs)
         shelf.image = await shelf.submit(shelf.upload_of(original))
         await shelf.work()
         app = _app(DEFAULTS, replace(shelf.ports, tokens=World().tokens))

@@ -12,7 +12,17 @@ from datetime import timedelta
 from common.domain.job import Job, RetryPolicy
 from common.domain.rendition import Failure, FailureCode, Result
 from common.domain.sentinels import empty_result_key, placeholder_mark
-from common.errors import BlobNotFound, Full, InvalidProcessing, PictureRefused, RemakePending, RenderInterrupted, Unavailable
+from common.errors import (
+    Archived,
+    BlobNotFound,
+    Full,
+    InvalidProcessing,
+    PictureRefused,
+    RemakePending,
+    RenderInterrupted,
+    Unavailable,
+    Unreadable,
+)
 from common.observability.telemetry import ATTEMPTS, DEAD_LETTERS, PROCESSED, PROGRAM_ERROR, RETRIES, TURNAROUND_SECONDS, log, stage
 from common.ports import Ports
 from common.ports.blob_store import Bucket
@@ -77,6 +87,11 @@ async def ending_errors(ports: Ports, policy: ProcessPolicy, job: Job, on_outage
             await _retry(ports, job, policy.retry.delay(job), error.detail, error.failure_code, outage=False)
     except InvalidProcessing as error:
         await _postpone(ports, job, policy.retry, f"A worker lacks a plugin, or is too old for {error.detail.partition(';')[0]}.")
+    except (Unreadable, Archived) as error:
+        if job.remake:
+            await fail_remake(ports, job, Failure(code=FailureCode.SOURCE_MISSING, detail=error.detail))
+        else:  # a degraded cluster looks the same, so the image must not fail
+            await _postpone(ports, job, policy.retry, error.detail)
     except Unavailable as error:
         if error.service == FACE_MODELS or isinstance(error, RemakePending):
             await _postpone(ports, job, policy.retry, error.reason)

@@ -8,7 +8,7 @@ from common.domain.job import Job
 from common.domain.processing import parse
 from common.domain.remake import ImageEdit, end_remake, swap_result
 from common.domain.rendition import Failure, FailureCode, Result
-from common.errors import BlobNotFound, PictureRefused, RemakePending, RenderInterrupted
+from common.errors import BlobNotFound, PictureRefused, RemakePending, RenderInterrupted, StoreFault, Unreadable
 from common.observability.telemetry import PROCESSED, log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
@@ -70,8 +70,9 @@ async def _announce(ports: Ports, edit: ImageEdit | None, outcome: str) -> bool:
 async def _checked_picture(ports: Ports, job: Job) -> Result | None:
     """Returns the old result if it only seemed lost, and hides faces. A person may have checked that one."""
     if job.remake and job.remake.name is None and job.result and parse(job.work).hides_faces:
-        is_whole = await stored_sha256(ports, Bucket.PROCESSED, job.result.key) == job.result.sha256
-        return job.result if is_whole else None
+        with suppress(Unreadable):
+            is_whole = await stored_sha256(ports, Bucket.PROCESSED, job.result.key) == job.result.sha256
+            return job.result if is_whole else None
     return None
 
 
@@ -81,6 +82,9 @@ async def _copy(ports: Ports, picture: Result, key: str) -> None:
     except BlobNotFound:
         # It is lost already, and a request will repair it. But one wrong response of the store must not cost it.
         await _check_stored(ports, picture.key, None)
+    except StoreFault:
+        await stored_sha256(ports, Bucket.PROCESSED, picture.key)  # raises Unreadable if this is no outage
+        raise
     else:
         await _check_stored(ports, key, await _size_of(ports, picture.key))
 

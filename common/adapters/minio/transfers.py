@@ -83,6 +83,8 @@ class Transfers:
         return await self._client.content(response, min(max_bytes, size_bytes))
 
     async def head(self, url: SplitResult, count: int, *, with_sha256: bool) -> Head:
+        if not with_sha256 and (head := await self._head_by_range(url, count)):
+            return head
         # The response to a range has no checksum. So this asks for everything, and closes the connection if more follows.
         response, size_bytes = await (self._get_with_checksum(url) if with_sha256 else self.get(url))
         sha256 = digest_of(response.headers.get(CHECKSUM, "")) if with_sha256 else None
@@ -102,6 +104,20 @@ class Transfers:
                     note_move()
                     await self._on_disk(size_bytes, partial(write, piece))
         return digest.hexdigest()
+
+    async def _head_by_range(self, url: SplitResult, count: int) -> Head | None:
+        """Keeps its connection. Returns None if the response lacks the whole size, as for an empty object."""
+        try:
+            response = await self._client.request("GET", url, {"Range": f"bytes=0-{max(count, 1) - 1}"})
+        except ErrorResponse as error:
+            if error.status != HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE:
+                raise
+            return None
+        content = await self._client.content(response, count)
+        # A store may ignore the range.
+        unranged = str(response.content_length) if response.status == HTTPStatus.OK else ""
+        whole = response.headers.get("Content-Range", unranged).rpartition("/")[2]
+        return Head(content, int(whole)) if whole.isdecimal() and len(content) == min(count, int(whole)) else None
 
     async def _get_with_checksum(self, url: SplitResult) -> tuple[S3Response, int]:
         """Like `get`. The response has the object's checksum if the store has one, and is willing to send it."""

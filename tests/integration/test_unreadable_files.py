@@ -1,0 +1,184 @@
+"""One unreadable file is no outage. The damage is on the real disk of MinIO, Garage and the folder store."""
+
+import asyncio
+from contextlib import asynccontextmanager
+from functools import partial
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+from aiohttp import web
+from aiohttp.test_utils import RawTestServer
+
+from common.adapters.files.store import FileBlobStore
+from common.adapters.minio import MinioBlobStore
+from common.domain.rendition import ImageStatus
+from common.errors import Archived, StoreFault, Unavailable, Unreadable
+from common.ports.blob_store import Bucket
+from common.usecases.read_object import read_object
+from tests.contract.scripted_s3 import store_at
+from tests.support.garage import ACCESS_KEY, SECRET_KEY, running_garage
+from tests.support.links import signed
+from tests.support.remaking_gateway import served_library, with_worker
+from tests.support.rotting import rotting_minio
+
+pytestmark = pytest.mark.slow
+LARGE = b"x" * (3 << 19)
+
+
+@pytest.fixture(autouse=True)
+def no_pauses(monkeypatch):
+    monkeypatch.setattr("common.adapters.http_retries.pause_seconds", lambda _: 0)
+    monkeypatch.setattr("common.usecases.read_object.PAUSES_SECONDS", (0, 0, 0))
+
+
+@pytest.fixture(scope="module")
+def minio(tmp_path_factory):
+    with rotting_minio(tmp_path_factory.mktemp("minio")) as running:
+        yield running
+
+
+@pytest.fixture
+async def store(minio):
+    yield (store := minio.store())
+    await store.close()
+
+
+@pytest.fixture(params=["minio", "folder"])
+async def shelf(request, minio, store, tmp_path):
+    def make_loop(bucket, key):
+        (file := tmp_path / bucket / key).unlink()
+        file.symlink_to(file)
+
+    blobs, rot = (store, minio.rot) if request.param == "minio" else (FileBlobStore(tmp_path), make_loop)
+    async with served_library(tmp_path, blobs=blobs) as shelf:
+        shelf.rot, shelf.slots.pause_after_outage = rot, Mock()
+        yield shelf
+
+
+async def first_job(shelf):
+    return await shelf.ports.images.job(shelf.image.id)
+
+
+@pytest.mark.parametrize("way", ["link", "content", "renditions/default"])
+async def test_result_is_made_again(shelf, way):
+    old = (await shelf.http.get(f"{shelf.path}/content")).content
+    shelf.rot(Bucket.PROCESSED, (await first_job(shelf)).result.key)
+
+    path = signed(shelf.image.id, shelf.image.processing) if way == "link" else f"{shelf.path}/{way}"
+    response = await with_worker(shelf, shelf.http.get(path, headers={"Accept": "image/*"}))
+
+    assert (response.status_code, response.content, shelf.renderer.calls) == (200, old, 2)
+
+
+async def test_damage_late_in_a_result_breaks_one_download(minio, store, tmp_path):
+    async with served_library(tmp_path, LARGE, store) as shelf:
+        path = signed(shelf.image.id, shelf.image.processing)
+        minio.rot(Bucket.PROCESSED, (await first_job(shelf)).result.key)
+
+        scope = {"type": "http", "method": "GET", "path": path, "query_string": b"", "headers": []}
+        await shelf.app(scope, asyncio.Event().wait, AsyncMock())
+
+        assert await shelf.waiting() == 1
+        assert LARGE in (await with_worker(shelf, shelf.http.get(path))).content
+
+
+async def test_original_is_named_and_no_row_changes(shelf):
+    job = await first_job(shelf)
+    shelf.rot(Bucket.RAW, shelf.image.raw_key)
+    shelf.rot(Bucket.PROCESSED, job.result.key)
+
+    for file in ("original", "content"):
+        response = await shelf.http.get(f"{shelf.path}/{file}")
+        assert (response.status_code, response.headers["Cache-Control"]) == (404, "no-store")
+        assert "unreadable" in response.json()["detail"]
+    assert await first_job(shelf) == job
+
+
+@pytest.mark.parametrize("content", [b"small", LARGE], ids=["small", "large"])
+async def test_upload_restores_the_original(shelf, content):
+    upload = shelf.upload_of(content, idempotency_key="once")
+    image = await shelf.submit(upload)
+    shelf.rot(Bucket.RAW, image.raw_key)
+
+    assert (await shelf.submit(upload)).id == image.id
+    assert await shelf.ports.blobs.read(Bucket.RAW, image.raw_key, len(content) + 1) == content
+
+
+async def test_remake_ends_and_keeps_the_old_picture(shelf):
+    old = await first_job(shelf)
+    shelf.rot(Bucket.RAW, shelf.image.raw_key)
+
+    await shelf.remake(shelf.image, "default")
+    await shelf.work()
+
+    job = await first_job(shelf)
+    assert (job.remake, job.result) == (None, old.result)
+    assert "unreadable" in job.remake_failure.detail
+    shelf.slots.pause_after_outage.assert_not_called()
+
+
+async def test_new_image_waits_for_its_original(shelf):
+    image = await shelf.submit()
+    shelf.rot(Bucket.RAW, image.raw_key)
+    for _ in range(5):
+        assert (await shelf.process(image)).status is ImageStatus.QUEUED
+
+    await shelf.ports.blobs.put(Bucket.RAW, image.raw_key, shelf.upload.path, "image/jpeg")
+
+    assert (await shelf.process(image)).status is ImageStatus.COMPLETED
+
+
+async def test_size_check_keeps_its_connection(store):
+    await store.put(Bucket.RAW, "sized", LARGE, "image/jpeg")
+    before = store._s3._retries._idle()
+
+    assert (await store.head(Bucket.RAW, "sized", 1)).size_bytes == len(LARGE)
+    assert set(store._s3._retries._idle()) == set(before) != set()
+
+
+async def test_truncated_block_of_garage(tmp_path):
+    with running_garage(tmp_path) as (port, create_bucket):
+        create_bucket(Bucket.RAW)
+        store = MinioBlobStore(f"127.0.0.1:{port}", ACCESS_KEY, SECRET_KEY, "garage", 20)
+        try:
+            await store.put(Bucket.RAW, "cut", LARGE[:100_000], "image/jpeg")
+            (block,) = tmp_path.glob("data/*/*/*")
+            block.write_bytes(block.read_bytes()[:10])
+            for read in (partial(store.read, Bucket.RAW, "cut", 100_000), partial(store.head, Bucket.RAW, "cut", 1)):
+                with pytest.raises(Unreadable):
+                    await read_object(store, Bucket.RAW, read)
+        finally:
+            await store.close()
+
+
+@asynccontextmanager
+async def refusing(status, code, key):
+    """Yields a store that refuses the keys with this ending, and has no others."""
+
+    async def respond(request):
+        sent = (status, code) if request.path.endswith(key) else (404, "NoSuchKey")
+        return web.Response(status=sent[0], text=f"<Error><Code>{sent[1]}</Code></Error>")
+
+    async with RawTestServer(respond) as server, store_at(f"127.0.0.1:{server.port}") as store:
+        yield store
+
+
+@pytest.mark.parametrize(
+    ("status", "code", "key", "expected"),
+    [(503, "SlowDown", "one", Unavailable), (503, "SlowDownRead", "", StoreFault), (403, "InvalidObjectState", "one", Archived)],
+    ids=["throttled", "degraded", "archived"],
+)
+async def test_what_is_not_unreadable(status, code, key, expected):
+    async with refusing(status, code, key) as store:
+        with pytest.raises(Unavailable) as raised:
+            await read_object(store, Bucket.RAW, partial(store.read, Bucket.RAW, "one", 9))
+    assert raised.type is expected
+
+
+async def test_archived_files_are_named_and_left_alone(tmp_path):
+    async with served_library(tmp_path) as shelf, refusing(403, "InvalidObjectState", "") as store:
+        shelf.blobs.open = store.open
+        for file, status in (("original", 404), ("content", 503)):
+            response = await shelf.http.get(f"{shelf.path}/{file}")
+            assert (response.status_code, "archived" in response.text) == (status, True)
+        assert not await shelf.waiting()
