@@ -126,8 +126,8 @@ def _check_database(data: Path) -> None:
         if damage := find_damage(database):
             raise WrongConfiguration(
                 "--data",
-                f"{database} is damaged ({damage}). If you have copied it there, remove {database}-wal and {database}-shm, "
-                "which belong to the earlier database. Otherwise, serve a copy of your backup",
+                f"{database} is damaged ({damage}). Keep {database}-wal, which may hold the only record of recent images. "
+                "Copy your backup to a new, empty folder, and serve that. A copy over old data mixes two databases",
             )
     if (data / TRANSFERRED).exists():
         log.warning(

@@ -5,6 +5,7 @@ import shutil
 import sqlite3
 import stat
 from contextlib import closing, suppress
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -113,14 +114,28 @@ def test_start_after_a_crash_applies_its_own_log(start, data):
     assert query(data.path, "SELECT * FROM late") == [(1,)]
 
 
+@pytest.mark.parametrize("fault", [None, "NULL value in images.owner"])
+def test_index_that_sqlite_3_44_cannot_check_is_no_damage_and_hides_none(data, monkeypatch, fault):
+    unchecked = "unable to validate the inverted index for FTS5 table main.image_trigrams: attempt to write a readonly database"
+
+    class Sqlite344(sqlite3.Connection):
+        def execute(self, statement):
+            limit = int(statement.removeprefix("PRAGMA quick_check").strip("()"))
+            return super().execute("SELECT * FROM (VALUES (?), (?)) WHERE column1 NOTNULL LIMIT ?", (unchecked, fault, limit))
+
+    monkeypatch.setattr(sqlite3, "connect", partial(sqlite3.connect, factory=Sqlite344))
+    assert serve.find_damage(data.path / "images.db") == fault
+
+
 def test_start_refuses_a_plain_copy_that_the_old_log_damages(start, data):
     plain_copy = (data.path / "images.db").read_bytes()
     query(data.path, "CREATE TABLE grown AS SELECT zeroblob(100000)")
     crash_after(data.path, "CREATE TABLE late AS SELECT 1")
     (data.path / "images.db").write_bytes(plain_copy)
 
-    with pytest.raises(WrongConfiguration, match="is damaged"):
+    with pytest.raises(WrongConfiguration, match="is damaged") as refused:
         start(data.path)
+    assert f"Keep {data.path}/images.db-wal" in str(refused.value)
     assert (data.path / "images.db").read_bytes() == plain_copy
 
 

@@ -15,6 +15,8 @@ LEAST_VERSION = (3, 35)
 # Bytes 18 and 19 of a database are 1 unless it uses a write-ahead log: https://www.sqlite.org/fileformat2.html#the_database_header
 _JOURNAL_MODE, _WITHOUT_LOG = slice(18, 20), b"\1\1"
 _HAS_TRIGRAMS = "SELECT 1 FROM sqlite_master WHERE name = 'image_trigrams'"
+# SQLite 3.44.0 to 3.45.0 say this of a sound index on a read-only connection. It counts towards the check's limit of faults.
+_INDEX_UNCHECKED = "unable to validate the inverted index for FTS5 table main.image_trigrams: attempt to write a readonly database"
 _VACUUM = "import sqlite3, sys; sqlite3.connect(sys.argv[1]).executescript('PRAGMA fullfsync = ON; VACUUM').connection.close()"
 
 
@@ -47,12 +49,12 @@ def find_damage(database: Path) -> str | None:
     """Reads the whole database with its log, and changes neither. Returns the first fault, if any. Raises Unavailable."""
     try:
         with closing(sqlite3.connect(f"{database.absolute().as_uri()}?mode=ro", uri=True)) as connection:
-            verdict: str = connection.execute("PRAGMA quick_check(1)").fetchone()[0]
+            verdicts: list[str] = [row[0] for row in connection.execute("PRAGMA quick_check(2)")]
     except sqlite3.OperationalError as error:
         raise Unavailable("database", f"cannot read {database}: {error}") from error
     except sqlite3.DatabaseError as error:
         return str(error)
-    return None if verdict == "ok" else " ".join(verdict.split())
+    return next((" ".join(each.split()) for each in verdicts if each not in ("ok", _INDEX_UNCHECKED)), None)
 
 
 def revision_of(database: Path) -> str | None:
