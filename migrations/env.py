@@ -4,9 +4,11 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from alembic import context
+from alembic.operations import Operations
 from alembic.runtime.migration import MigrationContext, MigrationInfo
 from sqlalchemy import Connection
 
+from common.adapters.sql.images.search_index import select_index
 from common.adapters.sql.schema.metadata import METADATA
 from common.observability.telemetry import log
 from migrations import online
@@ -32,3 +34,6 @@ context.configure(
 )
 # Another attempt goes on after the last revision that was committed.
 online.in_transaction(context.run_migrations)
+if context.config.attributes.get("repairs") and not context.get_bind().scalar(select_index(is_postgres=online.is_postgres())):
+    with Operations.context(context.get_context()):
+        online.in_transaction(context.script.get_revision("0044").module.build_missing_index)

@@ -83,6 +83,9 @@ class Upkeep(Protocol):
     async def connection_usage(self) -> tuple[int, int] | None:
         """Returns how many connections the database's server has, and how many it allows. None if there is no server."""
 
+    async def has_search_index(self) -> bool:
+        """Returns False if the index for searches by text is missing or unfinished."""
+
     async def probe_standby(self, seconds: float) -> Standby | None:
         """Waits up to `seconds` for a commit that changes nothing. Returns None at once if commits wait for no standby."""
 

@@ -33,11 +33,19 @@ _IS_ASCII = "length(CAST(given AS blob)) = length(given)"
 _IS_IMAGE = "NEW.upload_id IS NULL AND NOT NEW.deleted"
 _WATCHED = ("owner", "filename", "key", "trashed_key", "tags", "metadata_json", "deleted", "upload_id")
 _TRIGGERS = ("images_texts_added", "images_texts_changed", "images_texts_removed")
-_EXTENSION = """DO $$ BEGIN CREATE EXTENSION IF NOT EXISTS pg_trgm;
+# A dump names the extension's schema, and other databases usually have it in `public`.
+_EXTENSIONS = (
+    "IF has_schema_privilege('public', 'USAGE') THEN CREATE EXTENSION IF NOT EXISTS pg_trgm SCHEMA public; END IF",
+    "CREATE EXTENSION IF NOT EXISTS pg_trgm",
+)
+_IF_ALLOWED = """DO $$ BEGIN {};
 EXCEPTION WHEN lock_not_available OR deadlock_detected THEN RAISE; WHEN OTHERS THEN NULL; END $$"""
 _ITS_SCHEMA = """
     SELECT CAST(CAST(extnamespace AS regnamespace) AS text) FROM pg_extension, pg_collation WHERE extname = 'pg_trgm'
     AND has_schema_privilege(extnamespace, 'USAGE') AND collname = 'und-x-icu' AND getdatabaseencoding() = 'UTF8'"""
+_MAY_BUILD = """
+    SELECT pg_has_role(relowner, 'USAGE') AND has_schema_privilege(relnamespace, 'CREATE')
+    AND current_setting('transaction_read_only') = 'off' FROM pg_class WHERE oid = to_regclass('image_texts')"""
 _FTS = "fts5(forms, content=image_texts, content_rowid=number, tokenize='trigram case_sensitive 1', detail=none, columnsize=0)"
 
 
@@ -48,12 +56,25 @@ def upgrade() -> None:
     if not online.has_table("image_texts"):
         op.execute(f"CREATE TABLE image_texts ({keys}, owner text NOT NULL, forms text, given text)")
         op.execute("CREATE INDEX image_texts_unknown ON image_texts (forms) WHERE forms IS NULL")
-    if not (_index_postgres() if online.is_postgres() else _index_sqlite()):
-        log.warning("searches get no index, because the database offers no trigrams (pg_trgm or FTS5)")
+    (_index_postgres if online.is_postgres() else _index_sqlite)()
+
+
+def build_missing_index() -> None:
+    """`migrate` calls this after the last revision if there is no valid index, so it must also fit later revisions."""
+    if not online.is_postgres():
+        downgrade()
+        upgrade()
+        if not online.has_table("image_trigrams"):
+            log.warning("searches get no index, because this SQLite lacks FTS5")
+    elif not op.get_bind().scalar(sa.text(_MAY_BUILD)):
+        log.warning("searches get no index until the tables' owner runs `migrate` on the primary server")
+    elif not _index_postgres():
+        log.warning("searches get no index, which needs the extension pg_trgm, a server with ICU, and a database in UTF8")
 
 
 def _index_postgres() -> bool:
-    op.execute(_EXTENSION)
+    for statement in _EXTENSIONS:
+        op.execute(_IF_ALLOWED.format(statement))
     schema = "public" if context.is_offline_mode() else op.get_bind().scalar(sa.text(_ITS_SCHEMA))
     if schema is None:
         return False
@@ -75,13 +96,13 @@ def _copy_texts(first: UUID, last: UUID) -> None:
     op.get_bind().execute(sa.text(insert), {"first": first, "last": last})
 
 
-def _index_sqlite() -> bool:
+def _index_sqlite() -> None:
     try:
         op.execute(f"CREATE VIRTUAL TABLE image_trigrams USING {_FTS}")
     except sa.exc.OperationalError as error:
         if "no such" not in str(error.orig):
             raise
-        return False
+        return
     _create_triggers()
     op.execute(_insert("FROM images AS NEW"))
     forms = "searched_form(given) || ' ' || (SELECT compared_name(filename) FROM images WHERE id = image_id)"
@@ -93,7 +114,6 @@ def _index_sqlite() -> bool:
     )
     for event, body in {"insert": add, "update": remove + add, "delete": remove}.items():
         op.execute(f"CREATE TRIGGER image_texts_{event} AFTER {event} ON image_texts BEGIN {body} END")
-    return True
 
 
 def _insert(source: str = "", batch: str = "") -> str:

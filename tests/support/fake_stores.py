@@ -966,6 +966,9 @@ class FakeUpkeep:
     async def probe_standby(self, seconds):
         return None
 
+    async def has_search_index(self):
+        return True
+
     async def connection_usage(self):
         return None
 

@@ -596,6 +596,7 @@ PORTS: dict[str, type] = {
 }
 READ_ONLY = {
     *("upkeep.due_work", "upkeep.estimated_rows", "catalog.all_jobs", "upkeep.connection_usage", "images.oldest_snapshot"),
+    "upkeep.has_search_index",
     *("images.check", "blobs.check", "queue.check", "cache.check", "cache.version"),
     *("upkeep.backlog", "catalog.usage", "catalog.page", "blobs.link", "notifier.subscribe", "upkeep.probe_standby"),
     *(

@@ -5,7 +5,7 @@ import unicodedata
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import ColumnElement, Select, Uuid, and_, any_, column, func, literal, select, table, text, union_all
+from sqlalchemy import ColumnElement, Select, TextClause, Uuid, and_, any_, column, func, literal, select, table, text, union_all
 from sqlalchemy.dialects.postgresql import ARRAY
 from sqlalchemy.ext.asyncio import AsyncConnection
 
@@ -28,6 +28,11 @@ _ON_POSTGRES = text(r"""
 _ON_SQLITE = text("SELECT '...' FROM sqlite_master WHERE name = 'image_trigrams'")
 
 
+def select_index(*, is_postgres: bool) -> TextClause:
+    """Selects a row if the index exists and is valid."""
+    return _ON_POSTGRES if is_postgres else _ON_SQLITE
+
+
 class SearchIndex:
     def __init__(self, *, is_postgres: bool) -> None:
         self._is_postgres = is_postgres
@@ -37,7 +42,7 @@ class SearchIndex:
         self, connection: AsyncConnection, wanted: ListFilter, in_order: Select[Any], paging: Paging
     ) -> ColumnElement[bool] | None:
         """Returns a condition that names the candidates, or None if a scan is better. `in_order`: the images that a scan reads."""
-        self._trigram = self._trigram or await connection.scalar(_ON_POSTGRES if self._is_postgres else _ON_SQLITE)
+        self._trigram = self._trigram or await connection.scalar(select_index(is_postgres=self._is_postgres))
         parts = _parts(wanted)
         if not self._trigram or not any(re.search(self._trigram, part) for part in parts):
             return None

@@ -17,6 +17,7 @@ from common.adapters.sql.events.tables import DELIVERIES, WEBHOOKS
 from common.adapters.sql.events.webhooks import select_due_webhooks
 from common.adapters.sql.images.conversions import to_job
 from common.adapters.sql.images.rows import mark_rows_deleted
+from common.adapters.sql.images.search_index import select_index
 from common.adapters.sql.images.tables import IMAGES, IN_TRASH, KEY_LIFE, KEYS
 from common.adapters.sql.jobs.backlog import count_backlog
 from common.adapters.sql.jobs.dispatch import earliest_due
@@ -134,6 +135,9 @@ class SqlUpkeep:
             return None
         row = (await self._db.scan(_CONNECTIONS)).one()
         return row.used, row.allowed
+
+    async def has_search_index(self) -> bool:
+        return (await self._db.scan(select_index(is_postgres=self._db.is_postgres).columns())).first() is not None
 
     async def probe_standby(self, seconds: float) -> Standby | None:
         return await probe_standby(self._db, seconds)

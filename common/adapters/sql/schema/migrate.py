@@ -65,8 +65,10 @@ def _run_revisions(connection: Connection) -> None:
     from alembic import command
     from alembic.util import CommandError
 
+    config = config_for(connection)
+    config.attributes["repairs"] = True  # migrations/env.py then builds a missing search index
     try:
-        command.upgrade(config_for(connection), "head")
+        command.upgrade(config, "head")
     except CommandError as error:
         raise NotMigrated(f"The database cannot be migrated: {error}. Is it of a later version than this program?") from error
 
