@@ -14,6 +14,7 @@ from cli.doctor.try_store import try_store
 from cli.embedded.check_objects import check_objects
 from common.errors import Full, ImageProcessorError, NotMigrated, Unavailable
 from common.ports import Ports
+from worker.upkeep.check_originals import ORIGINALS_LOST, are_originals_lost
 
 # Leases and retries use the database's clock, and tokens the gateway's.
 CLOCK_SECONDS = 2.0
@@ -188,6 +189,12 @@ async def _database(ports: Ports) -> Finding:
             advice="Let a backup finish. For a replica, end its long query. "
             f"Otherwise, end the session as PostgreSQL's administrator: SELECT pg_terminate_backend({old.pid})",
         )
+    if not await ports.upkeep.has_search_index():
+        return Finding(
+            level=Grade.WARNING,
+            detail="responds, but has no search index, so searches read every image",
+            advice="Run as the database's owner: image-processor migrate. It builds the index, or says what the database lacks.",
+        )
     waits = f"; commits wait for a synchronous standby ({standby.names}), which confirms them" if standby else ""
     return Finding(detail=f"responds, and is migrated to this program's revision or a later one{waits}")
 
@@ -212,8 +219,12 @@ async def _object_store(ports: Ports) -> Finding:
 async def _pictures(ports: Ports) -> Finding:
     await ports.images.check()  # without its tables there is nothing to ask
     sample = await check_objects(ports)
+    losses = [ORIGINALS_LOST] if await are_originals_lost(ports) else []
     if sample.lost:
-        detail = f"the store lacks the files of {len(sample.lost)} of {sample.checked} sampled images, such as {sample.lost[0]}"
+        losses.append(
+            f"the store lacks the files of {len(sample.lost)} of {sample.checked} sampled images, such as {sample.lost[0]}"
+        )
+    if detail := "; ".join(losses):
         advice = (
             "Are the buckets' names, S3_PREFIX and the endpoint those that the images were stored with, or is the right folder "
             "mounted? If they are, make lost results again and list lost originals: image-processor verify --repair"

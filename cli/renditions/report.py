@@ -10,7 +10,7 @@ from typing import TypeVar
 from cli.messages import counted
 from common.domain.image import Upload
 from common.domain.image_keys import own_key
-from common.errors import Unavailable, readable_size
+from common.errors import Archived, Unavailable, Unreadable, readable_size
 
 T = TypeVar("T")
 RETRY_SECONDS = 2.0
@@ -56,10 +56,12 @@ class Report:
         self.name(image, f"failed: {detail}")
 
     async def retry(self, call: Callable[[], Awaitable[T]]) -> T:
-        """Repeats the call until its service is back."""
+        """Repeats the call until its service is back. Raises Unreadable and Archived, which concern only one file."""
         while True:
             try:
                 return await call()
+            except (Unreadable, Archived):
+                raise
             except Unavailable as error:
                 if time.monotonic() >= self._quiet_until:
                     self._quiet_until = time.monotonic() + 30

@@ -14,10 +14,23 @@ from cli.renditions.add_to_all import OUT_OF_REACH
 from cli.renditions.report import Report
 from common.domain.image import Upload
 from common.domain.job import Job
+from common.domain.processing import parse
 from common.domain.rendition import Rendition
-from common.errors import FileLost, ImageNotFound, ImageProcessorError, NotMigrated, OriginFailed, WrongConfiguration
+from common.errors import (
+    Archived,
+    FileLost,
+    ImageNotFound,
+    ImageProcessorError,
+    NotMigrated,
+    OriginFailed,
+    Unreadable,
+    WrongConfiguration,
+)
 from common.ports import Ports
+from common.ports.blob_store import Bucket
 from common.runtime.overlap import overlap
+from common.usecases.fetch_file import stored_sha256
+from common.usecases.read_object import read_object
 from gateway.images.copy_files import NO_SOURCE
 from gateway.overview.summarize import running_workers
 
@@ -73,7 +86,8 @@ class TaskRunner:
         self._ports, self._report = ports, report
         self._pending: list[Task] = []
         self._ended_at: deque[float] = deque(maxlen=MAX_QUEUED)
-        self._processes, self._next_poll = 0, 0.0
+        self._processes, self._next_poll, self._began = 0, 0.0, time.monotonic()
+        self._readable: set[UUID] = set()
 
     async def run(self, pages: AsyncIterator[list[Task]]) -> None:
         async with in_background(self._show_progress()):
@@ -101,7 +115,7 @@ class TaskRunner:
 
     async def _start(self, task: Task) -> None:
         try:
-            freed_bytes = await self._report.retry(task.start)
+            freed_bytes = await self._report.retry(lambda: read_object(self._ports.blobs, Bucket.RAW, task.start))
         except (NotMigrated, WrongConfiguration):
             raise
         except ImageProcessorError as error:
@@ -122,6 +136,20 @@ class TaskRunner:
         waiting = [task for task in self._pending if not self._count_if_ended(task, jobs[task.image.id])]
         self._ended_at.extend([time.monotonic()] * (len(self._pending) - len(waiting)))
         self._pending, self._next_poll = waiting, time.monotonic() + POLL_SECONDS
+        if time.monotonic() > (self._ended_at[-1] if self._ended_at else self._began) + PROGRESS_SECONDS:
+            unchecked = [task for task in waiting if not task.old_bytes and task.image.id not in self._readable]
+            await overlap(self._fail_if_unreadable, unchecked, AT_ONCE)
+            self._readable = {task.image.id for task in self._pending}
+
+    async def _fail_if_unreadable(self, task: Task) -> None:
+        """Unlike a remake, a new picture's job waits until its original or watermark is back. The command doesn't."""
+        try:
+            for image_id in (task.image.id, *parse(task.processing).marks):
+                await self._report.retry(partial(stored_sha256, self._ports, Bucket.RAW, str(image_id)))
+        except (Unreadable, Archived) as error:
+            self._pending.remove(task)
+            detail = error.detail if image_id == task.image.id else f"The watermark {image_id} can't be used. {error.detail}"
+            self._report.fail(task.image, detail, detail)
 
     def _count_if_ended(self, task: Task, jobs: list[Job]) -> bool:
         names = next((job.given_names for job in jobs if job.is_first), {})

@@ -98,9 +98,12 @@ class Session:
 
     def verify(self, *, reads_data: bool, repairs: bool) -> None:
         report = Report(_say, _note)
+        raw_folder = "s3://" + "/".join(self._settings.s3_locations[Bucket.RAW])
+        if self._settings.storage_type == "local":
+            raw_folder = f"{self._settings.storage_path.absolute() / Bucket.RAW}/"
 
         async def work(ports: Ports) -> Verification:
-            verification = Verification(ports, report, self.policy.stale_after, reads_data=reads_data)
+            verification = Verification(ports, report, self.policy.stale_after, reads_data=reads_data, raw_folder=raw_folder)
             await verification.run(self.selection, repairs=repairs)
             return verification
 
@@ -110,7 +113,7 @@ class Session:
         if results:
             _say(*report.totals("repaired") if repairs else ["Add --repair to make the results again."])
         if originals:
-            _say("Restore an original from a backup, or upload it again under its key. Its results can be repaired after that.")
+            _say("Restore each original as described above. Its results can be repaired after that.")
         raise typer.Exit(1 if originals or results > report.done + len(report.skipped) else 0)
 
 

@@ -14,11 +14,14 @@ from cli.renditions.selection import Selection
 from common.domain.image import Image, RawObject
 from common.domain.job import Job
 from common.domain.rendition import Result
-from common.errors import BlobNotFound
+from common.errors import Archived, BlobNotFound, Unreadable
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.runtime.overlap import overlap
+from common.usecases.read_object import read_object
 from gateway.images.remake_rendition import repair_result
+
+ARCHIVED = "is archived; restore it with the object store's own tools"
 
 
 class File(NamedTuple):
@@ -28,9 +31,12 @@ class File(NamedTuple):
 
 
 class Verification:
-    """Names each damaged file in the report, and counts the files that are `checked` and `damaged`."""
+    """Names each damaged file in the report, and counts the files that are `checked` and `damaged`.
 
-    def __init__(self, ports: Ports, report: Report, stale_after: timedelta, *, reads_data: bool) -> None:
+    `raw_folder`: where the operator finds the originals."""
+
+    def __init__(self, ports: Ports, report: Report, stale_after: timedelta, *, reads_data: bool, raw_folder: str) -> None:
+        self._raw_folder = raw_folder
         self._ports, self._report, self._stale_after, self._reads_data = ports, report, stale_after, reads_data
         self.checked = self._image_count = 0
         self.damaged: Counter[Bucket] = Counter()
@@ -80,10 +86,19 @@ class Verification:
                 image = images[job.image_id]
                 self.damaged[bucket] += 1
                 self._report.name(image, f"the original {fault}" if bucket is Bucket.RAW else f"{job.processing} {fault}")
-                if image.raw_object not in suspects:
+                if fault == ARCHIVED:
+                    continue
+                if bucket is Bucket.RAW:
+                    self._report.say(f"  To restore it, {self._advice(image)}")
+                elif image.raw_object not in suspects:
                     start = partial(repair_result, self._ports, job, self._stale_after, is_request=False)
                     tasks.append(Task(image=image, old=job, processing=job.processing, start=start))
         return tasks
+
+    def _advice(self, image: Image) -> str:
+        """An upload restores only the image that holds its key. Otherwise it would add an image, or replace another."""
+        upload = "upload it again under its key, as its owner, or " if image.key and not image.is_copy else ""
+        return f"{upload}copy {image.filename} from a backup (SHA-256 {image.sha256}) to {self._raw_folder}{image.raw_key}"
 
     async def _files(self, page: list[Image]) -> list[File]:
         found = await jobs_by_image(self._ports, [image.id for image in page], self._report)
@@ -92,17 +107,24 @@ class Verification:
         return originals + [File(job, Bucket.PROCESSED, job.result) for job in jobs if job.result and not job.by_source]
 
     async def _fault(self, file: File) -> str | None:
-        recorded, digest = file.recorded, hashlib.sha256()
         try:
-            if self._reads_data:
-                async with self._ports.blobs.open(file.bucket, recorded.key) as blob:
-                    size_bytes = blob.size_bytes
-                    async for chunk in blob.chunks:
-                        digest.update(chunk)
-            else:
-                size_bytes = (await self._ports.blobs.head(file.bucket, recorded.key, 1)).size_bytes
+            return await read_object(self._ports.blobs, file.bucket, partial(self._compare, file))
         except BlobNotFound:
             return "is missing"
+        except Unreadable as error:
+            return f"is unreadable ({error.reason})"
+        except Archived:
+            return ARCHIVED
+
+    async def _compare(self, file: File) -> str | None:
+        recorded, digest = file.recorded, hashlib.sha256()
+        if self._reads_data:
+            async with self._ports.blobs.open(file.bucket, recorded.key) as blob:
+                size_bytes = blob.size_bytes
+                async for chunk in blob.chunks:
+                    digest.update(chunk)
+        else:
+            size_bytes = (await self._ports.blobs.head(file.bucket, recorded.key, 1)).size_bytes
         if size_bytes != recorded.size_bytes:
             return f"has {size_bytes:,} bytes instead of {recorded.size_bytes:,}"
         return "has the wrong checksum" if self._reads_data and digest.hexdigest() != recorded.sha256 else None

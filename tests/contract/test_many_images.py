@@ -11,51 +11,21 @@ from cli.renditions import run_tasks
 from cli.renditions.plans import RemakeAll, Remove, Update, carry_out, count_tasks
 from cli.renditions.report import Report
 from cli.renditions.selection import Selection
-from cli.renditions.verify_files import Verification
 from common.domain.change import Change
 from common.domain.image import OriginCopy, Priority
 from common.domain.processing import parse
 from common.domain.rendition import AskedBy, ImageStatus
-from common.errors import Unavailable
+from common.errors import Archived, Unavailable
 from common.ports.blob_store import Bucket
 from gateway.images.add_rendition import add_rendition, further_rendition
 from gateway.images.delete_image import delete_image
 from tests.support import builders
-from tests.support.remakes import Library
+from tests.support.operated import Operated
 from tests.support.world import ALICE, RENDITIONS, STALE
 
 pytestmark = pytest.mark.parametrize("images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True)
 OLD, NEW, ALL = "resize:10", "resize:20", Selection()
 UPDATE = Update("thumb", parse(NEW), RENDITIONS)
-
-
-class Operated(Library):
-    async def stored(self, thumb=OLD):
-        image = await self.submit()
-        if thumb:
-            await self.remake(image, "thumb", thumb)
-        await self.work()
-        return await self.images.get(image.id)
-
-    def report(self):
-        self.lines = []
-        return Report(self.lines.append, self.lines.append)
-
-    async def beside_worker(self, command):
-        async with asyncio.timeout(30):
-            running = asyncio.create_task(command)
-            while not (await asyncio.wait([running], timeout=0.01))[0]:
-                await self.work()
-        running.result()
-
-    async def apply(self, plan):
-        await self.beside_worker(carry_out(self.ports, plan, ALL, report := self.report()))
-        return report.done, report.unchanged, len(report.skipped), len(report.failed)
-
-    async def verify(self, *, reads_data=True, repairs=False):
-        found = Verification(self.ports, self.report(), STALE, reads_data=reads_data)
-        await self.beside_worker(found.run(ALL, repairs=repairs))
-        return found.damaged[Bucket.RAW], found.damaged[Bucket.PROCESSED]
 
 
 @pytest.fixture
@@ -157,3 +127,21 @@ async def test_update_neither_uncovers_an_area_under_a_new_name_nor_drops_a_text
 
     assert await world.apply(UPDATE) == (0, 0, 2, 0)
     assert await world.apply(replace(UPDATE, name="new")) == (1, 0, 1, 0)
+
+
+@pytest.mark.parametrize("bucket", Bucket)
+async def test_verify_names_an_archived_file_and_leaves_it_alone(world, bucket):
+    await world.stored(None)
+    before, head = world.results(), world.blobs.head
+
+    async def refuse(asked, *arguments):
+        if asked is bucket:
+            raise Archived("InvalidObjectState")
+        return await head(asked, *arguments)
+
+    with patch.object(world.blobs, "head", refuse):
+        assert sum(await world.verify(reads_data=False, repairs=True)) == 1
+
+    assert "is archived" in world.lines[0]
+    assert "SHA-256" not in "".join(world.lines)
+    assert world.results() == before

@@ -17,6 +17,7 @@ import asyncio
 import re
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import timedelta
 from functools import partial
@@ -27,11 +28,12 @@ from common.domain.confirmed_reads import confirmed_reads
 from common.domain.job import Job
 from common.domain.ticket import INCOMING
 from common.domain.variant import NAME_PATTERN, VariantId
-from common.errors import BlobNotFound
+from common.errors import Archived, BlobNotFound, Unreadable
 from common.observability.telemetry import KEYS_EXPIRED, SWEPT, about, log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.runtime.overlap import overlap, results_ahead
+from common.usecases.read_object import read_object
 
 # The worker's pictures wait while it reads rows. So it reads few at a time, and pauses in between.
 BATCH = 200
@@ -302,11 +304,16 @@ def _is_superfluous(row: Job | None, bucket: Bucket, key: str) -> bool:
 
 
 async def is_whole(ports: Ports, job: Job) -> bool:
-    """Returns whether the store has every object that a final row names."""
-    try:
-        for bucket, key in _needs(job):
+    """Returns whether the store has every object that a final row names. An unreadable one counts as lost."""
+
+    async def try_open(bucket: Bucket, key: str) -> None:
+        with suppress(Archived):
             async with ports.blobs.open(bucket, key):
                 pass
-    except BlobNotFound:
+
+    try:
+        for bucket, key in _needs(job):
+            await read_object(ports.blobs, bucket, partial(try_open, bucket, key))
+    except (BlobNotFound, Unreadable):
         return False
     return True

@@ -1,0 +1,68 @@
+"""Commands name a file that has rotted on MinIO's disk, and go on."""
+
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import pytest
+
+from cli.embedded.check_objects import check_objects
+from cli.renditions.plans import RemakeAll, Remove, Update
+from common.domain.processing import parse
+from common.ports.blob_store import Bucket
+from tests.support.databases import opened, sqlite_database
+from tests.support.operated import Operated
+from tests.support.rotting import rotting_minio
+from tests.support.world import RENDITIONS
+
+NEW = parse("resize:20")
+
+
+@pytest.fixture(scope="module")
+def minio(tmp_path_factory):
+    with rotting_minio(tmp_path_factory.mktemp("minio")) as minio:
+        yield minio
+
+
+@pytest.fixture
+async def world(minio, tmp_path, monkeypatch):
+    monkeypatch.setattr("cli.renditions.run_tasks.POLL_SECONDS", 0.05)
+    monkeypatch.setattr("cli.renditions.run_tasks.PROGRESS_SECONDS", 0.5)
+    async with opened(sqlite_database(tmp_path)) as stores:
+        world, blobs = Operated(tmp_path, stores), minio.store()
+        world.ports = replace(world.ports, blobs=blobs)
+        await blobs.check()
+        world.rotten, world.other = await world.stored(), await world.stored()
+        minio.rot(Bucket.RAW, world.rotten.raw_key)
+        yield world
+        await blobs.close()
+
+
+@pytest.mark.parametrize("reads_data", [False, True])
+async def test_verify_names_rotten_files_and_repairs_the_result(world, minio, reads_data):
+    minio.rot(Bucket.PROCESSED, world.other.result.key)
+
+    assert await world.verify(reads_data=reads_data, repairs=True) == (1, 1)
+
+    assert [line.split()[0] for line in world.lines if "is unreadable" in line] == [str(world.rotten.id), str(world.other.id)]
+    assert await world.ports.blobs.read(Bucket.PROCESSED, (await world.images.get(world.other.id)).result.key, 1000)
+
+
+@pytest.mark.parametrize("command", ["remake", "update", "update with a new name", "remove"])
+async def test_a_rotten_original_is_named(world, command):
+    plans = {"remake": RemakeAll("thumb", datetime.now(UTC), RENDITIONS), "remove": Remove("thumb")}
+    plan = plans.get(command, Update("thumb" if command == "update" else "new", NEW, RENDITIONS))
+
+    assert await world.apply(plan) == (1, 0, 0, 1)
+
+    assert [line.split()[0] for line in world.lines if "is unreadable" in line] == [str(world.rotten.id)]
+    assert (await world.images.get(world.rotten.id)).named()["thumb"].result == world.rotten.named()["thumb"].result
+
+
+async def test_a_rotten_watermark_is_named(world):
+    assert await world.apply(Update("new", parse(f"watermark:{world.rotten.id}"), RENDITIONS)) == (0, 0, 0, 2)
+
+    assert f"The watermark {world.rotten.id}" in "".join(world.lines)
+
+
+async def test_doctors_sample_names_the_image(world):
+    assert (await check_objects(world.ports)).lost == (world.rotten.id,)

@@ -1,0 +1,85 @@
+"""Operators learn that originals are lost, and `verify`'s advice brings each one back."""
+
+import asyncio
+import hashlib
+import re
+import shutil
+from dataclasses import replace
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+from structlog.testing import capture_logs
+
+from cli.doctor.examine import Grade, examine
+from cli.main import main
+from common.adapters.files.store import FileBlobStore
+from common.domain.change import Change
+from common.ports.blob_store import Bucket
+from common.usecases.check_dependencies import Dependencies
+from gateway.uploads.store_upload import store_upload
+from tests.support import builders
+from tests.support.remakes import library
+from tests.support.world import STALE
+from worker.upkeep.do_chores import UpkeepPolicy, do_chores
+
+DAY = timedelta(days=1)
+
+
+@pytest.fixture
+async def world(tmp_path):
+    async with library(tmp_path) as world:
+        world.ports = replace(world.ports, blobs=FileBlobStore(tmp_path / "blobs"))
+        await world.ports.blobs.check()
+        yield world
+
+
+async def upload(world, content, **fields):
+    image = builders.image(size_bytes=len(content), sha256=hashlib.sha256(content).hexdigest(), **fields)
+    return await store_upload(world.ports, image, content, STALE)
+
+
+@pytest.mark.parametrize(("has_image", "is_deleted"), [(True, True), (True, False), (False, True)])
+async def test_a_recreated_bucket_is_an_error_if_there_are_images(world, tmp_path, has_image, is_deleted):
+    if has_image:
+        await world.submit()
+    if is_deleted:
+        shutil.rmtree(tmp_path / "blobs" / Bucket.RAW)
+        world.ports = replace(world.ports, blobs=FileBlobStore(tmp_path / "blobs"))  # only a start creates the folders
+    assert (await Dependencies(world.ports).readiness(30)).is_ready
+
+    with capture_logs() as lines:
+        await do_chores(world.ports, UpkeepPolicy(sweep_every=DAY, grace=DAY, keep_for=None, keep_events_for=DAY))
+    failures = [each.detail for each in await examine(world.ports, 30) if each.level is Grade.FAILED]
+
+    for errors in (failures, [line["event"] for line in lines if line["log_level"] == "error"]):
+        assert ["raw-images" in each for each in errors] == [True] * (has_image and is_deleted)
+
+
+@pytest.mark.parametrize("kind", ["with a key", "without a key", "in the trash", "replaced"])
+async def test_following_the_advice_restores_that_image(world, tmp_path, monkeypatch, capsys, kind):
+    def verify():
+        monkeypatch.setattr("sys.argv", ["image-processor", "verify", "--read-data", "--data", str(tmp_path)])
+        with pytest.raises(SystemExit) as ended:
+            main()
+        return ended.value.code, capsys.readouterr().out
+
+    image = await upload(world, b"first", key=None if kind == "without a key" else "a.jpg")
+    await world.work()
+    if kind == "in the trash":
+        await world.images.change(image.id, None, Change(trashed=True))
+    elif kind == "replaced":
+        await upload(world, b"second", key="a.jpg", replaces=image.id)
+        await world.work()
+        assert (await world.images.get(image.id)).former_key == "a.jpg"
+    await world.ports.blobs.delete(Bucket.RAW, image.raw_key)
+
+    code, said = await asyncio.to_thread(verify)
+    assert code == 1
+    if "upload it again" in said:
+        await upload(world, b"first", key=image.key)
+    else:
+        assert kind != "with a key"
+        await asyncio.to_thread(Path(re.search(rf"{image.sha256}\) to (.+)", said)[1]).write_bytes, b"first")
+
+    assert (await asyncio.to_thread(verify))[0] == 0

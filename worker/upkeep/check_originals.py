@@ -1,0 +1,26 @@
+"""Notice that the originals' bucket was deleted. Readiness creates it again, so the store itself seems well."""
+
+from contextlib import suppress
+
+from common.errors import Archived, BlobNotFound, StoreFault
+from common.ports import Ports
+from common.ports.blob_store import Bucket
+
+ROWS, SAMPLE = 100, 10
+ORIGINALS_LOST = "the store lacks the originals of the oldest images: raw-images was deleted or emptied, or this is the wrong store"
+
+
+async def are_originals_lost(ports: Ports) -> bool:
+    """Returns whether the oldest uploads all lack their files. Later uploads don't hide the loss. Raises Unavailable."""
+    rows = await ports.upkeep.scan(None, ROWS)
+    uploads = [row.upload for row in rows if row.is_first and not row.upload.is_copy][:SAMPLE]
+    is_lost = False
+    for upload in uploads:
+        try:
+            with suppress(Archived, StoreFault):
+                await ports.blobs.head(Bucket.RAW, upload.raw_key, 1)
+        except BlobNotFound:
+            is_lost = is_lost or await ports.images.job(upload.id) is not None  # it may be deleted
+        else:
+            return False
+    return is_lost
