@@ -189,7 +189,8 @@ def import_(
     SOURCE may be a product export of Shopify or WooCommerce, or a CSV of your own with the columns url, key and tags. Your CSV's
     other columns become metadata. A bucket is read with your AWS credentials, AWS_REGION and AWS_ENDPOINT_URL.
 
-    If `export` wrote SOURCE, its images get their keys, file names, tags, metadata and focus back.
+    If `export` wrote SOURCE, its images get their keys, file names, tags, metadata and focus back. Stored images whose
+    labels differ are named, and --replace restores the labels of those that have a key.
 
     SOURCE may also be Cloudinary's export, as JSON or, with --cloudinary, as CSV. Its public pictures are imported, and their
     public ids become the image keys.

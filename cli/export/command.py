@@ -10,15 +10,15 @@ import typer
 
 from cli.api_client import Login
 from cli.export.catalog import Catalog
-from cli.export.copy_files import Copying
-from cli.export.destinations import open_destination
-from cli.importing.manifest import MANIFEST, Line, read_manifest
+from cli.export.copy_files import Copying, skipping_bad_name
+from cli.export.destinations import Destination, open_destination
+from cli.importing.manifest import EARLIER, MANIFEST, PENDING, Line, read_manifest, stays_inside
 from cli.importing.report import Tally, progress_bar
 from cli.messages import RequestFailed, WrongUsage
 from cli.running import finishes
 from cli.session import exit_if_incomplete, logged_in, own_account
 from common.config.settings import Settings
-from image_processor_client import AsyncClient, Image, ImageProcessorError
+from image_processor_client import AsyncClient, Image, ImageProcessorError, Refused
 
 LEFT_OUT = "Sources' copies, the trash and earlier versions are left out."
 LISTED_PER_MESSAGE = 10_000
@@ -54,23 +54,61 @@ async def _export(client: AsyncClient, to: str, style: str, selection: Selection
     owner = selection.owner or await own_account(client)
     account = owner or await client.account()
     async with open_destination(to, style) as destination:
-        if manifest := await destination.manifest():
+        if manifest := await destination.read(MANIFEST):
             async for line in read_manifest(manifest):
                 if (line.owner, line.rendition) != (account, selection.rendition):
                     raise WrongUsage(f"{MANIFEST} in {to} is of another account or rendition; export to another folder")
-                catalog.claim(line.path, line)
                 catalog.record(line)
+        await _recall_unlisted(destination, catalog)
         images = client.images(owner=owner, tags=selection.tags, key_prefix=selection.key_prefix, order="oldest", earlier=False)
         async for image in images:
             if not image.get("is_copy"):
-                catalog.select(_line_of(image, selection.rendition))
+                await _select(client, catalog, _line_of(image, selection.rendition))
                 tally.total += 1
                 if tally.total % LISTED_PER_MESSAGE == 0:
                     typer.echo(f"Listed {tally.total:,} images …")
         if not tally.total:
             raise WrongUsage(f"the account {account} has no such images; check --url, --owner and the filters. {LEFT_OUT}")
+        # An exported image may only have left the filters. Then it must keep its line.
+        for line in catalog.selected():
+            for rival in catalog.rivals(line):
+                await _select(client, catalog, await _read_again(client, rival))
+        tally.total = catalog.count_selected()
+        catalog.relabel()
         with progress_bar(tally):
-            await Copying(client, destination, catalog, tally).run()
+            await Copying(client, destination, catalog, tally).run(is_first=not manifest)
+
+
+async def _recall_unlisted(destination: Destination, catalog: Catalog) -> None:
+    """Finds the files that earlier runs wrote, and that the manifest lacks."""
+    if earlier := await destination.read(EARLIER):
+        async for line in read_manifest(earlier):
+            catalog.record_earlier(line)
+    if pending := await destination.read(PENDING):
+        async for line in read_manifest(pending):
+            listed = catalog.file_at(line.path)
+            if (listed and listed.sha256 == line.sha256) or not stays_inside(line.path):
+                continue
+            with skipping_bad_name():
+                if await destination.fingerprint(line.path) and await destination.sha256(line.path) == line.sha256:
+                    (catalog.record if listed else catalog.record_earlier)(line)
+
+
+async def _select(client: AsyncClient, catalog: Catalog, line: Line | None) -> None:
+    """Selects an image. If another was listed with its key, that one has changed since, so it is read again."""
+    while line and (other := catalog.select(line)):
+        line = await _read_again(client, other)
+
+
+async def _read_again(client: AsyncClient, line: Line) -> Line | None:
+    """Returns the image's present line, or None if it was deleted or replaced."""
+    try:
+        image = await client.get(line.id)
+    except Refused as error:
+        if error.status != 404:
+            raise
+        return None
+    return None if image.get("trashed") or (image.get("former_key") and not image["key"]) else _line_of(image, line.rendition)
 
 
 def _line_of(image: Image, rendition: str | None) -> Line:

@@ -13,9 +13,9 @@ from tempfile import TemporaryDirectory
 from uuid import uuid4
 
 from cli.importing.inputs import S3Folder, open_bucket
-from cli.importing.manifest import MANIFEST, follows_link, sha256_of
+from cli.importing.manifest import follows_link, sha256_of
 from cli.messages import WrongUsage
-from common.errors import BlobNotFound
+from common.errors import BlobNotFound, Unavailable
 from common.ports.blob_store import Bucket
 
 SCRATCH = ".image-processor-export"
@@ -26,8 +26,12 @@ class FolderDestination:
     root: Path
     scratch: Path
 
-    async def manifest(self) -> Path | None:
-        return self.root / MANIFEST if (self.root / MANIFEST).exists() else None
+    async def read(self, name: str) -> Path | None:
+        """Returns one of the export's own files, if it exists."""
+        return self.root / name if (self.root / name).exists() else None
+
+    async def remove(self, name: str) -> None:
+        (self.root / name).unlink(missing_ok=True)
 
     async def fingerprint(self, path: str) -> str:
         """Returns a text that changes with the file, or an empty one. Raises OSError if no file can have this path."""
@@ -60,8 +64,17 @@ class BucketDestination:
     folder: S3Folder
     scratch: Path
 
-    async def manifest(self) -> Path | None:
-        return await self.folder.manifest(self.scratch)
+    async def read(self, name: str) -> Path | None:
+        return await self.folder.manifest(self.scratch, name)
+
+    async def remove(self, name: str) -> None:
+        """Empties the file instead if the credentials can't delete, as is usual for backups."""
+        if await self.fingerprint(name) not in ("", "0"):
+            try:
+                await self.folder.blobs.delete(Bucket.RAW, self.folder.prefix + name)
+            except Unavailable:
+                (self.scratch / name).write_bytes(b"")
+                await self.put(name, self.scratch / name, "text/plain")
 
     async def fingerprint(self, path: str) -> str:
         try:

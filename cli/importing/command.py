@@ -9,9 +9,10 @@ import typer
 
 from cli.api_client import Login
 from cli.importing.entry import ImportSource
+from cli.importing.manifest import MANIFEST, NEVER_FINISHED, Exported
 from cli.importing.report import open_report
 from cli.importing.store_files import ImportOptions, Storing
-from cli.messages import RequestFailed, WrongUsage
+from cli.messages import RequestFailed, WrongUsage, printable
 from cli.running import finishes
 from cli.session import EXIT_STOPPED, check_steps, exit_if_incomplete, logged_in, own_account
 from common.config.settings import Settings
@@ -33,6 +34,13 @@ async def run_import(
     """Raises typer.Exit with the exit code, RequestFailed and WrongUsage."""
     async with opening as source:
         total = await _count(source, stop)
+        is_unfinished = isinstance(source, Exported) and source.is_unfinished
+        if not total and is_unfinished:
+            raise RequestFailed(NEVER_FINISHED)
+        if not total:
+            raise WrongUsage(
+                "the source has no files; check it and --exclude. In a bucket, the prefix must be a folder's whole name"
+            )
         async with logged_in(settings, url, login, stop) as client:
             await check_steps(client, options.renditions.values())
             await _check_link(client, options.link)
@@ -47,6 +55,8 @@ async def run_import(
             "--tag, --processing and --rendition don't change images that were there already. "
             "To give them a rendition, use `image-processor renditions update`."
         )
+    if is_done and is_unfinished:
+        raise RequestFailed(NEVER_FINISHED)
     exit_if_incomplete(is_done=is_done, failed=report.counts["failed"])
 
 
@@ -54,13 +64,14 @@ async def _count(source: ImportSource, stop: asyncio.Event) -> int:
     """Reads the source to its end, so a list that can't be read is refused before anything is stored."""
     total = 0
     async with aclosing(source.entries()) as entries:
-        async for _ in entries:
+        async for entry in entries:
+            if not entry.sha256 and entry.address.endswith(f"/{MANIFEST}"):
+                folder = printable(entry.address.removesuffix(f"/{MANIFEST}"))
+                typer.echo(f"Warning: {folder} is an export. To restore its keys and labels, import that folder itself.", err=True)
             total += 1
             await asyncio.sleep(0)
             if stop.is_set():
                 raise typer.Exit(EXIT_STOPPED)
-    if not total:
-        raise WrongUsage("the source has no files; check it and --exclude. In a bucket, the prefix must be a folder's whole name")
     return total
 
 

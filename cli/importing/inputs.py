@@ -15,7 +15,7 @@ import httpx
 from cli.importing.columns import ListOptions
 from cli.importing.downloads import check_size, content, get
 from cli.importing.entry import BadFile, Entry, ImportSource, NoPicture
-from cli.importing.manifest import MANIFEST, Exported
+from cli.importing.manifest import MANIFEST, PENDING, UNFINISHED, Exported
 from cli.importing.url_lists import read_list
 from cli.messages import RequestFailed, WrongUsage
 from cli.push.find_files import find, format_of, is_left_out, is_named_like_a_picture, is_taken, should_send
@@ -51,8 +51,12 @@ async def open_source(
     if given.lower().startswith("s3://"):
         async with open_bucket(given, exclude, max_bytes, opt_ins, settings.s3_addressing_style) as bucket:
             with TemporaryDirectory() as scratch:
-                manifest = await bucket.manifest(Path(scratch))
-                yield Exported(manifest, bucket, bucket.prefix, exclude) if manifest else bucket
+                if await bucket.manifest(Path(scratch)):
+                    for name in (UNFINISHED, PENDING):
+                        await bucket.manifest(Path(scratch), name)
+                    yield Exported(Path(scratch, MANIFEST), bucket, bucket.prefix, exclude)
+                else:
+                    yield bucket
     elif _is_folder(given):
         yield _open_folder(Path(given), exclude, opt_ins)
     else:
@@ -67,7 +71,8 @@ async def open_source(
 
 def _open_folder(path: Path, exclude: Sequence[str], opt_ins: frozenset[str]) -> ImportSource:
     folder = LocalFolder(path, exclude, opt_ins)
-    return Exported(path / MANIFEST, folder, path.resolve(), exclude) if os.path.lexists(path / MANIFEST) else folder
+    export = Exported(path / MANIFEST, folder, path.resolve(), exclude)
+    return export if os.path.lexists(export.manifest) or os.path.lexists(path / UNFINISHED) else folder
 
 
 def _is_folder(given: str) -> bool:
@@ -125,20 +130,20 @@ class S3Folder:
     def prefix(self) -> str:
         return self.folder and f"{self.folder}/"
 
-    async def manifest(self, scratch: Path) -> Path | None:
-        """Downloads an export's manifest into the folder `scratch`, if there is one. Raises RequestFailed."""
+    async def manifest(self, scratch: Path, name: str = MANIFEST) -> Path | None:
+        """Downloads one of an export's own files into the folder `scratch`, if it exists. Raises RequestFailed."""
         try:
-            await self.blobs.fetch(Bucket.RAW, self.prefix + MANIFEST, scratch / MANIFEST)
+            await self.blobs.fetch(Bucket.RAW, self.prefix + name, scratch / name)
         except BlobNotFound:
             return None
         except (Unavailable, OSError, ValueError) as error:
             # Credentials that are limited to a prefix get a 403 for a missing object, so the listing decides.
             async with aclosing(replace(self, exclude=()).entries()) as entries:
                 async for entry in entries:
-                    if entry.key == self.prefix + MANIFEST:
+                    if entry.key == self.prefix + name:
                         raise RequestFailed(f"cannot read s3://{self.bucket}/{entry.key}: {error}") from None
             return None
-        return scratch / MANIFEST
+        return scratch / name
 
     async def entries(self) -> AsyncGenerator[Entry]:
         try:

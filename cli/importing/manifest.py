@@ -5,7 +5,7 @@ import hashlib
 import os
 import sqlite3
 from collections.abc import AsyncGenerator, Sequence
-from contextlib import closing
+from contextlib import aclosing, closing
 from dataclasses import dataclass, replace
 from pathlib import Path, PurePosixPath
 from typing import Any
@@ -17,6 +17,12 @@ from cli.messages import RequestFailed, WrongUsage
 from cli.push.find_files import is_left_out
 
 MANIFEST = "image-processor-export.jsonl"
+# The next two have the manifest's format: files that have left it, and files that a run was about to write.
+EARLIER = "image-processor-export-earlier.jsonl"
+PENDING = "image-processor-export-pending.jsonl"
+# Marks an export until a run reaches its end. It doesn't count if it is empty.
+UNFINISHED = "image-processor-export-unfinished.txt"
+NEVER_FINISHED = "This export never finished, so it may lack images. Run `export` again, and then `import`."
 MAX_LINE_BYTES = 1024 * 1024
 
 
@@ -37,6 +43,10 @@ class Line(BaseModel):
     rendition: str | None = None
     fingerprint: str = ""
 
+    @property
+    def labels(self) -> tuple[object, ...]:
+        return self.key, self.filename, set(self.tags), self.metadata, self.focus
+
 
 async def read_manifest(path: Path) -> AsyncGenerator[Line]:
     """Yields the lines of an export's manifest. Raises WrongUsage and OSError."""
@@ -47,7 +57,7 @@ async def read_manifest(path: Path) -> AsyncGenerator[Line]:
                 if text.strip():
                     yield Line.model_validate_json(text)
             except ValidationError:
-                raise WrongUsage(f"line {number} of {MANIFEST} is damaged; correct or remove that line") from None
+                raise WrongUsage(f"line {number} of {path.name} is damaged; correct or remove that line") from None
 
 
 def stays_inside(path: str) -> bool:
@@ -67,12 +77,19 @@ def sha256_of(path: Path) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Exported:
-    """`files`: the folder or bucket. `root`: the resolved folder, or the prefix in the bucket."""
+    """`files`: the folder or bucket. `root`: the resolved folder, or the prefix in the bucket.
+
+    PENDING and UNFINISHED are beside `manifest`, if the export has them."""
 
     manifest: Path
     files: ImportSource
     root: Path | str
     exclude: Sequence[str]
+
+    @property
+    def is_unfinished(self) -> bool:
+        mark = self.manifest.with_name(UNFINISHED)
+        return mark.is_file() and mark.stat().st_size > 0
 
     async def entries(self) -> AsyncGenerator[Entry]:
         try:
@@ -98,9 +115,21 @@ class Exported:
             raise BadFile("Its path has a symbolic link, which may lead outside the export.")
         elif not (file := self.root / entry.address).is_file():
             raise BadFile("The file is missing. Export it again.")
-        if await asyncio.to_thread(sha256_of, file) != entry.sha256:
-            raise BadFile("The file doesn't match its checksum. Remove it, and export it again.")
+        found = await asyncio.to_thread(sha256_of, file)
+        if found != entry.sha256 and not await self._is_pending(entry, found):
+            raise BadFile(
+                "The file doesn't match its checksum. Keep it, because it may be a newer picture, and run `export` again."
+            )
         return file
+
+    async def _is_pending(self, entry: Entry, sha256: str) -> bool:
+        """Returns whether a stopped run has written these bytes. It overwrites a rendition before it saves the manifest."""
+        if (pending := self.manifest.with_name(PENDING)).is_file():
+            async with aclosing(read_manifest(pending)) as lines:
+                async for line in lines:
+                    if (line.path, line.key or line.path, line.sha256) == (entry.address, entry.key, sha256):
+                        return True
+        return False
 
     async def may_differ(self, entry: Entry, size_bytes: int) -> bool:
         return True

@@ -82,11 +82,7 @@ class Storing:
                 image_id = image["id"]
                 if entry.twins > 1:
                     self._matched_twins.add(image_id)
-                # An upload's form has no focus, and escapes some characters of a file name.
-                if entry.sha256 and not old and image["filename"] != entry.filename:
-                    await self._client.update(image_id, filename=entry.filename)
-                if entry.focus and not image["focus"]:
-                    await self._client.update(image_id, focus=entry.focus)
+                remark = await self._restore_labels(entry, image, is_new=not old) if entry.sha256 else ""
                 if image["status"] != "completed":
                     await self._client.wait(image_id, WAIT_SECONDS)
                 link = await self._client.link(image_id, self._options.link)
@@ -102,7 +98,33 @@ class Storing:
             return FileOutcome("failed", key, image_id, error=reason)
         if old and done == "replaced":
             return FileOutcome(done, key, image_id, link, warning=f"replaced; the old image {old['id']} stays, without a key")
-        return FileOutcome(done, key, image_id, link, warning=entry.warning if done == "imported" else "")
+        return FileOutcome(done, key, image_id, link, warning=entry.warning if done == "imported" else remark)
+
+    async def _restore_labels(self, entry: Entry, image: Image, *, is_new: bool) -> str:
+        """Gives an image the export's labels, if it may. Returns what to tell the user."""
+        tags = list(dict.fromkeys([*(tag for tag in self._options.tags if tag in image["tags"]), *entry.tags]))
+        is_same = {
+            "file name": image["filename"] == entry.filename,
+            "tags": set(image["tags"]) == set(tags),
+            "metadata": image["metadata"] == entry.metadata,
+            "focus": tuple(image["focus"] or ()) == (entry.focus or ()),
+        }
+        differing = ", ".join(name for name, same in is_same.items() if not same)
+        if not differing:
+            return ""
+        # An upload's form has no focus, and escapes some characters of a file name. A run may have stopped before the focus.
+        if is_new or (differing == "focus" and not image["focus"]):
+            await self._client.update(image["id"], filename=entry.filename, focus=entry.focus)
+            return ""
+        if entry.twins or not self._options.replace:
+            advice = "It has no key, so it keeps its own." if entry.twins else "Add --replace to restore them."
+            return f"The labels of the image {image['id']} differ from the export's: {differing}. {advice}"
+        tags, metadata = list(checked_tags(tags)), None if is_same["metadata"] else checked_metadata(entry.metadata)
+        # The service merges metadata, so the fields that differ are removed first.
+        if stale := {name: None for name, value in image["metadata"].items() if entry.metadata.get(name, ...) != value}:
+            await self._client.update(image["id"], metadata=stale)
+        await self._client.update(image["id"], filename=entry.filename, tags=tags, metadata=metadata, focus=entry.focus)
+        return f"restored its {differing}"
 
     async def _holder(self, key: str) -> Image | None:
         try:

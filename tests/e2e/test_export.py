@@ -5,8 +5,11 @@ import json
 from uuid import uuid4
 
 import pytest
+from minio import Minio
 
+from cli.importing.manifest import PENDING, UNFINISHED
 from image_processor_client import AsyncClient, Client
+from tests.conftest import require_services
 from tests.support.commands import run_command
 from tests.support.pictures import photo_jpeg
 
@@ -21,13 +24,14 @@ class Library:
 
     def __init__(self, client, url, folder):
         self.client, self.url, self.out, self.tag = client, url, folder / "out", uuid4().hex
+        self.place = "out"
 
     def add(self, key, content=CAT, processing="none", **more):
         image = self.client.upload(content, key=key, tags=[self.tag], filename="c.jpg", processing=processing, **more)
         return self.client.wait(image["id"])["id"]
 
     def run(self, command, *options, code=0):
-        ended = run_command(command, "out", "--url", self.url, "--tag", self.tag, *options, cwd=self.out.parent)
+        ended = run_command(command, self.place, "--url", self.url, "--tag", self.tag, *options, cwd=self.out.parent)
         assert ended.returncode == code, ended.stderr
         return ended.stdout + ended.stderr
 
@@ -103,7 +107,8 @@ def test_a_half_file_is_not_kept(library, monkeypatch, reason):
     library.add("half")
     monkeypatch.setattr(AsyncClient, "save", save)
     assert reason in library.run("export", code=1)
-    assert [path.name for path in library.out.iterdir()] == [MANIFEST]
+    notes = {PENDING, UNFINISHED} if reason == "No space" else set()
+    assert {path.name for path in library.out.iterdir()} == {MANIFEST, *notes}
 
 
 @pytest.mark.parametrize(("path", "reason"), [("../cat", "outside"), ("link", "outside"), ("dog", "checksum")])
@@ -118,6 +123,71 @@ def test_import_refuses_other_files(library, tmp_path, path, reason):
     manifest.write_text(json.dumps(json.loads(manifest.read_text()) | {"path": path}))
     assert reason in library.run("import", code=1)
     assert not library.empty()
+
+
+def test_import_names_other_labels_and_replace_restores_them(library):
+    ids = [library.add(key, metadata={"by": {"name": "Ann"}}) for key in ("relabelled", "other", None)]
+    library.run("export")
+    for image_id in ids:
+        library.client.update(image_id, tags=[library.tag, "new"], metadata={"by": {"age": 3}, "more": 1}, focus=(0, 1))
+
+    said = library.run("import")
+    assert all(f"{image_id} differ from the export's: tags, metadata, focus" in said for image_id in ids)
+    library.add("other", DOG, replace=True, metadata={"by": "Bob"})
+    library.run("import", "--replace")
+    for key in ("relabelled", "other"):
+        [image] = library.client.images(key=key)
+        assert (image["tags"], image["metadata"], image["focus"]) == ([library.tag], {"by": {"name": "Ann"}}, None)
+    assert "new" in library.client.get(ids[2])["tags"]
+
+
+def test_import_of_the_folder_above_names_the_export(library):
+    library.add("below")
+    library.run("export")
+    library.place = "."
+    assert "out is an export" in library.run("import")
+
+
+@pytest.fixture
+def bucket(settings, monkeypatch):
+    require_services(settings)
+    keys = settings.minio_access_key.get_secret_value(), settings.minio_secret_key.get_secret_value()
+    host, name = settings.minio_endpoint.removeprefix("http://"), uuid4().hex
+    monkeypatch.setenv("AWS_ENDPOINT_URL_S3", f"http://{host}")
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", keys[0])
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", keys[1])
+    monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
+    store = Minio(host, access_key=keys[0], secret_key=keys[1], secure=False)
+    store.make_bucket(name)
+    yield f"s3://{name}/out"
+    for each in store.list_objects(name, recursive=True):
+        store.remove_object(name, each.object_name)
+    store.remove_bucket(name)
+
+
+@pytest.mark.parametrize("place", ["folder", "bucket"])
+def test_only_an_export_that_never_finished_fails_its_import(library, monkeypatch, request, place):
+    async def save(*_, **__):
+        raise OSError(errno.ENOSPC, "No space")
+
+    def export_to_a_full_disk():
+        with monkeypatch.context() as patched:
+            patched.setattr(AsyncClient, "save", save)
+            library.run("export", code=1)
+
+    if place == "bucket":
+        library.place = request.getfixturevalue("bucket")
+    library.add("nightly")
+    export_to_a_full_disk()
+    assert "never finished" in library.run("import", code=1)
+    library.run("export")
+    library.add("nightly", DOG, replace=True)
+    export_to_a_full_disk()
+    library.empty()
+    assert "1 imported" in library.run("import")
+    if place == "folder":
+        (library.out / UNFINISHED).write_text("marked")
+        assert "never finished" in library.run("import", code=1)
 
 
 def test_push_refuses_a_bucket(library):

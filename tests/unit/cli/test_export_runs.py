@@ -1,0 +1,197 @@
+"""Repeated exports of a library that changes, some of which stop halfway."""
+
+import errno
+import hashlib
+import itertools
+import json
+import random
+from contextlib import closing
+
+import httpx
+import pytest
+
+from cli.export.catalog import Catalog
+from cli.export.command import Selection, _export
+from cli.export.destinations import FolderDestination
+from cli.importing.inputs import LocalFolder
+from cli.importing.manifest import EARLIER, MANIFEST, Exported
+from cli.importing.report import Tally
+from image_processor_client import Refused, Unreachable
+
+
+def checksum(content):
+    return hashlib.sha256(content).hexdigest()
+
+
+class Library:
+    """Stands in for the client. An image's tag identifies it in an import."""
+
+    def __init__(self, out):
+        self.out, self.stored, self.numbers = out, {}, itertools.count()
+        self.while_listing, self.rendition = lambda: None, None
+
+    def add(self, key, content=b"cat", tag=None):
+        self.stored = {name: each for name, each in self.stored.items() if not key or each["key"] != key}
+        name = f"id{next(self.numbers):04}"
+        self.stored[name] = {"id": name, "key": key, "content": content, "tags": [tag or name], "filename": "c.png", "owner": "me"}
+        return self.stored[name]
+
+    async def get(self, image_id):
+        if image_id not in self.stored:
+            raise Refused(httpx.Response(404, request=httpx.Request("GET", "http://localhost")))
+        file = {"sha256": checksum(self.stored[image_id]["content"]), "content_type": "image/png"}
+        return self.stored[image_id] | file | {"renditions": {"web": {"processing": "", "result": file}}}
+
+    async def images(self, tags, **_):
+        last = ""
+        while last := min((name for name in self.stored if name > last), default=""):
+            if set(tags) <= set(self.stored[last]["tags"]):
+                yield await self.get(last)
+            self.while_listing()
+
+    async def save(self, image_id, path, *_, **__):
+        image = await self.get(image_id)
+        if image["content"] == b"rotten":
+            raise Unreachable("Check the address")
+        path.write_bytes(image["content"])
+
+    async def usage(self):
+        return {}
+
+    async def export(self, writes=1000, tags=()):
+        """Returns whether all went well. After so many `writes`, nothing more is stored, as if the process had been killed."""
+        put, done, tally = FolderDestination.put, itertools.count(), Tally("copied")
+
+        async def limited(*arguments):
+            if next(done) >= writes:
+                raise OSError(errno.ENOSPC, "No space")
+            return await put(*arguments)
+
+        with pytest.MonkeyPatch.context() as patch, closing(Catalog()) as catalog:
+            patch.setattr(FolderDestination, "put", limited)
+            patch.setattr("os.fsync", lambda _: None)
+            try:
+                await _export(self, str(self.out), "", Selection("me", tags, None, self.rendition), catalog, tally)
+            except* OSError:
+                assert next(done) > writes
+                tally.counts["failed"] += 1
+        return not tally.counts["failed"]
+
+    async def restored(self):
+        """Returns the tag, key and bytes of each image that an import gets."""
+        source = Exported(self.out / MANIFEST, LocalFolder(self.out, ()), self.out, ())
+        return [
+            (each.tags[0], None if each.twins else each.key, (await source.fetch(each, self.out)).read_bytes())
+            async for each in source.entries()
+        ]
+
+    def state(self):
+        return {(each["tags"][0], each["key"], each["content"]) for each in self.stored.values()}
+
+
+@pytest.fixture
+def library(tmp_path):
+    return Library(tmp_path.resolve())
+
+
+def change(library, chance):
+    key, content = chance.choice(["a.png", "b.png", "c.png", "d/e.png", None]), bytes([chance.randrange(5)])
+    image, action = chance.choice(list(library.stored.values())), chance.choice(["add", "move", "delete", "remake"])
+    if action == "delete" and len(library.stored) > 1:
+        del library.stored[image["id"]]
+    elif action == "move" and key:
+        for other in library.stored.values():
+            if other["key"] == key:
+                other["key"] = image["key"] or f"moved/{image['id']}.png"
+        image["key"] = key
+    elif action == "remake" and library.rendition:
+        image["content"] = content
+    else:
+        library.add(key, content)
+
+
+@pytest.mark.parametrize("seed", range(3))
+async def test_stopped_runs_lose_nothing_and_finished_runs_are_exact(library, seed):
+    chance, library.rendition = random.Random(seed), None if seed % 3 else "web"
+    library.add("a.png")
+    assert await library.export()
+    finished, since = set(library.stored), library.state()
+    for _ in range(25):
+        for _ in range(chance.randrange(4)):
+            change(library, chance)
+        since |= library.state()
+        if await library.export(writes=chance.randrange(11)):
+            finished, since = set(library.stored), library.state()
+            assert all((library.out / key).read_bytes() == content for _, key, content in since if key)
+        restored = await library.restored()
+        for name in finished & set(library.stored):
+            [(key, content)] = [each[1:] for each in restored if each[0] == name]
+            assert (name, key) in {each[:2] for each in since}
+            assert (name, content) in {each[::2] for each in since}
+
+
+@pytest.mark.parametrize("writes", range(8))
+async def test_one_version_of_a_replaced_picture_always_imports(library, writes):
+    library.add("a")
+    await library.export()
+    library.add("a", b"dog")
+    await library.export(writes)
+    assert await library.restored() in ([("id0000", "a", b"cat")], [("id0001", "a", b"dog")])
+
+
+async def test_an_image_that_moves_during_the_listing_is_exported(library):
+    def move():
+        if image["key"] == "a":
+            image["key"] = "b"
+            library.add("a", b"dog")
+
+    image, library.while_listing = library.add("a"), move
+    assert await library.export()
+    assert set(await library.restored()) == library.state()
+
+
+@pytest.mark.parametrize("exports_between", [True, False])
+async def test_the_path_of_a_moved_image_gets_the_new_picture(library, exports_between):
+    image = library.add("hero.png")
+    await library.export()
+    image["key"] = "old.png"
+    if exports_between:
+        await library.export()
+    library.add("hero.png", b"dog", "new")
+    assert await library.export(tags=["new"])
+    assert (library.out / "hero.png").read_bytes() == b"dog"
+    assert set(await library.restored()) == library.state()
+
+
+async def test_a_file_that_gives_way_keeps_its_labels(library):
+    for name in ("cat", "dog", "owl"):
+        library.add("a", name.encode(), name)
+        await library.export()
+    lines = map(json.loads, (library.out / EARLIER).read_text().splitlines())
+    assert [(line["tags"], (library.out / line["path"]).read_bytes()) for line in lines] == [(["cat"], b"cat"), (["dog"], b"dog")]
+    assert await library.restored() == [("owl", "a", b"owl")]
+
+
+async def test_restored_images_without_keys_do_not_double(library):
+    for tags in ("xxy", "yxx"):
+        library.stored.clear()
+        for tag in tags:
+            library.add(None, tag=tag)
+        await library.export()
+    assert sorted(tag for tag, *_ in await library.restored()) == ["x", "x", "y"]
+    assert len(list(library.out.rglob("*.png"))) == 3
+
+
+@pytest.mark.parametrize("key", [".git/config", "a/.GIT/config", "CON", "a/nul.png", "c:/x.png"])
+async def test_a_reserved_name_gets_the_fallback(library, key):
+    library.add(key)["filename"] = "aux.png"
+    await library.export()
+    assert json.loads((library.out / MANIFEST).read_text())["path"] == "id0000/_aux.png"
+
+
+async def test_a_download_that_keeps_breaking_off_is_named(library, capsys):
+    library.add("bad", b"rotten")
+    library.add("good")
+    assert not await library.export()
+    assert "bad: Its download keeps breaking off" in capsys.readouterr().err
+    assert await library.restored() == [("id0001", "good", b"cat")]
