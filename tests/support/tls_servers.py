@@ -78,7 +78,18 @@ class TlsServers:
                 shutil.chown(path, "nobody")
         data = str(home / "data")
         made = Process(
-            [*as_postgres, str(programs / "initdb"), "-D", data, "-U", "postgres", f"--pwfile={password}", "--auth=scram-sha-256"],
+            [
+                *as_postgres,
+                str(programs / "initdb"),
+                "-D",
+                data,
+                "-U",
+                "postgres",
+                f"--pwfile={password}",
+                "--auth=scram-sha-256",
+                "--encoding=UTF8",
+                "--locale=C",
+            ],
             {},
             self.folder / "initdb.log",
             program=(),
