@@ -88,7 +88,8 @@ class FakeS3:
             return error("404 Not Found", "NoSuchKey")
         if part := request.headers.get("range"):
             first, last = map(int, part.removeprefix("bytes=").split("-"))
-            return http_response("206 Partial Content", stored.content[first : last + 1])
+            sent = f"bytes {first}-{min(last, len(stored.content) - 1)}/{len(stored.content)}"
+            return http_response(f"206 Partial Content\r\nContent-Range: {sent}", stored.content[first : last + 1])
         checksum = f"\r\n{CHECKSUM}: {stored.checksum}" if stored.checksum and CHECKSUM_MODE in request.headers else ""
         return http_response(f"200 OK{checksum}", stored.content)
 
