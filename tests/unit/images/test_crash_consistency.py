@@ -491,7 +491,8 @@ DEEDS = {
         expire,
         f"keys.finish_replacements upkeep.claim_chore upkeep.now upkeep.scan images.mark_deleted {GONE} upkeep.scan "
         "upkeep.claim_chore upkeep.now upkeep.trashed_before "
-        "upkeep.claim_chore upkeep.forget_deliveries tickets.forget_tickets upkeep.claim_chore upkeep.scan upkeep.claim_chore",
+        "upkeep.claim_chore upkeep.forget_deliveries tickets.forget_tickets "
+        "upkeep.claim_chore upkeep.scan blobs.head upkeep.claim_chore",
     ),
     "empty the trash": Deed(one_in_the_trash, purge, f"upkeep.now upkeep.trashed_before upkeep.purge {GONE} upkeep.trashed_before"),
     "read": Deed(one_that_nobody_has_read, read, "cache.get images.get cache.put"),
@@ -600,7 +601,6 @@ READ_ONLY = {
     *("images.check", "blobs.check", "queue.check", "cache.check", "cache.version"),
     *("upkeep.backlog", "catalog.usage", "catalog.page", "blobs.link", "notifier.subscribe", "upkeep.probe_standby"),
     *(
-        "blobs.head",
         "blobs.upload_link",
         "blobs.upload_origin",
         "catalog.tag_counts",
