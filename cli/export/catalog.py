@@ -53,6 +53,13 @@ class Catalog:
             return list(self._lines(f"{unselected} AND key = ?", line.key))
         return [] if self.file_of(line.id) else list(self._lines(f"{unselected} AND sha256 = ? AND key IS NULL", line.sha256))
 
+    def all_rivals(self) -> Iterator[Line]:
+        """Yields each image once that is among the `rivals` of a selected one."""
+        return self._lines(
+            "files WHERE id NOT IN (SELECT id FROM selected) AND (key IN (SELECT key FROM selected) OR key IS NULL AND "
+            "sha256 IN (SELECT sha256 FROM selected WHERE key IS NULL AND id NOT IN (SELECT id FROM files)))"
+        )
+
     def relabel(self) -> None:
         """Gives all files their images' present keys at once, so that no moved image loses its line. Then reserves their paths."""
         self._db.execute("UPDATE files SET key = NULL WHERE id IN (SELECT id FROM selected)")

@@ -4,6 +4,7 @@ import asyncio
 import sqlite3
 from collections.abc import Sequence
 from contextlib import closing
+from functools import partial
 from typing import NamedTuple
 
 import typer
@@ -18,6 +19,7 @@ from cli.messages import RequestFailed, WrongUsage
 from cli.running import finishes
 from cli.session import exit_if_incomplete, logged_in, own_account
 from common.config.settings import Settings
+from common.runtime.overlap import results_ahead
 from image_processor_client import AsyncClient, Image, ImageProcessorError, Refused
 
 LEFT_OUT = "Sources' copies, the trash and earlier versions are left out."
@@ -70,10 +72,13 @@ async def _export(client: AsyncClient, to: str, style: str, selection: Selection
         if not tally.total:
             raise WrongUsage(f"the account {account} has no such images; check --url, --owner and the filters. {LEFT_OUT}")
         # An exported image may only have left the filters. Then it must keep its line.
-        for line in catalog.selected():
-            for rival in catalog.rivals(line):
-                await _select(client, catalog, await _read_again(client, rival))
-        tally.total = catalog.count_selected()
+        while True:
+            before = catalog.count_selected()
+            async for present in results_ahead(partial(_read_again, client), catalog.all_rivals()):
+                await _select(client, catalog, present)
+            tally.total = catalog.count_selected()
+            if tally.total <= before:  # an image that was added may have a rival of its own
+                break
         catalog.relabel()
         with progress_bar(tally):
             await Copying(client, destination, catalog, tally).run(is_first=not manifest)

@@ -18,7 +18,7 @@ from cli.importing.entry import BadFile
 from cli.importing.manifest import EARLIER, MANIFEST, NEVER_FINISHED, PENDING, UNFINISHED, Line, sha256_of, stays_inside
 from cli.importing.report import Tally
 from cli.push.send_files import HOPELESS_STATUSES, UPLOADS_AT_ONCE
-from common.errors import Unavailable
+from common.errors import Archived, Unavailable
 from image_processor_client import AsyncClient, Refused, Unreachable
 
 SAVE_SECONDS = 30
@@ -87,7 +87,7 @@ class Copying:
             try:
                 if not (status := await stage(line)):
                     continue
-            except (BadFile, Refused, Unreachable) as error:
+            except (Archived, BadFile, Refused, Unreachable) as error:
                 if isinstance(error, Unreachable):
                     # The download of a damaged file breaks off. This raises if the whole service is unavailable.
                     await self.client.usage()
@@ -95,7 +95,7 @@ class Copying:
                     raise
                 self.tally.count("failed", line.key or line.id, _BREAKS_OFF if isinstance(error, Unreachable) else str(error))
             else:
-                is_elsewhere = status == "copied" and line.key and line.path.startswith(line.id)
+                is_elsewhere = line.key and line.path.startswith(line.id)
                 self.tally.count(status, line.key or line.id, f"saved as {line.path}" if is_elsewhere else "")
 
     async def _plan(self, line: Line) -> str:

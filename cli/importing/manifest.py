@@ -118,7 +118,7 @@ class Exported:
         found = await asyncio.to_thread(sha256_of, file)
         if found != entry.sha256 and not await self._is_pending(entry, found):
             raise BadFile(
-                "The file doesn't match its checksum. Keep it, because it may be a newer picture, and run `export` again."
+                "The file doesn't match its checksum. Move it out of the export, in case it is a newer picture, and export again."
             )
         return file
 

@@ -1,6 +1,7 @@
 """Has a result made again when a request finds it lost. Concurrent requests share one start, and then one wait for the worker."""
 
 import asyncio
+import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from contextlib import suppress
 from datetime import timedelta
@@ -10,9 +11,10 @@ from uuid import UUID
 from common.domain.principal import visitors_of
 from common.domain.remake import REPAIR_EVERY
 from common.domain.rendition import FailureCode, Rendition
-from common.errors import FileLost, ResultLost, Unavailable
+from common.errors import BlobNotFound, FileLost, ResultLost, StoreFault, Unavailable
 from common.observability.telemetry import LOST_RESULTS, log
 from common.ports import Ports
+from common.ports.blob_store import Bucket
 from common.ports.status_cache import CACHED_SECONDS
 from common.ports.work_limits import Client, WorkLimits
 from common.runtime.cache import Cache
@@ -25,6 +27,8 @@ from gateway.images.remake_rendition import repair_result
 REMEMBERED_LOSSES = 10_000
 # A request may first meet a replaced result in a cache, and then a lost one.
 MAX_ROUNDS = 2
+# More unreadable results than this mean a degraded store, which remakes would only load further.
+UNREADABLE_PER_MINUTE = 10
 Sent = TypeVar("Sent")
 
 
@@ -45,6 +49,7 @@ class ResultRepairs:
         self._counted: Cache[str, bool] = Cache(REMEMBERED_LOSSES, REPAIR_EVERY.total_seconds())
         self._refusals: Cache[str, tuple[str, str, str]] = Cache(REMEMBERED_LOSSES, CACHED_SECONDS)
         self._damaged: Cache[str, bool] = Cache(REMEMBERED_LOSSES, LONGEST_WAIT_SECONDS)
+        self._unreadable_at: dict[str, float] = {}
 
     async def repair(self, client: Client, account: str, lost: ResultLost, send: Callable[[], Awaitable[Sent]]) -> Sent:
         """Waits for a new result, and then calls `send`, which must look it up in the rows.
@@ -91,11 +96,24 @@ class ResultRepairs:
         is_for_link = loss.account == visitors_of(rendition.owner)
         async with self._limits.changes.slot(loss.account):
             try:
+                await self._check_not_degraded(loss.key)
                 await repair_result(self._ports, rendition, self._stale_after, is_request=True, is_for_link=is_for_link)
             except Unavailable as error:  # each try locks the image's rows
                 self._refusals.put(loss.key, (error.service, error.reason, error.detail))
                 raise
         return rendition.image_id
+
+    async def _check_not_degraded(self, key: str) -> None:
+        """Counts the result if the store fails to read it, and raises that error if there were too many lately."""
+        try:
+            with suppress(BlobNotFound):
+                await self._ports.blobs.head(Bucket.PROCESSED, key, 1)
+        except StoreFault:
+            now = time.monotonic()
+            others = {each: at for each, at in self._unreadable_at.items() if each != key and now - at < 60}
+            if len(others) >= UNREADABLE_PER_MINUTE:
+                raise
+            self._unreadable_at = others | {key: now}
 
     async def _wait_for_end(self, awaited: tuple[UUID, Loss]) -> None:
         image_id, loss = awaited

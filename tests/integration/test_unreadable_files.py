@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import asynccontextmanager
+from datetime import timedelta
 from functools import partial
 from unittest.mock import AsyncMock, Mock
 
@@ -11,10 +12,12 @@ from aiohttp.test_utils import RawTestServer
 
 from common.adapters.files.store import FileBlobStore
 from common.adapters.minio import MinioBlobStore
+from common.domain.processing import parse
 from common.domain.rendition import ImageStatus
 from common.errors import Archived, StoreFault, Unavailable, Unreadable
 from common.ports.blob_store import Bucket
 from common.usecases.read_object import read_object
+from gateway.images.remake_rendition import repair_result
 from tests.contract.scripted_s3 import store_at
 from tests.support.garage import ACCESS_KEY, SECRET_KEY, running_garage
 from tests.support.links import signed
@@ -55,6 +58,12 @@ async def shelf(request, minio, store, tmp_path):
         yield shelf
 
 
+async def stored(shelf, steps):
+    image = await shelf.submit(shelf.upload_of(b"another", processing=parse(steps)))
+    await shelf.work()
+    return await shelf.ports.images.get(image.id)
+
+
 async def first_job(shelf):
     return await shelf.ports.images.job(shelf.image.id)
 
@@ -68,6 +77,26 @@ async def test_result_is_made_again(shelf, way):
     response = await with_worker(shelf, shelf.http.get(path, headers={"Accept": "image/*"}))
 
     assert (response.status_code, response.content, shelf.renderer.calls) == (200, old, 2)
+
+
+async def test_many_unreadable_results_count_as_an_outage(shelf, monkeypatch):
+    monkeypatch.setattr("gateway.images.repair_results.UNREADABLE_PER_MINUTE", 1, raising=False)
+    statuses = []
+    for image in (shelf.image, await stored(shelf, "resize:9")):
+        shelf.rot(Bucket.PROCESSED, (await shelf.ports.images.job(image.id)).result.key)
+        request = shelf.http.get(signed(image.id, image.processing))
+        statuses.append((await (asyncio.wait_for(request, 20) if statuses else with_worker(shelf, request))).status_code)
+
+    assert (statuses, await shelf.waiting()) == ([200, 503], 0)
+
+
+async def test_only_an_operator_replaces_unreadable_hidden_faces(shelf):
+    image = await stored(shelf, "redact:faces")
+    shelf.rot(Bucket.PROCESSED, image.result.key)
+    for is_request in (True, False):
+        await repair_result(shelf.ports, image.first, timedelta(minutes=1), is_request=is_request)
+        await shelf.work()
+        assert ((await shelf.ports.images.job(image.id)).result == image.result) is is_request
 
 
 async def test_damage_late_in_a_result_breaks_one_download(minio, store, tmp_path):

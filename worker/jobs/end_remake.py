@@ -7,7 +7,7 @@ from common.domain.ids import uuid7
 from common.domain.job import Job
 from common.domain.processing import parse
 from common.domain.remake import ImageEdit, end_remake, swap_result
-from common.domain.rendition import Failure, FailureCode, Result
+from common.domain.rendition import Failure, FailureCode, Priority, Result
 from common.errors import BlobNotFound, PictureRefused, RemakePending, RenderInterrupted, StoreFault, Unreadable
 from common.observability.telemetry import PROCESSED, log
 from common.ports import Ports
@@ -70,9 +70,15 @@ async def _announce(ports: Ports, edit: ImageEdit | None, outcome: str) -> bool:
 async def _checked_picture(ports: Ports, job: Job) -> Result | None:
     """Returns the old result if it only seemed lost, and hides faces. A person may have checked that one."""
     if job.remake and job.remake.name is None and job.result and parse(job.work).hides_faces:
-        with suppress(Unreadable):
+        try:
             is_whole = await stored_sha256(ports, Bucket.PROCESSED, job.result.key) == job.result.sha256
             return job.result if is_whole else None
+        except Unreadable as error:
+            # It may come back. A request's repair is urgent, and an operator's isn't.
+            if job.remake.priority is Priority.HIGH:
+                await _delete(ports, {job.result_key})
+                detail = "The picture with hidden faces is unreadable. `image-processor verify --repair` replaces it."
+                raise PictureRefused(FailureCode.ATTEMPTS_EXHAUSTED, detail) from error
     return None
 
 

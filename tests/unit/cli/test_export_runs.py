@@ -139,6 +139,15 @@ async def test_one_version_of_a_replaced_picture_always_imports(library, writes)
     assert await library.restored() in ([("id0000", "a", b"cat")], [("id0001", "a", b"dog")])
 
 
+async def test_every_run_names_a_key_whose_path_has_another_file(library, capsys):
+    library.add("a")
+    await library.export()
+    (library.out / "a").write_bytes(b"")
+    for _ in range(2):
+        await library.export()
+        assert "a: saved as id0000/c.png" in capsys.readouterr().err
+
+
 async def test_an_image_that_moves_during_the_listing_is_exported(library):
     def move():
         if image["key"] == "a":
