@@ -14,7 +14,7 @@ from common.domain.rendition import FailureCode
 from common.errors import PictureRefused, Unavailable
 from common.ports.blob_store import Blob
 from gateway.problems import QUOTED_CHARACTERS
-from tests.support.gateway import ALICE, World, slug
+from tests.support.gateway import ALICE, PICTURE, World, slug
 
 
 async def broken(*_: Any) -> Any:
@@ -165,7 +165,7 @@ async def test_a_response_that_breaks_off_has_no_end(
 
         async def __aexit__(self, *_: object) -> None: ...
 
-    image_id = await world.uploaded()
+    image_id = await world.uploaded(content=PICTURE + bytes(2 << 20))  # a small file is read before the response begins
     monkeypatch.setattr(world.blobs, "open", lambda *_: Opening())
     sent: list[Message] = []
 
