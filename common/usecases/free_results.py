@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from functools import partial
 
 from common.domain.confirmed_reads import confirmed_reads
+from common.domain.freeing import is_repeatable
 from common.domain.processing import parse
 from common.domain.remake import KEEP_RETIRED_FOR
-from common.domain.steps import Text
 from common.errors import InvalidProcessing, Unavailable
 from common.observability.telemetry import log
 from common.ports import Ports
@@ -18,14 +18,12 @@ BATCH = 200
 
 
 async def can_be_made_again(ports: Ports, owner: str, processing: str, *, has_face_models: bool = False) -> bool:
-    """Whether these steps would surely work on a whole original. Hidden faces never count: a person may have checked them."""
+    """Whether these steps would surely work on a whole original."""
     try:
         steps = parse(processing)
     except InvalidProcessing:  # a plugin is gone
         return False
-    # Only the bundled font is known to be on every worker.
-    needs_font = any(isinstance(step, Text) and (step.font or not step.text.isascii()) for step in steps.steps)
-    if needs_font or steps.hides_faces or (steps.needs_faces and not has_face_models):
+    if not is_repeatable(steps, has_face_models=has_face_models):
         return False
     for mark_id in steps.marks:
         if (mark := await find_mark(ports, owner, mark_id)) is None or mark.is_trashed or not await matches_checksum(ports, mark):

@@ -31,7 +31,7 @@ from common.ports.renderer import FACE_MODELS
 from common.usecases.announce import announce, announce_images
 from common.usecases.finish_deletion import is_deleted
 from worker.jobs.capacity import NotBegun
-from worker.jobs.end_remake import complete_remake, fail_remake
+from worker.jobs.end_remake import fail_remake
 
 # The worker sends a failed image's dead letter at once. If the broker hasn't confirmed it after this time, the dispatcher sends it.
 DEAD_LETTER_GRACE = timedelta(seconds=10)
@@ -52,9 +52,6 @@ class ProcessPolicy:
 
 
 async def complete_job(ports: Ports, job: Job, result: Result) -> None:
-    if job.remake:
-        await complete_remake(ports, job, result)
-        return
     if job.is_original_only:
         # Its picture isn't stored. Only the placeholder is worth keeping.
         result = replace(result, key=empty_result_key(job.id), size_bytes=0, sha256=placeholder_mark(is_final=True))

@@ -2,6 +2,7 @@
 
 A claim has a lease and a fence. If the worker dies, the lease ends and dispatch_due.py sends the job again. If it only seemed dead,
 the fence refuses its writes. So a job that is done twice does no harm. end_attempt.py says what an error in an attempt leads to.
+A remake goes the same way until its result is stored. In `_store_and_complete`, it branches off to end_remake.py.
 """
 
 from collections.abc import Callable, Iterator
@@ -24,6 +25,7 @@ from worker.jobs.capacity import Capacity, Claim
 from worker.jobs.claim_job import NO_MESSAGE, claim_job
 from worker.jobs.claimed_image import ClaimedImage
 from worker.jobs.end_attempt import ProcessPolicy, complete_job
+from worker.jobs.end_remake import complete_remake
 from worker.jobs.source_files import SourceFiles
 from worker.renders.serve_call import parse_cached
 
@@ -87,7 +89,7 @@ async def _store_and_complete(ports: Ports, image: ClaimedImage, job: Job, resul
         with stage("put"):
             await ports.blobs.put(Bucket.PROCESSED, result.key, content, result.content_type)
     async with image.completing:
-        await complete_job(ports, job, result)
+        await (complete_remake(ports, job, result) if job.remake else complete_job(ports, job, result))
 
 
 async def _replace_message(ports: Ports, capacity: Capacity, message: JobMessage, claim: Claim) -> None:
