@@ -25,6 +25,7 @@ from tests.support.world import ALICE, RENDITIONS, STALE
 
 pytestmark = pytest.mark.parametrize("images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True)
 OLD, NEW, ALL = "resize:10", "resize:20", Selection()
+REDACTED = "redact:5x5+1+1"
 UPDATE = Update("thumb", parse(NEW), RENDITIONS)
 
 
@@ -145,3 +146,33 @@ async def test_verify_names_an_archived_file_and_leaves_it_alone(world, bucket):
     assert "is archived" in world.lines[0]
     assert "SHA-256" not in "".join(world.lines)
     assert world.results() == before
+
+
+@pytest.mark.parametrize("meanwhile", ["redacted", "removed", "deleted"])
+async def test_update_skips_a_picture_that_changes_while_its_task_waits(world, meanwhile):
+    image, report = await world.stored(), world.report()
+
+    async def pages():
+        tasks = list(replace(UPDATE, only_existing=True)(world.ports, image, report))
+        if meanwhile == "redacted":
+            await world.remake(image, "thumb", REDACTED)
+        elif meanwhile == "removed":
+            await world.apply(Remove("thumb"))
+        else:
+            await delete_image(world.ports, ALICE, image.id)
+        yield tasks
+
+    await world.beside_worker(run_tasks.TaskRunner(world.ports, report).run(pages()))
+
+    assert (report.done, len(report.skipped)) == (0, 1)
+    assert NEW not in [job.work for job in await world.ports.catalog.all_jobs([image.id])]
+
+
+async def test_verify_starts_no_repair_from_a_damaged_original(world):
+    image = await world.stored(None)
+    world.blobs.objects[Bucket.RAW, image.raw_key] = bytes(image.size_bytes)
+    del world.blobs.objects[Bucket.PROCESSED, image.result.key]
+
+    assert await world.verify(repairs=True) == (1, 1)
+    assert await world.images.get(image.id) == image
+    assert "failed" not in "".join(world.lines)

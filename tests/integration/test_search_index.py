@@ -104,3 +104,12 @@ async def test_a_rewritten_file_has_no_trigram_of_a_deleted_image(sqlite_url):
     file = Path(sqlite_url.removeprefix("sqlite:///"))
     rewrite(file)
     assert "京都".encode() not in await asyncio.to_thread(file.read_bytes)
+
+
+async def test_a_word_with_too_many_candidates_finds_all_its_images(sqlite_url, monkeypatch):
+    monkeypatch.setattr(search_index, "SAMPLE", 1)
+    monkeypatch.setattr(search_index, "MAX_CANDIDATES", 2)
+    async with opened(sqlite_url) as store:
+        for _ in range(5):
+            await store.add(image(filename="zebra"), HOUR)
+        assert len(await store.page(ListFilter(words=["zebra"]), before=None, limit=9)) == 5

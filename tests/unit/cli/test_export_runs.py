@@ -16,6 +16,7 @@ from cli.export.destinations import FolderDestination
 from cli.importing.inputs import LocalFolder
 from cli.importing.manifest import EARLIER, MANIFEST, Exported
 from cli.importing.report import Tally
+from cli.messages import WrongUsage
 from image_processor_client import Refused, Unreachable
 
 
@@ -204,3 +205,23 @@ async def test_a_download_that_keeps_breaking_off_is_named(library, capsys):
     assert not await library.export()
     assert "bad: Its download keeps breaking off" in capsys.readouterr().err
     assert await library.restored() == [("id0001", "good", b"cat")]
+
+
+async def test_an_edited_rendition_is_not_overwritten(library):
+    library.rendition = "web"
+    image = library.add("a.png")
+    await library.export()
+    (library.out / "a.png").write_bytes(b"edited")
+    image["content"] = b"remade"
+
+    assert await library.export()
+    assert (library.out / "a.png").read_bytes() == b"edited"
+
+
+@pytest.mark.parametrize(("owner", "rendition"), [("other", None), ("me", "web")])
+async def test_the_folder_of_another_export_is_refused(library, owner, rendition):
+    library.add("a.png")
+    await library.export()
+
+    with closing(Catalog()) as catalog, pytest.raises(WrongUsage, match="another account or rendition"):
+        await _export(library, str(library.out), "", Selection(owner, (), None, rendition), catalog, Tally("copied"))
