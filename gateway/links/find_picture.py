@@ -33,6 +33,7 @@ from gateway.images.add_rendition import RenditionPolicy, add_rendition, further
 from gateway.images.copy_files import keep_original
 from gateway.images.legacy_variants import owners_rendition
 from gateway.links.auto_format import Choice, is_photo, link_choices
+from gateway.links.retry_picture import retry_picture
 
 CACHE_BYTES = 64 * 1024 * 1024
 # The maximum that a cache entry takes beside the picture's bytes.
@@ -97,7 +98,7 @@ class LinkedPictures:
         for option in better:
             with suppress(InvalidProcessing):
                 picture = await self._final_picture(client, (link.image_id, option))
-                if (failure := picture.rendition.failure) is None or failure.code is not FailureCode.SOURCE_MISSING:
+                if not _lacked_file(picture.rendition):
                     return picture
         return await self._final_picture(client, (link.image_id, last))
 
@@ -133,6 +134,10 @@ class LinkedPictures:
             steps = parse(stale.rendition.processing, keeps_unknown=True) if stale else await self._choose(image_id, steps)
         async with self._limits.reads.slot(VISITORS):
             rendition = await owners_rendition(self._ports, image_id, steps.canonical)
+        # A named rendition is its owner's to retry.
+        if rendition and rendition.asked_by is AskedBy.LINK and _lacked_file(rendition):
+            async with self._limits.changes.slot(visitors_of(rendition.owner)):
+                rendition = await retry_picture(self._ports, rendition.id, self._policy) or rendition
         return replace(await self._with_body(rendition or await self._add(await self._upload(image_id), steps), stale), key=key)
 
     async def _add(self, upload: Upload, steps: Processing) -> Rendition:
@@ -189,3 +194,7 @@ class LinkedPictures:
         upload = await self._upload(image_id)
         async with self._limits.transfers.slot(visitors_of(upload.owner)):
             return choice.for_photo if await is_photo(self._ports, upload) else choice.usual
+
+
+def _lacked_file(rendition: Rendition) -> bool:
+    return rendition.failure is not None and rendition.failure.code is FailureCode.SOURCE_MISSING
