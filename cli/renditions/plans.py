@@ -6,14 +6,12 @@ from datetime import datetime
 from functools import partial
 
 from cli.renditions.report import Groups, Report
-from cli.renditions.run_tasks import Task, TaskRunner, in_background
+from cli.renditions.run_tasks import Overtaken, Task, TaskRunner, in_background
 from cli.renditions.selection import Selection
 from common.domain.image import Image, Priority
 from common.domain.processing import Processing, parse
 from common.domain.rendition import Rendition
-from common.domain.step_arguments import POSITIONS
-from common.domain.steps import Crop, Redact, Resize, Text
-from common.errors import ImageNotFound
+from common.domain.step_losses import loss_from, next_steps
 from common.ports import Ports
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.remake_rendition import free_rendition, remake_rendition
@@ -34,9 +32,9 @@ class Update:
         old, wanted = image.named().get(self.name), self.steps.canonical
         if old is None and self.only_existing:
             report.skipped.add("the image doesn't have this name")
-        elif old and old.result and old.processing == _next_steps(old, self.name) == wanted:
+        elif old and old.result and old.processing == next_steps(old, self.name) == wanted:
             report.unchanged += 1
-        elif risk := self._risk(image, old):
+        elif not self.force and (risk := loss_from(image, self.name, self.steps)):
             _skip(report, image, self.name, risk)
         else:
             yield Task(image=image, old=old, name=self.name, processing=wanted, start=partial(self._start, ports, image))
@@ -45,22 +43,10 @@ class Update:
         """Reads the image again, because its owner may have redacted the picture while the task waited."""
         image = await ports.images.get(planned.id)
         old = image.named().get(self.name) if image else None
-        if image is None or self._risk(image, old) or (old is None and self.only_existing):
-            raise ImageNotFound
-        if old is None or old.failure or _next_steps(old, self.name) != self.steps.canonical:
+        if image is None or (not self.force and loss_from(image, self.name, self.steps)) or (old is None and self.only_existing):
+            raise Overtaken
+        if old is None or old.failure or next_steps(old, self.name) != self.steps.canonical:
             await remake_rendition(ports, image, self.name, self.steps, Priority.LOW, self.policy)
-
-    def _risk(self, image: Image, old: Rendition | None) -> str | None:
-        if old is None and not self.force and any(_redacts(each.processing) for each in image.renditions):
-            return "another rendition has a redact step"
-        if self.force or old is None or (text := _next_steps(old, self.name)) == self.steps.canonical:
-            return None
-        steps = parse(text, keeps_unknown=True)
-        if _redacts(text):
-            return "it has a redact step"
-        if _is_marked(steps) and not _is_marked(self.steps):
-            return "it would lose its watermark"
-        return "it would lose its own crop" if _own_crops(steps) - _own_crops(self.steps) else None
 
 
 @dataclass(frozen=True)
@@ -81,7 +67,7 @@ class RemakeAll:
                 _skip(report, image, name, "it has redact:faces")
             else:
                 start = partial(self._start, ports, image, name, old)
-                yield Task(image=image, old=old, name=name, processing=_next_steps(old, name), start=start)
+                yield Task(image=image, old=old, name=name, processing=next_steps(old, name), start=start)
 
     async def _start(self, ports: Ports, planned: Image, name: str, old: Rendition) -> None:
         """Reads the image again, so that it doesn't undo new steps that were requested while the task waited."""
@@ -126,26 +112,6 @@ async def carry_out(ports: Ports, plan: Plan, selection: Selection, report: Repo
 async def _tasks(ports: Ports, plan: Plan, selection: Selection, report: Report) -> AsyncIterator[list[Task]]:
     async for page in selection.used_pages(ports, report.retry):
         yield [task for image in page for task in plan(ports, image, report)]
-
-
-def _next_steps(rendition: Rendition, name: str) -> str:
-    return rendition.remake.processing if rendition.remake and rendition.is_remaking(name) else rendition.processing
-
-
-def _redacts(processing: str) -> bool:
-    steps = parse(processing, keeps_unknown=True)
-    return steps.hides_faces or any(isinstance(step, Redact) for step in steps.steps)
-
-
-def _is_marked(steps: Processing) -> bool:
-    return bool(steps.marks) or any(isinstance(step, Text) for step in steps.steps)
-
-
-def _own_crops(steps: Processing) -> set[object]:
-    """Returns the areas and points that were chosen for one picture. A position such as `top` suits any."""
-    resizes = [step for step in steps.steps if isinstance(step, Resize) and step.focus]
-    points = [(step.focus, step.zoom) for step in resizes if step.zoom or step.focus not in POSITIONS.values()]
-    return {*points, *(step for step in steps.steps if isinstance(step, Crop))}
 
 
 def _skip(report: Report, image: Image, name: str, risk: str) -> None:

@@ -42,6 +42,10 @@ MAX_FIRST_FAILURES = 100
 OVERTAKEN = "it was changed or deleted meanwhile"
 
 
+class Overtaken(Exception):
+    """A task's image has changed since it was planned, so the task is skipped."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Task:
     """The work on one picture. After `start`, a worker makes it with `processing`. Without that, `start` returns the freed bytes.
@@ -118,8 +122,8 @@ class TaskRunner:
             freed_bytes = await self._report.retry(lambda: read_object(self._ports.blobs, Bucket.RAW, task.start))
         except (NotMigrated, WrongConfiguration):
             raise
-        except ImageProcessorError as error:
-            if isinstance(error, ImageNotFound) and not isinstance(error, FileLost):
+        except (ImageProcessorError, Overtaken) as error:
+            if isinstance(error, Overtaken) or (isinstance(error, ImageNotFound) and not isinstance(error, FileLost)):
                 self._report.skipped.add(OVERTAKEN)
             else:
                 detail = OUT_OF_REACH if isinstance(error, OriginFailed) or error.detail == NO_SOURCE else error.detail
