@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0044, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0045, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns, and common/domain/sentinels.py the values with a second meaning.
 
 CREATE TABLE api_keys (
@@ -206,6 +206,7 @@ CREATE TABLE images (
     remake_is_for_link boolean,
     remade_at timestamp with time zone,
     repair_asked_at timestamp with time zone,
+    remake_reserved_bytes bigint,
     CONSTRAINT images_counts CHECK (fence >= 0 AND attempts >= 0 AND outages >= 0 AND deaths >= 0 AND version >= 1),
     CONSTRAINT images_deleted_is_due CHECK (due_at IS NOT NULL OR NOT deleted),
     CONSTRAINT images_failure CHECK ((status = 'failed'::text) = (failure_code IS NOT NULL)),
@@ -561,6 +562,21 @@ FROM levels CROSS JOIN (SELECT 0 AS is_own UNION ALL SELECT 1) AS twice
 ) AS removed)) AND image_id = OLD.id;
  RETURN NULL; END $function$;
 
+CREATE OR REPLACE FUNCTION public.images_reserved_added()
+ RETURNS trigger
+ LANGUAGE plpgsql
+AS $function$ BEGIN INSERT INTO total_changes (owner, tag, images, jobs, size_bytes) SELECT NEW.owner, '', 0, 0, 1 * NEW.remake_reserved_bytes WHERE (NEW.remake_reserved_bytes > 0 AND NEW.remake_status IS NOT NULL AND NOT NEW.deleted); RETURN NULL; END $function$;
+
+CREATE OR REPLACE FUNCTION public.images_reserved_changed()
+ RETURNS trigger
+ LANGUAGE plpgsql
+AS $function$ BEGIN INSERT INTO total_changes (owner, tag, images, jobs, size_bytes) SELECT NEW.owner, '', 0, 0, 1 * NEW.remake_reserved_bytes WHERE (NEW.remake_reserved_bytes > 0 AND NEW.remake_status IS NOT NULL AND NOT NEW.deleted) UNION ALL SELECT OLD.owner, '', 0, 0, -1 * OLD.remake_reserved_bytes WHERE (OLD.remake_reserved_bytes > 0 AND OLD.remake_status IS NOT NULL AND NOT OLD.deleted); RETURN NULL; END $function$;
+
+CREATE OR REPLACE FUNCTION public.images_reserved_removed()
+ RETURNS trigger
+ LANGUAGE plpgsql
+AS $function$ BEGIN INSERT INTO total_changes (owner, tag, images, jobs, size_bytes) SELECT OLD.owner, '', 0, 0, -1 * OLD.remake_reserved_bytes WHERE (OLD.remake_reserved_bytes > 0 AND OLD.remake_status IS NOT NULL AND NOT OLD.deleted); RETURN NULL; END $function$;
+
 CREATE OR REPLACE FUNCTION public.images_tags_added()
  RETURNS trigger
  LANGUAGE plpgsql
@@ -693,6 +709,12 @@ CREATE TRIGGER images_folders_added AFTER INSERT ON images FOR EACH ROW WHEN (ne
 CREATE TRIGGER images_folders_changed AFTER UPDATE OF key, deleted ON images FOR EACH ROW WHEN (old.key IS NOT NULL OR new.key IS NOT NULL) EXECUTE FUNCTION images_folders_changed();
 
 CREATE TRIGGER images_folders_removed AFTER DELETE ON images FOR EACH ROW WHEN (old.key IS NOT NULL AND NOT old.deleted) EXECUTE FUNCTION images_folders_removed();
+
+CREATE TRIGGER images_reserved_added AFTER INSERT ON images FOR EACH ROW WHEN (new.remake_reserved_bytes > 0 AND new.remake_status IS NOT NULL AND NOT new.deleted) EXECUTE FUNCTION images_reserved_added();
+
+CREATE TRIGGER images_reserved_changed AFTER UPDATE OF owner, deleted, remake_status, remake_reserved_bytes ON images FOR EACH ROW WHEN (new.remake_reserved_bytes > 0 AND new.remake_status IS NOT NULL AND NOT new.deleted OR old.remake_reserved_bytes > 0 AND old.remake_status IS NOT NULL AND NOT old.deleted) EXECUTE FUNCTION images_reserved_changed();
+
+CREATE TRIGGER images_reserved_removed AFTER DELETE ON images FOR EACH ROW WHEN (old.remake_reserved_bytes > 0 AND old.remake_status IS NOT NULL AND NOT old.deleted) EXECUTE FUNCTION images_reserved_removed();
 
 CREATE TRIGGER images_tags_added AFTER INSERT ON images FOR EACH ROW WHEN (new.tags IS NOT NULL) EXECUTE FUNCTION images_tags_added();
 

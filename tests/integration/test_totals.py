@@ -39,7 +39,7 @@ async def url(request, tmp_path, settings):
         yield url
 
 
-async def write_at_random(store, seed):
+async def write_at_random(store, seed, *, reserves=True):
     random, ids = Random(seed), []
     for _ in range(12):
         async with store.transaction() as connection:
@@ -54,6 +54,8 @@ async def write_at_random(store, seed):
                     "trashed_at": random.choice([None, None, NOW]),
                     "tags": json.dumps(random.sample(["a", "b", "é", "f", f"c{random.randrange(30)}"], random.randrange(4))),
                 }
+                if reserves:
+                    values |= {"remake_status": random.choice([None, "queued"]), "remake_reserved_bytes": random.randrange(2**33)}
                 if (chance := random.random()) < 0.3 or not ids:
                     row = new_row(job(owner=random.choice(OWNERS))) | values | {"due_at": NOW}
                     ids.append(row["id"])
@@ -74,13 +76,14 @@ async def assert_exact(store):
         if owner:
             charged = [row for row in rows if not row.by_source or row.asked_by == "name"]
             size = sum((0 if row.upload_id else row.size_bytes) + (row.result_size_bytes or 0) for row in charged)
+            size += sum(row.remake_reserved_bytes or 0 for row in rows if row.remake_status)
             images = sum(not row.upload_id for row in rows)
             assert await store.usage(owner) == Usage.of(images=images, renditions=len(charged), picture_bytes=size)
 
 
 async def test_totals_equal_the_sums_after_random_writes_and_go_with_an_erasure(url):
     async with opened(url) as store:
-        await write_at_random(store, 0)
+        await write_at_random(store, 0, reserves=False)
     await asyncio.to_thread(upgrade, url)
     async with opened(url, 4) as store:
         for seeds in ([1], [2, 3, 4, 5], [6]):

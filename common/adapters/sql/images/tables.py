@@ -104,6 +104,7 @@ class ImageRow(SQLModel, table=True):
     remake_failure_code: str | None = Field(sa_type=Text)
     remake_failure_detail: str | None = Field(sa_type=Text)
     remake_is_for_link: bool | None
+    remake_reserved_bytes: int | None = Field(sa_type=BigInteger)
     remade_at: datetime | None = Field(sa_type=UtcDateTime)
     repair_asked_at: datetime | None = Field(sa_type=UtcDateTime)
 
