@@ -179,7 +179,14 @@ async def _consume(
 ) -> None:
     lease = timedelta(seconds=settings.lease_seconds)
     stale_after = timedelta(seconds=settings.stale_seconds)
-    policy = ProcessPolicy(lease=lease, retry=retry_policy(settings), database_timeout=lease, stale_after=stale_after)
+    policy = ProcessPolicy(
+        lease=lease,
+        retry=retry_policy(settings),
+        database_timeout=lease,
+        stale_after=stale_after,
+        limits=settings.limits,
+        render_seconds=settings.render_seconds,
+    )
 
     async def handle(message: JobMessage, on_claim: Callable[[], None]) -> None:
         await process_job(ports, renderer, policy, message, capacity, marks, on_claim)

@@ -1,11 +1,46 @@
 """Which pictures may be freed: only those that a link could have made again. In doubt, a picture stays."""
 
-from common.domain.processing import Processing
+from typing import Protocol
+
+from common.domain.cost import check_cost
+from common.domain.image import Upload
+from common.domain.processing import parse
+from common.domain.rendition import Rendition
+from common.domain.size_limits import check_size
 from common.domain.steps import Text
+from common.errors import InvalidProcessing
+from common.formats import Format, Limits
 
 
-def is_repeatable(steps: Processing, *, has_face_models: bool) -> bool:
-    """Whether every worker can carry out these steps. Hidden faces never count: a person may have checked them."""
+class RenderLimits(Protocol):
+    @property
+    def limits(self) -> Limits: ...
+    @property
+    def render_seconds(self) -> float: ...
+
+
+def may_be_freed(processing: str, successor: str | None, *, has_face_models: bool) -> bool:
+    """Whether a picture's steps allow freeing it. `successor`: the steps that its name gets, or None if the name is removed.
+
+    Hidden faces stay, because a person may have checked them. So does a dropped watermark: people delete the old logo next."""
+    try:
+        steps, marks_in_use = parse(processing), parse(successor).marks if successor else ()
+    except InvalidProcessing:  # a plugin is gone
+        return False
     # Only the bundled font is known to be on every worker.
     needs_font = any(isinstance(step, Text) and (step.font or not step.text.isascii()) for step in steps.steps)
-    return not (needs_font or steps.hides_faces or (steps.needs_faces and not has_face_models))
+    drops_mark = any(mark_id not in marks_in_use for mark_id in steps.marks)
+    return not (needs_font or drops_mark or steps.hides_faces or (steps.needs_faces and not has_face_models))
+
+
+def is_within_limits(upload: Upload, picture: Rendition, today: RenderLimits) -> bool:
+    """Whether a worker would still read this original and make this picture. The limits may have been lowered since."""
+    kind, size, frames, limits = Format(upload.content_type), (upload.width, upload.height), max(1, upload.frames), today.limits
+    try:
+        check_size(parse(picture.processing), kind, size, frames, limits)
+        check_cost(parse(picture.processing), kind, size, frames, today.render_seconds)
+    except InvalidProcessing:
+        return False
+    pixels = 0 if kind.is_drawn else upload.width * upload.height
+    is_readable = pixels <= limits.pixels and frames <= limits.frames and pixels * frames <= limits.total_pixels
+    return is_readable and (picture.result is None or picture.result.size_bytes <= limits.result_bytes)

@@ -2,9 +2,10 @@
 
 from collections.abc import Sequence
 from functools import partial
+from uuid import UUID
 
 from common.domain.confirmed_reads import confirmed_reads
-from common.domain.freeing import is_repeatable
+from common.domain.freeing import may_be_freed
 from common.domain.processing import parse
 from common.domain.remake import KEEP_RETIRED_FOR
 from common.errors import InvalidProcessing, Unavailable
@@ -23,7 +24,7 @@ async def can_be_made_again(ports: Ports, owner: str, processing: str, *, has_fa
         steps = parse(processing)
     except InvalidProcessing:  # a plugin is gone
         return False
-    if not is_repeatable(steps, has_face_models=has_face_models):
+    if not may_be_freed(processing, processing, has_face_models=has_face_models):
         return False
     for mark_id in steps.marks:
         if (mark := await find_mark(ports, owner, mark_id)) is None or mark.is_trashed or not await matches_checksum(ports, mark):
@@ -32,8 +33,17 @@ async def can_be_made_again(ports: Ports, owner: str, processing: str, *, has_fa
 
 
 async def delete_retired(ports: Ports, keys: Sequence[str]) -> None:
+    await overlap(partial(_delete_leftovers, ports), list({UUID(key.partition("/")[0]) for key in keys}))
     await overlap(partial(ports.blobs.delete, Bucket.PROCESSED), keys)
     await ports.remakes.forget_retired(keys)
+
+
+async def _delete_leftovers(ports: Ports, job_id: UUID) -> None:
+    """Deletes the files of a freed job's killed attempts, to which only its retired keys still lead."""
+    if await ports.images.job(job_id) is None:
+        stored = {key async for key in ports.blobs.keys(Bucket.PROCESSED, str(job_id))}
+        for key in stored - await ports.remakes.retired(stored):
+            await ports.blobs.delete(Bucket.PROCESSED, key)
 
 
 async def delete_expired_results(ports: Ports) -> None:

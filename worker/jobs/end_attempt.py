@@ -6,7 +6,7 @@ Another worker may have claimed the job meanwhile. Then the fence refuses all of
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 
 from common.domain.job import Job, RetryPolicy
@@ -23,6 +23,7 @@ from common.errors import (
     Unavailable,
     Unreadable,
 )
+from common.formats import Limits
 from common.observability.telemetry import ATTEMPTS, DEAD_LETTERS, PROCESSED, PROGRAM_ERROR, RETRIES, TURNAROUND_SECONDS, log, stage
 from common.ports import Ports
 from common.ports.blob_store import Bucket
@@ -43,12 +44,15 @@ STORE_AGAIN_SECONDS = 1.0
 class ProcessPolicy:
     """`database_timeout`: how long a worker waits for an unavailable database, to record that an outage ended its attempt.
     Otherwise the image would wait until the lease ends, and the attempt would count as a crash.
-    `stale_after`: how long an image waits in the queue before its message may be lost."""
+    `stale_after`: how long an image waits in the queue before its message may be lost.
+    `limits` and `render_seconds`: the renderer's. A remake frees no picture that they would refuse."""
 
     lease: timedelta
     retry: RetryPolicy
     stale_after: timedelta
     database_timeout: timedelta = timedelta(0)
+    limits: Limits = field(default_factory=Limits)
+    render_seconds: float = 30
 
 
 async def complete_job(ports: Ports, job: Job, result: Result) -> None:
