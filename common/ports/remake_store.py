@@ -1,11 +1,11 @@
-"""The port through which renditions are remade and freed. common/domain/remake.py has the decisions."""
+"""The port through which renditions are remade and removed. image_edit.py and remake.py in common/domain have the decisions."""
 
 from collections.abc import Callable, Collection
 from datetime import timedelta
 from typing import Protocol
 from uuid import UUID
 
-from common.domain.remake import ImageEdit
+from common.domain.image_edit import ImageEdit
 
 
 class RemakeStore(Protocol):
@@ -15,6 +15,7 @@ class RemakeStore(Protocol):
         """Locks the image's jobs, lets `decide` change them, and stores them, their events and retired results at once.
 
         The `queued` job gets a turn, and is due after `due_in`. A copy stays pinned. Returns None if the image is gone.
+        A `deleted` job counts for no limit, and is due after DELETION_GRACE.
         `decide` may run in another thread, and more than once. If it raises an error, nothing changes."""
 
     async def retired(self, keys: Collection[str]) -> set[str]:

@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 from typing import Protocol
 from uuid import UUID
 
-from common.domain.image import Image, Upload
+from common.domain.image import Upload
 from common.domain.job import Job
 from common.domain.rendition import Rendition
 
@@ -24,7 +24,7 @@ class RenditionStore(Protocol):
         max_renditions: int,
         max_stored_bytes: int | None = None,
     ) -> Job | None:
-        """Stores a further rendition of an upload, and gives it the name, if any. Returns its job.
+        """Stores a further rendition of an upload, and gives it the name, if any, through `give_name`. Returns its job.
 
         If the upload has a rendition with the same processing already, this returns that one. If it is asked for by name and
         `may_be_retried`, it is first queued as by `JobStore.retry_failed`. Returns None if the upload is gone, or is trashed
@@ -40,14 +40,6 @@ class RenditionStore(Protocol):
         """Queues those of the upload's jobs in `expected_bytes` that `may_be_retried`, and returns them.
 
         Queues none if the upload is gone or trashed. Raises QuotaExceeded unless all fit."""
-
-    async def remove_name(self, image_id: UUID, name: str, kept: str | None = None) -> Image | None:
-        """Removes a rendition's name, and returns the image, with a higher version. Writes no event.
-
-        Unless another name has the rendition, its job is marked as deleted in any state, and is due after DELETION_GRACE. It
-        counts for no limit from then on, and its processing can be added again at once. But if it has a result and the
-        processing `kept`, it stays as if a link had asked for it. A copy stays pinned.
-        Returns None if the image is gone or trashed, or lacks the name. Raises RenditionOfUpload if the upload asked for it."""
 
     async def rendition(self, image_id: UUID, processing: str) -> Rendition | None:
         """Returns an image's rendition with this canonical processing. Returns None while the image is in the trash."""

@@ -12,6 +12,7 @@ Two things may remain for a moment:
 from datetime import UTC, datetime
 from uuid import UUID
 
+from common.domain.image_edit import delete_name
 from common.domain.job import image_of
 from common.domain.principal import Principal
 from common.domain.processing import parse
@@ -75,6 +76,6 @@ async def delete_rendition(ports: Ports, image_id: UUID, name: str) -> None:
             await check_marks(ports, image.owner, [parse(processing, keeps_unknown=True)])
         except InvalidProcessing:
             kept = processing
-    if (changed := await ports.renditions.remove_name(image_id, name, kept)) is None:
+    if (edit := await ports.remakes.edit(image_id, lambda edit: delete_name(edit, name, kept))) is None:
         raise NoSuchRendition
-    await announce_images(ports, [changed])
+    await announce_images(ports, [edit.image])

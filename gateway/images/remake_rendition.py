@@ -6,8 +6,9 @@ from functools import partial
 from uuid import UUID
 
 from common.domain.image import Priority, Upload
+from common.domain.image_edit import ImageEdit, remove_name
 from common.domain.processing import Processing, parse
-from common.domain.remake import ImageEdit, remove_name, request_remake, request_repair
+from common.domain.remake import request_remake, request_repair
 from common.domain.rendition import AskedBy, Rendition
 from common.errors import Archived, FileLost, ImageNotFound, NoSuchRendition, QuotaExceeded, Unreadable
 from common.ports import Ports

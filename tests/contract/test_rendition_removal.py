@@ -1,12 +1,14 @@
 """What the stores promise when a rendition's name is removed, of every adapter and the fake."""
 
 import asyncio
+from contextlib import suppress
 
 import pytest
 
 from common.domain.ids import uuid7
+from common.domain.image_edit import delete_name
 from common.domain.rendition import AskedBy
-from common.errors import RenditionOfUpload, TooManyRenditions
+from common.errors import NoSuchRendition, RenditionOfUpload, TooManyRenditions
 from tests.contract.keyed_images import COPY, new
 from tests.support.builders import rendition_of, several
 from tests.support.image_stores import HOUR, RESULT, completed
@@ -14,6 +16,12 @@ from tests.support.image_stores import HOUR, RESULT, completed
 
 async def named(images, upload, name, processing, room=10):
     return await images.add_rendition(rendition_of(upload, processing, asked_by=AskedBy.NAME), name, HOUR, room)
+
+
+async def removed(images, image_id, name, kept=None):
+    with suppress(NoSuchRendition):
+        edit = await images.edit(image_id, lambda edit: delete_name(edit, name, kept))
+        return edit and edit.image
 
 
 async def made(images, upload, name, processing):
@@ -30,7 +38,7 @@ async def test_bytes_and_room_are_freed_and_the_version_grows(images):
     with pytest.raises(TooManyRenditions):
         await named(images, upload, "other", "resize:8", room=2)
 
-    after = await images.remove_name(upload.id, "thumb")
+    after = await removed(images, upload.id, "thumb")
 
     assert after == await images.get(upload.id)
     assert (list(after.named()), len(after.renditions)) == (["default"], 1)
@@ -45,7 +53,7 @@ async def test_a_running_job_can_no_longer_complete(images):
     upload = await completed(images)
     held = await images.claim((await named(images, upload, "thumb", "resize:7")).id, HOUR)
 
-    after = await images.remove_name(upload.id, "thumb")
+    after = await removed(images, upload.id, "thumb")
 
     assert await images.complete(held.id, held.fence, RESULT) is None
     assert await images.get(upload.id) == after
@@ -57,8 +65,8 @@ async def test_a_picture_stays_while_another_name_has_it(images):
     await named(images, upload, "two", "resize:7")
     await named(images, upload, "alias", upload.processing)
 
-    await images.remove_name(upload.id, "alias")
-    after = await images.remove_name(upload.id, "one")
+    await removed(images, upload.id, "alias")
+    after = await removed(images, upload.id, "one")
 
     assert {name: each.id for name, each in after.named().items()} == {"default": upload.id, "two": job.id}
 
@@ -68,7 +76,7 @@ async def test_a_kept_picture_stays_for_links_and_can_be_named_again(images):
     job = await made(images, upload, "thumb", "resize:7")
     before = await images.get(upload.id)
 
-    after = await images.remove_name(upload.id, "thumb", kept="resize:7")
+    after = await removed(images, upload.id, "thumb", kept="resize:7")
 
     assert (len(after.renditions), after.version > before.version) == (1, True)
     assert (await images.rendition(upload.id, "resize:7")).result == RESULT
@@ -82,15 +90,15 @@ async def test_the_uploads_names_stay_even_if_they_mean_another_picture(images):
 
     for name in "ab":
         with pytest.raises(RenditionOfUpload):
-            await images.remove_name(upload.id, name)
-    assert await images.remove_name(upload.id, "c") is await images.remove_name(uuid7(), "a") is None
+            await removed(images, upload.id, name)
+    assert await removed(images, upload.id, "c") is await removed(images, uuid7(), "a") is None
 
 
 async def test_of_concurrent_removals_one_succeeds(images):
     upload = await completed(images)
     await made(images, upload, "thumb", "resize:7")
 
-    results = await asyncio.gather(*(images.remove_name(upload.id, "thumb") for _ in range(4)))
+    results = await asyncio.gather(*(removed(images, upload.id, "thumb") for _ in range(4)))
 
     assert sum(each is not None for each in results) == 1
 
@@ -98,6 +106,6 @@ async def test_of_concurrent_removals_one_succeeds(images):
 async def test_a_copy_stays_the_owners_work(images):
     copy = (await images.add(new("a", copy=COPY), HOUR)).image
     await named(images, copy, "thumb", "resize:7")
-    await images.remove_name(copy.id, "thumb")
+    await removed(images, copy.id, "thumb")
 
     assert await images.is_pinned(copy.id)

@@ -3,7 +3,7 @@
 import asyncio
 import inspect
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
-from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager, nullcontext
 from dataclasses import replace
 from typing import Any
 
@@ -11,7 +11,7 @@ from common.errors import Unavailable
 from common.ports import Ports
 
 PORTS = (
-    *("images", "renditions", "keys", "catalog", "jobs", "dispatch", "tickets", "upkeep"),
+    *("images", "renditions", "remakes", "keys", "catalog", "jobs", "dispatch", "tickets", "upkeep"),
     "blobs",
     "queue",
     "gauge",
@@ -33,7 +33,11 @@ class Disturbed:
         self._what = what
         self._after = after
         present = [name for name in PORTS if getattr(ports, name) is not None]
-        self.ports = replace(ports, **{name: _Port(name, getattr(ports, name), self._around) for name in present})
+        self.ports = replace(ports, **{name: _Port(name, getattr(ports, name), self._watching) for name in present})
+
+    def _watching(self, name: str) -> AbstractAsyncContextManager[None]:
+        """The fake stores have no retired results, so calls about them don't count."""
+        return nullcontext() if "retired" in name else self._around(name)
 
     @asynccontextmanager
     async def _around(self, name: str) -> AsyncIterator[None]:

@@ -16,6 +16,7 @@ from common.domain.cost import turn_costs
 from common.domain.fetch import Finding
 from common.domain.ids import uuid7
 from common.domain.image import HIDDEN_VALIDATOR, ONLY_IN_FIRST, IdempotencyKey, Image, Priority, Usage
+from common.domain.image_edit import ImageEdit, give_name
 from common.domain.job import LEASE_ENDED, MIN_COMPLETED_FENCE, AttemptError, Job, JobState, image_of, jobs_of
 from common.domain.labels import compared_name, compared_tag
 from common.domain.processing import parse
@@ -23,7 +24,7 @@ from common.domain.rendition import AskedBy, Failure, ImageStatus, Rendition, Re
 from common.domain.search_text import searched_form, searched_words
 from common.domain.ticket import LATE_UPLOADS, TicketUsage
 from common.domain.variant import MAX_DAYS_AHEAD, VariantId, least_used, shows_whole_picture
-from common.errors import IdempotencyMismatch, QuotaExceeded, RenditionOfUpload, TooManyRenditions
+from common.errors import IdempotencyMismatch, QuotaExceeded, TooManyRenditions
 from common.ports.catalog import PAGE_ROWS, ListFilter
 from common.ports.image_store import AddedImage, ChangedImage
 from common.ports.job_store import NEXT_TURNS, EndedJob
@@ -158,6 +159,26 @@ class FakeDatabase:
 
     def put_version(self, row, job):
         row.job = job
+
+    def apply(self, image_id, decide):
+        if not (rows := self.rows_of(image_id)):
+            return None
+        edit = ImageEdit([row.job for row in rows], self.clock())
+        decide(edit)
+        assert (edit.queued, edit.retired) == (None, []), "remakes need a real database"
+        for row in rows:
+            old = row.job
+            if old.id in edit.deleted:
+                nobody = replace(old.upload, id=uuid7())
+                self.update(row, DELETION_GRACE, deleted=True, image_id=nobody.id, upload=nobody)
+            elif edit.jobs[old.id] is not old:
+                self.put_version(row, edit.jobs[old.id])
+            if row.job.account != old.account:
+                row.turn = None
+                row.turn = self.new_turn(row)
+        if edit.deleted and edit.first.upload.copy:
+            self.linked.add(image_id)
+        return edit
 
     def set_upload(self, row, upload):
         self.put_version(row, replace(row.job, upload=upload, version=row.job.version + 1, updated_at=self.clock()))
@@ -413,19 +434,10 @@ class FakeRenditionStore:
         if found and found.by_source:
             await self._db.check_quota(new.owner, _result_bytes(self._db.rows[found.id]), max_stored_bytes)
             found = self._db.rows[found.id].job = replace(found, by_source=False, priority=Priority.HIGH)
-        if name is not None and names.get(name) != new.processing:
-            names = names | {name: new.processing}
-            row = self._db.rows[(found or new).id]
-            if row.job.asked_by is AskedBy.LINK:
-                row.job, row.turn = replace(row.job, asked_by=AskedBy.NAME), None
-                row.turn = self._db.new_turn(row)
-        else:
-            names = upload.job.upload.names
-        changed = replace(
-            upload.job, upload=replace(upload.job.upload, names=names), has_others=upload.job.has_others or found is None
-        )
-        if changed != upload.job:
-            self._db.put_version(upload, replace(changed, version=changed.version + 1))
+        if name is not None:
+            self._db.apply(new.image_id, lambda edit: give_name(edit, name, found or new, max_renditions))
+        elif found is None and not upload.job.has_others:
+            self._db.put_version(upload, replace(upload.job, has_others=True, version=upload.job.version + 1))
         return found or new
 
     async def retry_renditions(self, upload, expected_bytes, now, max_stored_bytes):
@@ -435,28 +447,6 @@ class FakeRenditionStore:
             return []
         await self._db.check_quota(upload.owner, sum(expected_bytes[each] for each in ids), max_stored_bytes)
         return [self._db.retry(each, expected_bytes[each]) for each in ids]
-
-    async def remove_name(self, image_id, name, kept=None):
-        first = self._db.seen(image_id)
-        if first is None or not first.job.is_first or first.job.upload.is_trashed:
-            return None
-        image = self._db.whole(first.job)
-        if (rendition := image.named().get(name)) is None:
-            return None
-        if image.upload_asked_for(name):
-            raise RenditionOfUpload
-        names = {each: processing for each, processing in image.names.items() if each != name}
-        if rendition.asked_by is not AskedBy.UPLOAD and rendition.processing not in names.values():
-            row = self._db.rows[rendition.id]
-            if rendition.result and rendition.processing == kept:
-                self._db.update(row, None, asked_by=AskedBy.LINK)
-            else:
-                nobody = replace(row.job.upload, id=uuid7())
-                self._db.update(row, DELETION_GRACE, deleted=True, image_id=nobody.id, upload=nobody)
-            first.job = replace(first.job, version=first.job.version + row.job.version)
-        if image.copy:
-            self._db.linked.add(image_id)
-        return self._db.set_upload(first, replace(first.job.upload, names=names))
 
     async def rendition(self, image_id: UUID, processing: str) -> Rendition | None:
         job = self._job_for(image_id, processing)
@@ -1018,8 +1008,14 @@ class NoQuotas:
         pass
 
 
-class NoRemakes:
-    """Remakes need a real database: see remakes.py."""
+class FakeRemakeStore:
+    """Only changes names. Remakes need a real database: see remakes.py."""
+
+    def __init__(self, database: FakeDatabase) -> None:
+        self._db = database
+
+    async def edit(self, image_id, decide, due_in=timedelta(0)):
+        return self._db.apply(image_id, decide)
 
     async def retired(self, keys):
         return set()
@@ -1038,7 +1034,7 @@ class FakeStores(AllStores):
             database,
             images=FakeImageStore(database),
             renditions=FakeRenditionStore(database),
-            remakes=NoRemakes(),
+            remakes=FakeRemakeStore(database),
             variants=FakeVariantStore(database),
             keys=FakeKeyStore(database),
             paths=FakePathStore(database),

@@ -4,9 +4,10 @@ from contextlib import suppress
 from functools import partial
 
 from common.domain.ids import uuid7
+from common.domain.image_edit import ImageEdit
 from common.domain.job import Job
 from common.domain.processing import parse
-from common.domain.remake import ImageEdit, end_remake, swap_result
+from common.domain.remake import end_remake, swap_result
 from common.domain.rendition import Failure, FailureCode, Priority, Result
 from common.errors import BlobNotFound, PictureRefused, RemakePending, RenderInterrupted, StoreFault, Unreadable
 from common.observability.telemetry import PROCESSED, log
@@ -15,10 +16,6 @@ from common.ports.blob_store import Bucket
 from common.usecases.announce import announce_images
 from common.usecases.fetch_file import stored_sha256
 from common.usecases.free_results import can_be_made_again
-
-
-class _CopyFirst(Exception):
-    """The swap needs a copy of a result, which can't be made while rows are locked. Its arguments: the new key and the result."""
 
 
 async def complete_remake(ports: Ports, job: Job, result: Result) -> None:
@@ -30,21 +27,22 @@ async def complete_remake(ports: Ports, job: Job, result: Result) -> None:
     is_same, has_models = job.work == job.processing, parse(job.work).needs_faces
     may_free = is_same or await can_be_made_again(ports, job.owner, job.processing, has_face_models=has_models)
 
-    def swap(edit: ImageEdit) -> None:
-        for key, picture in swap_result(edit, job, result, new_id, may_free=may_free).items():
-            if stored.get(key) != picture:
-                raise _CopyFirst(key, picture)
+    def missing_copies(edit: ImageEdit) -> dict[str, Result]:
+        return {key: picture for key, picture in edit.copies.items() if stored.get(key) != picture}
 
-    while True:
-        try:
-            edit = await ports.remakes.edit(job.image_id, swap)
-            break
-        except _CopyFirst as needed:
-            key, stored[key] = needed.args
-            await _copy(ports, stored[key], key)
-        except (RemakePending, PictureRefused):
-            await _delete(ports, set(stored))
-            raise
+    def swap(edit: ImageEdit) -> None:
+        swap_result(edit, job, result, new_id, may_free=may_free)
+        if missing_copies(edit):  # they can't be made while rows are locked
+            edit.undo()
+
+    try:
+        while (edit := await ports.remakes.edit(job.image_id, swap)) and (copies := missing_copies(edit)):
+            stored.update(copies)
+            for key, picture in copies.items():
+                await _copy(ports, picture, key)
+    except (RemakePending, PictureRefused):
+        await _delete(ports, set(stored))
+        raise
     if await _announce(ports, edit, "completed"):
         ports.tally.completed += 1
         log.info("rendition remade", attempt=job.attempts, width=result.width, height=result.height, size_bytes=result.size_bytes)

@@ -1,6 +1,6 @@
 """The RemakeStore. See common/ports/remake_store.py."""
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 from datetime import UTC, datetime, timedelta
 from typing import Any
 from uuid import UUID
@@ -8,17 +8,20 @@ from uuid import UUID
 from sqlalchemy import bindparam, delete, insert, select, update
 
 from common.adapters.sql.connections.database import Database
-from common.adapters.sql.connections.prepared import Steps
+from common.adapters.sql.connections.prepared import Parameters, PreparedStatement, Steps
 from common.adapters.sql.events.tables import EVENTS
 from common.adapters.sql.images.conversions import OF_REMAKE, OF_RESULT, new_row, to_job
 from common.adapters.sql.images.tables import IMAGES, RETIRED_RESULTS
 from common.adapters.sql.jobs.scheduler import OF_ACCOUNT, account_name, new_turn
 from common.adapters.sql.jobs.states import JOB_ID
 from common.adapters.sql.sources.tables import LINKED_COPIES
+from common.domain import sentinels
 from common.domain.cost import turn_costs
 from common.domain.ids import uuid7
+from common.domain.image_edit import ImageEdit
 from common.domain.job import Job
-from common.domain.remake import ImageEdit
+from common.domain.rendition import AskedBy
+from common.ports.rendition_store import DELETION_GRACE
 
 _C, _R = IMAGES.c, RETIRED_RESULTS.c
 _NO_ERRORS = dict.fromkeys(("first_error", "first_error_at", "last_error", "last_error_at"))
@@ -35,6 +38,8 @@ class SqlRemakeStore:
         self._changing = db.prepared(changing)
         # `queued_at`: as after `take_due`, the job can be claimed, but doesn't count as having a message.
         self._queueing = db.prepared(changing.values(due_at=db.due(), queued_at=db.due(), turn=turn, **_NO_ERRORS))
+        self._changing_account = db.prepared(changing.values(turn=new_turn(OF_ACCOUNT, _C.cost, is_postgres=db.is_postgres)))
+        self._deleting = db.prepared(changing.values(deleted=True, updated_at=db.current_time(), due_at=db.due()))
         self._adding = db.prepared(insert(IMAGES).inline())
         self._removing = db.prepared(delete(IMAGES).where(_C.id == JOB_ID))
         self._retiring = db.prepared(insert(RETIRED_RESULTS).inline().values(retired_at=db.current_time()))
@@ -56,20 +61,24 @@ class SqlRemakeStore:
                 decide(edit)
             except Exception as error:  # noqa: BLE001 - raised below, where it isn't taken for a fault of the connection
                 return error
-            yield from self._write(edit, due_in)
+            for write in self.writes(edit, due_in):  # noqa: UP028 - an iterator can't receive the rows
+                yield write
             return edit
 
         if isinstance(outcome := await self._db.run(script), Exception):
             raise outcome
         return outcome
 
-    def _write(self, edit: ImageEdit, due_in: timedelta) -> Steps[None]:
+    def writes(self, edit: ImageEdit, due_in: timedelta) -> Iterator[tuple[PreparedStatement, Parameters]]:
         """Removes, changes and adds in this order, because an image never has two rows with the same processing."""
         image = {"image_id": edit.image_id}
-        for job_id in edit.before.keys() - edit.jobs.keys():
+        dropped, grace = edit.before.keys() - edit.jobs.keys(), self._db.due_in(DELETION_GRACE)
+        for job_id in dropped - edit.deleted:
             yield self._removing, {"job_id": job_id}
-            if edit.first.upload.is_copy:  # links to the rendition may be in use
-                yield self._pinning, image
+        for job_id in edit.deleted:
+            yield self._deleting, {"job_id": job_id, "upload_id": sentinels.upload_id_of_evicted(), "due_in": grace}
+        if dropped and edit.first.upload.is_copy:  # links to the rendition may be in use
+            yield self._pinning, image
         for job in edit.jobs.values():
             if (old := edit.before.get(job.id)) is None:
                 yield self._adding, _columns(job)
@@ -82,6 +91,8 @@ class SqlRemakeStore:
                     "turn_cost": cost,
                 }
                 yield self._queueing, _changes(old, job) | waits
+            elif job.account != old.account and not job.status.is_final:
+                yield self._changing_account, _changes(old, job) | {"of_account": account_name(job.account)}
             elif job is not old:
                 yield self._changing, _changes(old, job) | ({"due_at": None, "queued_at": None} if old.remake != job.remake else {})
         for result in edit.retired:
@@ -105,6 +116,8 @@ class SqlRemakeStore:
 
 def _changes(old: Job, new: Job) -> dict[str, Any]:
     before = _columns(old)
+    if new.asked_by is AskedBy.LINK and old.asked_by is not AskedBy.LINK:
+        before["by_source"] = None  # a named row may hide this flag, and must not become a source's to evict
     return {"job_id": new.id} | {name: value for name, value in _columns(new).items() if value != before[name]}
 
 

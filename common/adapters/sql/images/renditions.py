@@ -3,28 +3,24 @@
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
-from typing import Any
 from uuid import UUID
 
-from sqlalchemy import Text, bindparam, case, func, literal, or_, select, update
+from sqlalchemy import Text, bindparam, case, func, or_, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.columns import Row, first_as
 from common.adapters.sql.connections.database import Database
-from common.adapters.sql.images.conversions import OLD_SUFFIX, names_column, to_job
+from common.adapters.sql.images.conversions import OLD_SUFFIX, to_job
 from common.adapters.sql.images.owner_limits import OwnerLimiter, check_quota
-from common.adapters.sql.images.rows import first_row, inserting, locked_image, new_rows
+from common.adapters.sql.images.remakes import SqlRemakeStore
+from common.adapters.sql.images.rows import inserting, new_rows
 from common.adapters.sql.images.tables import IMAGES
-from common.adapters.sql.jobs.scheduler import account_name, new_turn
 from common.adapters.sql.jobs.states import retrying
 from common.adapters.sql.sources.eviction import IS_LEGACY_VARIANT, is_legacy_variant, taking_over
-from common.adapters.sql.sources.tables import LINKED_COPIES
-from common.domain import sentinels
-from common.domain.image import Image, Upload
-from common.domain.job import Account, Job
-from common.domain.rendition import AskedBy, Rendition
-from common.errors import RenditionOfUpload, TooManyRenditions
-from common.ports.rendition_store import DELETION_GRACE
+from common.domain.image import Upload
+from common.domain.image_edit import ImageEdit, check_room, give_name
+from common.domain.job import Job
+from common.domain.rendition import Rendition
 
 _C = IMAGES.c
 _ID = bindparam("of_image", type_=_C.id.type)
@@ -33,14 +29,15 @@ HAS_PROCESSING = _C.processing.in_([_PROCESSING, _PROCESSING + OLD_SUFFIX])
 IS_THE_RENDITION = or_((_C.id == _ID) & _C.upload_id.is_(None), _C.upload_id == _ID) & HAS_PROCESSING & ~_C.deleted
 _FIRST = IMAGES.alias("first").c
 _IS_TRASHED = select(_FIRST.id).where(_FIRST.id == _ID, _FIRST.trashed_at.is_not(None)).exists()
-# Its other parameters set the columns of their names.
-_CHANGING = update(IMAGES).where(_C.id == _ID).values(version=_C.version + 1)
+_HAVING_MORE = update(IMAGES).where(_C.id == _ID).values(has_more=True, version=_C.version + 1)
+_LOCKING_FURTHER = select(IMAGES).where(_C.upload_id == _ID, ~_C.deleted).order_by(_C.id).with_for_update()
 
 
 class SqlRenditionStore:
     def __init__(self, database: Database, limiter: OwnerLimiter) -> None:
         self._db = database
         self._limiter = limiter
+        self._edits = SqlRemakeStore(database)
         self._add = self._db.prepared(inserting(self._db))
         self._locking = select(IMAGES).where(_C.id == _ID, ~_C.deleted, _C.trashed_at.is_(None)).with_for_update()
         self._counting_further = select(func.count()).where(_C.upload_id == _ID, ~IS_LEGACY_VARIANT)
@@ -63,22 +60,26 @@ class SqlRenditionStore:
                 return None
             first = to_job(locked)
             job = new = replace(new, filename=first.filename)
+            jobs = [first]
+            if name is not None and first.has_others:
+                jobs += map(to_job, (await connection.execute(_LOCKING_FURTHER, {"of_image": first.id})).mappings())
             # Locked, too: a link's picture ends without an event, and must not do so between this and getting its name.
             row = await self._locking_rendition.one(connection, {"of_image": first.id, "of_processing": new.processing})
             if row is None or is_legacy_variant(row):
                 further = await connection.scalar(self._counting_further, {"of_image": first.id})
-                if (0 if first.is_original_only else 1) + (further or 0) >= max_renditions:
-                    raise _too_many(max_renditions)
+                check_room((0 if first.is_original_only else 1) + (further or 0), max_renditions)
             if row is None:
                 await check_quota(connection, new.owner, new.expected_bytes, max_stored_bytes)
                 await self._add.one(connection, new_rows(self._db, [new], due_in)[0])
             else:
                 job = await self._ask_again(connection, row, new, name, max_stored_bytes)
-            changes: dict[str, Any] = {"has_more": True} if row is None and not first.has_others else {}
-            if name is not None and first.given_names.get(name) != new.processing:
-                changes["names"] = await self._give_name(connection, first, name, new.processing, max_renditions)
-            if changes:
-                await connection.execute(_CHANGING, {"of_image": first.id} | changes)
+            if name is not None:
+                edit = ImageEdit([*jobs, job], new.created_at)
+                give_name(edit, name, job, max_renditions)
+                for statement, parameters in self._edits.writes(edit, due_in):
+                    await statement.one(connection, parameters)
+            elif row is None and not first.has_others:
+                await connection.execute(_HAVING_MORE, {"of_image": first.id})
         return job
 
     async def retry_renditions(
@@ -95,33 +96,6 @@ class SqlRenditionStore:
             sizes = func.nullif(case(*((_C.id == each, expected_bytes[each]) for each in ids)), 0)
             changing = retrying(self._db, _C.id.in_(ids)).values(result_size_bytes=sizes).returning(IMAGES)
             return [to_job(row) for row in (await connection.execute(changing)).mappings()]
-
-    async def remove_name(self, image_id: UUID, name: str, kept: str | None = None) -> Image | None:
-        db, is_first = self._db, first_row(image_id, None)
-        async with db.transaction() as connection:
-            image = await locked_image(connection, is_first & _C.trashed_at.is_(None))
-            if image is None or (rendition := image.named().get(name)) is None:
-                return None
-            if image.upload_asked_for(name):
-                raise RenditionOfUpload
-            names = {each: processing for each, processing in image.names.items() if each != name}
-            is_needed = rendition.asked_by is AskedBy.UPLOAD or rendition.processing in names.values()
-            lost_version = 0 if is_needed else await self._hide(connection, rendition, kept)
-            # An image's version is the sum of those of the rows that readers see, and must not go back.
-            changes = {"names": names_column(names), "version": _C.version + lost_version + 1, "updated_at": db.current_time()}
-            await connection.execute(update(IMAGES).where(is_first).values(changes))
-            if image.copy:  # links to the rendition may be in use
-                await connection.execute(db.insert(LINKED_COPIES).values(image_id=image_id).on_conflict_do_nothing())
-            return await locked_image(connection, is_first)
-
-    async def _hide(self, connection: AsyncConnection, rendition: Rendition, kept: str | None) -> int:
-        """Takes a rendition's row out of its image, and returns the row's version."""
-        changes: dict[str, Any] = {"asked_by": AskedBy.LINK, "by_source": False}
-        if rendition.result is None or rendition.processing != kept:
-            gone = {"deleted": True, "updated_at": self._db.current_time(), "due_at": self._db.after(DELETION_GRACE)}
-            changes = gone | {"upload_id": sentinels.upload_id_of_evicted()}
-        hiding = update(IMAGES).where(_C.id == rendition.id).values(**changes, version=_C.version + 1).returning(_C.version)
-        return int((await connection.execute(hiding)).scalar_one())
 
     async def rendition(self, image_id: UUID, processing: str) -> Rendition | None:
         job = first_as(to_job, await self._db.rows(self._rendition, {"of_image": image_id, "of_processing": processing}))
@@ -143,25 +117,3 @@ class SqlRenditionStore:
         if is_legacy_variant(row):
             changing = taking_over(self._db, changing, new.account)
         return to_job((await connection.execute(changing.returning(IMAGES))).mappings().one())
-
-    async def _give_name(
-        self, connection: AsyncConnection, first: Job, name: str, processing: str, max_renditions: int
-    ) -> str | None:
-        """Returns the new column of the image's names. Raises TooManyRenditions."""
-        names = first.given_names
-        if name not in names and len(names) >= max_renditions:
-            raise _too_many(max_renditions)
-        unnamed = (_C.upload_id == first.id) & HAS_PROCESSING & (_C.asked_by == AskedBy.LINK)
-        # It moves from the visitors' account to the owner's.
-        turn = new_turn(literal(account_name(Account(first.owner))), _C.cost, is_postgres=self._db.is_postgres)
-        await connection.execute(
-            update(IMAGES).where(unnamed).values(asked_by=AskedBy.NAME, turn=turn), {"of_processing": processing}
-        )
-        return names_column(names | {name: processing})
-
-
-def _too_many(max_renditions: int) -> TooManyRenditions:
-    return TooManyRenditions(
-        f"An image may have {max_renditions} renditions, and this one has them already. "
-        "Use one of them, delete one, or upload the picture again."
-    )

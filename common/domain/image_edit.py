@@ -1,0 +1,131 @@
+"""Every change of an image's names is made on an `ImageEdit`, without I/O. remake.py has the changes that need a render."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import datetime
+from typing import Any
+from uuid import UUID
+
+from common.domain.event import EventType
+from common.domain.image import Image
+from common.domain.job import MIN_COMPLETED_FENCE, Job, image_of
+from common.domain.rendition import AskedBy, Result
+from common.errors import NoSuchRendition, RenditionOfUpload, ResultNotReady, TooManyRenditions
+
+
+class ImageEdit:
+    """All jobs of an image, by their ids, `before` and after a change. `queued`: the job that is to wait for a worker.
+
+    `deleted`: dropped jobs whose files go within seconds, instead of being retired.
+    `copies`: pictures to copy before the edit is stored, by their new keys, because a key begins with its job's id."""
+
+    def __init__(self, jobs: Sequence[Job], now: datetime) -> None:
+        self.before = {job.id: job for job in jobs}
+        self.jobs, self.image_id, self.now = dict(self.before), jobs[0].image_id, now
+        self.queued: Job | None = None
+        self.events: list[tuple[EventType, UUID]] = []
+        self.deleted: set[UUID] = set()
+        self.copies: dict[str, Result] = {}
+
+    def undo(self) -> None:
+        self.jobs, self.events = dict(self.before), []
+
+    @property
+    def first(self) -> Job:
+        return self.jobs[self.image_id]
+
+    @property
+    def image(self) -> Image:
+        return image_of([job for job in self.jobs.values() if job.asked_by is not AskedBy.LINK])
+
+    @property
+    def result_keys(self) -> set[str]:
+        return {job.result.key for job in self.jobs.values() if job.result}
+
+    @property
+    def retired(self) -> list[Result]:
+        named = self.result_keys
+        return [
+            job.result for job in self.before.values() if job.result and job.result.key not in named and job.id not in self.deleted
+        ]
+
+    def with_processing(self, processing: str | None) -> Job | None:
+        return next((job for job in self.jobs.values() if job.processing == processing), None)
+
+    def named(self, name: str) -> Job | None:
+        return self.with_processing(self.first.given_names.get(name))
+
+    def names_of(self, job: Job) -> list[str]:
+        return [name for name, processing in self.first.given_names.items() if processing == job.processing]
+
+    def change(self, job: Job, **changes: Any) -> Job:
+        current = self.jobs[job.id]
+        self.jobs[job.id] = replace(current, **{"version": current.version + 1, "updated_at": self.now, **changes})
+        return self.jobs[job.id]
+
+    def set_name(self, name: str, processing: str | None, **changes: Any) -> None:
+        names = {each: steps for each, steps in {**self.first.given_names, name: processing}.items() if steps}
+        self.change(self.first, upload=replace(self.first.upload, names=names), **changes)
+
+    def queue(self, job: Job, **changes: Any) -> None:
+        """The new fence stops a worker that has the job. It also tells a deletion that the job may have several objects."""
+        fresh = {"attempts": 0, "outages": 0, "crashes": 0, "remake_failure": None}
+        self.queued = self.change(job, fence=max(job.fence, MIN_COMPLETED_FENCE) + 1, **fresh, **changes)
+
+    def drop(self, job: Job, *, may_free: bool = True) -> None:
+        """Removes a further job, or leaves it to links. An image's version is the sum of its jobs', and must not go back."""
+        self.change(self.first, version=self.first.version + self.change(job, asked_by=AskedBy.LINK).version)
+        if may_free:
+            del self.jobs[job.id]
+
+
+def check_room(count: int, max_renditions: int) -> None:
+    if count >= max_renditions:
+        raise TooManyRenditions(
+            f"An image may have {max_renditions} renditions, and this one has them already. "
+            "Use one of them, delete one, or upload the picture again."
+        )
+
+
+def give_name(edit: ImageEdit, name: str, job: Job, max_renditions: int) -> None:
+    """A plain PUT: the name means this job at once. Its former picture stays."""
+    if name not in edit.first.given_names:
+        check_room(len(edit.first.given_names), max_renditions)
+    if job.asked_by is AskedBy.LINK:
+        edit.change(job, asked_by=AskedBy.NAME, version=job.version, updated_at=job.updated_at)
+    if edit.first.given_names.get(name) != job.processing:
+        edit.set_name(
+            name, job.processing, has_others=len(edit.jobs) > 1 or edit.first.has_others, updated_at=edit.first.updated_at
+        )
+
+
+def delete_name(edit: ImageEdit, name: str, kept: str | None) -> None:
+    """A DELETE: removes a name that was added after the upload. A picture with the processing `kept` stays for links."""
+    if edit.image.upload_asked_for(name):
+        raise RenditionOfUpload
+    processing = edit.first.given_names.get(name)
+    remove_name(edit, name, None if processing == kept else processing)
+    edit.deleted = edit.before.keys() - edit.jobs.keys()
+
+
+def remove_name(edit: ImageEdit, name: str, freeable: str | None) -> None:
+    """Removes any name but the first rendition's. Frees the picture if no other name has it, and its processing is `freeable`."""
+    if edit.first.upload.is_trashed or (job := edit.named(name)) is None:
+        raise NoSuchRendition
+    if not edit.first.is_original_only and name == next(iter(edit.first.given_names)):
+        raise RenditionOfUpload
+    if job.asked_by is AskedBy.UPLOAD and job.result is None:
+        raise ResultNotReady(
+            f"The rendition is {job.status}, and the image's status depends on it. Remove it once it is completed."
+        )
+    cancel_remake_of(edit, name)
+    edit.set_name(name, None)
+    if not (job.is_first or edit.names_of(job)):
+        edit.drop(job, may_free=job.result is None or job.processing == freeable)
+
+
+def cancel_remake_of(edit: ImageEdit, name: str) -> None:
+    """The last request wins, also if the name has left the job of an earlier one, and later comes back to it."""
+    for job in list(edit.jobs.values()):
+        if job.remake and job.remake.name == name and job.work != job.processing:
+            edit.change(job, remake=None, updated_at=job.updated_at)
