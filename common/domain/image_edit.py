@@ -35,6 +35,14 @@ class ImageEdit:
         return self.jobs[self.image_id]
 
     @property
+    def first_name(self) -> str | None:
+        return next(iter(self.first.given_names), None)
+
+    def is_content(self, name: str | None) -> bool:
+        """Whether a remake of this name changes the image's own result, which is always in the first job."""
+        return name == self.first_name and not self.first.is_original_only
+
+    @property
     def image(self) -> Image:
         return image_of([job for job in self.jobs.values() if job.asked_by is not AskedBy.LINK])
 
@@ -91,6 +99,7 @@ def give_name(edit: ImageEdit, name: str, job: Job, max_renditions: int) -> None
     """A plain PUT: the name means this job at once. Its former picture stays."""
     if name not in edit.first.given_names:
         check_room(len(edit.first.given_names), max_renditions)
+    cancel_remake_of(edit, name, unless=job.processing if edit.is_content(name) else None)
     if job.asked_by is AskedBy.LINK:
         edit.change(job, asked_by=AskedBy.NAME, version=job.version, updated_at=job.updated_at)
     if edit.first.given_names.get(name) != job.processing:
@@ -112,7 +121,7 @@ def remove_name(edit: ImageEdit, name: str, freeable: str | None) -> None:
     """Removes any name but the first rendition's. Frees the picture if no other name has it, and its processing is `freeable`."""
     if edit.first.upload.is_trashed or (job := edit.named(name)) is None:
         raise NoSuchRendition
-    if not edit.first.is_original_only and name == next(iter(edit.first.given_names)):
+    if edit.is_content(name):
         raise RenditionOfUpload
     if job.asked_by is AskedBy.UPLOAD and job.result is None:
         raise ResultNotReady(
@@ -124,8 +133,10 @@ def remove_name(edit: ImageEdit, name: str, freeable: str | None) -> None:
         edit.drop(job, may_free=job.result is None or job.processing == freeable)
 
 
-def cancel_remake_of(edit: ImageEdit, name: str) -> None:
-    """The last request wins, also if the name has left the job of an earlier one, and later comes back to it."""
+def cancel_remake_of(edit: ImageEdit, name: str, unless: str | None = None) -> None:
+    """The last request wins, also if the name has left the job of an earlier one, and later comes back to it.
+
+    A remake to the steps `unless` goes on, because only it brings them to the image's own result."""
     for job in list(edit.jobs.values()):
-        if job.remake and job.remake.name == name and job.work != job.processing:
+        if job.remake and job.remake.name == name and job.work not in (job.processing, unless):
             edit.change(job, remake=None, updated_at=job.updated_at)

@@ -3,6 +3,7 @@
 1. `request_remake` or `request_repair` records it in the completed job, and queues that. Readers still get the old picture.
 2. A worker claims the job, renders `Job.work`, and stores the result under a new key.
 3. `swap_result` changes the name, the steps and the result at once. After a failure, `end_remake` leaves them as they are.
+4. If it was the first name, the image's own result and its placeholder follow in the same edit.
 """
 
 from dataclasses import replace
@@ -15,6 +16,7 @@ from common.domain.image_edit import ImageEdit, cancel_remake_of
 from common.domain.job import Job, new_job
 from common.domain.processing import parse
 from common.domain.rendition import AskedBy, Failure, ImageStatus, Priority, Remake, Rendition, Result
+from common.domain.steps import Redact
 from common.errors import ImageTrashed, PictureRefused, RateLimited, RemakePending, TooManyRenditions, Unavailable
 
 # A result that no job names any more is *retired*. It stays until its presigned URLs have ended.
@@ -23,31 +25,54 @@ KEEP_RETIRED_FOR = timedelta(hours=1)
 REPAIR_EVERY = timedelta(minutes=10)
 
 
-def request_remake(edit: ImageEdit, name: str, requested: Job, max_renditions: int) -> None:
-    """Queues the named rendition with the requested steps. Queues nothing if an ordinary new rendition does as well."""
+def request_remake(edit: ImageEdit, name: str, requested: Job, max_renditions: int, *, keeps_steps: bool = False) -> None:
+    """Queues the named rendition with the requested steps. Queues nothing if an ordinary new rendition does as well.
+
+    `keeps_steps`: the request named none, so new steps that are waiting stay, and so do those that came meanwhile."""
     if edit.first.upload.is_trashed:
         raise ImageTrashed
-    cancel_remake_of(edit, name)
+    if not keeps_steps:
+        cancel_remake_of(edit, name)
     if (job := edit.named(name)) is None:
         return
+    if keeps_steps:
+        if job.is_remaking(name) and job.work != job.processing:
+            return
+        requested = replace(requested, processing=job.processing)
     if job.is_throttled(edit.now):
         raise RateLimited(1, 60, 60)
     processing, is_shared = requested.processing, len(edit.names_of(job)) > 1
     is_new = edit.with_processing(processing) is None
     if job.result is None:
+        if edit.is_content(name):
+            _check_not_busy(edit, edit.first, name)  # for `request_content`
         if is_new and not is_shared:
             edit.set_name(name, processing)
             waiting = {"status": ImageStatus.QUEUED, "failure": None, "is_legacy": False}
             edit.queue(job, processing=processing, expected_bytes=requested.expected_bytes, **waiting)
         return
-    if job.remake and not job.is_remaking(name):
-        raise RemakePending
+    _check_not_busy(edit, job, name)
     count = sum(not (each.is_original_only or each.by_source) for each in edit.jobs.values())
     if is_new and count + (is_shared or _hides_faces(job)) > max_renditions:
         raise TooManyRenditions(
             f"An image may have {max_renditions} renditions, and the old picture has to stay. Delete one first."
         )
     edit.queue(job, remake=Remake(processing=processing, name=name, priority=requested.priority))
+
+
+def request_content(edit: ImageEdit, name: str, priority: Priority) -> None:
+    """Has the image's own result follow its first name, whose job had no picture to remake."""
+    if (job := edit.named(name)) and not job.is_first and edit.first.result and not (job.remake and job.remake.name == name):
+        _check_not_busy(edit, edit.first, name)
+        edit.queue(edit.first, remake=Remake(processing=job.processing, name=name, priority=priority))
+
+
+def _check_not_busy(edit: ImageEdit, job: Job, name: str) -> None:
+    """A job holds one remake. Another name's may only be replaced if it changes nothing but this job's bytes."""
+    if job.remake is None or job.remake.name == name:
+        return
+    if job.work != job.processing or (edit.is_content(job.remake.name) and not job.is_first):
+        raise RemakePending
 
 
 def request_repair(edit: ImageEdit, lost: Rendition, *, is_request: bool, is_for_link: bool) -> None:
@@ -74,26 +99,36 @@ def end_remake(edit: ImageEdit, claimed: Job, failure: Failure | None = None) ->
     return edit.change(job, remake=None, remake_failure=failure)
 
 
-def swap_result(edit: ImageEdit, claimed: Job, result: Result, new_id: UUID, *, may_free: bool) -> None:
-    """Ends a remake with its result. `may_free`: the old picture could be made again. `new_id`: for a job that this may add.
+def swap_result(
+    edit: ImageEdit, claimed: Job, result: Result, new_ids: tuple[UUID, UUID], *, may_free: bool, lost: Result | None = None
+) -> None:
+    """Ends a remake with its result. `may_free`: the old picture could be made again. `new_ids`: for jobs that this may add.
 
-    A *twin* is another job that has the new steps already. Raises what `_twin_of` does."""
+    A *twin* is another job that has the new steps already. `lost`: its result, if that file isn't whole.
+    Raises RemakePending if another job has to end first, and what `_twin_of` does."""
     if (job := end_remake(edit, claimed)) is None:
         return
-    name, names = cast(Remake, claimed.remake).name, edit.names_of(job)
-    if claimed.work == job.processing:
+    name, processing = cast(Remake, claimed.remake).name, claimed.work
+    if processing == job.processing:
         _take_result(edit, job, result, instead_of=job)
-    elif name is not None and name in names:  # or else a later request has removed or moved the name
-        twin = _twin_of(edit, job, claimed.work)
-        edit.set_name(name, claimed.work)
-        if name == names[0] and (twin is None or job.is_first):
-            _change_in_place(edit, job, claimed.work, result, twin)
-            _keep_old_picture(edit, job, new_id, may_free=may_free)
+    if name is None or edit.first.given_names.get(name) not in (job.processing, processing):
+        return  # a repair, or a later request has removed the name or given it other steps
+    if processing != job.processing:
+        if (twin := _twin_of(edit, job, processing, name)) and twin.result == lost:
+            twin = _take_result(edit, twin, _copied(edit, result, _spare_key(twin, result)), instead_of=twin)
+        goes_with_name = edit.is_content(name) if job.is_first else twin is None and edit.names_of(job)[:1] == [name]
+        edit.set_name(name, processing)
+        if goes_with_name:
+            _change_in_place(edit, job, processing, result, twin)
+            _keep_old_picture(edit, job, new_ids[0], may_free=may_free)
         elif twin is None:
-            _split_off(edit, job, claimed.work, result, new_id)
+            _split_off(edit, job, processing, result, new_ids[0])
         else:
             _join_twin(edit, job, twin, may_free=may_free)
-        edit.events.append((EventType.RENDITION_COMPLETED, cast(Job, edit.named(name)).id))
+    _update_content(edit, name, result, new_ids[1])
+    _update_placeholder(edit, claimed, name, result)
+    if (named := cast(Job, edit.named(name))).id != job.id or processing != job.processing:
+        edit.events.append((EventType.RENDITION_COMPLETED, named.id))
 
 
 def _change_in_place(edit: ImageEdit, job: Job, processing: str, result: Result, twin: Job | None) -> None:
@@ -117,7 +152,7 @@ def _split_off(edit: ImageEdit, job: Job, processing: str, result: Result, new_i
 
 def _join_twin(edit: ImageEdit, job: Job, twin: Job, *, may_free: bool) -> None:
     """The name gets the twin's picture. Its old job goes, unless that has another name."""
-    stays = bool(edit.names_of(job))
+    stays = job.is_first or bool(edit.names_of(job))
     if twin.asked_by is AskedBy.LINK:
         edit.change(twin, asked_by=AskedBy.NAME if stays else job.asked_by)
     edit.change(twin, remake_failure=None)
@@ -125,13 +160,40 @@ def _join_twin(edit: ImageEdit, job: Job, twin: Job, *, may_free: bool) -> None:
         edit.drop(job, may_free=may_free)
 
 
-def _twin_of(edit: ImageEdit, job: Job, processing: str) -> Job | None:
+def _update_content(edit: ImageEdit, name: str, result: Result, new_id: UUID) -> None:
+    """A plain PUT has moved the first name away from the first job. That job now takes the place of the name's job."""
+    first, named = edit.first, cast(Job, edit.named(name))
+    if not edit.is_content(name) or named.is_first or first.failure:
+        return
+    if _has_other_work(first, name) or _has_other_work(named, name):
+        raise RemakePending
+    picture = _copied(edit, cast(Result, named.result), _spare_key(first, result))
+    edit.drop(named)
+    edit.change(first, processing=named.processing, is_legacy=named.is_legacy, remake=None, remake_failure=None)
+    _take_result(edit, first, picture, instead_of=None)
+    _keep_old_picture(edit, first, new_id, may_free=False)
+
+
+def _update_placeholder(edit: ImageEdit, claimed: Job, name: str, result: Result) -> None:
+    """After `processing=none`, the placeholder is borrowed. It follows the first name, and the picture that has lent it."""
+    old, kept = cast(Result, claimed.result), edit.first.kept_placeholder
+    follows = name == edit.first_name or kept == (old.color, old.thumbhash)
+    looks_different = claimed.work != claimed.processing or Redact.name in claimed.work
+    if kept and follows and looks_different and result.color:
+        edit.change(edit.first, kept_placeholder=(result.color, result.thumbhash))
+
+
+def _has_other_work(job: Job, name: str) -> bool:
+    return not job.status.is_final or (job.remake is not None and job.remake.name != name)
+
+
+def _twin_of(edit: ImageEdit, job: Job, processing: str, name: str) -> Job | None:
     """Returns the completed job that has the new steps already. Removes a failed one, and a source's legacy variant.
 
     Raises RemakePending if that job has to end first, and PictureRefused if the image's status depends on its failure."""
     if (twin := edit.with_processing(processing)) is None:
         return None
-    if not twin.status.is_final or (twin.remake and job.is_first):
+    if not twin.status.is_final or (edit.is_content(name) and _has_other_work(twin, name)):
         raise RemakePending
     if twin.failure and twin.asked_by is AskedBy.UPLOAD:
         raise PictureRefused(
@@ -143,10 +205,10 @@ def _twin_of(edit: ImageEdit, job: Job, processing: str) -> Job | None:
     return twin
 
 
-def _take_result(edit: ImageEdit, job: Job, result: Result, *, instead_of: Job | None) -> None:
-    edit.change(job, result=result, remade_at=edit.now)
+def _take_result(edit: ImageEdit, job: Job, result: Result, *, instead_of: Job | None) -> Job:
     if instead_of and instead_of.result and instead_of.result.sha256 != result.sha256:
         edit.events.append((EventType.IMAGE_INVALIDATED, edit.image_id))
+    return edit.change(job, result=result, remade_at=edit.now)
 
 
 def _add_job(edit: ImageEdit, like: Job, job_id: UUID, asked_by: AskedBy) -> None:
@@ -157,7 +219,7 @@ def _add_job(edit: ImageEdit, like: Job, job_id: UUID, asked_by: AskedBy) -> Non
 
 
 def _copied(edit: ImageEdit, picture: Result, key: str) -> Result:
-    edit.copies[key] = picture
+    edit.copies[key] = edit.copies.pop(picture.key, picture)  # a picture that moves twice is copied once
     return replace(picture, key=key)
 
 

@@ -11,7 +11,8 @@ from uuid import UUID, uuid4
 from weakref import WeakValueDictionary
 
 from common.domain.image import RawObject, Upload
-from common.domain.rendition import FailureCode
+from common.domain.processing import parse
+from common.domain.rendition import FailureCode, Rendition
 from common.errors import DISK_FULL, Archived, BlobNotFound, Full, PictureRefused, RenderInterrupted, Unreadable
 from common.ports import Ports
 from common.ports.blob_store import IN_MEMORY_BYTES, Bucket
@@ -65,6 +66,17 @@ async def fetch_file(ports: Ports, file: RawObject, new_path: NewPath) -> Path |
 async def matches_checksum(ports: Ports, upload: Upload) -> bool:
     """Reads the whole original from the store. Returns False if it is missing or has other bytes. Raises as `read_object` does."""
     return await stored_sha256(ports, Bucket.RAW, upload.raw_key) == upload.sha256
+
+
+async def is_lost(ports: Ports, rendition: Rendition) -> bool:
+    """Whether a result is missing, damaged or unreadable. Raises Unreadable for hidden faces, which a person may have checked."""
+    try:
+        result = rendition.result
+        return result is not None and await stored_sha256(ports, Bucket.PROCESSED, result.key) != result.sha256
+    except Unreadable:
+        if parse(rendition.processing).hides_faces:
+            raise
+        return True
 
 
 async def stored_sha256(ports: Ports, bucket: Bucket, key: str, part: range | None = None) -> str:

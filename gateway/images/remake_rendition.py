@@ -8,12 +8,12 @@ from uuid import UUID
 from common.domain.image import Priority, Upload
 from common.domain.image_edit import ImageEdit, remove_name
 from common.domain.processing import Processing, parse
-from common.domain.remake import request_remake, request_repair
+from common.domain.remake import request_content, request_remake, request_repair
 from common.domain.rendition import AskedBy, Rendition
 from common.errors import Archived, FileLost, ImageNotFound, NoSuchRendition, QuotaExceeded, Unreadable
 from common.ports import Ports
 from common.usecases.announce import announce_images
-from common.usecases.fetch_file import matches_checksum
+from common.usecases.fetch_file import is_lost, matches_checksum
 from common.usecases.free_results import can_be_made_again
 from common.usecases.publish_job import FIRST_DISPATCH, publish
 from gateway.images.add_rendition import RenditionPolicy, add_named_rendition, check_with_marks, further_rendition
@@ -29,24 +29,34 @@ async def remake_rendition(
     Raises RateLimited, RemakePending, and what `add_named_rendition` does."""
     quota = await ports.quotas.quota_of(upload.owner, policy.max_stored_bytes)
     old = await _named(ports, upload.id, name) if steps is None or quota is not None else None
+    keeps_steps = steps is None
     if steps is None:
         if old is None:
             raise NoSuchRendition
-        steps = parse(old.processing)
+        steps = parse(old.remake.processing if old.remake and old.is_remaking(name) else old.processing)
     requested = further_rendition(upload, steps, policy, priority, AskedBy.NAME)
-    if old and old.processing != requested.processing:
+    if old and not keeps_steps and old.processing != requested.processing:
         await _check_quota(ports, upload.owner, requested.expected_bytes - (old.result.size_bytes if old.result else 0), quota)
     if steps.marks:
         await check_with_marks(ports, upload, steps, policy)
         await keep_marks(ports, upload.owner, [steps])
     await keep_original(ports, upload)
-    edit = await _edit(
-        ports, upload.id, partial(request_remake, name=name, requested=requested, max_renditions=policy.max_renditions)
-    )
-    if edit.queued is None:
-        return await add_named_rendition(ports, upload, name, steps, priority, policy)
-    await publish(ports, edit.queued, policy.stale_after)
-    return edit.queued.rendition
+    request = partial(request_remake, name=name, requested=requested, max_renditions=policy.max_renditions, keeps_steps=keeps_steps)
+    edit = await _edit(ports, upload.id, request)
+    if edit.queued:
+        await publish(ports, edit.queued, policy.stale_after)
+    job = edit.named(name)
+    if job and job.remake:
+        return job.rendition
+    # The name has no picture yet.
+    rendition = edit.queued.rendition if edit.queued else await add_named_rendition(ports, upload, name, steps, priority, policy)
+    if await is_lost(ports, rendition):
+        return await remake_rendition(ports, upload, name, None, priority, policy)
+    if edit.is_content(name):
+        edit = await _edit(ports, upload.id, partial(request_content, name=name, priority=priority))
+        if edit.queued:
+            await publish(ports, edit.queued, policy.stale_after)
+    return rendition
 
 
 async def repair_result(

@@ -4,7 +4,7 @@ import os
 import random
 from contextlib import suppress
 from dataclasses import replace
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from hashlib import sha256
 from unittest.mock import Mock, patch
 
@@ -13,17 +13,19 @@ from sqlalchemy import select
 
 from common.adapters.sql.events.tables import EVENTS
 from common.domain.change import Change
-from common.domain.image import Priority
+from common.domain.ids import uuid7
+from common.domain.image import Image, Priority
 from common.domain.job import Account
 from common.domain.processing import parse
 from common.domain.rendition import AskedBy, FailureCode, ImageStatus
 from common.errors import FileLost, ImageNotFound, QuotaExceeded, RemakePending, RenditionOfUpload, TooManyRenditions, Unavailable
 from common.ports.blob_store import Bucket
-from common.usecases.finish_deletion import finish_deletion
+from common.usecases.finish_deletion import finish_deletion, finish_due_deletions
 from common.usecases.free_results import delete_expired_results
 from gateway.images.add_rendition import add_named_rendition, add_rendition, further_rendition
-from gateway.images.delete_image import delete_image
+from gateway.images.delete_image import delete_image, delete_rendition
 from gateway.images.remake_rendition import free_rendition, repair_result
+from gateway.uploads.store_upload import store_upload
 from tests.support import builders
 from tests.support.disturbed import Killed
 from tests.support.remakes import Library
@@ -54,6 +56,7 @@ class Shelf(Library):
             if not await self.images.make_all_due():
                 return
             await dispatch_due(self.ports, DISPATCH)
+            await finish_due_deletions(self.ports)
         pytest.fail("a job never ends")
 
     async def steps(self, image):
@@ -215,23 +218,112 @@ async def test_hidden_faces_that_only_seemed_lost_stay(shelf, is_lost):
     assert (image.result.key in await shelf.pictures(), len(shelf.results())) == (not is_lost, 2)
 
 
+@pytest.mark.parametrize("moved_to", [B, C, FACES])
+@pytest.mark.parametrize("is_made", [True, False])
+async def test_content_follows_a_remake_of_the_first_name_but_no_plain_put(shelf, moved_to, is_made):
+    image = await shelf.stored()
+    await shelf.add(image, A, moved_to)
+    if is_made:
+        await shelf.drain()
+    assert (await shelf.images.get(image.id)).result == image.result
+
+    await shelf.remake(image, A, FACES)
+    await shelf.drain()
+
+    assert (await shelf.pictures())[(await shelf.images.get(image.id)).result.key] == FACES
+    assert await shelf.steps(image) == {A: FACES, B: B}
+
+
+async def test_a_borrowed_placeholder_follows_a_redaction_for_good(shelf):
+    original_only = Image.new(replace(await shelf.stored(), id=uuid7(), names={}), {}, Priority.NORMAL, datetime.now(UTC))
+    image, render = await store_upload(shelf.ports, original_only, shelf.upload.path, STALE, None, None), shelf.renderer.render
+
+    async def with_placeholder(source, target, steps, *rest, **how):
+        size = {"width": image.width, "height": image.height}
+        return replace(await render(source, target, steps, *rest), color="#000000", thumbhash=steps.canonical, **size)
+
+    shelf.renderer.render = with_placeholder
+    for name, steps, placeholder in (("x", "flip", "flip"), ("x", FACES, FACES), ("whole", A, FACES), ("whole", B, FACES)):
+        await shelf.remake(image, name, steps)
+        await shelf.drain()
+        assert (await shelf.images.get(image.id)).kept_placeholder == ("#000000", placeholder)
+
+
+async def test_a_request_without_steps_keeps_those_that_wait(shelf):
+    image = await shelf.stored()
+    await shelf.remake(image, A, FACES)
+    assert (await shelf.remake(image, A)).is_remaking(A)
+    await shelf.drain()
+
+    assert (await shelf.steps(image))[A] == FACES
+
+
+@pytest.mark.parametrize("steps", [FACES, C], ids=["present", "waiting"])
+async def test_a_plain_put_after_a_remake_wins(shelf, steps):
+    image = await shelf.stored(FACES)
+    await shelf.remake(image, FACES, C)
+    await shelf.add(image, FACES, steps)
+    await shelf.drain()
+
+    assert (await shelf.steps(image))[FACES] == (await shelf.images.get(image.id)).processing == steps
+
+
+@pytest.mark.parametrize("name", [A, B, "new"])
+async def test_a_remake_to_the_steps_of_a_lost_link_stores_a_picture(shelf, name):
+    image = await shelf.stored()
+    link = await shelf.add(image, None, FACES)
+    await shelf.work()
+    del shelf.blobs.objects[Bucket.PROCESSED, (await shelf.images.job(link.id)).result.key]
+
+    await shelf.remake(image, name, FACES)
+    await shelf.drain()
+
+    assert (await shelf.pictures())[(await shelf.images.get(image.id)).named()[name].result.key] == FACES
+
+
+async def test_a_lost_copy_does_not_cost_the_old_picture(shelf):
+    image = await shelf.stored(FACES)
+    await shelf.remake(image, FACES, C)
+    with patch.object(shelf.blobs, "copy"):
+        await shelf.drain()
+
+    assert (await shelf.images.get(image.id)).result == image.result
+
+
 class History:
-    """Random requests for one image, also in the middle of renders. `wanted`: the steps that each name must have in the end."""
+    """Random requests for one image, also in the middle of renders. `wanted`: the steps that each name must have in the end.
+
+    `content`: the steps that the image's own result must have then, or None after a plain PUT has overtaken them."""
 
     def __init__(self, shelf, image, seed):
         self.shelf, self.image, self.dice = shelf, image, random.Random(seed)
         self.wanted, self.shown, self.is_gone = {A: A, B: B}, {A, B}, False
+        self.content = A
 
     async def request(self):
         shelf, image = self.shelf, self.image
         name, steps = self.dice.choice([A, B, "x", "y"]), self.dice.choice([A, B, C, FACES])
         with suppress(ImageNotFound, RemakePending, RenditionOfUpload):
-            match self.dice.choices(["remake", "link", "free", "repair", "replace", "end"], [24, 6, 4, 4, 1, 1])[0]:
+            ways = {"remake": 18, "put": 10, "again": 6, "link": 4, "free": 3, "delete": 3, "repair": 3, "replace": 1, "end": 0.5}
+            match self.dice.choices([*ways], [*ways.values()])[0]:
                 case "remake":
                     await shelf.remake(image, name, steps)
                     self.wanted[name] = steps
+                    self.content = steps if name == A else self.content
+                case "put":
+                    await shelf.add(image, name, steps)
+                    self.wanted[name] = steps
+                    self.content = None if name == A else self.content
+                    self.shown.discard(name)
+                case "again":
+                    await shelf.remake(image, name)
+                    self.content = self.wanted[A] if name == A else self.content
                 case "link":
                     await shelf.add(image, None, steps)
+                case "delete":
+                    await delete_rendition(shelf.ports, image.id, name)
+                    del self.wanted[name]
+                    self.shown.discard(name)
                 case "free":
                     await free_rendition(shelf.ports, image, name)
                     del self.wanted[name]
@@ -269,7 +361,7 @@ class History:
         assert (image is None) == self.is_gone
         if image:
             shown = {name for name, each in image.named().items() if each.result}
-            assert (image.status, image.processing) == (ImageStatus.COMPLETED, image.names[A])
+            assert (image.status, bool(image.result)) == (ImageStatus.COMPLETED, True)
             assert shown >= self.shown
             assert image.version > self.image.version or image == self.image
             self.image, self.shown = image, shown
@@ -285,7 +377,7 @@ async def test_random_histories_leave_no_gap_and_the_last_request_wins(shelf, se
     shelf.renderer.meanwhile = history.during_render
     # A worker would take a failed assertion in a render for its own error, and try again.
     monkeypatch.setattr("worker.jobs.end_attempt.log", Mock(error=lambda _, exc_info: errors.append(exc_info)))
-    for _ in range(15):
+    for _ in range(20):
         await history.request()
         if history.dice.random() < 0.5:
             with suppress(Killed):
@@ -298,6 +390,7 @@ async def test_random_histories_leave_no_gap_and_the_last_request_wins(shelf, se
     assert errors == []
     if not history.is_gone:
         assert await shelf.steps(image) == history.wanted
+        assert history.content in (None, history.image.processing)
         assert history.shown == history.wanted.keys()
         await shelf.an_hour_later()
     assert shelf.results().keys() == (await shelf.pictures()).keys()

@@ -14,24 +14,25 @@ from common.observability.telemetry import PROCESSED, log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.usecases.announce import announce_images
-from common.usecases.fetch_file import stored_sha256
+from common.usecases.fetch_file import is_lost, stored_sha256
 from common.usecases.free_results import can_be_made_again
 
 
 async def complete_remake(ports: Ports, job: Job, result: Result) -> None:
     """Raises RemakePending if another job has to end first, PictureRefused, and RenderInterrupted if the store loses a write."""
     await _check_stored(ports, result.key, result.size_bytes)
-    new_id, stored = uuid7(), {result.key: result}
+    new_ids, stored = (uuid7(), uuid7()), {result.key: result}
     result = await _checked_picture(ports, job) or result
     # The render has shown that the original is whole.
     is_same, has_models = job.work == job.processing, parse(job.work).needs_faces
     may_free = is_same or await can_be_made_again(ports, job.owner, job.processing, has_face_models=has_models)
+    lost = None if is_same else await _lost_twin(ports, job)
 
     def missing_copies(edit: ImageEdit) -> dict[str, Result]:
         return {key: picture for key, picture in edit.copies.items() if stored.get(key) != picture}
 
     def swap(edit: ImageEdit) -> None:
-        swap_result(edit, job, result, new_id, may_free=may_free)
+        swap_result(edit, job, result, new_ids, may_free=may_free, lost=lost)
         if missing_copies(edit):  # they can't be made while rows are locked
             edit.undo()
 
@@ -63,6 +64,12 @@ async def _announce(ports: Ports, edit: ImageEdit | None, outcome: str) -> bool:
     PROCESSED.labels(outcome if changed else "fenced").inc()
     await announce_images(ports, changed)
     return bool(changed)
+
+
+async def _lost_twin(ports: Ports, job: Job) -> Result | None:
+    edit = await ports.remakes.edit(job.image_id, lambda _: None)  # other reads leave out links' jobs, or the trash
+    twin = edit.with_processing(job.work) if edit else None
+    return twin.result if twin and await is_lost(ports, twin) else None
 
 
 async def _checked_picture(ports: Ports, job: Job) -> Result | None:

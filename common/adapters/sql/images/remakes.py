@@ -118,7 +118,11 @@ def _changes(old: Job, new: Job) -> dict[str, Any]:
     before = _columns(old)
     if new.asked_by is AskedBy.LINK and old.asked_by is not AskedBy.LINK:
         before["by_source"] = None  # a named row may hide this flag, and must not become a source's to evict
-    return {"job_id": new.id} | {name: value for name, value in _columns(new).items() if value != before[name]}
+    changes = {name: value for name, value in _columns(new).items() if value != before[name]}
+    if new.kept_placeholder and new.kept_placeholder != old.kept_placeholder:
+        changes["result_color"], changes["result_thumbhash"] = new.kept_placeholder
+        changes["result_sha256"] = sentinels.placeholder_mark(is_final=True)
+    return {"job_id": new.id} | changes
 
 
 def _columns(job: Job) -> dict[str, Any]:

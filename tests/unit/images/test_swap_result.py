@@ -1,0 +1,96 @@
+"""What the end of a remake does to an image's jobs, case by case."""
+
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import pytest
+
+from common.domain.ids import uuid7
+from common.domain.image_edit import ImageEdit
+from common.domain.processing import parse
+from common.domain.remake import request_remake, swap_result
+from common.domain.rendition import AskedBy, ImageStatus
+from common.errors import ImageTrashed, RemakePending
+from tests.support.builders import job, rendition_of
+from tests.support.image_stores import RESULT
+
+NOW = datetime.now(UTC)
+STEPS = {"A": "resize:10", "B": "resize:20", "C": "resize:30", "F": parse("redact:faces").canonical}
+LETTERS = {steps: letter for letter, steps in STEPS.items()}
+
+
+def image(jobs, **upload):
+    """`A:xy B:` is a first job with the steps A and the names x and y, and a link's job with the steps B. x is the first name."""
+    parts = [(STEPS[each[0]], each[2:]) for each in jobs.split()]
+    first = job(processing=parts[0][0], names=dict(sorted((name, steps) for steps, names in parts for name in names)), **upload)
+    further = [rendition_of(first, steps, asked_by=AskedBy.NAME if names else AskedBy.LINK) for steps, names in parts[1:]]
+    return ImageEdit([replace(each, status=ImageStatus.COMPLETED, result=picture(each, "old")) for each in (first, *further)], NOW)
+
+
+def picture(of, sha256):
+    return replace(RESULT, key=f"{of.id}/{of.fence}", sha256=sha256)
+
+
+def request(edit, name, steps):
+    request_remake(edit, name, rendition_of(edit.first, STEPS[steps]), 10)
+    return edit.queued
+
+
+def swapped(edit, claimed, *, may_free=True):
+    """Returns the jobs as `image` takes them, with a star for the new picture."""
+    swap_result(edit, claimed, picture(claimed, "new"), (uuid7(), uuid7()), may_free=may_free)
+    assert all(each.result.key.startswith(f"{each.id}/") for each in edit.jobs.values())
+    assert all(each.is_first or (each.asked_by is AskedBy.NAME) == bool(edit.names_of(each)) for each in edit.jobs.values())
+    return " ".join(
+        f"{LETTERS[each.processing]}:{''.join(edit.names_of(each))}{'*' * (each.result.sha256 == 'new')}"
+        for each in edit.jobs.values()
+    )
+
+
+CASES = {
+    "same steps": ("A:xy", "y", "A", True, "A:xy*"),
+    "in place": ("A:x B:y", "y", "C", True, "A:x C:y*"),
+    "in place, and links keep the old picture": ("A:x", "x", "C", False, "C:x* A:"),
+    "in place, and a name keeps the old picture": ("A:xy", "x", "C", True, "C:x* A:y"),
+    "in the twin's place": ("A:x C:y", "x", "C", True, "C:xy*"),
+    "in the twin's place, with its checked faces": ("A:x F:", "x", "F", True, "F:x"),
+    "split off": ("A:x B:yz", "z", "C", True, "A:x B:y C:z*"),
+    "join the twin": ("A:x B:y C:", "y", "C", True, "A:x C:y"),
+    "join the twin, and links keep the old picture": ("A:x B:y C:", "y", "C", False, "A:x B: C:y"),
+    "join the twin, and a name keeps the old picture": ("A:x B:yz C:", "y", "C", True, "A:x B:z C:y"),
+    "the content follows a moved first name": ("A: B:x", "x", "C", True, "C:x* A:"),
+    "the content follows it with the same steps": ("A:y B:x", "x", "B", True, "B:x* A:y"),
+    "the content follows no other name": ("A:y B:x", "y", "B", True, "A: B:xy"),
+}
+
+
+@pytest.mark.parametrize(("before", "name", "steps", "may_free", "after"), CASES.values(), ids=CASES)
+def test_cases(before, name, steps, may_free, after):
+    edit = image(before)
+    assert swapped(edit, request(edit, name, steps), may_free=may_free) == after
+
+
+def test_the_fence_refuses_an_earlier_claim_of_the_same_steps():
+    edit = image("A:x")
+    earlier, later = request(edit, "x", "C"), request(edit, "x", "C")
+    assert (swapped(edit, earlier), swapped(edit, later)) == ("A:x", "C:x*")
+
+
+def test_a_name_that_an_earlier_release_has_moved_stays_there():
+    edit = image("A:x B:y")
+    claimed = request(edit, "x", "C")
+    edit.set_name("x", STEPS["B"])
+    assert swapped(edit, claimed) == "A: B:xy"
+
+
+def test_the_content_waits_for_the_remake_of_another_name():
+    edit = image("A:y B:x")
+    request(edit, "y", "F")
+    claimed = request(edit, "x", "C")
+    with pytest.raises(RemakePending):
+        swapped(edit, claimed)
+
+
+def test_an_image_in_the_trash_gets_no_remake():
+    with pytest.raises(ImageTrashed):
+        request(image("A:x", trashed_at=NOW), "x", "C")
