@@ -28,7 +28,7 @@ class ImageEdit:
         self.copies: dict[str, Result] = {}
 
     def undo(self) -> None:
-        self.jobs, self.events = dict(self.before), []
+        self.jobs, self.events, self.deleted = dict(self.before), [], set()
 
     @property
     def first(self) -> Job:
@@ -85,6 +85,8 @@ class ImageEdit:
         self.change(self.first, version=self.first.version + self.change(job, asked_by=AskedBy.LINK).version)
         if may_free:
             del self.jobs[job.id]
+            if job.fence and not job.result:  # no retired key would lead to a killed attempt's file
+                self.deleted.add(job.id)
 
 
 def check_room(count: int, max_renditions: int) -> None:
@@ -108,12 +110,11 @@ def give_name(edit: ImageEdit, name: str, job: Job, max_renditions: int) -> None
         )
 
 
-def delete_name(edit: ImageEdit, name: str, kept: str | None) -> None:
-    """A DELETE: removes a name that was added after the upload. A picture with the processing `kept` stays for links."""
+def delete_name(edit: ImageEdit, name: str, freeable: str | None) -> None:
+    """A DELETE: removes a name that was added after the upload. `freeable`: as for `remove_name`."""
     if edit.image.upload_asked_for(name):
         raise RenditionOfUpload
-    processing = edit.first.given_names.get(name)
-    remove_name(edit, name, None if processing == kept else processing)
+    remove_name(edit, name, freeable)
     edit.deleted = edit.before.keys() - edit.jobs.keys()
 
 

@@ -5,10 +5,12 @@ from functools import partial
 from uuid import UUID
 
 from common.domain.confirmed_reads import confirmed_reads
-from common.domain.freeing import may_be_freed
+from common.domain.freeing import RenderLimits, is_within_limits, may_be_freed
+from common.domain.image import Upload
 from common.domain.processing import parse
 from common.domain.remake import KEEP_RETIRED_FOR
-from common.errors import InvalidProcessing, Unavailable
+from common.domain.rendition import Rendition
+from common.errors import Unavailable
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
@@ -18,16 +20,18 @@ from common.usecases.fetch_file import find_mark, matches_checksum
 BATCH = 200
 
 
-async def can_be_made_again(ports: Ports, owner: str, processing: str, *, has_face_models: bool = False) -> bool:
-    """Whether these steps would surely work on a whole original."""
-    try:
-        steps = parse(processing)
-    except InvalidProcessing:  # a plugin is gone
+async def can_be_made_again(
+    ports: Ports, upload: Upload, old: Rendition, successor: str | None, today: RenderLimits, *, has_face_models: bool
+) -> bool:
+    """Whether the domain allows freeing the picture, and its watermarks are whole. The caller checks the original."""
+    if not (may_be_freed(old.processing, successor, has_face_models=has_face_models) and is_within_limits(upload, old, today)):
         return False
-    if not may_be_freed(processing, processing, has_face_models=has_face_models):
-        return False
-    for mark_id in steps.marks:
-        if (mark := await find_mark(ports, owner, mark_id)) is None or mark.is_trashed or not await matches_checksum(ports, mark):
+    for mark_id in parse(old.processing).marks:
+        if (
+            (mark := await find_mark(ports, old.owner, mark_id)) is None
+            or mark.is_trashed
+            or not await matches_checksum(ports, mark)
+        ):
             return False
     return True
 

@@ -9,22 +9,22 @@ Two things may remain for a moment:
 - A worker that is killed right after it stored the result of a deleted image leaves that object behind. The sweep removes it.
 """
 
+from contextlib import suppress
 from datetime import UTC, datetime
 from uuid import UUID
 
 from common.domain.image_edit import delete_name
 from common.domain.job import image_of
 from common.domain.principal import Principal
-from common.domain.processing import parse
-from common.domain.steps import Watermark
-from common.errors import ImageNotFound, ImageTrashed, InvalidProcessing, NoSuchRendition, PreconditionFailed
+from common.errors import Archived, ImageNotFound, ImageTrashed, NoSuchRendition, PreconditionFailed, Unreadable
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.usecases.announce import announce_images
 from common.usecases.finish_deletion import GRACE, finish_deletion
-from gateway.images.check_watermarks import check_marks
+from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.copy_files import discard_copy
 from gateway.images.get_image import get_image
+from gateway.images.remake_rendition import is_freeable
 
 _END_OF_TIME = datetime(9999, 1, 1, tzinfo=UTC)
 
@@ -60,22 +60,20 @@ async def delete_trashed_image(ports: Ports, principal: Principal, image_id: UUI
     await finish_deletion(ports, jobs)
 
 
-async def delete_rendition(ports: Ports, image_id: UUID, name: str) -> None:
+async def delete_rendition(ports: Ports, image_id: UUID, name: str, policy: RenditionPolicy) -> None:
     """Deletes a rendition's name, and its picture if nothing else needs that. A worker removes the object a few seconds later.
     The caller has checked who may see the image.
 
-    A picture whose watermark is gone stays, because its links couldn't have it made again.
+    A picture stays if its links might not have it made again.
     Raises ImageNotFound, also if no rendition has the name, RenditionOfUpload and Unavailable."""
     if (image := await ports.images.get(image_id)) is None:
         raise ImageNotFound
     if image.is_trashed:
         raise ImageTrashed
-    kept, processing = None, image.names.get(name, "")
-    if Watermark.name in processing:
-        try:
-            await check_marks(ports, image.owner, [parse(processing, keeps_unknown=True)])
-        except InvalidProcessing:
-            kept = processing
-    if (edit := await ports.remakes.edit(image_id, lambda edit: delete_name(edit, name, kept))) is None:
+    freeable = None
+    with suppress(Unreadable, Archived):
+        if (old := image.named().get(name)) and old.result and await is_freeable(ports, image, old, policy):
+            freeable = old.processing
+    if (edit := await ports.remakes.edit(image_id, lambda edit: delete_name(edit, name, freeable))) is None:
         raise NoSuchRendition
     await announce_images(ports, [edit.image])

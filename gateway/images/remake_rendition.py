@@ -78,17 +78,22 @@ async def repair_result(
         await publish(ports, edit.queued, stale_after)
 
 
-async def free_rendition(ports: Ports, upload: Upload, name: str) -> int:
+async def free_rendition(ports: Ports, upload: Upload, name: str, policy: RenditionPolicy) -> int:
     """Removes a name, and frees its picture if that can be made again. Returns the freed bytes. Raises what `remove_name` does."""
     old = await _named(ports, upload.id, name)
-    may_free = (
-        old
-        and not old.is_first
-        and await can_be_made_again(ports, old.owner, old.processing)
-        and await matches_checksum(ports, upload)
-    )
+    may_free = old and await is_freeable(ports, upload, old, policy)
     edit = await _edit(ports, upload.id, partial(remove_name, name=name, freeable=old.processing if old and may_free else None))
     return sum(result.size_bytes for result in edit.retired)
+
+
+async def is_freeable(ports: Ports, upload: Upload, old: Rendition, policy: RenditionPolicy) -> bool:
+    """Whether a picture may be freed when its last name is removed. Raises what `matches_checksum` does."""
+    has_models = bool(policy.has_face_models and policy.has_face_models())
+    return (
+        not old.is_first
+        and await can_be_made_again(ports, upload, old, None, policy, has_face_models=has_models)
+        and await matches_checksum(ports, upload)
+    )
 
 
 async def _named(ports: Ports, image_id: UUID, name: str) -> Rendition | None:

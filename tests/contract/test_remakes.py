@@ -138,16 +138,16 @@ async def test_a_picture_that_may_not_come_back_stays_for_links(shelf, steps, st
     assert set((await shelf.pictures()).values()) == {B, C} | ({old.processing} if stays else set())
 
 
-@pytest.mark.parametrize("lost", [None, "original", "watermark"])
+@pytest.mark.parametrize("lost", [None, "original"])
 async def test_only_what_can_be_made_again_is_freed(shelf, lost):
-    image, mark = await shelf.stored(), await shelf.stored()
-    marked = await shelf.add(image, "marked", f"watermark:{mark.id}")
+    image = await shelf.stored()
+    added = await shelf.add(image, "added", C)
     await shelf.work()
     if lost:
-        shelf.blobs.objects[Bucket.RAW, (image if lost == "original" else mark).raw_key] = bytes(image.size_bytes)
+        shelf.blobs.objects[Bucket.RAW, image.raw_key] = bytes(image.size_bytes)
 
-    assert bool(await free_rendition(shelf.ports, image, "marked")) is not bool(lost)
-    assert bool(await shelf.images.job(marked.id)) is bool(lost)
+    assert bool(await free_rendition(shelf.ports, image, "added", RENDITIONS)) is not bool(lost)
+    assert bool(await shelf.images.job(added.id)) is bool(lost)
     assert await shelf.steps(image) == {A: A, B: B}
 
 
@@ -155,7 +155,7 @@ async def test_a_name_that_is_removed_and_given_again_has_lost_its_remake(shelf)
     image = await shelf.stored()
     await shelf.add(image, "x", B)
     await shelf.remake(image, "x", C)
-    await free_rendition(shelf.ports, image, "x")
+    await free_rendition(shelf.ports, image, "x", RENDITIONS)
     await shelf.add(image, "x", B)
     await shelf.drain()
 
@@ -321,11 +321,11 @@ class History:
                 case "link":
                     await shelf.add(image, None, steps)
                 case "delete":
-                    await delete_rendition(shelf.ports, image.id, name)
+                    await delete_rendition(shelf.ports, image.id, name, RENDITIONS)
                     del self.wanted[name]
                     self.shown.discard(name)
                 case "free":
-                    await free_rendition(shelf.ports, image, name)
+                    await free_rendition(shelf.ports, image, name, RENDITIONS)
                     del self.wanted[name]
                     self.shown.discard(name)
                 case "repair":

@@ -10,6 +10,7 @@ from cli.sweep import _say
 from common.ports.blob_store import Bucket
 from gateway.images.remake_rendition import free_rendition
 from tests.support.remakes import library
+from tests.support.world import RENDITIONS
 from worker.upkeep import sweep as sweeping
 
 
@@ -36,7 +37,7 @@ async def test_retired_results_are_known_with_and_without_a_row(world, image, ba
     first, second = image.named()
     await world.remake(image, first)
     await world.work()
-    assert await free_rendition(world.ports, image, second)
+    assert await free_rendition(world.ports, image, second, RENDITIONS)
     before = world.results()
     await world.blobs.put(Bucket.PROCESSED, f"{image.id}/99", b"stray", "image/png")
 

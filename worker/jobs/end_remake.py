@@ -3,6 +3,7 @@
 from contextlib import suppress
 from functools import partial
 
+from common.domain.freeing import RenderLimits
 from common.domain.ids import uuid7
 from common.domain.image_edit import ImageEdit
 from common.domain.job import Job
@@ -18,14 +19,14 @@ from common.usecases.fetch_file import is_lost, stored_sha256
 from common.usecases.free_results import can_be_made_again
 
 
-async def complete_remake(ports: Ports, job: Job, result: Result) -> None:
+async def complete_remake(ports: Ports, job: Job, result: Result, today: RenderLimits) -> None:
     """Raises RemakePending if another job has to end first, PictureRefused, and RenderInterrupted if the store loses a write."""
     await _check_stored(ports, result.key, result.size_bytes)
     new_ids, stored = (uuid7(), uuid7()), {result.key: result}
     result = await _checked_picture(ports, job) or result
     # The render has shown that the original is whole.
     is_same, has_models = job.work == job.processing, parse(job.work).needs_faces
-    may_free = is_same or await can_be_made_again(ports, job.owner, job.processing, has_face_models=has_models)
+    may_free = is_same or await can_be_made_again(ports, job.upload, job, job.work, today, has_face_models=has_models)
     lost = None if is_same else await _lost_twin(ports, job)
 
     def missing_copies(edit: ImageEdit) -> dict[str, Result]:

@@ -62,7 +62,9 @@ async def process_job(
                                 result, content = await _render(renderer, image.files, job, inputs, new_path)
                         # The process is free for the next job while this one waits for the store.
                         attempt.enter_context(capacity.storing(result.size_bytes))
-                        await image.finish_in_background(attempt, partial(_store_and_complete, ports, image, job, result, content))
+                        await image.finish_in_background(
+                            attempt, partial(_store_and_complete, ports, policy, image, job, result, content)
+                        )
                         del inputs, content  # or they would stay in memory until all results are stored
     await _replace_message(ports, capacity, message, claim)
 
@@ -84,12 +86,14 @@ async def _render(
     return result, target.content if isinstance(target, ResultBuffer) else target
 
 
-async def _store_and_complete(ports: Ports, image: ClaimedImage, job: Job, result: Result, content: Path | bytes) -> None:
+async def _store_and_complete(
+    ports: Ports, policy: ProcessPolicy, image: ClaimedImage, job: Job, result: Result, content: Path | bytes
+) -> None:
     if not job.is_original_only:
         with stage("put"):
             await ports.blobs.put(Bucket.PROCESSED, result.key, content, result.content_type)
     async with image.completing:
-        await (complete_remake(ports, job, result) if job.remake else complete_job(ports, job, result))
+        await (complete_remake(ports, job, result, policy) if job.remake else complete_job(ports, job, result))
 
 
 async def _replace_message(ports: Ports, capacity: Capacity, message: JobMessage, claim: Claim) -> None:

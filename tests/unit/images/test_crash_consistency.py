@@ -329,7 +329,7 @@ async def one_with_another_rendition(life):
 
 
 async def delete_the_other_rendition(life, ports):
-    await delete_rendition(ports, life.image.id, "another")
+    await delete_rendition(ports, life.image.id, "another", RENDITIONS)
 
 
 async def finish_deletions(_: Life, ports: Ports) -> None:
