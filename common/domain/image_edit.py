@@ -16,6 +16,7 @@ from common.errors import NoSuchRendition, RenditionOfUpload, ResultNotReady, To
 class ImageEdit:
     """All jobs of an image, by their ids, `before` and after a change. `queued`: the job that is to wait for a worker.
 
+    `more_bytes`: the room that the change needs in the owner's quota.
     `deleted`: dropped jobs whose files go within seconds, instead of being retired.
     `copies`: pictures to copy before the edit is stored, by their new keys, because a key begins with its job's id."""
 
@@ -24,6 +25,7 @@ class ImageEdit:
         self.jobs, self.image_id, self.now = dict(self.before), jobs[0].image_id, now
         self.queued: Job | None = None
         self.events: list[tuple[EventType, UUID]] = []
+        self.more_bytes = 0
         self.deleted: set[UUID] = set()
         self.copies: dict[str, Result] = {}
 
@@ -105,6 +107,9 @@ def give_name(edit: ImageEdit, name: str, job: Job, max_renditions: int) -> None
     if job.asked_by is AskedBy.LINK:
         edit.change(job, asked_by=AskedBy.NAME, version=job.version, updated_at=job.updated_at)
     if edit.first.given_names.get(name) != job.processing:
+        if job.remake and job.result and job.work != job.processing and edit.names_of(job) == [job.remake.name]:
+            edit.more_bytes = job.result.size_bytes  # that remake can't free this picture any more
+            edit.change(job, remake=replace(job.remake, reserved_bytes=job.remake.reserved_bytes + edit.more_bytes))
         edit.set_name(
             name, job.processing, has_others=len(edit.jobs) > 1 or edit.first.has_others, updated_at=edit.first.updated_at
         )

@@ -114,13 +114,15 @@ class Result(Rendered):
 class Remake:
     """A request to render a completed rendition again. With another `processing`, only `name` gets the new picture.
 
-    `is_for_link`: a link's visitor has started it, so it counts in the visitors' share of the workers."""
+    `is_for_link`: a link's visitor has started it, so it counts in the visitors' share of the workers.
+    `reserved_bytes` count in the quota until it ends."""
 
     processing: str
     priority: Priority
     name: str | None = None
     status: ImageStatus = ImageStatus.QUEUED
     is_for_link: bool = False
+    reserved_bytes: int = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -10,7 +10,8 @@ from common.domain.image_edit import ImageEdit, remove_name
 from common.domain.processing import Processing, parse
 from common.domain.remake import request_content, request_remake, request_repair
 from common.domain.rendition import AskedBy, Rendition
-from common.errors import Archived, FileLost, ImageNotFound, NoSuchRendition, QuotaExceeded, Unreadable
+from common.domain.reservation import reserve
+from common.errors import Archived, FileLost, ImageNotFound, NoSuchRendition, Unreadable
 from common.ports import Ports
 from common.usecases.announce import announce_images
 from common.usecases.fetch_file import is_lost, matches_checksum
@@ -28,21 +29,23 @@ async def remake_rendition(
 
     Raises RateLimited, RemakePending, and what `add_named_rendition` does."""
     quota = await ports.quotas.quota_of(upload.owner, policy.max_stored_bytes)
-    old = await _named(ports, upload.id, name) if steps is None or quota is not None else None
+    old = await _named(ports, upload.id, name) if steps is None else None
     keeps_steps = steps is None
     if steps is None:
         if old is None:
             raise NoSuchRendition
         steps = parse(old.remake.processing if old.remake and old.is_remaking(name) else old.processing)
     requested = further_rendition(upload, steps, policy, priority, AskedBy.NAME)
-    if old and not keeps_steps and old.processing != requested.processing:
-        await _check_quota(ports, upload.owner, requested.expected_bytes - (old.result.size_bytes if old.result else 0), quota)
     if steps.marks:
         await check_with_marks(ports, upload, steps, policy)
         await keep_marks(ports, upload.owner, [steps])
     await keep_original(ports, upload)
-    request = partial(request_remake, name=name, requested=requested, max_renditions=policy.max_renditions, keeps_steps=keeps_steps)
-    edit = await _edit(ports, upload.id, request)
+
+    def request(edit: ImageEdit) -> None:
+        request_remake(edit, name, requested, policy.max_renditions, keeps_steps=keeps_steps)
+        reserve(edit, requested.expected_bytes, policy)
+
+    edit = await _edit(ports, upload.id, request, quota)
     if edit.queued:
         await publish(ports, edit.queued, policy.stale_after)
     job = edit.named(name)
@@ -102,15 +105,8 @@ async def _named(ports: Ports, image_id: UUID, name: str) -> Rendition | None:
     return image.named().get(name) if image else None
 
 
-async def _check_quota(ports: Ports, owner: str, more_bytes: int, quota: int | None) -> None:
-    if quota is not None and more_bytes > 0:
-        stored_bytes = (await ports.catalog.usage(owner)).stored_bytes
-        if stored_bytes + more_bytes > quota:
-            raise QuotaExceeded(stored_bytes, more_bytes, quota)
-
-
-async def _edit(ports: Ports, image_id: UUID, decide: Callable[[ImageEdit], None]) -> ImageEdit:
-    if (edit := await ports.remakes.edit(image_id, decide, FIRST_DISPATCH)) is None:
+async def _edit(ports: Ports, image_id: UUID, decide: Callable[[ImageEdit], None], quota: int | None = None) -> ImageEdit:
+    if (edit := await ports.remakes.edit(image_id, decide, FIRST_DISPATCH, quota)) is None:
         raise ImageNotFound
     if edit.jobs != edit.before:
         await announce_images(ports, [edit.image])

@@ -1014,7 +1014,7 @@ class FakeRemakeStore:
     def __init__(self, database: FakeDatabase) -> None:
         self._db = database
 
-    async def edit(self, image_id, decide, due_in=timedelta(0)):
+    async def edit(self, image_id, decide, due_in=timedelta(0), quota=None):
         return self._db.apply(image_id, decide)
 
     async def retired(self, keys):

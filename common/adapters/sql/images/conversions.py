@@ -120,7 +120,7 @@ def to_job(row: Row) -> Job:
         if row[name] is not None:
             values[name] = AttemptError(detail=row[name], at=row[f"{name}_at"])
     if row["remake_status"] is not None:
-        remake = {name: row[column] for name, column in OF_REMAKE}
+        remake = {name: row[column] for name, column in OF_REMAKE if row[column] is not None}
         values["remake"] = Remake(**remake | {"status": ImageStatus(remake["status"]), "priority": Priority(remake["priority"])})
     if row["remake_failure_code"] is not None:
         values["remake_failure"] = Failure(code=FailureCode(row["remake_failure_code"]), detail=row["remake_failure_detail"])

@@ -11,7 +11,9 @@ from weakref import WeakSet, WeakValueDictionary
 from sqlalchemy import Select, Text, bindparam, func, select, union_all
 from sqlalchemy.ext.asyncio import AsyncConnection
 
+from common.adapters.sql.columns import Row
 from common.adapters.sql.connections.database import Database
+from common.adapters.sql.connections.prepared import Steps
 from common.adapters.sql.images.tables import TOTAL_CHANGES, TOTALS
 from common.domain.image import Usage
 from common.errors import QuotaExceeded, Unavailable
@@ -19,6 +21,7 @@ from common.observability.telemetry import QUOTA_USED
 
 # For PostgreSQL's advisory locks: any number that nothing else in the database uses.
 _QUOTA_LOCK = 7_240_114
+_LOCKING = select(func.pg_advisory_xact_lock(_QUOTA_LOCK, func.hashtext(bindparam("of_owner", type_=Text))))
 
 
 class OwnerLimiter:
@@ -49,8 +52,11 @@ class OwnerLimiter:
 
 
 async def usage_of(connection: AsyncConnection, owner: str) -> Usage:
-    images, renditions, picture_bytes = (await connection.execute(_adding_up(), {"of_owner": owner})).one()
-    return Usage.of(images=int(images), renditions=int(renditions), picture_bytes=int(picture_bytes))
+    return _to_usage((await connection.execute(_adding_up(), {"of_owner": owner})).mappings().one())
+
+
+def _to_usage(row: Row) -> Usage:
+    return Usage.of(images=int(row["images"]), renditions=int(row["jobs"]), picture_bytes=int(row["size_bytes"]))
 
 
 @cache
@@ -60,7 +66,7 @@ def _adding_up() -> Select[Any]:
         select(each.images, each.jobs, each.size_bytes).where(each.owner == owner, each.tag == "")
         for each in (TOTALS.c, TOTAL_CHANGES.c)
     )
-    return select(*(func.coalesce(func.sum(column), 0) for column in union_all(*parts).subquery().c))
+    return select(*(func.coalesce(func.sum(column), 0).label(column.name) for column in union_all(*parts).subquery().c))
 
 
 async def check_quota(
@@ -73,7 +79,10 @@ async def check_quota(
     if max_stored_bytes is None:
         return
     await lock_quota(connection, owner)
-    stored_bytes = announced_bytes + (await usage_of(connection, owner)).stored_bytes
+    _check(announced_bytes + (await usage_of(connection, owner)).stored_bytes, more_bytes, max_stored_bytes)
+
+
+def _check(stored_bytes: int, more_bytes: int, max_stored_bytes: int) -> None:
     QUOTA_USED.observe((stored_bytes + more_bytes) / max_stored_bytes)
     if stored_bytes + more_bytes > max_stored_bytes:
         raise QuotaExceeded(stored_bytes, more_bytes, max_stored_bytes)
@@ -81,4 +90,17 @@ async def check_quota(
 
 async def lock_quota(connection: AsyncConnection, owner: str) -> None:
     if connection.dialect.name == "postgresql":  # SQLite has one writer at a time
-        await connection.execute(select(func.pg_advisory_xact_lock(_QUOTA_LOCK, func.hashtext(owner))))
+        await connection.execute(_LOCKING, {"of_owner": owner})
+
+
+class QuotaCheck:
+    """Does in a script what `check_quota` does in a transaction."""
+
+    def __init__(self, db: Database) -> None:
+        self._locking, self._adding_up = db.prepared(_LOCKING) if db.is_postgres else None, db.prepared(_adding_up())
+
+    def steps(self, owner: str, more_bytes: int, max_stored_bytes: int) -> Steps[None]:
+        if self._locking:
+            yield self._locking, {"of_owner": owner}
+        [row] = yield self._adding_up, {"of_owner": owner}
+        _check(_to_usage(row).stored_bytes, more_bytes, max_stored_bytes)

@@ -11,6 +11,7 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import Parameters, PreparedStatement, Steps
 from common.adapters.sql.events.tables import EVENTS
 from common.adapters.sql.images.conversions import OF_REMAKE, OF_RESULT, new_row, to_job
+from common.adapters.sql.images.owner_limits import QuotaCheck
 from common.adapters.sql.images.tables import IMAGES, RETIRED_RESULTS
 from common.adapters.sql.jobs.scheduler import OF_ACCOUNT, account_name, new_turn
 from common.adapters.sql.jobs.states import JOB_ID
@@ -45,10 +46,11 @@ class SqlRemakeStore:
         self._retiring = db.prepared(insert(RETIRED_RESULTS).inline().values(retired_at=db.current_time()))
         self._telling = db.prepared(insert(EVENTS).inline().values(created_at=db.current_time()))
         self._pinning = db.prepared(db.insert(LINKED_COPIES).inline().on_conflict_do_nothing())
+        self._quota = QuotaCheck(db)
         self._retired_of = db.prepared(select(_R.key).where(_R.image_id == JOB_ID))
 
     async def edit(
-        self, image_id: UUID, decide: Callable[[ImageEdit], object], due_in: timedelta = timedelta(0)
+        self, image_id: UUID, decide: Callable[[ImageEdit], object], due_in: timedelta = timedelta(0), quota: int | None = None
     ) -> ImageEdit | None:
         def script() -> Steps[ImageEdit | Exception | None]:
             # In the order in which workers and deletions lock them.
@@ -59,6 +61,8 @@ class SqlRemakeStore:
             edit = ImageEdit([to_job(row) for row in rows], datetime.now(UTC))
             try:
                 decide(edit)
+                if quota is not None and edit.more_bytes > 0:
+                    yield from self._quota.steps(edit.first.owner, edit.more_bytes, quota)
             except Exception as error:  # noqa: BLE001 - raised below, where it isn't taken for a fault of the connection
                 return error
             for write in self.writes(edit, due_in):  # noqa: UP028 - an iterator can't receive the rows
@@ -94,7 +98,10 @@ class SqlRemakeStore:
             elif job.account != old.account and not job.status.is_final:
                 yield self._changing_account, _changes(old, job) | {"of_account": account_name(job.account)}
             elif job is not old:
-                yield self._changing, _changes(old, job) | ({"due_at": None, "queued_at": None} if old.remake != job.remake else {})
+                yield (
+                    self._changing,
+                    _changes(old, job) | ({"due_at": None, "queued_at": None} if old.remake and not job.remake else {}),
+                )
         for result in edit.retired:
             yield self._retiring, {"key": result.key, **image}
         for kind, job_id in edit.events:

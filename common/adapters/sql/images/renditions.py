@@ -76,6 +76,8 @@ class SqlRenditionStore:
             if name is not None:
                 edit = ImageEdit([*jobs, job], new.created_at)
                 give_name(edit, name, job, max_renditions)
+                if edit.more_bytes:
+                    await check_quota(connection, new.owner, edit.more_bytes, max_stored_bytes)
                 for statement, parameters in self._edits.writes(edit, due_in):
                     await statement.one(connection, parameters)
             elif row is None and not first.has_others:

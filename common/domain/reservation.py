@@ -1,0 +1,39 @@
+"""How much of its owner's quota a remake takes while it waits."""
+
+from dataclasses import replace
+
+from common.domain.cost import result_bytes
+from common.domain.freeing import RenderLimits, is_within_limits, may_be_freed
+from common.domain.image_edit import ImageEdit
+from common.domain.job import Job
+from common.domain.processing import parse
+from common.errors import InvalidProcessing
+from common.formats import Format
+
+
+def reserve(edit: ImageEdit, expected_bytes: int, today: RenderLimits) -> None:
+    """Follows `request_remake`. Reserves what the queued job may add, and sets how much room the quota must have for that."""
+    if (job := edit.queued) is None:
+        return
+    old = edit.before[job.id]
+    if job.remake is None or job.result is None:  # it counts with its estimate, like any new rendition
+        edit.more_bytes = expected_bytes - (0 if old.failure else _estimate(old, today))
+    elif job.work != job.processing:
+        is_freed = (
+            len(edit.names_of(job)) == 1
+            and (not job.is_first or edit.is_content(job.remake.name))
+            and may_be_freed(job.processing, job.work, has_face_models=parse(job.work).needs_faces)
+            and is_within_limits(job.upload, job.rendition, today)
+        )
+        reserved = max(0, expected_bytes - (job.result.size_bytes if is_freed else 0))
+        edit.queued = edit.change(job, remake=replace(job.remake, reserved_bytes=reserved), version=job.version)
+        if not is_freed or expected_bytes > _estimate(old, today):
+            edit.more_bytes = reserved - (old.remake.reserved_bytes if old.remake else 0)
+
+
+def _estimate(job: Job, today: RenderLimits) -> int:
+    kind, size, frames = Format(job.upload.content_type), (job.upload.width, job.upload.height), max(1, job.upload.frames)
+    try:
+        return min(result_bytes(parse(job.processing), kind, size, frames), today.limits.result_bytes)
+    except InvalidProcessing:  # a plugin is gone
+        return 0
