@@ -1,14 +1,17 @@
 """Give images that are stored already one more rendition, for operators."""
 
 import asyncio
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 from dataclasses import dataclass
 from datetime import datetime
 
+from cli.renditions.report import FAILED_REPLACEMENT
 from cli.renditions.selection import Selection
 from common.domain.image import Image, Priority
+from common.domain.image_keys import is_failed_replacement
 from common.domain.job import jobs_of
 from common.domain.processing import Processing
+from common.domain.step_losses import REDACTED, is_redacted
 from common.errors import FileLost, ImageNotFound, InvalidProcessing, OriginFailed, QuotaExceeded, TooManyRenditions
 from common.observability.telemetry import about, log
 from common.ports import Ports
@@ -28,24 +31,39 @@ class Totals:
     added: int
     had_it: int
     refused: int
+    skipped: int
 
 
 async def add_to_all(
-    ports: Ports, name: str, steps: Processing, policy: RenditionPolicy, selection: Selection
+    ports: Ports,
+    name: str,
+    steps: Processing,
+    policy: RenditionPolicy,
+    selection: Selection,
+    *,
+    force: bool = False,
+    on_skip: Callable[[Image, str], None] = lambda *_: None,
 ) -> AsyncGenerator[Totals, None]:
     """Adds the rendition to each image, the oldest first, at low priority. Yields the progress after each page of images.
 
     Safe to repeat: an image that has the rendition already is left alone, and so is the trash.
+    It skips failed replacements, and a redacted picture of that name unless `force` is set.
     Raises Unavailable if the database is down, or the object store for a source's copy."""
-    counts = {"added": 0, "had it": 0, "refused": 0}
+    counts = {"added": 0, "had_it": 0, "refused": 0, "skipped": 0}
     at_once = asyncio.Semaphore(AT_ONCE)
 
     async def add(image: Image) -> str:
         if image.names.get(name) == steps.canonical:
-            return "had it"
+            return "had_it"
         with about(jobs_of(image)[0]):
             try:
                 async with at_once:
+                    image = await ports.images.get(image.id) or image  # its owner may have redacted it since the page was read
+                    old, has_failed = image.named().get(name), is_failed_replacement(image)
+                    if has_failed or (old and is_redacted(old) and not force):
+                        reason = FAILED_REPLACEMENT if has_failed else f"{REDACTED}; --force includes it"
+                        on_skip(image, f"{name} is skipped, because {reason}")
+                        return "skipped"
                     await add_named_rendition(ports, image, name, steps, Priority.LOW, policy)
             except (FileLost, InvalidProcessing, TooManyRenditions, QuotaExceeded) as error:
                 log.error("rendition refused", detail=OUT_OF_REACH if error.detail == NO_SOURCE else error.detail)
@@ -54,10 +72,10 @@ async def add_to_all(
                 log.error("rendition refused", detail=OUT_OF_REACH, reason=error.reason)
                 return "refused"
             except ImageNotFound:
-                return "had it"  # it was deleted just now
+                return "had_it"  # it was deleted just now
         return "added"
 
     async for page in selection.pages(ports):
         for outcome in await asyncio.gather(*(add(image) for image in page)):
             counts[outcome] += 1
-        yield Totals(reached=page[-1].created_at, added=counts["added"], had_it=counts["had it"], refused=counts["refused"])
+        yield Totals(reached=page[-1].created_at, **counts)

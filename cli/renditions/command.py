@@ -31,6 +31,7 @@ DRY_RUN = Annotated[bool, typer.Option("--dry-run", help="only count images and 
 def add(
     name: NAME,
     processing: Annotated[str, typer.Argument(help="its steps, as in 'resize:200x200:fill|format:webp', or a preset as @NAME")],
+    force: Annotated[bool, typer.Option("--force", help="also take the name from a picture with a redaction")] = False,
     owner: OWNER = None,
     tag: TAGS = None,
     key_prefix: KEY_PREFIX = None,
@@ -40,10 +41,10 @@ def add(
 ) -> None:
     """Give every stored image one more rendition.
 
-    It queues all jobs at low priority, and returns. To change a rendition without a gap, use `update`.
-    Stop it at any time, and run it again to go on: images that have the rendition are left alone."""
+    It queues all jobs at low priority, and returns. A name with other steps gets these; `update` does that without a gap.
+    Stop it at any time, and run it again to go on: images that have it with these steps are left alone."""
     from cli.renditions.add_to_all import Totals, add_to_all
-    from cli.renditions.session import Session
+    from cli.renditions.session import Session, printed_report
 
     session = Session(data, name, owner, tag, key_prefix, since, until)
     steps = session.steps(processing)
@@ -52,8 +53,9 @@ def add(
     async def run(ports: "Ports") -> None:
         nonlocal done
         started, first = datetime.now(UTC), session.selection.since
+        adding = add_to_all(ports, name, steps, session.policy, session.selection, force=force, on_skip=printed_report().name)
         with typer.progressbar(length=1000, label=f"Adding {name}") as bar:
-            async with aclosing(add_to_all(ports, name, steps, session.policy, session.selection)) as steps_done:
+            async with aclosing(adding) as steps_done:
                 async for done in steps_done:
                     # Images are visited in the order of their uploads, so time tells how far this is.
                     first = first or done.reached
@@ -64,11 +66,12 @@ def add(
     try:
         session.run(run)
         if done is None:
-            typer.echo("There are no such images.")
+            session.warn_if_empty(selected=0)
     finally:
         if done is not None:
+            skipped = f"; {done.skipped} skipped" if done.skipped else ""
             refused = f", and {counted(done.refused, 'image')} can't have it" if done.refused else ""
-            typer.echo(f"{counted(done.added, 'image')} will get it; {done.had_it} had it already{refused}.")
+            typer.echo(f"{counted(done.added, 'image')} will get it; {done.had_it} had it already{skipped}{refused}.")
 
 
 @app.command()
@@ -154,10 +157,10 @@ def remove(
 
     session = Session(data, name, owner, tag, key_prefix, since, until)
     if dry_run or not yes:
-        if not session.preview(Remove(name), "removed") or dry_run:
+        if not session.preview(Remove(name, session.policy), "removed") or dry_run:
             return
         typer.confirm("Remove them? (--yes skips this question)", abort=True)
-    session.apply(Remove(name), "removed")
+    session.apply(Remove(name, session.policy), "removed")
 
 
 def verify(

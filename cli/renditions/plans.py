@@ -5,10 +5,11 @@ from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
 
-from cli.renditions.report import Groups, Report
+from cli.renditions.report import FAILED_REPLACEMENT, Groups, Report
 from cli.renditions.run_tasks import Overtaken, Task, TaskRunner, in_background
 from cli.renditions.selection import Selection
 from common.domain.image import Image, Priority
+from common.domain.image_keys import is_failed_replacement
 from common.domain.processing import Processing, parse
 from common.domain.rendition import Rendition
 from common.domain.step_losses import loss_from, next_steps
@@ -43,7 +44,9 @@ class Update:
         """Reads the image again, because its owner may have redacted the picture while the task waited."""
         image = await ports.images.get(planned.id)
         old = image.named().get(self.name) if image else None
-        if image is None or (not self.force and loss_from(image, self.name, self.steps)) or (old is None and self.only_existing):
+        if image is None or is_failed_replacement(image) or (old is None and self.only_existing):
+            raise Overtaken
+        if not self.force and loss_from(image, self.name, self.steps):
             raise Overtaken
         if old is None or old.failure or next_steps(old, self.name) != self.steps.canonical:
             await remake_rendition(ports, image, self.name, self.steps, Priority.LOW, self.policy)
@@ -80,6 +83,7 @@ class RemakeAll:
 @dataclass(frozen=True)
 class Remove:
     name: str
+    policy: RenditionPolicy
 
     def __call__(self, ports: Ports, image: Image, report: Report) -> Iterator[Task]:
         if (old := image.named().get(self.name)) is None:
@@ -87,7 +91,7 @@ class Remove:
         elif old.is_first and self.name == next(iter(image.named())):
             report.skipped.add("it is the image's first rendition")
         else:
-            yield Task(image=image, old=old, start=partial(free_rendition, ports, image, self.name))
+            yield Task(image=image, old=old, start=partial(free_rendition, ports, image, self.name, self.policy))
 
 
 async def count_tasks(ports: Ports, plan: Plan, selection: Selection, report: Report) -> Groups:
@@ -111,7 +115,10 @@ async def carry_out(ports: Ports, plan: Plan, selection: Selection, report: Repo
 
 async def _tasks(ports: Ports, plan: Plan, selection: Selection, report: Report) -> AsyncIterator[list[Task]]:
     async for page in selection.used_pages(ports, report.retry):
-        yield [task for image in page for task in plan(ports, image, report)]
+        report.selected += len(page)
+        for _ in filter(is_failed_replacement, page):
+            report.skipped.add(FAILED_REPLACEMENT)
+        yield [task for image in page if not is_failed_replacement(image) for task in plan(ports, image, report)]
 
 
 def _skip(report: Report, image: Image, name: str, risk: str) -> None:

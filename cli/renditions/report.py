@@ -15,6 +15,7 @@ from common.errors import Archived, Unavailable, Unreadable, readable_size
 T = TypeVar("T")
 RETRY_SECONDS = 2.0
 MAX_GROUPS = 50
+FAILED_REPLACEMENT = "the image is a failed replacement"
 
 
 class Groups:
@@ -34,11 +35,13 @@ class Groups:
 
 
 class Report:
-    """`say` prints findings, and `note` progress. `total`: how many pictures there are to do, once that is known."""
+    """`say` prints findings, and `note` progress. `total`: how many pictures there are to do, once that is known.
+
+    `selected` counts the images that the filters have matched."""
 
     def __init__(self, say: Callable[[str], None], note: Callable[[str], None]) -> None:
         self.say, self.note = say, note
-        self.done = self.unchanged = self.bytes_before = self.bytes_after = 0
+        self.selected = self.done = self.unchanged = self.bytes_before = self.bytes_after = 0
         self.skipped, self.failed = Groups(), Groups()
         self.total: int | None = None
         self._began, self._quiet_until = time.monotonic(), 0.0

@@ -13,7 +13,7 @@ from uuid import UUID
 from cli.renditions.add_to_all import OUT_OF_REACH
 from cli.renditions.report import Report
 from common.domain.image import Upload
-from common.domain.job import Job
+from common.domain.job import AttemptError, Job
 from common.domain.processing import parse
 from common.domain.rendition import Rendition
 from common.errors import (
@@ -92,6 +92,7 @@ class TaskRunner:
         self._ended_at: deque[float] = deque(maxlen=MAX_QUEUED)
         self._processes, self._next_poll, self._began = 0, 0.0, time.monotonic()
         self._readable: set[UUID] = set()
+        self._errors: list[AttemptError] = []  # of the jobs that still waited at the last poll
 
     async def run(self, pages: AsyncIterator[list[Task]]) -> None:
         async with in_background(self._show_progress()):
@@ -137,6 +138,7 @@ class TaskRunner:
     async def _poll(self) -> None:
         await asyncio.sleep(self._next_poll - time.monotonic())
         jobs = await jobs_by_image(self._ports, list({task.image.id for task in self._pending}), self._report)
+        self._errors.clear()
         waiting = [task for task in self._pending if not self._count_if_ended(task, jobs[task.image.id])]
         self._ended_at.extend([time.monotonic()] * (len(self._pending) - len(waiting)))
         self._pending, self._next_poll = waiting, time.monotonic() + POLL_SECONDS
@@ -160,6 +162,8 @@ class TaskRunner:
         processing = names.get(task.name) if task.name else task.processing
         job = next((job for job in jobs if job.processing == processing), None)
         if job and not job.state.has_outcome:
+            if job.last_error:
+                self._errors.append(job.last_error)
             return False
         if job and job.result and job.processing == task.processing and job.result != (task.old and task.old.result):
             self._report.succeed(task.old_bytes, job.result.size_bytes)
@@ -175,6 +179,8 @@ class TaskRunner:
         while True:
             await asyncio.sleep(PROGRESS_SECONDS)
             self._report.note(self._report.progress())
+            if error := max(self._errors, key=lambda each: each.at, default=None):
+                self._report.note(f"The workers' last error: {error.detail}")
             if self._pending:
                 workers = running_workers(await self._report.retry(self._ports.reports.figures))
                 self._processes = sum(worker.processes for worker in workers)

@@ -46,7 +46,11 @@ class Session:
         since: datetime | None,
         until: datetime | None,
     ) -> None:
-        for option, value in (("--owner", owner), ("--key-prefix", key_prefix), *(("--tag", tag) for tag in tags or ())):
+        texts = [("--owner", owner), ("--key-prefix", key_prefix), *(("--tag", tag) for tag in tags or ())]
+        self._filters = ", ".join(
+            f"{option} {value}" for option, value in (*texts, ("--since", since), ("--until", until)) if value
+        )
+        for option, value in texts:
             if value is not None and not value.strip():
                 raise WrongUsage(f"{option} is empty. Give it a value, or leave it out to select all images.")
         since, until = (time.replace(tzinfo=UTC) if time else None for time in (since, until))
@@ -76,10 +80,15 @@ class Session:
                 _note(f"Paused. The workers finish what is queued. To go on, run the same command again{to_go_on}.")
             raise typer.Exit(130) from None
 
+    def warn_if_empty(self, selected: int) -> None:
+        if not selected:
+            _note(f"Warning: There are no such images. Check {self._filters or '--data or the settings'}.")
+
     def preview(self, plan: Plan, verb: str) -> int:
         """Prints what the plan would change, and returns the number of pictures."""
-        report = Report(_say, _note)
+        report = printed_report()
         groups = self.run(lambda ports: count_tasks(ports, plan, self.selection, report), only_reads=True)
+        self.warn_if_empty(report.selected)
         _say(f"{counted(len(groups), 'picture')} would be {verb}, {report.unchanged:,} unchanged, {len(report.skipped):,} skipped.")
         for steps, count in groups.pictures.most_common():
             _say(f"  {counted(count, 'image')}, {readable_size(groups.bytes[steps])}: {steps}")
@@ -87,17 +96,18 @@ class Session:
         return len(groups)
 
     def apply(self, plan: Plan, verb: str, to_go_on: str = "") -> None:
-        report = Report(_say, _note)
+        report = printed_report()
         try:
             self.run(lambda ports: carry_out(ports, plan, self.selection, report), to_go_on=to_go_on)
         except typer.Exit:
             _say(*report.totals(verb))
             raise
+        self.warn_if_empty(report.selected)
         _say(*report.totals(verb))
         raise typer.Exit(1 if report.failed else 0)
 
     def verify(self, *, reads_data: bool, repairs: bool) -> None:
-        report = Report(_say, _note)
+        report = printed_report()
         raw_folder = "s3://" + "/".join(self._settings.s3_locations[Bucket.RAW])
         if self._settings.storage_type == "local":
             raw_folder = f"{self._settings.storage_path.absolute() / Bucket.RAW}/"
@@ -108,6 +118,7 @@ class Session:
             return verification
 
         found = self.run(work, only_reads=not repairs)
+        self.warn_if_empty(report.selected)
         originals, results = found.damaged[Bucket.RAW], found.damaged[Bucket.PROCESSED]
         _say(f"{counted(found.checked, 'file')} checked. Damaged: {counted(originals, 'original')}, {counted(results, 'result')}.")
         if results:
@@ -115,6 +126,10 @@ class Session:
         if originals:
             _say("Restore each original as described above. Its results can be repaired after that.")
         raise typer.Exit(1 if originals or results > report.done + len(report.skipped) else 0)
+
+
+def printed_report() -> Report:
+    return Report(_say, _note)
 
 
 @contextmanager

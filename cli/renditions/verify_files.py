@@ -62,12 +62,13 @@ class Verification:
         self._image_count = count
 
     async def _repairs(self, selection: Selection) -> AsyncIterator[list[Task]]:
-        images, repairs, noted_at = 0, 0, time.monotonic()
+        repairs, noted_at = 0, time.monotonic()
         async for page in self._pages(selection):
             tasks = await self._check(page)
-            images, repairs = images + len(page), repairs + len(tasks)
+            self._report.selected += len(page)
+            repairs += len(tasks)
             # The estimate assumes that the remaining images are as damaged as these.
-            self._report.total = repairs * self._image_count // max(images, 1)
+            self._report.total = repairs * self._image_count // max(self._report.selected, 1)
             if time.monotonic() > noted_at + PROGRESS_SECONDS:
                 noted_at = time.monotonic()
                 self._report.note(f"{self.checked:,} files checked")

@@ -10,7 +10,7 @@ from typing import TypeVar
 from uuid import UUID
 
 from common.domain.image import Image, Upload, original_only_rendition
-from common.domain.rendition import ImageStatus
+from common.domain.rendition import AskedBy, ImageStatus
 from common.domain.sentinels import asks_to_replace
 from common.errors import InvalidParameter, KeyTaken
 
@@ -72,6 +72,12 @@ def has_lost_target(image: Upload, holder: Upload | None) -> bool:
 
     A retry then gives the upload no key, so that it can't publish a picture where the owner has removed one."""
     return not image.is_copy and (holder is None or image.replaces not in (holder.id, holder.replaces))
+
+
+def is_failed_replacement(image: Image) -> bool:
+    """Whether only a failure keeps the image from its key. New steps or a retry could publish it."""
+    has_failure = any(each.failure and each.asked_by is AskedBy.UPLOAD for each in image.renditions)
+    return image.wanted_key is not None and (has_failure or image.status is ImageStatus.FAILED)
 
 
 def with_labels(image: AnyUpload, holder: Upload | None) -> AnyUpload:

@@ -4,20 +4,23 @@ from common.domain.image import Image
 from common.domain.processing import Processing, parse
 from common.domain.rendition import Rendition
 from common.domain.step_arguments import POSITIONS
-from common.domain.steps import Crop, Redact, Resize, Text
+from common.domain.steps import Crop, Redact, Resize, Text, Watermark
+
+REDACTED = "it has a redact step"
 
 
 def loss_from(image: Image, name: str, new: Processing) -> str | None:
     """Returns why the new steps could undo a choice of the owner, or None. A waiting remake counts as made."""
     if (old := image.named().get(name)) is None:
-        return "another rendition has a redact step" if any(_redacts(each.processing) for each in image.renditions) else None
+        return "another rendition has a redact step" if any(map(is_redacted, image.renditions)) else None
     if (text := next_steps(old, name)) == new.canonical:
         return None
     steps = parse(text, keeps_unknown=True)
     if _redacts(text):
-        return "it has a redact step"
-    if _is_marked(steps) and not _is_marked(new):
-        return "it would lose its watermark"
+        return REDACTED
+    for kind in (Watermark, Text):
+        if sum(isinstance(step, kind) for step in steps.steps) > sum(isinstance(step, kind) for step in new.steps):
+            return f"it would lose its {kind.name}"
     return "it would lose its own crop" if _own_crops(steps) - _own_crops(new) else None
 
 
@@ -25,13 +28,14 @@ def next_steps(rendition: Rendition, name: str) -> str:
     return rendition.remake.processing if rendition.remake and rendition.is_remaking(name) else rendition.processing
 
 
+def is_redacted(rendition: Rendition) -> bool:
+    """Whether the picture has a redact step, or waits for one."""
+    return _redacts(rendition.processing) or _redacts((rendition.remake or rendition).processing)
+
+
 def _redacts(processing: str) -> bool:
     steps = parse(processing, keeps_unknown=True)
     return steps.hides_faces or any(isinstance(step, Redact) for step in steps.steps)
-
-
-def _is_marked(steps: Processing) -> bool:
-    return bool(steps.marks) or any(isinstance(step, Text) for step in steps.steps)
 
 
 def _own_crops(steps: Processing) -> set[object]:

@@ -1,6 +1,7 @@
 """`renditions update`, `remake` and `remove`, and `verify`, beside a worker."""
 
 import asyncio
+import hashlib
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from unittest.mock import patch
@@ -8,15 +9,17 @@ from unittest.mock import patch
 import pytest
 
 from cli.renditions import run_tasks
+from cli.renditions.add_to_all import add_to_all
 from cli.renditions.plans import RemakeAll, Remove, Update, carry_out, count_tasks
 from cli.renditions.report import Report
 from cli.renditions.selection import Selection
 from common.domain.change import Change
 from common.domain.image import OriginCopy, Priority
 from common.domain.processing import parse
-from common.domain.rendition import AskedBy, ImageStatus
-from common.errors import Archived, Unavailable
+from common.domain.rendition import AskedBy, FailureCode, ImageStatus
+from common.errors import Archived, PictureRefused, Unavailable
 from common.ports.blob_store import Bucket
+from common.ports.renderer import FACE_MODELS
 from gateway.images.add_rendition import add_rendition, further_rendition
 from gateway.images.delete_image import delete_image
 from tests.support import builders
@@ -52,8 +55,11 @@ async def test_remake_goes_on_by_time_and_remove_spares_the_first(world):
     plan = RemakeAll(None, datetime.now(UTC), RENDITIONS)
 
     assert [await world.apply(plan), await world.apply(plan)] == [(3, 0, 1, 0), (0, 3, 1, 0)]
-    assert await world.apply(Remove("default")) == (0, 0, 2, 0)
-    assert [await world.apply(Remove("thumb")), await world.apply(Remove("thumb"))] == [(2, 0, 0, 0), (0, 2, 0, 0)]
+    assert await world.apply(Remove("default", RENDITIONS)) == (0, 0, 2, 0)
+    assert [await world.apply(Remove("thumb", RENDITIONS)), await world.apply(Remove("thumb", RENDITIONS))] == [
+        (2, 0, 0, 0),
+        (0, 2, 0, 0),
+    ]
 
 
 async def test_filters(world):
@@ -157,7 +163,7 @@ async def test_update_skips_a_picture_that_changes_while_its_task_waits(world, m
         if meanwhile == "redacted":
             await world.remake(image, "thumb", REDACTED)
         elif meanwhile == "removed":
-            await world.apply(Remove("thumb"))
+            await world.apply(Remove("thumb", RENDITIONS))
         else:
             await delete_image(world.ports, ALICE, image.id)
         yield tasks
@@ -176,3 +182,65 @@ async def test_verify_starts_no_repair_from_a_damaged_original(world):
     assert await world.verify(repairs=True) == (1, 1)
     assert await world.images.get(image.id) == image
     assert "failed" not in "".join(world.lines)
+
+
+async def added(world, name, steps, **options):
+    adding = add_to_all(world.ports, name, parse(steps), RENDITIONS, ALL, on_skip=world.report().name, **options)
+    totals = [each async for each in adding][-1]
+    return totals.added, totals.skipped
+
+
+async def test_add_leaves_a_redacted_name_unless_forced(world):
+    redacted, waiting, _ = await world.stored(REDACTED), await world.stored(), await world.stored()
+    await world.remake(waiting, "thumb", "redact:faces")
+
+    assert await added(world, "thumb", NEW) == (1, 2)
+    assert {line.split()[0] for line in world.lines} == {str(redacted.id), str(waiting.id)}
+    assert await added(world, "thumb", NEW, force=True) == (2, 0)
+
+
+async def test_a_text_and_a_watermark_do_not_replace_each_other(world):
+    watermark, text = f"watermark:{(await world.stored(None)).id}", 'text:"Sample"'
+    await world.stored(watermark), await world.stored(text)
+
+    for steps, lost in ((text, "watermark"), (watermark, "text")):
+        assert await world.apply(Update("thumb", parse(f"{NEW}|{steps}"), RENDITIONS, only_existing=True)) == (1, 0, 2, 0)
+        assert f"would lose its {lost}" in "".join(world.lines)
+
+
+async def test_a_new_name_does_not_uncover_what_a_waiting_remake_redacts(world):
+    await world.remake(await world.stored(), "thumb", REDACTED)
+
+    assert not await count_tasks(world.ports, replace(UPDATE, name="new"), ALL, world.report())
+
+
+async def test_no_command_revives_a_failed_replacement(world):
+    holder = await world.stored(None)
+    await world.images.change(holder.id, None, Change(key="a", sets_key=True))
+    content = b"another picture"
+    new = builders.image(
+        owner=holder.owner, key="a", replaces=holder.id, size_bytes=len(content), sha256=hashlib.sha256(content).hexdigest()
+    )
+    await world.images.add(new, STALE)
+    world.blobs.objects[Bucket.RAW, new.raw_key] = content
+    with patch.object(world.renderer, "error", PictureRefused(FailureCode.LIMIT_EXCEEDED, "Too large.")):
+        failed = await world.process(new)
+    assert (failed.status, failed.wanted_key) == (ImageStatus.FAILED, "a")
+
+    assert await world.apply(replace(UPDATE, name="default", force=True)) == (1, 0, 1, 0)
+    assert await added(world, "thumb", failed.renditions[0].processing, force=True) == (1, 1)
+    assert await world.images.get(new.id) == failed
+
+
+@pytest.mark.parametrize("thumb", [OLD, None])
+async def test_update_shows_why_the_workers_postpone_its_pictures(world, monkeypatch, thumb):
+    monkeypatch.setattr(run_tasks, "PROGRESS_SECONDS", 0.05)
+    await world.stored(thumb)
+    world.renderer.error = Unavailable(FACE_MODELS, "Install the models.")
+    told = asyncio.Event()
+    report = Report(print, lambda line: "Install the models." in line and told.set())
+
+    async with run_tasks.in_background(carry_out(world.ports, UPDATE, ALL, report)):
+        await world.beside_worker(told.wait())
+
+    assert not report.failed

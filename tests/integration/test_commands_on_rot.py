@@ -49,7 +49,7 @@ async def test_verify_names_rotten_files_and_repairs_the_result(world, minio, re
 
 @pytest.mark.parametrize("command", ["remake", "update", "update with a new name", "remove"])
 async def test_a_rotten_original_is_named(world, command):
-    plans = {"remake": RemakeAll("thumb", datetime.now(UTC), RENDITIONS), "remove": Remove("thumb")}
+    plans = {"remake": RemakeAll("thumb", datetime.now(UTC), RENDITIONS), "remove": Remove("thumb", RENDITIONS)}
     plan = plans.get(command, Update("thumb" if command == "update" else "new", NEW, RENDITIONS))
 
     assert await world.apply(plan) == (1, 0, 0, 1)

@@ -74,3 +74,19 @@ def test_remove_asks_first(run):
 def test_verify_names_a_lost_original(run):
     assert "(owner bob, key a.jpg): the original is missing" in run("verify", 1)
     assert "from a backup" in run("verify --repair", 1)
+
+
+@pytest.mark.parametrize("command", ["verify", "renditions add a resize:7", "renditions update a resize:7", "renditions remove a"])
+def test_an_empty_selection_gets_a_warning_with_its_filters(run, command):
+    assert "no such images. Check --owner bbo, --tag red." in run(f"{command} --owner bbo --tag red")
+
+
+def test_images_that_need_no_change_get_no_warning(run):
+    assert "Warning" not in run("renditions remove thumb --owner bob") + run("verify --owner bob", 1)
+
+
+def test_add_names_a_redacted_picture(run):
+    run("renditions add thumb redact:5x5+1+1")
+
+    assert "key a.jpg): thumb is skipped, because it has a redact step" in run("renditions add thumb resize:7")
+    assert "1 image will get it" in run("renditions add thumb resize:7 --force")
