@@ -473,7 +473,7 @@ DEEDS = {
         f"delete a {status} one": Deed(one_in(status), delete, f"images.mark_deleted {GONE} {results} blobs.delete images.remove")
         for status, results in zip(ImageStatus, ("", "", "blobs.keys", "blobs.delete", "blobs.keys"), strict=True)
     },
-    "delete a rendition": Deed(one_with_another_rendition, delete_the_other_rendition, f"images.get remakes.edit {GONE}"),
+    "delete a rendition": Deed(one_with_another_rendition, delete_the_other_rendition, f"images.get blobs.open remakes.edit {GONE}"),
     "finish deletions": Deed(
         one_that_is_left_to_be_deleted, finish_deletions, f"dispatch.take_due {GONE} blobs.delete blobs.delete images.remove"
     ),
