@@ -23,6 +23,7 @@ from common.errors import ImageTrashed, PictureRefused, RateLimited, RemakePendi
 KEEP_RETIRED_FOR = timedelta(hours=1)
 # Requests start a rendition's repair at most this often.
 REPAIR_EVERY = timedelta(minutes=10)
+_WAITING = {"status": ImageStatus.QUEUED, "failure": None, "is_legacy": False}
 
 
 def request_remake(edit: ImageEdit, name: str, requested: Job, max_renditions: int, *, keeps_steps: bool = False) -> None:
@@ -48,8 +49,7 @@ def request_remake(edit: ImageEdit, name: str, requested: Job, max_renditions: i
             _check_not_busy(edit, edit.first, name)  # for `request_content`
         if is_new and not is_shared:
             edit.set_name(name, processing)
-            waiting = {"status": ImageStatus.QUEUED, "failure": None, "is_legacy": False}
-            edit.queue(job, processing=processing, expected_bytes=requested.expected_bytes, **waiting)
+            edit.queue(job, processing=processing, expected_bytes=requested.expected_bytes, **_WAITING)
         return
     _check_not_busy(edit, job, name)
     count = sum(not (each.is_original_only or each.by_source) for each in edit.jobs.values())
@@ -62,9 +62,14 @@ def request_remake(edit: ImageEdit, name: str, requested: Job, max_renditions: i
 
 def request_content(edit: ImageEdit, name: str, priority: Priority) -> None:
     """Has the image's own result follow its first name, whose job had no picture to remake."""
-    if (job := edit.named(name)) and not job.is_first and edit.first.result and not (job.remake and job.remake.name == name):
+    if (job := edit.named(name)) is None or job.is_first or (job.remake and job.remake.name == name):
+        return
+    if edit.first.result:
         _check_not_busy(edit, edit.first, name)
         edit.queue(edit.first, remake=Remake(processing=job.processing, name=name, priority=priority))
+    elif not (job.result or edit.names_of(edit.first)):
+        edit.drop(job)
+        edit.queue(edit.first, processing=job.processing, **_WAITING)
 
 
 def _check_not_busy(edit: ImageEdit, job: Job, name: str) -> None:

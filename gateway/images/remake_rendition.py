@@ -59,6 +59,7 @@ async def remake_rendition(
         edit = await _edit(ports, upload.id, partial(request_content, name=name, priority=priority))
         if edit.queued:
             await publish(ports, edit.queued, policy.stale_after)
+            return (edit.named(name) or edit.queued).rendition
     return rendition
 
 

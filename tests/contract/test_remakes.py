@@ -234,6 +234,16 @@ async def test_content_follows_a_remake_of_the_first_name_but_no_plain_put(shelf
     assert await shelf.steps(image) == {A: FACES, B: B}
 
 
+async def test_content_follows_a_remake_before_any_picture_is_made(shelf):
+    image = await shelf.submit(replace(shelf.upload, processing=parse(A), further=(B,)))
+    await shelf.add(image, A, C)
+    await shelf.remake(image, A, FACES)
+    await shelf.drain()
+
+    assert (await shelf.pictures())[(await shelf.images.get(image.id)).result.key] == FACES
+    assert await shelf.steps(image) == {A: FACES, B: B}
+
+
 async def test_a_borrowed_placeholder_follows_a_redaction_for_good(shelf):
     original_only = Image.new(replace(await shelf.stored(), id=uuid7(), names={}), {}, Priority.NORMAL, datetime.now(UTC))
     image, render = await store_upload(shelf.ports, original_only, shelf.upload.path, STALE, None, None), shelf.renderer.render

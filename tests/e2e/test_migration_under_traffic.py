@@ -14,7 +14,6 @@ from json import dumps
 from urllib.parse import urlsplit
 from uuid import uuid4
 
-import asyncpg
 import pytest
 from PIL import Image
 
@@ -31,7 +30,7 @@ from tests.support.stack import Process, Stack
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
-LAST_RELEASE = "009bae72"  # 1.13.0
+LAST_RELEASE = "8243ece6"  # 1.19.0
 IMAGES = 100_000
 PHOTO = photo_jpeg(96, 64)
 CROPPED = saved("JPEG", photo(96, 64), quality=20, optimize=True).replace(b"\x08\0\x40\0\x60", b"\x08\0\x31\0\x60", 1)  # to 49 rows
@@ -152,15 +151,14 @@ def test_the_last_release_serves_during_the_migration_and_beside_todays_programs
         check_shared_purges(origin, today, last)
         (origin / "cropped.jpg").write_bytes(CROPPED)
         assert max_age_of_cropped(today) > 60
-        remade = start_remake(today, last, environment["POSTGRES_URL"])
+        remade = last.final(last.as_user(), last.upload(last.as_user(), PHOTO, processing="resize:32").json()["id"])
 
         # Without a worker, nothing can be rendered.
         last.workers[0].stop()
         assert {size: today.http.get(size).content for size in traffic.sizes} == traffic.sizes
         check_stored_images(today, traffic)
 
-        # The last release's dispatcher has taken the remake's turn. Workers look for such jobs ten times in this time.
-        today.environment["STALE_SECONDS"] = "50"
+        start_remake(today, last, remade)
         today.start_worker()
         check_shared_svg(uploads=last, adds=today)
         # The last release deletes the result that today's worker has stored.
@@ -191,25 +189,11 @@ def test_the_last_release_serves_during_the_migration_and_beside_todays_programs
             assert width_of(last, f"/s/{path}?w=50") == 50
 
 
-def start_remake(today, last, database):
-    """Returns an image whose remake the last release's worker has met, both as a message and as a due row."""
-    user = last.as_user()
-    image = last.final(user, last.upload(user, PHOTO, processing="resize:32").json()["id"])
-    path = f"{image['links']['self']}/renditions/default"
-    assert today.http.put(path, headers=user, json={"processing": "resize:24", "remake": True}).status_code == 202
-
-    async def is_taken():
-        connection = await asyncpg.connect(database)
-        try:
-            return await connection.fetchval("SELECT due_at > now() FROM images WHERE id = $1", image["id"])
-        finally:
-            await connection.close()
-
-    asyncio.run(execute(database, "UPDATE images SET due_at = now() WHERE remake_status IS NOT NULL"))
-    wait_until(lambda: asyncio.run(is_taken()), "the last release's dispatcher", 30)
+def start_remake(today, last, image):
+    user, path = last.as_user(), f"{image['links']['self']}/renditions/default"
+    assert last.http.put(path, headers=user, json={"processing": "resize:24", "remake": True}).status_code == 202
     assert is_remaking(today, image)
     assert [width_of(each, f"{image['links']['self']}/content", user) for each in (last, today)] == [32, 32]
-    return image
 
 
 def is_remaking(stack, image):
