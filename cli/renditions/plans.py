@@ -12,7 +12,7 @@ from common.domain.image import Image, Priority
 from common.domain.image_keys import is_failed_replacement
 from common.domain.processing import Processing, parse
 from common.domain.rendition import Rendition
-from common.domain.step_losses import loss_from, next_steps
+from common.domain.step_losses import content_left_by, loss_from, next_steps
 from common.ports import Ports
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.remake_rendition import free_rendition, remake_rendition
@@ -33,7 +33,9 @@ class Update:
         old, wanted = image.named().get(self.name), self.steps.canonical
         if old is None and self.only_existing:
             report.skipped.add("the image doesn't have this name")
-        elif old and old.result and old.processing == next_steps(old, self.name) == wanted:
+        elif (
+            old and old.result and old.processing == next_steps(old, self.name) == wanted and not content_left_by(image, self.name)
+        ):
             report.unchanged += 1
         elif not self.force and (risk := loss_from(image, self.name, self.steps)):
             _skip(report, image, self.name, risk)
@@ -41,15 +43,19 @@ class Update:
             yield Task(image=image, old=old, name=self.name, processing=wanted, start=partial(self._start, ports, image))
 
     async def _start(self, ports: Ports, planned: Image) -> None:
-        """Reads the image again, because its owner may have redacted the picture while the task waited."""
-        image = await ports.images.get(planned.id)
-        old = image.named().get(self.name) if image else None
-        if image is None or is_failed_replacement(image) or (old is None and self.only_existing):
+        if (image := await ports.images.get(planned.id)) is None:
+            raise Overtaken
+        self._check(image)
+        old = image.named().get(self.name)
+        if old is None or old.failure or next_steps(old, self.name) != self.steps.canonical or content_left_by(image, self.name):
+            await remake_rendition(ports, image, self.name, self.steps, Priority.LOW, self.policy, self._check)
+
+    def _check(self, image: Image) -> None:
+        """The owner may have redacted the picture while the task waited."""
+        if is_failed_replacement(image) or (self.only_existing and self.name not in image.named()):
             raise Overtaken
         if not self.force and loss_from(image, self.name, self.steps):
             raise Overtaken
-        if old is None or old.failure or next_steps(old, self.name) != self.steps.canonical:
-            await remake_rendition(ports, image, self.name, self.steps, Priority.LOW, self.policy)
 
 
 @dataclass(frozen=True)
@@ -68,6 +74,8 @@ class RemakeAll:
                 report.unchanged += 1
             elif not self.force and parse(old.processing, keeps_unknown=True).hides_faces:
                 _skip(report, image, name, "it has redact:faces")
+            elif not self.force and (risk := loss_from(image, name, parse(next_steps(old, name), keeps_unknown=True))):
+                _skip(report, image, name, risk)
             else:
                 start = partial(self._start, ports, image, name, old)
                 yield Task(image=image, old=old, name=name, processing=next_steps(old, name), start=start)
@@ -77,7 +85,7 @@ class RemakeAll:
         image = await ports.images.get(planned.id)
         now = image.named().get(name) if image else None
         if image and now and now.result == old.result and not now.is_remaking(name):
-            await remake_rendition(ports, image, name, parse(now.processing), Priority.LOW, self.policy)
+            await remake_rendition(ports, image, name, None, Priority.LOW, self.policy)
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,18 @@ def loss_from(image: Image, name: str, new: Processing) -> str | None:
     """Returns why the new steps could undo a choice of the owner, or None. A waiting remake counts as made."""
     if (old := image.named().get(name)) is None:
         return "another rendition has a redact step" if any(map(is_redacted, image.renditions)) else None
-    if (text := next_steps(old, name)) == new.canonical:
+    content = content_left_by(image, name)
+    return _loss(next_steps(old, name), new) or (_loss(next_steps(content, name), new) if content else None)
+
+
+def content_left_by(image: Image, name: str) -> Rendition | None:
+    """Returns the image's own picture if a plain PUT has moved this first name away. A remake of the name replaces it too."""
+    first_name, named = next(iter(image.named().items()), (None, None))
+    return image.first if name == first_name and image.result and named != image.first else None
+
+
+def _loss(text: str, new: Processing) -> str | None:
+    if text == new.canonical:
         return None
     steps = parse(text, keeps_unknown=True)
     if _redacts(text):

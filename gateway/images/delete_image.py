@@ -13,18 +13,20 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from uuid import UUID
 
+from common.domain.freeing import is_within_limits
 from common.domain.image_edit import delete_name
 from common.domain.job import image_of
 from common.domain.principal import Principal
-from common.errors import Archived, ImageNotFound, ImageTrashed, NoSuchRendition, PreconditionFailed, Unreadable
+from common.domain.processing import parse
+from common.errors import ImageNotFound, ImageTrashed, InvalidProcessing, NoSuchRendition, PreconditionFailed
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.usecases.announce import announce_images
 from common.usecases.finish_deletion import GRACE, finish_deletion
 from gateway.images.add_rendition import RenditionPolicy
+from gateway.images.check_watermarks import check_marks
 from gateway.images.copy_files import discard_copy
 from gateway.images.get_image import get_image
-from gateway.images.remake_rendition import is_freeable
 
 _END_OF_TIME = datetime(9999, 1, 1, tzinfo=UTC)
 
@@ -64,15 +66,16 @@ async def delete_rendition(ports: Ports, image_id: UUID, name: str, policy: Rend
     """Deletes a rendition's name, and its picture if nothing else needs that. A worker removes the object a few seconds later.
     The caller has checked who may see the image.
 
-    A picture stays if its links might not have it made again.
+    The owner wants this very picture gone. So it stays only if a lost watermark or today's limits would break its links.
     Raises ImageNotFound, also if no rendition has the name, RenditionOfUpload and Unavailable."""
     if (image := await ports.images.get(image_id)) is None:
         raise ImageNotFound
     if image.is_trashed:
         raise ImageTrashed
     freeable = None
-    with suppress(Unreadable, Archived):
-        if (old := image.named().get(name)) and old.result and await is_freeable(ports, image, old, policy):
+    with suppress(InvalidProcessing):
+        if (old := image.named().get(name)) and is_within_limits(image, old, policy):
+            await check_marks(ports, image.owner, [parse(old.processing)])
             freeable = old.processing
     if (edit := await ports.remakes.edit(image_id, lambda edit: delete_name(edit, name, freeable))) is None:
         raise NoSuchRendition

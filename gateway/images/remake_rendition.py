@@ -5,7 +5,7 @@ from datetime import timedelta
 from functools import partial
 from uuid import UUID
 
-from common.domain.image import Priority, Upload
+from common.domain.image import Image, Priority, Upload
 from common.domain.image_edit import ImageEdit, remove_name
 from common.domain.processing import Processing, parse
 from common.domain.remake import request_content, request_remake, request_repair
@@ -23,10 +23,17 @@ from gateway.images.copy_files import is_stored, keep_original
 
 
 async def remake_rendition(
-    ports: Ports, upload: Upload, name: str, steps: Processing | None, priority: Priority, policy: RenditionPolicy
+    ports: Ports,
+    upload: Upload,
+    name: str,
+    steps: Processing | None,
+    priority: Priority,
+    policy: RenditionPolicy,
+    check: Callable[[Image], None] = lambda _: None,
 ) -> Rendition:
     """Has the named rendition made again, with these steps or its own. A name that has no picture just gets the steps.
 
+    `check` sees the locked image, and may refuse by raising.
     Raises RateLimited, RemakePending, and what `add_named_rendition` does."""
     quota = await ports.quotas.quota_of(upload.owner, policy.max_stored_bytes)
     old = await _named(ports, upload.id, name) if steps is None else None
@@ -42,6 +49,7 @@ async def remake_rendition(
     await keep_original(ports, upload)
 
     def request(edit: ImageEdit) -> None:
+        check(edit.image)
         request_remake(edit, name, requested, policy.max_renditions, keeps_steps=keeps_steps)
         reserve(edit, requested.expected_bytes, policy)
 
@@ -85,12 +93,12 @@ async def repair_result(
 async def free_rendition(ports: Ports, upload: Upload, name: str, policy: RenditionPolicy) -> int:
     """Removes a name, and frees its picture if that can be made again. Returns the freed bytes. Raises what `remove_name` does."""
     old = await _named(ports, upload.id, name)
-    may_free = old and await is_freeable(ports, upload, old, policy)
+    may_free = old and await _is_freeable(ports, upload, old, policy)
     edit = await _edit(ports, upload.id, partial(remove_name, name=name, freeable=old.processing if old and may_free else None))
     return sum(result.size_bytes for result in edit.retired)
 
 
-async def is_freeable(ports: Ports, upload: Upload, old: Rendition, policy: RenditionPolicy) -> bool:
+async def _is_freeable(ports: Ports, upload: Upload, old: Rendition, policy: RenditionPolicy) -> bool:
     """Whether a picture may be freed when its last name is removed. Raises what `matches_checksum` does."""
     has_models = bool(policy.has_face_models and policy.has_face_models())
     return (

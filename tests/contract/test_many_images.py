@@ -17,11 +17,13 @@ from common.domain.change import Change
 from common.domain.image import OriginCopy, Priority
 from common.domain.processing import parse
 from common.domain.rendition import AskedBy, FailureCode, ImageStatus
+from common.domain.step_losses import next_steps
 from common.errors import Archived, PictureRefused, Unavailable
 from common.ports.blob_store import Bucket
 from common.ports.renderer import FACE_MODELS
-from gateway.images.add_rendition import add_rendition, further_rendition
+from gateway.images.add_rendition import add_named_rendition, add_rendition, further_rendition
 from gateway.images.delete_image import delete_image
+from gateway.images.remake_rendition import remake_rendition
 from tests.support import builders
 from tests.support.operated import Operated
 from tests.support.world import ALICE, RENDITIONS, STALE
@@ -172,6 +174,34 @@ async def test_update_skips_a_picture_that_changes_while_its_task_waits(world, m
 
     assert (report.done, len(report.skipped)) == (0, 1)
     assert NEW not in [job.work for job in await world.ports.catalog.all_jobs([image.id])]
+
+
+@pytest.mark.parametrize("command", ["update", "remake"])
+async def test_a_redaction_just_before_a_commands_write_stays(world, command, monkeypatch):
+    image = await world.stored()
+
+    async def redact_first(*arguments, **how):
+        await world.remake(image, "thumb", REDACTED)
+        return await remake_rendition(*arguments, **how)
+
+    monkeypatch.setattr("cli.renditions.plans.remake_rendition", redact_first)
+    await world.apply(UPDATE if command == "update" else RemakeAll("thumb", datetime.now(UTC), RENDITIONS))
+
+    assert next_steps((await world.images.get(image.id)).named()["thumb"], "thumb") == parse(REDACTED).canonical
+
+
+async def test_commands_mind_the_content_that_a_moved_first_name_has_left(world):
+    image, redacted = await world.stored(None), parse(REDACTED)
+
+    async def content_after(moved_to, plan):
+        await add_named_rendition(world.ports, image, "default", parse(moved_to), Priority.NORMAL, RENDITIONS)
+        await world.work()
+        await world.apply(plan)
+        return (await world.images.get(image.id)).processing
+
+    assert await content_after(REDACTED, Update("default", redacted, RENDITIONS)) == redacted.canonical
+    assert await content_after("flip", RemakeAll(None, datetime.now(UTC) + timedelta(hours=1), RENDITIONS)) == redacted.canonical
+    assert await content_after("flip", replace(UPDATE, name="default")) == redacted.canonical
 
 
 async def test_verify_starts_no_repair_from_a_damaged_original(world):

@@ -98,7 +98,7 @@ async def read_rendition(caller: CallerOrReader, gateway: InGateway, image_id: I
 async def remove_rendition(caller: Caller, gateway: InGateway, image_id: ImageId, name: Name) -> Response:
     """Delete a rendition that was added after the upload. A link to its picture has that made again.
 
-    The picture stays if another name refers to it, or if it might not be made again, as with a watermark or hidden faces."""
+    The picture stays if another name refers to it, its watermark is deleted or in the trash, or today's limits refuse it."""
     await gateway.image(caller, image_id)
     async with gateway.limits.changes.slot(caller.subject):
         await delete_rendition(gateway.ports, image_id, name, gateway.renditions)

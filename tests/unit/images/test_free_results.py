@@ -1,4 +1,4 @@
-"""A remake, `renditions remove` and the API's DELETE free a picture by the same rules, and leave no file behind."""
+"""A remake, `renditions remove` and the API's DELETE keep what links still need, and leave no file behind."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -49,7 +49,7 @@ async def has_picture(world, old):
 
 
 @every_way
-async def test_a_picture_with_the_old_logo_stays(world, way):
+async def test_a_picture_with_the_old_logo_stays_unless_its_owner_deletes_it(world, way):
     logo, new_logo = await world.submit(), await world.submit()
     old = await add(world, f"watermark:{logo.id}")
     await world.work()
@@ -57,7 +57,7 @@ async def test_a_picture_with_the_old_logo_stays(world, way):
     await take_name(world, way, f"watermark:{new_logo.id}")
     await delete_image(world.ports, ALICE, logo.id)
 
-    assert await has_picture(world, old)
+    assert await has_picture(world, old) is (way != "DELETE")
 
 
 @pytest.mark.parametrize("is_damaged", [False, True])

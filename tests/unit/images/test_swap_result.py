@@ -6,13 +6,15 @@ from datetime import UTC, datetime
 import pytest
 
 from common.domain.ids import uuid7
-from common.domain.image_edit import ImageEdit
+from common.domain.image_edit import ImageEdit, give_name, remove_name
 from common.domain.processing import parse
 from common.domain.remake import request_remake, swap_result
 from common.domain.rendition import AskedBy, ImageStatus
+from common.domain.reservation import reserve
 from common.errors import ImageTrashed, RemakePending
 from tests.support.builders import job, rendition_of
 from tests.support.image_stores import RESULT
+from tests.support.world import RENDITIONS
 
 NOW = datetime.now(UTC)
 STEPS = {"A": "resize:10", "B": "resize:20", "C": "resize:30", "F": parse("redact:faces").canonical}
@@ -94,3 +96,37 @@ def test_the_content_waits_for_the_remake_of_another_name():
 def test_an_image_in_the_trash_gets_no_remake():
     with pytest.raises(ImageTrashed):
         request(image("A:x", trashed_at=NOW), "x", "C")
+
+
+@pytest.mark.parametrize("way", ["PUT", "removal"])
+def test_a_later_request_cancels_the_names_remake(way):
+    edit = image("A:x B:yz")
+    request(edit, "y", "C")
+    if way == "PUT":
+        give_name(edit, "y", edit.named("y"), 10)
+    else:
+        remove_name(edit, "y", None)
+
+    assert edit.named("z").remake is None
+
+
+def test_a_picture_is_freed_only_if_it_is_the_one_that_was_checked():
+    edit = image("A:x B:y")
+    remove_name(edit, "y", STEPS["C"])
+
+    assert edit.retired == []
+
+
+@pytest.mark.parametrize(("jobs", "pixels", "stays"), [("A:x B:y", 10**8, False), ("A:x B:y", 1, True), ("A:y B:x", 10**8, True)])
+def test_only_a_picture_that_will_be_freed_makes_room(jobs, pixels, stays):
+    edit = image(jobs)
+    request(edit, "y", "C")
+    reserve(
+        edit,
+        10**9,
+        replace(
+            RENDITIONS, limits=replace(RENDITIONS.limits, pixels=pixels, total_pixels=10**8, result_bytes=2 * RESULT.size_bytes)
+        ),
+    )
+
+    assert (edit.more_bytes == 10**9) is stays
