@@ -34,6 +34,8 @@ def embedded_settings(port: int | None = None, data: Path | None = None, **more:
         public_url=url,
         oidc_issuer=None,
         oidc_roles_claim="realm_access.roles",
+        oidc_admin_role="admin",
+        oidc_required_role=None,
         oidc_owner_claim="sub",
         keycloak_url=url,
         keycloak_public_url=url,

@@ -27,6 +27,10 @@ class LoginSettings(BaseModel, title="Login", defer_build=True):
         [], description="accepted audiences of OIDC_ISSUER's tokens; a token's aud must name one of them"
     )
     oidc_roles_claim: str = Field("realm_access.roles", description="claim that has the roles: its name, or a path with dots")
+    oidc_admin_role: str = Field("admin", description="exact name of the role that makes a token an admin's")
+    oidc_required_role: str | None = Field(
+        None, description="if this is set, a token needs this role or OIDC_ADMIN_ROLE; default: every valid token is accepted"
+    )
     oidc_owner_claim: str = Field(
         "sub",
         min_length=1,
