@@ -11,7 +11,7 @@ from fastapi.openapi.models import HTTPBearer
 from fastapi.security.base import SecurityBase
 
 from common.domain.confirmed_reads import confirmed_reads
-from common.domain.principal import Principal, Role
+from common.domain.principal import Principal, Role, admitted
 from common.errors import Forbidden, Unauthorized
 from gateway.rate_limit import check_rate
 from gateway.requests.parameters import only_known_parameters
@@ -27,17 +27,23 @@ def bearer_of(request: Request) -> str:
     # Python's strip() without arguments would also remove characters that don't count as spaces in a header.
     scheme, _, token = (given[0] if given else "").strip(" \t").partition(" ")
     token = token.strip(" ")
+    if scheme.lower() == "dpop":
+        raise Unauthorized("The token is bound to a key, which is not supported. Send a Bearer token.", token_given=False)
     if scheme.lower() != "bearer" or not token:
         raise Unauthorized("Send an access token in the header Authorization: Bearer …", token_given=False)
     return token
 
 
 async def caller_of(request: Request) -> Principal:
-    """Returns who sent the request. Raises Unauthorized, RateLimited, and Unavailable if the token can't be checked."""
-    token = bearer_of(request)
+    """Returns who sent the request. Raises Unauthorized, Forbidden, RateLimited, and Unavailable if the token can't be checked."""
     gateway = await gateway_of(request)
-    with confirmed_reads(enabled=False):  # no success rests on the list of API keys
-        principal = await gateway.ports.tokens.verify(token)
+    try:
+        with confirmed_reads(enabled=False):  # no success rests on the list of API keys
+            principal = await gateway.ports.tokens.verify(bearer_of(request))
+        principal = admitted(principal, gateway.settings.oidc_admin_role, gateway.settings.oidc_required_role)
+    except (Unauthorized, Forbidden) as refusal:
+        request.state.refusal = refusal.detail  # for the request's log line
+        raise
     await check_rate(gateway.ports, gateway.limits, principal.subject)
     return gateway.trial_access.granted_to(principal)
 

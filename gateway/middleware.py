@@ -170,8 +170,10 @@ def _record(scope: Scope, path: str, traced: Span, status: int | None, seconds: 
     level = log.debug if route in PROBES and status == 200 else log.info
     if traced.is_recording():
         _describe(traced, method, route, path, status)
-    by_path = _by_path(timings) if (timings := scope["state"].get("timings")) else {}
-    level("request", method=method, route=route, path=path, status=status, milliseconds=round(seconds * 1000, 1), **by_path)
+    more = _by_path(timings) if (timings := scope["state"].get("timings")) else {}
+    if reason := scope["state"].get("refusal"):
+        more["reason"] = reason
+    level("request", method=method, route=route, path=path, status=status, milliseconds=round(seconds * 1000, 1), **more)
 
 
 def _by_path(timings: Timings) -> dict[str, object]:

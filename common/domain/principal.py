@@ -2,9 +2,11 @@
 
 import math
 import re
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from uuid import UUID, uuid5
+
+from common.errors import Forbidden
 
 # `*` stands for everybody, and `source:NAME` owns the copies of a source that names no owner. The limits charge the others for
 # the requests of visitors.
@@ -44,6 +46,20 @@ class Principal:
     def may_see(self, owner: str) -> bool:
         """Whether the caller may see the images of this owner."""
         return self.is_admin or owner == self.subject or owner in self.also_sees
+
+
+def admitted(caller: Principal, admin_role: str, required_role: str | None) -> Principal:
+    """Returns the caller, who has the role `admin` only if their token has `admin_role`. API keys stay as they are.
+
+    Raises Forbidden if a token has neither `required_role` nor `admin_role`."""
+    if caller.key_name is not None:
+        return caller
+    is_admin = bool(admin_role) and admin_role in caller.roles
+    if is_admin != caller.is_admin:
+        caller = replace(caller, roles=caller.roles | {"admin"} if is_admin else caller.roles - {"admin"})
+    if required_role and not is_admin and required_role not in caller.roles:
+        raise Forbidden(f"The token lacks the role {required_role}. Ask the operator for it.")
+    return caller
 
 
 def is_subject(text: str) -> bool:

@@ -60,7 +60,7 @@ def checked_priority(text: str, caller: Principal, high_priority_role: str | Non
     except ValueError:
         raise InvalidParameter("priority", f"must be one of {', '.join(Priority)}") from None
     if priority is Priority.HIGH and high_priority_role and not caller.is_admin and high_priority_role not in caller.roles:
-        raise Forbidden(f"Only the roles {high_priority_role} and admin may use priority=high; leave priority out for normal.")
+        raise Forbidden(f"Only admins and the role {high_priority_role} may use priority=high; leave priority out for normal.")
     return priority
 
 

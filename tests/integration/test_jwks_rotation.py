@@ -124,19 +124,19 @@ async def test_a_rotated_key_is_accepted_after_one_fetch_and_a_withdrawn_one_for
         await verifier.verify(new_token)
 
 
-async def test_keycloaks_own_tokens_are_accepted_by_the_algorithms_of_the_list_alone(
+async def test_keycloaks_own_tokens_are_accepted_only_with_asymmetric_algorithms(
     realm: Realm, verifier: KeycloakTokenVerifier, clock: FakeClock
 ) -> None:
-    for algorithm in ("PS256", "ES256"):
+    for algorithm in ("PS256", "PS512", "ES256", "ES384", "ES512", "EdDSA"):
         realm.sign_with(algorithm)
         token = realm.token()
         assert jws.get_unverified_header(token)["alg"] == algorithm
         clock.now += COOLDOWN
         assert (await verifier.verify(token)).subject
 
-    realm.sign_with("EdDSA")
+    realm.sign_with("HS512")
     token = realm.token()
-    assert jws.get_unverified_header(token)["alg"] == "EdDSA"
+    assert jws.get_unverified_header(token)["alg"] == "HS512"
     clock.now += COOLDOWN
     with pytest.raises(Unauthorized, match="algorithm"):
         await verifier.verify(token)

@@ -191,12 +191,12 @@ async def test_keycloaks_own_tokens_open_what_is_theirs(
 
 
 KEYCLOAKS_OTHERS: dict[str, tuple[str, dict[str, str], str]] = {
-    "ID token": ("id_token", {}, "The token is not an access token."),
-    "refresh token": ("refresh_token", {}, "The signing algorithm of the token is not accepted."),
+    "ID token": ("id_token", {}, "The token is an ID token, not an access token."),
+    "refresh token": ("refresh_token", {}, "The token is a refresh token, not an access token."),
     "offline token": (
         "refresh_token",
         {"client_id": "admin-cli", "scope": "openid offline_access"},
-        "The signing algorithm of the token is not accepted.",
+        "The token is a refresh token, not an access token.",
     ),
     "token of another client": ("access_token", {"client_id": "admin-cli"}, "The token is for another client."),
     "token of another realm": (

@@ -109,8 +109,8 @@ def sent(port, head):
         ('GET /a"\\ HTTP/1.1\r\nX-Request-ID: "\r\nContent-Length: x', (400, "bad-request")),
         ("POST / HTTP/1.1\r\nTransfer-Encoding: gzip", (400, "bad-request")),
         ("TRACE / HTTP/1.1", (405, "method-not-allowed")),
-        (f"GET /{'a' * 20_000} HTTP/1.1", (431, "headers-too-large")),
-        (f"GET / HTTP/1.1\r\nCookie: {'a' * 20_000}", (431, "headers-too-large")),
+        (f"GET /{'a' * 35_000} HTTP/1.1", (431, "headers-too-large")),
+        (f"GET / HTTP/1.1\r\nCookie: {'a' * 35_000}", (431, "headers-too-large")),
         ("GET /image/..%2F..%2Fetc HTTP/1.1", (404, "not-found")),
         ("GET /.problem HTTP/1.1", (404, "not-found")),
     ],
@@ -118,6 +118,17 @@ def sent(port, head):
 )
 def test_its_own_errors_are_problems(nginx, head, problem):
     assert problem_of(sent(nginx.port, head)) == problem
+
+
+def test_a_token_may_take_nearly_all_of_the_headers(nginx):
+    head = f"GET /api/v1/images?tag={'a' * 8000} HTTP/1.1\r\nAuthorization: Bearer {'a' * 32_500}"
+
+    assert sent(nginx.port, head).status_code == 200
+
+
+@pytest.mark.parametrize(("path", "accept"), [("a" * 20_000, "*/*"), ("a.auto", "a" * 20_000)], ids=["path", "accept"])
+def test_a_link_too_long_for_the_cache_is_left_to_the_gateway(nginx, path, accept):
+    assert sent(nginx.port, f"GET /i/{path} HTTP/1.1\r\nAccept: {accept}").status_code == 200
 
 
 def test_an_unavailable_gateway_is_a_503_and_no_secret_is_logged(tmp_path):

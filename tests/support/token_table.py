@@ -95,6 +95,9 @@ BAD_SIGNATURE = "The signature of the token is wrong."
 OTHER_ISSUER = "The token is from another issuer."
 OTHER_CLIENT = "The token is for another client."
 NOT_ACCESS = "The token is not an access token."
+ID_TOKEN, REFRESH_TOKEN, LOGOUT_TOKEN = (
+    f"The token is {kind} token, not an access token." for kind in ("an ID", "a refresh", "a logout")
+)
 BOUND = "The token is bound to a key, which is not supported."
 EXPIRED = "The token has expired."
 NOT_YET = "The token is not valid yet."
@@ -115,8 +118,9 @@ ALGORITHMS = {
     "alg missing": (with_header(alg=MISSING), BAD_ALGORITHM),
     "alg in lower case": (with_header(alg="rs256"), BAD_ALGORITHM),
     "alg a list": (with_header(alg=["RS256"]), BAD_ALGORITHM),
-    "alg outside the list, PS384": (signed("PS384", "rsa"), BAD_ALGORITHM),
-    "alg outside the list, ES384": (raw_token(header(alg="ES384", kid="ec"), claims(), p384_signature), BAD_ALGORITHM),
+    "alg outside the list, ES256K": (signed("ES256K", "ec"), BAD_ALGORITHM),
+    "RSA key with alg EdDSA": (with_header(alg="EdDSA"), OTHER_ALGORITHM),
+    "P-256 key with alg ES384": (signed("ES384", "ec"), OTHER_ALGORITHM),
     "HS256 keyed with the PEM": (hmac_signed(PEM), BAD_ALGORITHM),
     "HS256 keyed with the PEM, stripped": (hmac_signed(PEM.strip()), BAD_ALGORITHM),
     "HS256 keyed with the DER": (hmac_signed(DER), BAD_ALGORITHM),
@@ -231,16 +235,17 @@ TIMES = {
 }
 
 KINDS = {
-    "ID token": (with_claims(typ="ID"), NOT_ACCESS),
-    "ID token with an access token's header": (raw_token(header(typ="at+jwt"), claims(typ="ID")), NOT_ACCESS),
-    "refresh token": (with_claims(typ="Refresh"), NOT_ACCESS),
-    "offline token": (with_claims(typ="Offline"), NOT_ACCESS),
-    "logout token": (with_claims(typ="Logout"), NOT_ACCESS),
-    "DPoP token": (with_claims(typ="DPoP"), NOT_ACCESS),
+    "ID token": (with_claims(typ="ID"), ID_TOKEN),
+    "ID token with an access token's header": (raw_token(header(typ="at+jwt"), claims(typ="ID")), ID_TOKEN),
+    "refresh token": (with_claims(typ="Refresh"), REFRESH_TOKEN),
+    "offline token": (with_claims(typ="Offline"), REFRESH_TOKEN),
+    "logout token": (with_claims(typ="Logout"), LOGOUT_TOKEN),
+    "DPoP token": (with_claims(typ="DPoP"), BOUND),
     "token without a type": (with_claims(typ=MISSING), NOT_ACCESS),
     "token with a null type": (with_claims(typ=None), NOT_ACCESS),
     "null type with an access token's header": (raw_token(header(typ="at+jwt"), claims(typ=None)), NOT_ACCESS),
-    "type in lower case": (with_claims(typ="bearer"), NOT_ACCESS),
+    "refresh token with HMAC": (raw_token(header(alg="HS512"), claims(typ="Refresh")), REFRESH_TOKEN),
+    "DPoP token with its key": (with_claims(typ="DPoP", cnf={"jkt": "example"}), BOUND),
     "type in a list": (with_claims(typ=["Bearer"]), NOT_ACCESS),
     "token bound to a client certificate": (with_claims(cnf={"x5t#S256": "bwcK0esc3ACC3DB2Y5_lESsXE8o9ltc05O89jdN-dg2"}), BOUND),
     "token bound to a DPoP key": (with_claims(cnf={"jkt": "0ZcOCORZNYy-DWpqq30jZyJGHTN0d2HglBV3uiguA4I"}), BOUND),
@@ -294,7 +299,6 @@ FORMS = {
     "characters that base64 decoders skip": (GOOD_TOKEN.replace(".", ".!"), NOT_A_JWT),
     "not ASCII": (f"{GOOD_TOKEN}\u00e9", NOT_A_JWT),
     "in quotes": (f'"{GOOD_TOKEN}"', NOT_A_JWT),
-    "20 kB and well signed": (with_claims(filler="a" * 15_000), TOO_LARGE),
     "payload no JSON": (with_payload(b"hello"), NOT_A_JWT),
     "payload a list": (with_payload(b"[]"), NOT_A_JWT),
     "payload null": (with_payload(b"null"), NOT_A_JWT),
@@ -307,7 +311,9 @@ REFUSED: dict[str, tuple[str, str]] = ALGORITHMS | HEADERS | ISSUERS_AND_AUDIENC
 ROLES = {"user", "admin"}
 GOOD: dict[str, tuple[str, set[str]]] = {
     "as Keycloak makes them": (GOOD_TOKEN, ROLES),
-    **{f"signed with {alg}": (signed(alg, "rsa"), ROLES) for alg in ("RS256", "RS384", "RS512", "PS256")},
+    **{f"signed with {alg}": (signed(alg, "rsa"), ROLES) for alg in ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512")},
+    "type in lower case": (with_claims(typ="bearer"), ROLES),
+    "500 groups, 30 kB": (with_claims(groups=[f"/departments/marketing/projects/team-{n:03}" for n in range(500)]), ROLES),
     "signed with ES256": (signed("ES256", "ec"), ROLES),
     "key for PS256 alone": (signed("PS256", "pss"), ROLES),
     "key for ES256 alone": (signed("ES256", "ec-256"), ROLES),

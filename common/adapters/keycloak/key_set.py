@@ -2,18 +2,27 @@
 
 import json
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any, Protocol
 
 from cryptography.exceptions import InvalidSignature
-from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.asymmetric import padding
+from cryptography.hazmat.primitives.asymmetric import ed448, ed25519, padding
 from jose import jwk
 from jose.backends.base import Key
 from jose.backends.cryptography_backend import CryptographyRSAKey
 from jose.exceptions import JOSEError
+from jose.utils import base64url_decode
 
-RSA_ALGORITHMS = ("RS256", "RS384", "RS512", "PS256")
-EC_ALGORITHMS = ("ES256",)
+_RSA_ALGORITHMS = ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512")
+# By key type and curve (RFC 7518, section 3.4, and RFC 8037).
+_CURVE_ALGORITHMS = {
+    ("EC", "P-256"): "ES256",
+    ("EC", "P-384"): "ES384",
+    ("EC", "P-521"): "ES512",
+    ("OKP", "Ed25519"): "EdDSA",
+    ("OKP", "Ed448"): "EdDSA",
+}
+ALGORITHMS = (*_RSA_ALGORITHMS, *_CURVE_ALGORITHMS.values())
 MIN_RSA_BITS = 2048  # RFC 7518, section 3.3
 _PUBLIC_MEMBERS = ("kid", "kty", "use", "alg", "n", "e", "crv", "x", "y")
 
@@ -31,15 +40,30 @@ class KeySource(Protocol):
 
 
 class PssKey(CryptographyRSAKey):
-    """PS256, which python-jose lacks: RSASSA-PSS with SHA-256 and a salt as long as the hash (RFC 7518, section 3.5)."""
+    """PS256 to PS512, which python-jose lacks: RSASSA-PSS with a salt as long as the hash (RFC 7518, section 3.5)."""
 
-    def __init__(self, key: dict[str, Any]) -> None:
-        super().__init__(key, "RS256")
+    def __init__(self, key: dict[str, Any], algorithm: str) -> None:
+        super().__init__(key, algorithm.replace("PS", "RS"))
 
     def verify(self, msg: bytes, sig: bytes) -> bool:
-        pss = padding.PSS(mgf=padding.MGF1(hashes.SHA256()), salt_length=padding.PSS.DIGEST_LENGTH)
+        pss = padding.PSS(mgf=padding.MGF1(self.hash_alg()), salt_length=padding.PSS.DIGEST_LENGTH)
         try:
-            self.prepared_key.verify(sig, msg, pss, hashes.SHA256())
+            self.prepared_key.verify(sig, msg, pss, self.hash_alg())
+        except InvalidSignature:
+            return False
+        return True
+
+
+class EdwardsKey(Key):
+    """EdDSA, which python-jose lacks."""
+
+    def __init__(self, key: dict[str, Any]) -> None:
+        curve = ed25519.Ed25519PublicKey if key["crv"] == "Ed25519" else ed448.Ed448PublicKey
+        self._key = curve.from_public_bytes(base64url_decode(key["x"].encode()))
+
+    def verify(self, msg: bytes, sig: bytes) -> bool:
+        try:
+            self._key.verify(sig, msg)
         except InvalidSignature:
             return False
         return True
@@ -65,11 +89,12 @@ def public_entries(document: bytes) -> list[dict[str, Any]]:
 
 def _construct(entry: dict[str, Any]) -> Mapping[str, Key]:
     """A key that names an algorithm is used with that one alone."""
-    algorithms = {"RSA": RSA_ALGORITHMS, "EC": EC_ALGORITHMS if entry.get("crv") == "P-256" else ()}.get(entry["kty"], ())
-    keys = {
-        name: PssKey(entry) if name == "PS256" else jwk.construct(entry, name)
-        for name in algorithms
-        if entry.get("alg", name) == name
-    }
-    sizes = [key.prepared_key.key_size for key in keys.values() if isinstance(key, CryptographyRSAKey)]
-    return keys if all(size >= MIN_RSA_BITS for size in sizes) else {}
+    if entry["kty"] == "RSA":
+        names = [name for name in _RSA_ALGORITHMS if entry.get("alg", name) == name]
+        keys = {name: (PssKey if name.startswith("PS") else CryptographyRSAKey)(entry, name) for name in names}
+        return keys if all(key.prepared_key.key_size >= MIN_RSA_BITS for key in keys.values()) else {}
+    name = _CURVE_ALGORITHMS.get((entry["kty"], str(entry.get("crv"))))
+    if name and entry.get("alg", name) == name:
+        with suppress(ValueError, KeyError, JOSEError):  # a broken key that only another app uses must not stop our logins
+            return {name: EdwardsKey(entry) if name == "EdDSA" else jwk.construct(entry, name)}
+    return {}

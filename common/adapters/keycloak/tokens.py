@@ -6,7 +6,7 @@ The refusals' texts go into the `WWW-Authenticate` header: short ASCII without q
 
 python-jose supplies the keys and checks the signatures. Its `jwt.decode` isn't used, for security: it skips characters that aren't
 base64url, so one token has many encodings; it ignores `crit`; and a deeply nested header, which anybody can send, makes it raise
-RecursionError. It also lacks PS256.
+RecursionError. It also lacks RSASSA-PSS and EdDSA.
 """
 
 import json
@@ -19,17 +19,21 @@ from typing import Any
 from jose.backends.base import Key
 from jose.utils import base64url_decode
 
-from common.adapters.keycloak.key_set import EC_ALGORITHMS, RSA_ALGORITHMS, KeySource
+from common.adapters.keycloak.key_set import ALGORITHMS, KeySource
 from common.domain.principal import Principal, is_account, is_subject
 from common.errors import Unauthorized
 
 LEEWAY_SECONDS = 10
-MAX_TOKEN_CHARACTERS = 16_384
+MAX_TOKEN_CHARACTERS = 32 * 1024  # as much as all headers of a request
 # Anybody can have a header parsed, and JSON can take thirty times its size in memory. Keycloak's have about 110 characters.
 MAX_HEADER_CHARACTERS = 1024
 MAX_KNOWN_TOKENS = 1000
+# A longer token is checked in full each time, which bounds the memory of the known ones.
+MAX_KNOWN_CHARACTERS = 16 * 1024
 REALM_ROLES = "realm_access.roles"
 _MISSING = object()
+_OTHER_KINDS = {"id": "an ID token", "refresh": "a refresh token", "offline": "a refresh token", "logout": "a logout token"}
+_REFRESH_TYPE = re.compile(rb'"typ": ?"(Refresh|Offline)"')
 # Three parts of base64url without padding (RFC 7515, section 7.1). Python's decoder would skip other characters.
 _COMPACT_JWS = re.compile(r"([A-Za-z0-9_-]+)\.([A-Za-z0-9_-]+)\.([A-Za-z0-9_-]+)")
 
@@ -83,6 +87,8 @@ class KeycloakTokenVerifier:
             roles=_roles(read.claims, self._roles_claim),
             expires_at=_time(read.claims, "exp"),
         )
+        if len(token) > MAX_KNOWN_CHARACTERS:
+            return principal
         if len(self._known) >= MAX_KNOWN_TOKENS:
             del self._known[next(iter(self._known))]
         self._known[token] = read
@@ -94,7 +100,7 @@ class KeycloakTokenVerifier:
     async def _key(self, header: dict[str, Any]) -> Key:
         """Finds the key by its id and algorithm. Keys and addresses in the header are ignored."""
         algorithm, kid = header.get("alg"), header.get("kid")
-        if algorithm not in (*RSA_ALGORITHMS, *EC_ALGORITHMS):
+        if algorithm not in ALGORITHMS:
             raise Unauthorized("The signing algorithm of the token is not accepted.")
         if "crit" in header:  # RFC 7515, section 4.1.11
             raise Unauthorized("The token asks for extensions that are not supported.")
@@ -111,11 +117,12 @@ class KeycloakTokenVerifier:
         claims = token.claims
         if not self._is_from_issuer(claims):
             raise Unauthorized("The token is from another issuer.")
-        if not self._is_access_token(str(token.header.get("typ", "JWT")).lower().removeprefix("application/"), claims):
-            raise Unauthorized("The token is not an access token.")
-        if "cnf" in claims:
+        kind = str(claims.get("typ", claims.get("token_use"))).lower()
+        if "cnf" in claims or kind == "dpop":
             # RFC 7800: it counts only with a proof (DPoP, a client certificate), which the gateway doesn't check.
             raise Unauthorized("The token is bound to a key, which is not supported.")
+        if not self._is_access_token(str(token.header.get("typ", "JWT")).lower().removeprefix("application/"), claims):
+            raise _wrong_kind(kind)
         if not self._is_for_us(claims):
             raise Unauthorized("The token is for another client.")
 
@@ -126,7 +133,7 @@ class KeycloakTokenVerifier:
         """Keycloak names the type in a claim: `Bearer`, or for other tokens ID, Refresh, Offline or Logout. RFC 9068 names it in
         the header (`kind`), and a token whose header names any other type is refused (RFC 8725, section 3.11)."""
         if "typ" in claims:
-            return claims["typ"] == "Bearer" and kind in ("jwt", "at+jwt")
+            return str(claims["typ"]).lower() == "bearer" and kind in ("jwt", "at+jwt")
         return kind == "at+jwt"
 
     def _is_for_us(self, claims: dict[str, Any]) -> bool:
@@ -151,7 +158,16 @@ def _read(token: str) -> _Token:
         raise Unauthorized("The token is not a signed JWT.")
     if len(parts[1]) > MAX_HEADER_CHARACTERS:
         raise Unauthorized("The token is too large.")
-    return _Token(_object(parts[1]), {})
+    header = _object(parts[1])
+    # Keycloak signs refresh tokens with a secret. Claims that can't be verified aren't parsed, and only choose the refusal's text.
+    if header.get("alg") not in ALGORITHMS and _REFRESH_TYPE.search(_decode(parts[2])):
+        raise _wrong_kind("refresh")
+    return _Token(header, {})
+
+
+def _wrong_kind(kind: str) -> Unauthorized:
+    named = f"{_OTHER_KINDS[kind]}, " if kind in _OTHER_KINDS else ""
+    return Unauthorized(f"The token is {named}not an access token.")
 
 
 def _decode(part: str) -> bytes:
@@ -187,9 +203,21 @@ def _owner(claims: dict[str, Any], name: str) -> str:
         raise Unauthorized("The subject of the token is a reserved name.")
     if name == "sub" or (owner := _claim(claims, name)) is _MISSING:
         return subject
+    owner = _only_name(owner)
     if not isinstance(owner, str) or not is_account(owner):
         raise Unauthorized("The owner claim of the token is not a valid account, or is a reserved name.")
     return owner
+
+
+def _only_name(claim: object) -> object:
+    """Keycloak writes an organization as its name, as an object with its attributes under its name, or as a list of these."""
+    names: list[object] = []
+    for each in claim if isinstance(claim, list) else [claim]:
+        is_by_name = isinstance(each, dict) and all(isinstance(attributes, dict) for attributes in each.values())
+        names += list(each) if is_by_name else [each]
+    if any(name != names[0] for name in names):
+        raise Unauthorized("The owner claim of the token names several accounts. Log in for one organization.")
+    return names[0] if names else None
 
 
 def _claim(claims: dict[str, Any], name: str) -> object:
@@ -200,8 +228,20 @@ def _claim(claims: dict[str, Any], name: str) -> object:
     return value
 
 
+def _at_dotted_path(value: object, path: str) -> object:
+    """Any part of `path` may have dots in it, as a client's id may. The shortest part that leads somewhere wins."""
+    if not isinstance(value, dict):
+        return _MISSING
+    for dot in re.finditer(r"\.", path):
+        if (found := _at_dotted_path(value.get(path[: dot.start()]), path[dot.end() :])) is not _MISSING:
+            return found
+    return value.get(path, _MISSING)
+
+
 def _roles(claims: dict[str, Any], name: str) -> frozenset[str]:
     roles = _claim(claims, name)
+    if roles is _MISSING and name != REALM_ROLES:
+        roles = _at_dotted_path(claims, name)  # not for the owner, where it would move people to another account
     if isinstance(roles, str) and name != REALM_ROLES:
         # Only scopes are separated by spaces. The role "shop admin" is not the role "admin".
         roles = roles.split() if name in ("scope", "scp") else [roles]

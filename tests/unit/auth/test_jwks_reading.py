@@ -19,10 +19,13 @@ def test_only_usable_signing_keys_are_kept() -> None:
             rsa_jwk(RSA_KEY, "hmac-algorithm", alg="HS256"),
             rsa_jwk(RSA_KEY, "ec-algorithm", alg="ES256"),
             rsa_jwk(small, "too-small"),
-            {"kty": "EC", "crv": "P-384", "kid": "other-curve", "use": "sig", "x": number(p384.x), "y": number(p384.y)},
+            {"kty": "EC", "crv": "P-384", "kid": "other-curve", "alg": "ES256", "x": number(p384.x), "y": number(p384.y)},
+            {"kty": "OKP", "crv": "X25519", "kid": "key-agreement", "x": b64(bytes(32))},
+            {"kty": "EC", "crv": "Ed25519", "kid": "other-type", "x": b64(bytes(32))},
+            {"kty": "OKP", "crv": "Ed25519", "kid": "broken", "x": b64(bytes(31))},
             {"kty": "oct", "kid": "secret", "k": b64(b"secret")},
         )
     )
 
     assert sorted(keys) == ["good", "no-use"]
-    assert sorted(keys["good"]) == ["PS256", "RS256", "RS384", "RS512"]
+    assert sorted(keys["good"]) == ["PS256", "PS384", "PS512", "RS256", "RS384", "RS512"]

@@ -175,6 +175,15 @@ async def test_only_so_many_are_known_and_the_one_unused_for_longest_is_forgotte
     assert realm.signatures_checked == 4
 
 
+async def test_a_very_long_token_is_not_kept(realm: Realm) -> None:
+    verifier, token = realm.verifier(), with_claims(filler="a" * 15_000)
+
+    for _ in range(2):
+        await verifier.verify(token)
+
+    assert realm.signatures_checked == 2
+
+
 POOL = [
     TOKEN,
     with_claims(exp=NOW + 30),

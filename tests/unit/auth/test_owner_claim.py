@@ -24,6 +24,11 @@ async def owner(claim, claims):
         ("sub", {"org": "shop"}, "alice"),
         ("org", {"org": "shop"}, "shop"),
         ("org", {}, "alice"),
+        ("org", {"org": ["shop"]}, "shop"),
+        ("org", {"org": {"shop": {}}}, "shop"),
+        ("org", {"org": [{"shop": {"id": "1"}}]}, "shop"),
+        ("org", {"org": ["shop", {"shop": {"id": "1"}}]}, "shop"),
+        ("org.example.com.id", {"org": {"example.com": {"id": "shop"}}}, "alice"),
         ("org.id", {"org": {"id": "shop"}}, "shop"),
         ("https://example.com/org", {"https://example.com/org": "shop"}, "shop"),
     ],
@@ -32,9 +37,17 @@ async def test_the_claim_names_the_account(claim, claims, account):
     assert await owner(claim, claims) == account
 
 
-@pytest.mark.parametrize("value", ["", "*", "source:shop", "x" * 256, "café", "a\nb", 7, ["shop"], {"id": "shop"}])
+@pytest.mark.parametrize(
+    "value", ["", "*", "source:shop", "x" * 256, "café", "a\nb", 7, [], {}, ["*"], {"*": {}}, [["shop"]], {"id": "shop"}]
+)
 async def test_a_bad_claim_is_refused(value):
     with pytest.raises(Unauthorized, match="owner claim"):
+        await owner("org", {"org": value})
+
+
+@pytest.mark.parametrize("value", [["shop", "blog"], {"shop": {}, "blog": {}}, [{"shop": {}}, {"blog": {}}]])
+async def test_several_organizations_are_refused(value):
+    with pytest.raises(Unauthorized, match="several"):
         await owner("org", {"org": value})
 
 

@@ -11,6 +11,7 @@ from tests.support.token_table import GOOD, NOT_A_JWT, REFUSED, TOO_LARGE, verif
 # What HTTP does not bring as far as the verifier.
 UNSENDABLE = {
     "empty": ("", NOT_A_JWT),
+    "34 kB and well signed": (with_claims(filler="a" * 25_000), TOO_LARGE),
     "100 kB": ("a" * 100_000, TOO_LARGE),
     "100 kB and well signed": (with_claims(filler="a" * 100_000), TOO_LARGE),
 }
