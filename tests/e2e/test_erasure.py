@@ -15,6 +15,8 @@ from common.ports.blob_store import Bucket
 from common.wiring import open_ports
 from tests.support.commands import run_command
 from tests.support.pictures import photo_jpeg
+from tests.support.polling import wait_until
+from tests.support.receivers import receiving
 from tests.support.webhooks import webhook
 
 JPEG = photo_jpeg(64, 48)
@@ -67,3 +69,31 @@ def test_an_erased_account_leaves_no_trace_and_another_loses_nothing(stack, tmp_
     assert not on_ports(stack, objects)
     assert [path for path in stack.folder.glob("data/images.db*") if secret.encode() in path.read_bytes()] == []
     assert stack.http.get(f"/api/v1/images/{kept['id']}/original", headers=other).content == JPEG
+
+
+@pytest.mark.parametrize("stack", ["serve"], indirect=True)
+def test_erasing_an_admin_ends_and_stops_their_webhook_for_everybody(stack):
+    account, admin, other = f"leaving-{uuid4().hex[:8]}", stack.as_user("admin-user"), stack.as_user("other")
+    hers = {"Authorization": f"Bearer {on_ports(stack, lambda ports: add_api_key(ports.api_keys, account, account, Role.ADMIN))}"}
+    path = f"/api/v1/accounts/{account}"
+
+    def upload(caller):
+        return stack.final(caller, stack.upload(caller, JPEG).json()["id"])["id"]
+
+    with receiving() as (url, received):
+        hook = stack.http.post("/api/v1/webhooks", headers=hers, json={"url": url, "owner": "*"}).raise_for_status().json()
+
+        def told(image_id):
+            events = [message.verified(hook["secret"]) for message in received]
+            return {event["type"] for event in events if event["data"].get("id") == image_id}
+
+        own, before = upload(hers), upload(other)
+        wait_until(lambda: told(before), "the event of another's image", 60)
+
+        stack.http.delete(path, headers=admin).raise_for_status()
+        meanwhile = upload(other)
+        wait_until(lambda: stack.http.get(path, headers=admin).status_code == 404, "the erasure's end", 120)
+
+    assert "image.deleted" in told(own)
+    assert not told(meanwhile)
+    assert hook["id"] not in stack.http.get("/api/v1/webhooks", headers=admin).raise_for_status().text
