@@ -97,6 +97,12 @@
 ## claim that has the roles: its name, or a path with dots
 # oidc_roles_claim: realm_access.roles
 
+## exact name of the role that makes a token an admin's
+# oidc_admin_role: admin
+
+## if this is set, a token needs this role or OIDC_ADMIN_ROLE; default: every valid token is accepted
+# oidc_required_role:
+
 ## claim that names the account; people with the same value share their images. Users must not be able to edit it, or they could enter any account
 # oidc_owner_claim: sub
 
