@@ -141,6 +141,7 @@ data:
           ]
         }
       ],
+      "scopeMappings": [{ "client": "api-gateway-client", "roles": ["user", "admin"] }],
       "users": [
         {
           "id": "5f1e0a52-7d0c-4a55-9a0e-3b1f6c2d0001",
@@ -181,7 +182,7 @@ kind: ConfigMap
 metadata:
   labels:
     app.kubernetes.io/part-of: image-processor
-  name: keycloak-realm-k5d6468642
+  name: keycloak-realm-d9cbfgttf2
   namespace: image-processor-dev
 ---
 apiVersion: v1
@@ -718,7 +719,7 @@ spec:
       serviceAccountName: keycloak
       volumes:
       - configMap:
-          name: keycloak-realm-k5d6468642
+          name: keycloak-realm-d9cbfgttf2
         name: realm
       - emptyDir:
           sizeLimit: 512Mi

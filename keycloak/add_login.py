@@ -12,7 +12,7 @@ import shlex
 import sys
 from urllib.parse import quote, urlencode
 
-from apply_realm import JSON, Keycloak, SetupError, read_realm
+from apply_realm import JSON, Keycloak, SetupError, add_scope_mappings, read_realm
 
 HELP = """Adds a user or a backend's client to Keycloak, and prints the credentials.
 
@@ -115,13 +115,16 @@ def main(arguments: list[str]) -> int:
     try:
         keycloak = Keycloak(environment.get("KEYCLOAK_URL") or "http://localhost:8080", environment.get("TLS_CA_FILE", ""))
         keycloak.log_in(environment.get("KEYCLOAK_ADMIN") or "admin", environment.get("KEYCLOAK_ADMIN_PASSWORD") or "admin")
-        realm = Realm(keycloak, environment.get("KEYCLOAK_REALM") or "ImageProcessor")
+        realm_name = environment.get("KEYCLOAK_REALM") or "ImageProcessor"
+        realm = Realm(keycloak, realm_name)
         roles = [realm.get("/roles/admin")] if given.admin else []
         user_id, credentials = given.add(realm, given)
         # Printed first, so that they aren't lost if the role can't be given.
         sys.stdout.write("".join(f"{name}={shlex.quote(value)}\n" for name, value in credentials.items()))
         if roles:
             realm.send("POST", f"/users/{user_id}/role-mappings/realm", roles)
+        if given.add is add_client:
+            add_scope_mappings(keycloak, read_realm(realm_name, demo_users=False), given.name)
     except SetupError as error:
         sys.stderr.write(f"scripts/add: {error}\n")
         return 1

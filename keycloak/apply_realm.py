@@ -1,7 +1,7 @@
 """Imports ImageProcessor-realm.json into a running Keycloak. scripts/setup_keycloak.sh runs this.
 
-Keycloak's own import creates the realm. If the realm exists, it adds the roles, clients and users that are missing, and leaves the
-others as they are. GATEWAY_PUBLIC_URL is added to the client's addresses.
+Keycloak's own import creates the realm. If the realm exists, it adds the roles, clients, scope mappings and users that are missing,
+and leaves the others as they are. GATEWAY_PUBLIC_URL is added to the client's addresses.
 
 Uses only the standard library, so that it runs before the project is installed.
 """
@@ -104,6 +104,25 @@ def import_realm(keycloak: Keycloak, realm: JSON) -> list[str]:
     return [f"{each['resourceType'].lower()} {each['resourceName']}" for each in report["results"] if each["action"] == "ADDED"]
 
 
+def add_scope_mappings(keycloak: Keycloak, realm: JSON, client_id: str = "") -> list[str]:
+    """Puts the file's roles into the scopes of the gateway's client and its backends, or only into that of `client_id`.
+
+    Keycloak's partial import leaves scope mappings out. Returns what was added."""
+    [mapping] = realm["scopeMappings"]
+    path = f"/{quote(realm['realm'])}/clients"
+    added = []
+    for client in keycloak.ask("GET", f"{path}?{urlencode({'clientId': client_id})}" if client_id else path):
+        audiences = [each["config"].get("included.client.audience") for each in client.get("protocolMappers", [])]
+        # Without the full scope, an operator has chosen the client's roles, and one more could make somebody an admin.
+        if mapping["client"] not in (client["clientId"], *audiences) or client.get("fullScopeAllowed") is False:
+            continue
+        scope = f"{path}/{client['id']}/scope-mappings/realm"
+        if missing := [role for role in keycloak.ask("GET", f"{scope}/available") if role["name"] in mapping["roles"]]:
+            keycloak.ask("POST", scope, missing)
+            added.append(f"the scope mappings of {client['clientId']}")
+    return added
+
+
 def add_address(keycloak: Keycloak, realm: JSON, gateway_url: str) -> list[str]:
     """Lets browsers log in from the gateway's public address. Returns what was changed.
 
@@ -131,7 +150,7 @@ def main(arguments: list[str]) -> int:
         keycloak = Keycloak(environment["KEYCLOAK_URL"], environment.get("TLS_CA_FILE", ""))
         keycloak.log_in(environment["KEYCLOAK_ADMIN"], environment["KEYCLOAK_ADMIN_PASSWORD"])
         realm = read_realm(environment["KEYCLOAK_REALM"], demo_users="--without-demo-users" not in arguments)
-        made = import_realm(keycloak, realm)
+        made = import_realm(keycloak, realm) + add_scope_mappings(keycloak, realm)
         if environment["GATEWAY_PUBLIC_URL"]:
             made += add_address(keycloak, realm, environment["GATEWAY_PUBLIC_URL"])
     except SetupError as error:

@@ -10,7 +10,7 @@ usage() {
   cat << 'TEXT'
 usage: scripts/setup_keycloak.sh [--without-demo-users]
 
-Makes the realm ImageProcessor with its client, roles and demo users on a running Keycloak, from
+Makes the realm ImageProcessor with its client, roles, scope mappings and demo users on a running Keycloak, from
 keycloak/ImageProcessor-realm.json. Run again, it makes what is missing and leaves everything else as it is.
 
   KEYCLOAK_URL              where Keycloak answers              http://localhost:KEYCLOAK_PORT, or 8080
