@@ -67,7 +67,6 @@ def _known_before_login(settings: Settings, endpoints: Endpoints) -> dict[str, A
         "embedded": is_embedded,
         "issuer": urlsplit(settings.issuer).path if is_embedded else settings.issuer,
         "client_id": settings.login_client_id,
-        "roles_claim": settings.oidc_roles_claim,
         "public_url": settings.base_url,
         "max_upload_bytes": settings.max_upload_bytes,
         "max_file_bytes": settings.max_file_bytes,

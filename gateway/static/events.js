@@ -79,6 +79,8 @@ export async function follow({ begin, tell, say }) {
         asks = 1
         continue
       }
+      // The service may have begun to require a role. If a fresh token lacks it too, this waits for another login.
+      if (error.slug === "forbidden") await token(true).catch(() => {})
       const isAway = error instanceof Unreachable || error instanceof TypeError
       say(isAway ? "away" : "asking")
       // When the service is back, one answer shows it, and the stream can go on.

@@ -1,5 +1,5 @@
 import { isWorkersView } from "./address.js"
-import { service, sleep } from "./api.js"
+import { sleep } from "./api.js"
 import { hasUnsent, tell as tellBatch } from "./batch.js"
 import { isWorking } from "./bulk.js"
 import { openAddressed, tell as tellDetail, watchDetail } from "./detail.js"
@@ -16,7 +16,7 @@ import { openUrl } from "./playground.js"
 import { watchProgress } from "./progress.js"
 import { watchColleagues } from "./recheck.js"
 import { narrowSelection, watchSelection } from "./selection.js"
-import { DEMO_USERS, become, logOut, login, returned, setAccount, settings, token, user } from "./session.js"
+import { DEMO_USERS, become, logOut, login, returned, settings, token, user } from "./session.js"
 import { showSizes } from "./sizes.js"
 import { isSending } from "./uploads.js"
 import { showView, watchWelcome } from "./welcome.js"
@@ -34,7 +34,7 @@ let viewer = null
 function watchLogin() {
   watchWelcome(() => Boolean(viewer))
   login.addEventListener("done", (event) => {
-    if (!viewer || ["subject", "isAdmin", "isReader"].every((each) => viewer[each] === user()[each])) return
+    if (!viewer || ["id", "subject", "isAdmin", "isReader"].every((each) => viewer[each] === user()[each])) return
     // Nobody else may get these pictures.
     event.stopImmediatePropagation()
     onbeforeunload = null
@@ -120,8 +120,7 @@ async function start() {
     showView(true)
     return watchWorkers()
   }
-  const [{ account }] = await Promise.all([reached(() => service.usage()), reached(showSizes)])
-  setAccount(account)
+  await reached(showSizes)
   showView(true)
   if (!viewer.isReader) takeFiles()
   if (!viewer.isReader) watchDragging()

@@ -3,6 +3,7 @@
 // A request that needs a token waits in `token()` until somebody has logged in, so nothing is lost when a session ends.
 
 import { isWorkersView } from "./address.js"
+import { Refused } from "./client/index.js"
 
 // The gateway writes these into the page.
 export const settings = JSON.parse(document.querySelector("meta[name=settings]").content)
@@ -10,7 +11,7 @@ export const DEMO_USERS = ["user", "other", "admin-user"]
 export const hasIssuer = Boolean(settings.issuer)
 
 // Tells "needed" when somebody has to log in, "revoked" when that is because their key has stopped working, "done" when they have,
-// and "refused" with the issuer's reason.
+// "refused" with the issuer's reason, and "rejected" with the service's reason for refusing a fresh token.
 export const login = new EventTarget()
 
 // `settings.endpoints` is there if the issuer isn't Keycloak.
@@ -25,43 +26,25 @@ const returns = new BroadcastChannel("login")
 let tokens = JSON.parse(sessionStorage.getItem("tokens"))
 // Only this tab remembers it.
 let key = sessionStorage.getItem("key")
-// The key's account, once the service has accepted the key.
+// The account and the role, once the service has accepted the key or a token.
 let holder = null
-// A token's account, once the service has named it.
-let account
 let renewing = null
 
 // Returns the API key or a valid access token. `refused`: the service didn't accept the one before.
 export async function token(refused = false) {
-  if (key && holder && !refused && !renewing) return key
-  if (tokens && !refused && !renewing && Date.now() < tokens.until) return tokens.access
+  if (holder && !refused && !renewing && (key || isCurrent())) return key ?? tokens.access
   renewing ??= renew().finally(() => (renewing = null))
   return renewing
 }
 
-// Several people may share an account, so a token's subject isn't always the owner of its pictures.
-export function setAccount(name) {
-  account = name
-}
+const isCurrent = () => tokens && Date.now() < tokens.until
 
-// Who the user is, and as `id`, their account. The service checks it; the page only shows it.
+// Who the user is, and as `id`, their account, which several people may share. The service names the account and the role.
 export function user() {
-  if (holder) {
-    const { account: id, role } = holder
-    return { id, subject: id, name: id, isAdmin: role === "admin", isReader: role === "reader" }
-  }
-  const claims = claimsOf(tokens.access)
-  const person = { ...claimsOf(tokens.id), ...claims }
-  const roles = claims[settings.roles_claim] ?? settings.roles_claim.split(".").reduce((within, part) => within?.[part], claims)
-  // Zitadel's roles are an object's keys.
-  const names = roles?.admin instanceof Object ? Object.keys(roles) : [roles].flat()
-  return {
-    id: account ?? claims.sub,
-    subject: claims.sub,
-    isReader: false,
-    name: person.preferred_username ?? person.name ?? person.email ?? person.username ?? claims.sub,
-    isAdmin: (["scope", "scp"].includes(settings.roles_claim) ? String(roles).split(/[ ,]/) : names).includes("admin"),
-  }
+  const { account: id, role } = holder
+  const person = tokens ? { ...claimsOf(tokens.id), ...claimsOf(tokens.access) } : { sub: id }
+  const name = person.preferred_username ?? person.name ?? person.email ?? person.username ?? person.sub
+  return { id, subject: person.sub, name, isAdmin: role === "admin", isReader: role === "reader" }
 }
 
 // Returns null for a token that isn't a JWT.
@@ -81,19 +64,28 @@ async function renew() {
     sessionStorage.removeItem("key")
     return nextLogin("revoked")
   }
+  let refusal = null
+  if (!holder && isCurrent()) {
+    refusal = await introduce(tokens.access)
+    if (!refusal) return tokens.access
+  }
   const grants = tokens?.refresh ? [{ grant_type: "refresh_token", refresh_token: tokens.refresh }] : []
   if (settings.embedded) {
     grants.push({ grant_type: "password", username: sessionStorage.getItem("user") ?? DEMO_USERS[0], password: "password" })
   }
   for (const grant of grants) {
-    if (await ask(grant)) return tokens.access
+    if (!(await ask(grant))) continue
+    // A busy service doesn't hold up a session that it has accepted before.
+    refusal = await introduce(tokens.access).catch((error) => (holder ? null : Promise.reject(error)))
+    if (!refusal) return tokens.access
+    break
   }
-  return nextLogin("needed")
+  return nextLogin(refusal ? "rejected" : "needed", refusal)
 }
 
-async function nextLogin(reason) {
+async function nextLogin(reason, detail) {
   const done = new Promise((resolve) => login.addEventListener("done", resolve, { once: true }))
-  login.dispatchEvent(new Event(reason))
+  login.dispatchEvent(new CustomEvent(reason, { detail }))
   await done
   return key ?? tokens.access
 }
@@ -106,12 +98,19 @@ export async function useKey(text) {
   login.dispatchEvent(new Event("done"))
 }
 
-// Returns whether the service knows the key, and if so, keeps it. Throws a TypeError if the service can't say.
-async function accept(text) {
-  const response = await fetch("api/v1/usage", { headers: { Authorization: `Bearer ${text}` } }).catch(() => null)
-  if (response?.status === 401) return false
+// Asks the service whose key or token this is. Returns its reason if it refuses, or else null. Throws a TypeError if it can't say.
+async function introduce(bearer) {
+  const response = await fetch("api/v1/usage", { headers: { Authorization: `Bearer ${bearer}` } }).catch(() => null)
+  // A token with very many groups doesn't fit into the headers. That is a 431, or a 400 from nginx.
+  if ([400, 401, 403, 431].includes(response?.status)) return (await Refused.of(response)).message
   if (!response?.ok) throw new TypeError("The service is unavailable. Try again in a moment.")
   holder = await response.json()
+  return null
+}
+
+// Returns whether the service knows the key, and if so, keeps it.
+async function accept(text) {
+  if (await introduce(text)) return false
   key = text
   tokens = null
   sessionStorage.removeItem("tokens")
@@ -134,7 +133,6 @@ async function ask(grant) {
   // A little early, because requests take time.
   const until = sent + (given.expires_in ?? 300) * 900
   tokens = { access: given.access_token, refresh: given.refresh_token ?? kept.refresh, id: given.id_token ?? kept.id, until }
-  holder = null
   sessionStorage.setItem("tokens", JSON.stringify(tokens))
   return true
 }
@@ -183,13 +181,16 @@ async function redeem({ code, state, error, error_description }) {
   if (!code) return refuse(error_description ?? error)
   const grant = { grant_type: "authorization_code", code, redirect_uri: ownAddress(), code_verifier: asked().verifier }
   sessionStorage.removeItem("login")
-  if (await ask(grant)) login.dispatchEvent(new Event("done"))
+  // A page that has only just loaded checks its token in `renew`.
+  if (!(await ask(grant)) || !renewing) return
+  const detail = await introduce(tokens.access)
+  login.dispatchEvent(new CustomEvent(detail ? "rejected" : "done", { detail }))
 }
 
-returns.onmessage = ({ data }) => redeem(data)
+returns.onmessage = ({ data }) => redeem(data).catch(({ message }) => refuse(message))
 
 export async function logOut() {
-  if (!holder) {
+  if (tokens) {
     if (settings.endpoints) return leaveIssuer()
     const session = new URLSearchParams({ client_id: settings.client_id, refresh_token: tokens.refresh })
     await fetch(endpoint("logout"), { method: "POST", body: session }).catch(() => {})

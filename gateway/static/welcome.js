@@ -1,7 +1,8 @@
 // Asks who is there: by the issuer's login page if the service has one, and by a form for an API key.
 
 import { isWorkersView } from "./address.js"
-import { hasIssuer, logIn, login, settings, useKey } from "./session.js"
+import { button } from "./dom.js"
+import { hasIssuer, logIn, logOut, login, settings, useKey } from "./session.js"
 
 /** @param {string} id */
 const part = (id) => /** @type {HTMLElement} */ (document.getElementById(id))
@@ -29,6 +30,13 @@ export function watchWelcome(isInUse) {
     refusal.textContent = `The login failed: ${/** @type {CustomEvent<string>} */ (event).detail}`
     // After a redirect from the issuer, this comes before the welcome is shown.
     part(part("session-over").hidden ? "welcome" : "session-over").append(refusal)
+  })
+  login.addEventListener("rejected", (event) => {
+    const reason = /** @type {CustomEvent<string>} */ (event).detail
+    refusal.replaceChildren(`The service refused your login: ${reason} `, button("Log out", logOut))
+    part("log-in").before(refusal)
+    part("session-over").hidden = true
+    showWelcome()
   })
   login.addEventListener("done", () => {
     refusal.remove()

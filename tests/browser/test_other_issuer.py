@@ -56,13 +56,22 @@ def test_a_login_comes_back_to_the_workers(page, gateway):
 
 
 @pytest.mark.parametrize(("grants", "is_admin"), [({"2019": "shop.example.com"}, True), (False, False)])
-def test_the_page_reads_roles_that_are_keys(page, gateway, grants, is_admin):
-    tokens = {"access": mint({"sub": "1", ROLES: {"admin": grants}}), "until": 2**53}
-    page.route("**/api/**", lambda route: None)
+def test_the_page_reads_roles_that_are_keys(page, gateway, issuer, grants, is_admin):
+    open_with_token(page, gateway, issuer, {"sub": "1", ROLES: {"admin": grants}})
+    expect(page.locator("#page")).to_be_visible()
+    expect(page.locator("#open-workers")).to_be_visible(visible=is_admin)
+
+
+def test_the_page_says_why_a_token_without_a_subject_is_refused(page, gateway, issuer):
+    with page.expect_response("**/api/v1/usage") as refusal:
+        open_with_token(page, gateway, issuer, {})
+    expect(page.locator("#welcome")).to_contain_text(refusal.value.json()["detail"])
+
+
+def open_with_token(page, gateway, issuer, claims):
+    tokens = {"access": mint({"iss": issuer.url, "aud": API} | claims, typ="at+jwt"), "until": 2**53}
     page.add_init_script(f"sessionStorage.setItem('tokens', {json.dumps(json.dumps(tokens))})")
     page.goto(gateway.url)
-    user = "import(new URL('session.js', document.querySelector('script[type=module]').src)).then((session) => session.user())"
-    assert page.evaluate(user)["isAdmin"] is is_admin
 
 
 def test_authorize_in_the_docs_gets_a_token_that_the_gateway_takes(page, gateway, issuer):

@@ -57,7 +57,6 @@ async def test_the_page_knows_where_to_log_in() -> None:
         "example_url": None,
         "issuer": 'https://login.example.com/a"b/realms/ImageProcessor',
         "client_id": "<&$'>",
-        "roles_claim": "realm_access.roles",
         "public_url": "http://localhost:3000",
         "max_upload_bytes": 7,
         "max_file_bytes": 7,
