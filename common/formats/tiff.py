@@ -35,15 +35,15 @@ _COLOURS = {
     CIELAB: (3, (8,)),
 }
 # What an additional sample may be: 0 for something unknown, 1 for alpha that the colours are multiplied by, 2 for alpha, 999 for
-# Corel's alpha.
-_FURTHER_SAMPLES = {(BLACK_IS_ZERO, 8): (2,), (RGB, 8): (0, 1, 2, 999), (RGB, 16): (0, 1, 2)}
-_FURTHER_SAMPLES |= {(CMYK, bits): _FURTHER_SAMPLES[RGB, bits] for bits in (8, 16)}
-PREMULTIPLIED_ALPHA, _ALPHA = 1, 2
+# Corel's alpha. The keys are the bits of a sample.
+_FURTHER_SAMPLES = {8: (0, 1, 2, 999), 16: (0, 1, 2)}
+_GRAYS = (WHITE_IS_ZERO, BLACK_IS_ZERO)
+PREMULTIPLIED_ALPHA, ALPHA = 1, 2
 NO_PREDICTOR, DIFFERENCES = 1, 2
 # As many channels as Photoshop allows.
 _MAX_SAMPLES = 56
 USUAL_SAMPLES = 4
-"""A pixel of RGBA or CMYK has this many samples. Pixels with more are decoded in another way."""
+"""A pixel of RGBA or CMYK has this many samples."""
 _APART = 2
 # Strips may share bytes of the file, and each is read as a whole.
 _MAX_OVERLAP = 8
@@ -100,10 +100,15 @@ def read_tiff(data: FileBytes) -> TiffHeader:
     return header
 
 
+def has_many_channels(directory: Directory) -> bool:
+    """Returns whether a gray pixel has more than one sample, or any other more than four. These are decoded in another way."""
+    return directory.number(SAMPLES, 1) > (1 if directory.number(PHOTOMETRIC, WHITE_IS_ZERO) in _GRAYS else USUAL_SAMPLES)
+
+
 def _bits_a_pixel(data: FileBytes, directory: Directory, compression: int) -> int:
     samples, photometric = directory.number(SAMPLES, 1), directory.number(PHOTOMETRIC, WHITE_IS_ZERO)
     colours, depths = _COLOURS.get(photometric, (0, ()))
-    if not colours or not colours <= samples <= (_MAX_SAMPLES if photometric in (RGB, CMYK) else colours + 1):
+    if not colours or not colours <= samples <= (_MAX_SAMPLES if photometric in (*_GRAYS, RGB, CMYK) else colours):
         raise data.unsupported(f"{samples} samples a pixel of colour space {photometric}", _INSTEAD)
     bits, formats = directory.numbers(BITS, samples, (1,)), directory.numbers(SAMPLE_FORMAT, samples, (UNSIGNED,))
     is_known = set(formats) == {UNSIGNED} or (bits, formats) == ((32,), (FLOATING,))
@@ -111,14 +116,14 @@ def _bits_a_pixel(data: FileBytes, directory: Directory, compression: int) -> in
         raise data.unsupported(f"samples of {bits} bits and kind {formats} in colour space {photometric}", _INSTEAD)
     if samples > colours:
         # Beside CMYK, a sample that the file doesn't explain may be another ink.
-        kinds = directory.numbers(EXTRA_SAMPLES, samples - colours) or (() if photometric == CMYK else (_ALPHA,))
-        if len(kinds) < samples - colours or not set(kinds) <= set(_FURTHER_SAMPLES.get((photometric, bits[0]), ())):
+        kinds = directory.numbers(EXTRA_SAMPLES, samples - colours) or (() if photometric == CMYK else (ALPHA,))
+        if len(kinds) < samples - colours or not set(kinds) <= set(_FURTHER_SAMPLES.get(bits[0], ())):
             raise data.unsupported(
                 f"{samples - colours} further samples of kinds {[*kinds]} in colour space {photometric}", _INSTEAD
             )
-    if samples > USUAL_SAMPLES and compression == JPEG:
+    if has_many_channels(directory) and compression == JPEG:
         raise data.unsupported(f"JPEG compression of {samples} channels", _INSTEAD)
-    if samples > USUAL_SAMPLES and (predictor := directory.number(PREDICTOR, NO_PREDICTOR)) > DIFFERENCES:
+    if has_many_channels(directory) and (predictor := directory.number(PREDICTOR, NO_PREDICTOR)) > DIFFERENCES:
         raise data.unsupported(f"predictor {predictor} for whole numbers", _INSTEAD)
     if photometric == YCBCR and compression != JPEG:
         raise data.unsupported("YCbCr colours without JPEG compression", _INSTEAD)

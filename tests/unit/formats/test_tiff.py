@@ -81,7 +81,8 @@ def test_the_limit_of_tiles_holds_to_the_pixel(inspected: Inspect) -> None:
     [
         ([(259, SHORT, 1, 6)], "the old kind of JPEG compression"),
         ([(259, SHORT, 1, 50_000)], "compression 50000"),
-        ([(277, SHORT, 1, 9)], "9 samples a pixel"),
+        ([(277, SHORT, 1, 9)], "8 further samples"),
+        ([(277, SHORT, 1, 57)], "57 samples a pixel"),
         ([(277, SHORT, 1, 0)], "0 samples a pixel"),
         ([(262, SHORT, 1, 2)], "1 samples a pixel of colour space 2"),
         ([(258, SHORT, 1, 12)], "12"),

@@ -41,7 +41,7 @@ from worker.imaging.decoding.picture import Frame
 
 REFUSED = [
     *("arithmetic.jpg", "bigtiff.tif", "planes.tif", "planes-tiles.tif", "alpha-planes.tif"),
-    *("alpha-premultiplied-planes.tif", "gray-alpha-16.tif", "gray-alpha-premultiplied.tif"),
+    "alpha-premultiplied-planes.tif",
     "ycbcr.tif",
 ]
 

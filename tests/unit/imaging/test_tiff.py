@@ -226,12 +226,12 @@ def test_strips_of_one_row_in_any_order_of_bytes(tmp_path: Path) -> None:
         gray(1, bytes(2), bits=(16,), kind=(2,)),
         gray(1, bytes(8), bits=(64,), kind=(3,)),
         gray(1, bytes(12), bits=(32,) * 3, samples=(3,), photometric=(2,)),
-        gray(1, bytes(2), bits=(8, 8), samples=(2,), extra=(1,)),
+        gray(1, bytes(2), bits=(4, 4), samples=(2,), extra=(1,)),
         gray(1, bytes(6), bits=(16,) * 3, samples=(3,), photometric=(8,)),
         gray(1, bytes(3), bits=(8, 8, 8), samples=(3,), photometric=(6,)),
         gray(1, bytes(9), coded=(2,)),
         stored("planes.tif"),
-        gray(1, bytes(12), bits=(16, 16, 16), samples=(3,), extra=(2, 0)),
+        gray(1, bytes(12), bits=(32, 32, 32), samples=(3,), extra=(2, 0)),
         gray(1, bytes(8), bits=(16,) * 4, photometric=(2,), samples=(4,), extra=(77,)),
         gray(1, bytes(2), bits=(12,)),
         gray(1, bytes(2), bits=(8, 4), samples=(2,), extra=(2,)),
@@ -241,7 +241,7 @@ def test_strips_of_one_row_in_any_order_of_bytes(tmp_path: Path) -> None:
         gray(1, bytes(9), samples=(9,), bits=(8,) * 9),
     ],
     ids=[
-        *("int-32", "int-16", "double", "rgb-32", "premultiplied-gray", "lab-16", "ycbcr", "plain-fax", "planes", "deep-extra"),
+        *("int-32", "int-16", "double", "rgb-32", "4-bit-alpha", "lab-16", "ycbcr", "plain-fax", "planes", "deep-extra"),
         *("deep-unknown", "12-bits", "uneven", "old-jpeg", "jpeg-2000", "log-luminance", "9-samples"),
     ],
 )

@@ -1,11 +1,11 @@
-"""TIFFs in RGB and CMYK with further channels: transparency, and saved selections."""
+"""TIFFs in gray, RGB and CMYK with further channels: transparency, and saved selections."""
 
 import io
 import zlib
 
 import numpy as np
 import pytest
-from PIL import Image
+from PIL import Image, ImageChops
 
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Limits, tiff
@@ -42,24 +42,25 @@ def cut_out(mode, kinds, sample="<u1", compression=tiff.LZW, predictor=1, *, is_
         tiff.HEIGHT: (HEIGHT,),
         tiff.BITS: (np.iinfo(sample).bits,) * samples.shape[2],
         tiff.SAMPLES: samples.shape[2:],
-        tiff.PHOTOMETRIC: (getattr(tiff, mode),),
+        tiff.PHOTOMETRIC: (tiff.BLACK_IS_ZERO if mode == "L" else getattr(tiff, mode),),
         tiff.COMPRESSION: (compression,),
         tiff.PREDICTOR: (predictor,),
         tiff.EXTRA_SAMPLES: kinds,
     } | dict.fromkeys((tiff.TILE_WIDTH, tiff.TILE_HEIGHT) if is_tiled else (tiff.STRIP_ROWS,), (16,))
-    return tiff_file(fields | (more or {}), *(packed(piece.astype(sample), compression) for piece in pieces), order=sample[0])
+    fields = {tag: numbers for tag, numbers in (fields | (more or {})).items() if numbers}
+    return tiff_file(fields, *(packed(piece.astype(sample), compression) for piece in pieces), order=sample[0])
 
 
 def check(result, mode, kinds):
     meant = np.asarray(Image.frombytes(mode, (WIDTH, HEIGHT), NOISE[..., : len(mode)].tobytes()).convert("RGB"), int)
-    assert result.mode == ("RGBA" if any(kinds) else "RGB")
-    assert abs(np.asarray(result)[..., :3] - meant)[ALPHA > 0].max() <= 2
+    assert result.mode == ("L" if mode == "L" else "RGB") + ("A" if any(kinds) else "")
+    assert abs(np.asarray(result.convert("RGB")) - meant)[ALPHA > 0].max() <= 2
     assert not any(kinds) or result.getchannel("A").tobytes() == ALPHA.tobytes()
 
 
 @pytest.mark.parametrize("kinds", [(1,), (2,), (0,), (1, 0), (0, 0, 2), (0,) * 9], ids=str)
 @pytest.mark.parametrize("sample", ["<u1", ">u2"])
-@pytest.mark.parametrize("mode", ["CMYK", "RGB"])
+@pytest.mark.parametrize("mode", ["CMYK", "RGB", "L"])
 def test_transparency_is_kept_and_selections_are_ignored(tmp_path, mode, sample, kinds):
     check(image(tmp_path, cut_out(mode, kinds, sample), "format:png"), mode, kinds)
 
@@ -73,6 +74,22 @@ def test_every_layout_is_read_and_may_lack_no_row(tmp_path, monkeypatch, compres
 
     check(image(tmp_path, whole, "format:png"), "CMYK", (1, 0))
     assert "cut off" in refusal(tmp_path, cut).detail
+
+
+@pytest.mark.parametrize("kinds", [(), (999,)], ids=["unexplained", "corel"])
+def test_a_second_sample_of_gray_is_alpha(tmp_path, kinds):
+    file = cut_out("L", (2,), predictor=2, is_tiled=True, more={tiff.EXTRA_SAMPLES: kinds})
+
+    check(image(tmp_path, file, "format:png"), "L", (2,))
+
+
+@pytest.mark.parametrize(("kinds", "sample"), [((2,), "<u1"), ((1,), "<u2")])
+def test_zero_for_white_inverts_the_gray_but_not_its_alpha(tmp_path, kinds, sample):
+    file = cut_out("L", kinds, sample, more={tiff.PHOTOMETRIC: (tiff.WHITE_IS_ZERO,)})
+
+    gray, alpha = image(tmp_path, file, "format:png").split()
+
+    check(Image.merge("LA", (ImageChops.invert(gray), alpha)), "L", kinds)
 
 
 def test_the_profile_applies(tmp_path):
@@ -95,9 +112,10 @@ def test_the_profile_applies(tmp_path):
         ({tiff.SAMPLES: (57,)}, "57 samples"),
     ],
 )
-def test_unsupported_channels_are_named(more, words):
+@pytest.mark.parametrize("mode", ["CMYK", "L"])
+def test_unsupported_channels_are_named(mode, more, words):
     with pytest.raises(UnsupportedMedia, match=f"{words}.*Save it as"):
-        read_header(cut_out("CMYK", (1, 0), more=more), Limits())
+        read_header(cut_out(mode, (1, 0), more=more), Limits())
 
 
 def test_channels_count_towards_the_size():

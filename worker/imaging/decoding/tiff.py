@@ -26,7 +26,7 @@ from worker.imaging.decoding.embedded_profiles import profile_for
 from worker.imaging.decoding.fax import decode_fax
 from worker.imaging.decoding.jpeg import check_whole_jpeg
 from worker.imaging.decoding.picture import Frame, divided, still, stored_resize
-from worker.imaging.decoding.tiff_channels import fields_as_gray, from_gray, has_many_channels
+from worker.imaging.decoding.tiff_channels import fields_as_gray, from_gray
 from worker.imaging.steps.resampling import quickly_resampled
 
 # Turns off Pillow's limit, because common.formats checks the service's own.
@@ -80,7 +80,7 @@ def _expect_native_order(picture: TiffImageFile) -> None:
 
 
 def _converted(picture: Image.Image, header: TiffHeader, profile: Profile | None) -> Image.Image:
-    if has_many_channels(header):
+    if tiff.has_many_channels(header.directory):
         return from_gray(picture, header, profile)
     if picture.mode == "LAB":
         return _from_lab(picture)
@@ -127,7 +127,7 @@ def _for_libtiff(data: bytes, header: TiffHeader, pieces: Sequence[bytes | memor
         fields |= {tiff.TILE_OFFSETS: tuple(offsets), tiff.TILE_BYTES: lengths}
     else:
         fields |= {tiff.STRIP_ROWS: header.piece[1:], tiff.STRIP_OFFSETS: tuple(offsets), tiff.STRIP_BYTES: lengths}
-    if has_many_channels(header):
+    if tiff.has_many_channels(header.directory):
         fields |= fields_as_gray(header)
     entries, lists = [], b""
     for tag, numbers in sorted(fields.items()):

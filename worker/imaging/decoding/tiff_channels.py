@@ -1,4 +1,4 @@
-"""Takes the colours and the transparency from a TIFF with more than four channels.
+"""Takes the colours and the transparency from a TIFF with more than four channels, or a gray one with more than one.
 
 Pillow has no mode for most such pixels. So libtiff only decompresses them, as a gray picture with a pixel for each byte.
 Source: TIFF 6.0, sections 14 (differences) and 18 (alpha).
@@ -7,7 +7,7 @@ Source: TIFF 6.0, sections 14 (differences) and 18 (alpha).
 from typing import Any
 
 import numpy as np
-from PIL import Image
+from PIL import Image, ImageChops
 
 from common.formats import tiff
 from common.formats.tiff import TiffHeader
@@ -16,10 +16,6 @@ from worker.imaging.decoding.colour import Profile, to_target
 _BYTES_AT_ONCE = 1 << 20
 # libtiff ignores the predictor of other compressions.
 _PREDICTED = (tiff.LZW, tiff.DEFLATE, tiff.OLD_DEFLATE)
-
-
-def has_many_channels(header: TiffHeader) -> bool:
-    return header.directory.number(tiff.SAMPLES, 1) > tiff.USUAL_SAMPLES
 
 
 def fields_as_gray(header: TiffHeader) -> dict[int, tuple[int, ...]]:
@@ -33,9 +29,10 @@ def fields_as_gray(header: TiffHeader) -> dict[int, tuple[int, ...]]:
 
 
 def from_gray(gray: Image.Image, header: TiffHeader, profile: Profile | None) -> Image.Image:
-    """Returns the picture as RGB, or as RGBA with its first alpha channel. Closes `gray`, to free its memory."""
-    mode = "CMYK" if header.directory.number(tiff.PHOTOMETRIC) == tiff.CMYK else "RGB"
-    kinds = header.directory.numbers(tiff.EXTRA_SAMPLES, header.directory.number(tiff.SAMPLES) - len(mode))
+    """Returns the picture as L or RGB, or as LA or RGBA with its first alpha channel. Closes `gray`, to free its memory."""
+    photometric = header.directory.number(tiff.PHOTOMETRIC, tiff.WHITE_IS_ZERO)
+    mode = {tiff.CMYK: "CMYK", tiff.RGB: "RGB"}.get(photometric, "L")
+    kinds = header.directory.numbers(tiff.EXTRA_SAMPLES, header.directory.number(tiff.SAMPLES) - len(mode)) or (tiff.ALPHA,)
     alpha_at, alpha_kind = next(((at, kind) for at, kind in enumerate(kinds, len(mode)) if kind), (0, None))
     colours, alpha = Image.new(mode, header.size), Image.new("L", header.size)
     rows = max(1, _BYTES_AT_ONCE // gray.width)
@@ -46,7 +43,7 @@ def from_gray(gray: Image.Image, header: TiffHeader, profile: Profile | None) ->
         colours.paste(_eight_bit(mode, samples[..., : len(mode)], scale), (0, top))
         alpha.paste(_eight_bit("L", samples[..., alpha_at], full), (0, top))
     gray.close()
-    image = to_target(colours, profile)
+    image = to_target(ImageChops.invert(colours) if photometric == tiff.WHITE_IS_ZERO else colours, profile)
     if alpha_kind:
         image.putalpha(alpha)
     return image
