@@ -32,6 +32,27 @@ def test_an_expired_token_is_renewed(page: Page, stack: Stack) -> None:
     expect_done(page, "renewed.jpg")
 
 
+@pytest.mark.parametrize(("status", "slug"), [(401, "unauthorized"), (403, "forbidden")])
+def test_the_page_stops_asking_when_a_fresh_token_is_refused(page: Page, stack: Stack, status: int, slug: str) -> None:
+    streams, asked = list[Route](), list[str]()
+    page.clock.install()
+    page.route(
+        "**/api/v1/events*", lambda route: route.continue_() if "json" in route.request.headers["accept"] else streams.append(route)
+    )
+    visit(page, stack.url)
+    # Playwright calls the routes' handlers only during one of its own calls.
+    wait_until(lambda: page.title() and streams, "the stream")
+    page.on("request", lambda request: asked.append(request.url))
+    problem = {"type": f"urn:image-processor:problem:{slug}", "detail": "Not <b>you</b>."}
+    page.route("**/api/**", lambda route: route.fulfill(status=status, json=problem))
+    streams[0].fulfill(status=status, json=problem)
+
+    expect(page.get_by_text("The service refused your login: Not <b>you</b>.")).to_be_visible()
+    page.clock.run_for(60_000)
+    expect(page.get_by_role("button", name="Log out")).to_be_visible()
+    assert sum(url.endswith("/token") for url in asked) == 1
+
+
 def test_the_service_becomes_unavailable_and_recovers(page: Page, own_stack: Stack) -> None:
     page.goto(own_stack.url)
     send(page, file("before.jpg"))
