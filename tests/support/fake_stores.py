@@ -171,8 +171,10 @@ class FakeDatabase:
             if old.id in edit.deleted:
                 nobody = replace(old.upload, id=uuid7())
                 self.update(row, DELETION_GRACE, deleted=True, image_id=nobody.id, upload=nobody)
-            elif edit.jobs[old.id] is not old:
+            elif edit.jobs[old.id].version != old.version:
                 self.put_version(row, edit.jobs[old.id])
+            else:  # a name that takes over a link's job makes no new version of it
+                row.job = edit.jobs[old.id]
             if row.job.account != old.account:
                 row.turn = None
                 row.turn = self.new_turn(row)

@@ -20,7 +20,6 @@ from worker.upkeep.expire_images import empty_trash, expire_images
 from worker.upkeep.sweep import sweep
 
 EXPIRE_EVERY = timedelta(minutes=10)
-CHECK_ORIGINALS_EVERY = timedelta(minutes=1)
 # The sweep takes about 1.4 CPU ms for a row, in the worker and the store. That is 2 % of this.
 SWEEP_INTERVAL_PER_ROW = timedelta(milliseconds=70)
 FORGOTTEN_AT_ONCE = 1000
@@ -64,8 +63,8 @@ async def do_chores(ports: Ports, policy: UpkeepPolicy) -> None:
             await ports.reports.forget_reports()
             while await ports.tickets.forget_tickets(KEEP_TICKETS_FOR, FORGOTTEN_AT_ONCE) == FORGOTTEN_AT_ONCE:
                 pass
-        if await ports.upkeep.claim_chore("originals", CHECK_ORIGINALS_EVERY) and await are_originals_lost(ports):
-            log.error(ORIGINALS_LOST, advice="To list the lost files, run: image-processor verify")
+            if await are_originals_lost(ports):
+                log.error(ORIGINALS_LOST, advice="To list the lost files, run: image-processor verify")
     except Unavailable as error:
         log.warning("upkeep postponed", service=error.service, reason=error.reason)
 

@@ -454,7 +454,7 @@ DEEDS = {
     "process what is taken over": Deed(Life.given, process_what_is_taken_over, f"{CLAIMED} blobs.put jobs.complete blobs.delete"),
     "process what is deleted": Deed(Life.given, process_what_is_deleted, f"{CLAIMED} blobs.put jobs.complete blobs.delete", delete),
     "process without end what is deleted": Deed(
-        Life.given, process_without_end_what_is_deleted, f"{CLAIMED} jobs.requeue images.job blobs.delete", delete
+        Life.given, process_without_end_what_is_deleted, f"{CLAIMED} jobs.requeue images.job images.job blobs.delete", delete
     ),
     "dispatch": Deed(an_unpublished_one, dispatch, "dispatch.take_due queue.publish dispatch.mark_queued cache.put"),
     "dispatch after a lease": Deed(
@@ -473,7 +473,7 @@ DEEDS = {
         f"delete a {status} one": Deed(one_in(status), delete, f"images.mark_deleted {GONE} {results} blobs.delete images.remove")
         for status, results in zip(ImageStatus, ("", "", "blobs.keys", "blobs.delete", "blobs.keys"), strict=True)
     },
-    "delete a rendition": Deed(one_with_another_rendition, delete_the_other_rendition, f"images.get blobs.open remakes.edit {GONE}"),
+    "delete a rendition": Deed(one_with_another_rendition, delete_the_other_rendition, f"images.get remakes.edit {GONE}"),
     "finish deletions": Deed(
         one_that_is_left_to_be_deleted, finish_deletions, f"dispatch.take_due {GONE} blobs.delete blobs.delete images.remove"
     ),
@@ -492,7 +492,7 @@ DEEDS = {
         f"keys.finish_replacements upkeep.claim_chore upkeep.now upkeep.scan images.mark_deleted {GONE} upkeep.scan "
         "upkeep.claim_chore upkeep.now upkeep.trashed_before "
         "upkeep.claim_chore upkeep.forget_deliveries tickets.forget_tickets "
-        "upkeep.claim_chore upkeep.scan blobs.head upkeep.claim_chore",
+        "upkeep.scan blobs.head upkeep.claim_chore",
     ),
     "empty the trash": Deed(one_in_the_trash, purge, f"upkeep.now upkeep.trashed_before upkeep.purge {GONE} upkeep.trashed_before"),
     "read": Deed(one_that_nobody_has_read, read, "cache.get images.get cache.put"),
