@@ -255,7 +255,11 @@ def warn_of_unused(settings: Settings) -> None:
         ("oidc_.*|jwks_.*|api_keys_only", is_demo, "with `standalone`"),
         ("oidc_.*|keycloak_.*|jwks_.*", settings.api_keys_only and not is_demo, "with API_KEYS_ONLY"),
         ("oidc_.*|keycloak_.*|jwks_.*", not settings.has_issuer, "without OIDC_ISSUER or KEYCLOAK_URL"),
-        ("oidc_(?!roles_claim|owner_claim).*", not is_demo and not settings.oidc_issuer, "without OIDC_ISSUER"),
+        (
+            "oidc_(?!roles_claim|owner_claim|admin_role|required_role).*",
+            not is_demo and not settings.oidc_issuer,
+            "without OIDC_ISSUER",
+        ),
         ("keycloak_client_id", bool(settings.oidc_issuer), "with OIDC_ISSUER"),
         ("storage_path", not settings.is_one_process and not is_local, "without STORAGE_TYPE=local"),
         ("kafka_.*", settings.broker != "kafka", "without BROKER=kafka"),

@@ -75,8 +75,11 @@ async function renew() {
   }
   for (const grant of grants) {
     if (!(await ask(grant))) continue
+    const before = holder
     // A busy service doesn't hold up a session that it has accepted before.
     refusal = await introduce(tokens.access).catch((error) => (holder ? null : Promise.reject(error)))
+    // As after another person's login, the page starts anew.
+    if (before && before.account !== holder.account) login.dispatchEvent(new Event("done"))
     if (!refusal) return tokens.access
     break
   }
@@ -100,7 +103,8 @@ export async function useKey(text) {
 
 // Asks the service whose key or token this is. Returns its reason if it refuses, or else null. Throws a TypeError if it can't say.
 async function introduce(bearer) {
-  const response = await fetch("api/v1/usage", { headers: { Authorization: `Bearer ${bearer}` } }).catch(() => null)
+  const request = { headers: { Authorization: `Bearer ${bearer}` }, signal: AbortSignal.timeout(30_000) }
+  const response = await fetch("api/v1/usage", request).catch(() => null)
   // A token with very many groups doesn't fit into the headers. That is a 431, or a 400 from nginx.
   if ([400, 401, 403, 431].includes(response?.status)) return (await Refused.of(response)).message
   if (!response?.ok) throw new TypeError("The service is unavailable. Try again in a moment.")
