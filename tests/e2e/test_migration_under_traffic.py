@@ -1,7 +1,6 @@
 """`migrate` runs while the last release's gateway and worker serve 100,000 images. Then today's programs join them."""
 
 import asyncio
-import subprocess
 import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -15,7 +14,6 @@ from urllib.parse import urlsplit
 from uuid import uuid4
 
 import pytest
-from PIL import Image
 
 from tests.e2e.conftest import own_services
 from tests.support.credited_files import saved
@@ -24,15 +22,14 @@ from tests.support.forked import ForkedStack
 from tests.support.old_databases import add_images
 from tests.support.pictures import photo, photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.programs import missing
-from tests.support.released.record import LOGO, install, object_store
+from tests.support.released.beside import PHOTO, program_of, width_of
+from tests.support.released.record import LOGO, object_store
 from tests.support.stack import Process, Stack
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 LAST_RELEASE = "8243ece6"  # 1.19.0
 IMAGES = 100_000
-PHOTO = photo_jpeg(96, 64)
 CROPPED = saved("JPEG", photo(96, 64), quality=20, optimize=True).replace(b"\x08\0\x40\0\x60", b"\x08\0\x31\0\x60", 1)  # to 49 rows
 EDGE_BLOCKS = CROPPED[-50:]
 BUCKET = "processed-images"
@@ -94,13 +91,6 @@ class Traffic:
         if not response.is_success:
             self.failures.append(f"{response.request.method} {response.url.path}: {response.text}")
         return response
-
-
-def program_of(commit, folder):
-    if subprocess.run(["git", "cat-file", "-e", commit], capture_output=True).returncode:
-        missing(f"This clone lacks the commit {commit}; run: git fetch --unshallow")
-    folder.mkdir()
-    return install(commit, folder), "-c", "from cli.main import main; main()"
 
 
 @contextmanager
@@ -213,12 +203,6 @@ def max_age_of_cropped(stack):
     response = stack.http.get("/s/web/cropped.jpg")
     assert (response.status_code, EDGE_BLOCKS in response.content) == (200, False)
     return int(response.headers["Cache-Control"].partition("max-age=")[2].partition(",")[0])
-
-
-def width_of(stack, path, user=None):
-    response = stack.http.get(path, headers=user)
-    assert response.status_code == 200, f"{path}: {response.text}"
-    return Image.open(BytesIO(response.content)).width
 
 
 def check_shared_purges(origin, *stacks):

@@ -11,10 +11,10 @@ from uuid import uuid4
 import pytest
 
 from tests.e2e.conftest import migrate, own_services
-from tests.e2e.test_migration_under_traffic import PHOTO, program_of, width_of
 from tests.support.databases import execute
 from tests.support.forked import ForkedProcess, ForkedStack
 from tests.support.polling import wait_until
+from tests.support.released.beside import PHOTO, program_of, width_of
 from tests.support.stack import Stack
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]

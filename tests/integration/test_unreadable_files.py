@@ -8,7 +8,6 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 from aiohttp import web
-from aiohttp.test_utils import RawTestServer
 
 from common.adapters.files.store import FileBlobStore
 from common.adapters.minio import MinioBlobStore
@@ -188,8 +187,13 @@ async def refusing(status, code, key):
         sent = (status, code) if request.path.endswith(key) else (404, "NoSuchKey")
         return web.Response(status=sent[0], text=f"<Error><Code>{sent[1]}</Code></Error>")
 
-    async with RawTestServer(respond) as server, store_at(f"127.0.0.1:{server.port}") as store:
-        yield store
+    await (runner := web.ServerRunner(web.Server(respond))).setup()
+    try:
+        await web.TCPSite(runner, "127.0.0.1", 0).start()
+        async with store_at(f"127.0.0.1:{runner.addresses[0][1]}") as store:
+            yield store
+    finally:
+        await runner.cleanup()
 
 
 @pytest.mark.parametrize(

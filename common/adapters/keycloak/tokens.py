@@ -213,8 +213,10 @@ def _only_name(claim: object) -> object:
     """Keycloak writes an organization as its name, as an object with its attributes under its name, or as a list of these."""
     names: list[object] = []
     for each in claim if isinstance(claim, list) else [claim]:
-        is_by_name = isinstance(each, dict) and all(isinstance(attributes, dict) for attributes in each.values())
-        names += list(each) if is_by_name else [each]
+        if isinstance(each, dict) and all(isinstance(attributes, dict) for attributes in each.values()):
+            names += each
+        else:
+            names.append(each)
     if any(name != names[0] for name in names):
         raise Unauthorized("The owner claim of the token names several accounts. Log in for one organization.")
     return names[0] if names else None

@@ -103,7 +103,7 @@ def test_the_variables_of_compose_are_no_misspellings(warned):
 
 
 def test_a_setting_that_another_one_turns_off_is_named(warned):
-    load(oidc_client_id="page", oidc_scopes="openid,profile")
+    load(oidc_client_id="page", oidc_scopes="openid,profile", oidc_admin_role="a", oidc_required_role="b")
 
     assert warned == ["OIDC_CLIENT_ID has no effect without OIDC_ISSUER."]
 
