@@ -126,7 +126,7 @@ class Catalog:
             file.writelines(f"{line.model_dump_json()}\n" for line in self._lines(f"{_TABLES[name]} ORDER BY id"))
 
     def _lines(self, source: str, *values: str | None) -> Iterator[Line]:
-        rows = self._db.execute(f"SELECT line FROM {source}", values)  # noqa: S608 - only this class's own texts
+        rows = self._db.execute(f"SELECT line FROM {source}", values)  # noqa: S608 - only this class's own texts  # nosec B608
         return (Line.model_validate_json(text) for (text,) in rows)
 
     def _put(self, table: str, line: Line) -> None:
