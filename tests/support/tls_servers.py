@@ -58,7 +58,7 @@ class TlsServers:
         for launch in (self._rabbitmq, self._postgres, self._redis, self._minio):
             launch(stack)
         for name, port in self.ports.items():
-            wait_until(lambda port=port: _takes_connections(port), f"{name}; its log is in {self.folder}", 60)  # type: ignore[misc]  # mypy knows no type for a lambda's default
+            wait_until(lambda port=port: _takes_connections(port), f"{name}; its log is in {self.folder}", 120)  # type: ignore[misc]  # mypy knows no type for a lambda's default
 
     def _spawn(self, stack: ExitStack, name: str, arguments: list[str], environment: dict[str, str] | None = None) -> None:
         process = Process(arguments, environment or {}, self.folder / f"{name}.log", program=())
