@@ -23,11 +23,11 @@ class Trimming:
         self._least_bytes = resident_bytes()
 
     async def after_interval(self, cpu_share: float) -> None:
-        resident = self._resident_bytes()
+        resident = await asyncio.to_thread(self._resident_bytes)
         self._least_bytes = min(self._least_bytes, resident)
         if cpu_share < IDLE_SHARE and resident >= self._least_bytes + MIN_GROWTH_BYTES:
             await asyncio.to_thread(self._trim)  # a large heap takes many milliseconds
-            self._least_bytes = self._resident_bytes()
+            self._least_bytes = await asyncio.to_thread(self._resident_bytes)
 
 
 async def release_when_idle() -> None:
