@@ -77,7 +77,9 @@ def sha256_of(path: Path) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Exported:
-    """`files`: the folder or bucket. `root`: the resolved folder, or the prefix in the bucket.
+    """An export, as the source of an import.
+
+    `files`: the folder or bucket. `root`: the resolved folder, or the prefix in the bucket.
 
     PENDING and UNFINISHED are beside `manifest`, if the export has them."""
 

@@ -44,7 +44,9 @@ ADDRESS_PARAMETERS = {"happy_eyeballs_delay", "interleave"}
 
 @dataclass(frozen=True, slots=True)
 class BrokerAddress:
-    """`urls`: one for each node. `declares`: whether this program declares the exchanges and queues, or an operator has."""
+    """Where the broker is, and which node to try first.
+
+    `urls`: one for each node. `declares`: whether this program declares the exchanges and queues, or an operator has."""
 
     urls: list[URL]
     declares: bool = True
@@ -155,7 +157,7 @@ class Session:
             return [result.message_count or 0 for result in results]
 
     async def check(self, queues: Sequence[str]) -> None:
-        """Raises Unavailable if the node is silent, or one of the queues can't be used.
+        """Checks that the node responds, and that each queue can be used. Raises Unavailable.
 
         RabbitMQ describes a quorum queue without a leader as empty, and tells its consumers nothing. So this asks each empty queue
         for a message, which only succeeds with most of its members. If one has just arrived, closing the channel requeues it."""

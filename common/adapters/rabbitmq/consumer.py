@@ -126,7 +126,7 @@ class Consumer:
                 await asyncio.sleep(pause)
 
     async def _consume(self, session: Session, priority: Priority, capacity: int, put: Callable[[RabbitMqDelivery], None]) -> None:
-        """Raises Unavailable when the connection is lost, or the queue was deleted or can't be used.
+        """Receives until the connection is lost, or the queue is deleted or can't be used. Then it raises Unavailable.
 
         If this is cancelled, the session stays open, so that what was delivered can still be acknowledged."""
         lost = asyncio.Event()
