@@ -8,6 +8,7 @@ from unittest.mock import AsyncMock
 from urllib.parse import urlsplit
 from uuid import uuid4
 
+import aio_pika
 import pamqp.frame
 import pytest
 from pamqp.commands import Connection
@@ -486,3 +487,19 @@ async def test_a_broker_that_blocks_senders_refuses_at_once_until_it_takes_messa
         assert publishes("blocked") == blocked + 1
         cable.say(Connection.Unblocked())
         await send_eventually(queue, a_job())
+
+
+async def test_a_connection_that_fails_is_not_left_to_the_garbage_collector(monkeypatch):
+    made = []
+
+    def remembered(*arguments, **options):
+        made.append(aio_pika.Connection(*arguments, **options))
+        return made[-1]
+
+    monkeypatch.setattr("common.adapters.rabbitmq.connection.Connection", remembered)
+
+    async with opened(f"amqp://127.0.0.1:{free_port()}") as queue:
+        with pytest.raises(Unavailable):
+            await queue.check()
+
+    assert {each.is_closed for each in made} == {True}

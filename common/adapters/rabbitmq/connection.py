@@ -215,8 +215,9 @@ async def _connect_to_any(broker: BrokerAddress, name: str) -> tuple[URL, str, C
             try:
                 await connection.connect()
                 return url, ip, connection
-            except OSError as error:
-                if not isinstance(cause := error.__cause__, OSError):
+            except BaseException as error:
+                await connection.close()  # otherwise its finalizer tries that, perhaps in a thread without an event loop
+                if not (isinstance(error, OSError) and isinstance(cause := error.__cause__, OSError)):
                     raise
         # Left untranslated, so that `race` rather reports another node's refusal, such as of the password.
         raise cause
