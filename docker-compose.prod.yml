@@ -523,7 +523,7 @@ services:
   prometheus:
     <<: *service
     profiles: [observability]
-    image: ${PROMETHEUS_IMAGE:-prom/prometheus:v2.53.3}
+    image: ${PROMETHEUS_IMAGE:-prom/prometheus:v3.13.7}
     command:
       - --config.file=/etc/prometheus/prometheus.yml
       - --storage.tsdb.path=/prometheus
@@ -553,7 +553,7 @@ services:
   grafana:
     <<: *service
     profiles: [observability]
-    image: ${GRAFANA_IMAGE:-grafana/grafana:12.2.0}
+    image: ${GRAFANA_IMAGE:-grafana/grafana:12.4.16}
     environment:
       GF_SECURITY_ADMIN_PASSWORD__FILE: /run/secrets/password
       GF_AUTH_ANONYMOUS_ENABLED: "false"
