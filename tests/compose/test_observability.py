@@ -21,6 +21,8 @@ TARGETS = {"gateway": 1, "worker": 2, "rabbitmq": 1, "rabbitmq-queues": 1, "mini
 class Observed(ProductionStack):
     def __init__(self) -> None:
         super().__init__()
+        # Keycloak takes most of a start, and Prometheus doesn't ask it.
+        self.files.append("compose/api-keys.yml")
         self.prometheus = httpx.Client(base_url=f"http://localhost:{self.ports['PROMETHEUS_PORT']}/api/v1", timeout=30)
 
     def close(self) -> None:
@@ -77,15 +79,21 @@ def test_every_target_responds_including_an_added_worker(stack: Observed) -> Non
 
 def test_all_rules_are_loaded_and_nothing_is_wrong_in_a_stack_that_works(stack: Observed) -> None:
     # given
-    user = stack.as_user()
+    key = stack.compose("exec", "-T", "gateway", "image-processor", "keys", "add", "shop").strip()
+    user = {"Authorization": f"Bearer {key}"}
     stack.wait_for(user, stack.upload(user, [photo_jpeg(640, 480) for _ in range(5)]))
 
     def evaluated() -> list[Any]:
-        found = [rule for group in stack.ask("rules")["groups"] for rule in group["rules"]]
-        return found if all(rule["health"] == "ok" for rule in found) else []
+        groups = stack.ask("rules")["groups"]
+        health = {rule["health"] for group in groups if group["interval"] <= 60 for rule in group["rules"]}
+        return [rule for group in groups for rule in group["rules"]] if health == {"ok"} else []
 
     # when
-    loaded = wait_until(evaluated, "every rule to be evaluated", 330)
+    loaded = wait_until(evaluated, "the frequent rules to be evaluated", 150)
+    # The others may be minutes from their first evaluation.
+    for rule in loaded:
+        assert rule["health"] != "err", rule
+        stack.ask("query", query=rule["query"])
 
     # then
     assert sorted(rule["name"] for rule in loaded) == sorted(rule.name for rule in rules())
@@ -118,7 +126,7 @@ def writable(service: str) -> str:
 
 def test_grafana_has_its_dashboards_and_lets_nobody_in_without_the_password(stack: Observed) -> None:
     # given
-    image = "grafana/grafana:12.2.0"
+    image = json.loads(stack.compose(*PROFILE, "config", "--format", "json"))["services"]["grafana"]["image"]
     if not image_is_there(image):
         pytest.skip(f"the engine has no {image}")
     stack.compose(*PROFILE, "up", "-d", "--wait", "grafana")

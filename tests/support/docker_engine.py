@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
@@ -19,10 +20,10 @@ ROOT = Path(__file__).resolve().parents[2]
 FINAL = ("completed", "failed")
 
 
-def docker(*arguments: str, seconds: float = 120, environment: dict[str, str] | None = None) -> str:
+def docker(*arguments: str, seconds: float = 120, environment: dict[str, str] | None = None, cwd: Path = ROOT) -> str:
     """Returns standard output. Raises AssertionError with both outputs where it fails."""
     variables = os.environ | (environment or {})
-    ended = subprocess.run(["docker", *arguments], capture_output=True, text=True, timeout=seconds, cwd=ROOT, env=variables)
+    ended = subprocess.run(["docker", *arguments], capture_output=True, text=True, timeout=seconds, cwd=cwd, env=variables)
     assert ended.returncode == 0, f"docker {' '.join(arguments)}: {ended.stdout[-3000:]}{ended.stderr[-3000:]}"
     return ended.stdout
 
@@ -36,8 +37,15 @@ def engine_is_running() -> bool:
     return True
 
 
+def rollback_file() -> str:
+    """Returns the runbook's `rollback.yml`."""
+    section = (ROOT / "docs/operations/runbook.md").read_text().partition("### Roll back")[2]
+    return str(re.findall(r"```yaml\n(.*?)```", section, re.S)[0])
+
+
 class ProductionStack:
-    def __init__(self) -> None:
+    def __init__(self, checkout: Path = ROOT) -> None:
+        self.checkout = checkout
         self.project = f"image-processor-test-{uuid4().hex[:8]}"
         self.ports = {
             name: free_port()
@@ -57,14 +65,17 @@ class ProductionStack:
         self.env_file.touch()
         self.environment = {name: str(port) for name, port in self.ports.items()}
         self.environment |= {"COMPOSE_PROJECT_NAME": self.project, "ENV_FILE": str(self.env_file)}
+        # With the usual names, a build would replace the images of every other stack on this engine.
+        self.images = {"GATEWAY_IMAGE": f"{self.project}-api", "WORKER_IMAGE": f"{self.project}-worker"}
+        self.environment |= self.images
         self.files = ["docker-compose.prod.yml"]
 
     def compose(self, *arguments: str, seconds: float = 600) -> str:
-        files = [f"--file={file}" for file in self.files]
-        return docker("compose", f"--env-file={self.env_file}", *files, *arguments, seconds=seconds, environment=self.environment)
+        files = [f"--env-file={self.env_file}", *(f"--file={file}" for file in self.files)]
+        return docker("compose", *files, *arguments, seconds=seconds, environment=self.environment, cwd=self.checkout)
 
     def script(self, name: str, *arguments: str | Path) -> subprocess.CompletedProcess[str]:
-        command = [ROOT / "scripts" / name, *arguments]
+        command = [self.checkout / "scripts" / name, *arguments]
         return subprocess.run(command, env=os.environ | self.environment, capture_output=True, text=True, timeout=800)
 
     def up(self, *arguments: str) -> None:
@@ -73,7 +84,8 @@ class ProductionStack:
     def close(self) -> None:
         self.http.close()
         self.env_file.touch()
-        self.compose("--file=compose/kafka.yml", "--profile=observability", "down", "--volumes", "--timeout", "20")
+        self.compose("--file=compose/kafka.yml", "--profile=observability", "down", "--volumes", "--timeout", "1")
+        subprocess.run(["docker", "rmi", *self.images.values()], capture_output=True, check=False)  # a failed build leaves none
         self.env_file.unlink()
 
     def containers(self, service: str) -> list[str]:

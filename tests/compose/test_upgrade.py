@@ -1,0 +1,127 @@
+"""From the last release to this version and back under traffic, by the steps of docs/operations/runbook.md."""
+
+import io
+import subprocess
+import time
+import tomllib
+from concurrent.futures import ThreadPoolExecutor
+
+import httpx
+import pytest
+from PIL import Image
+
+from tests.support.docker_engine import ROOT, ProductionStack, engine_is_running, rollback_file
+from tests.support.pictures import png
+from tests.support.polling import wait_until
+
+pytestmark = pytest.mark.timeout(2400)
+
+LAST_RELEASE = "8243ece6"  # 1.19.0
+
+
+def configure(stack):
+    stack.env_file.write_text(f"WORKERS=2\nCOMPOSE_FILE={':'.join(stack.files)}\n")
+
+
+@pytest.fixture
+def stack(tmp_path_factory):
+    """A stack of the last release, in place of the shared one."""
+    if not engine_is_running():
+        pytest.skip("no Docker engine with docker compose answers")
+    release = tmp_path_factory.mktemp("release")
+    archive = subprocess.check_output(["git", "-c", "tar.umask=022", "archive", LAST_RELEASE], cwd=ROOT)
+    subprocess.run(["tar", "-x", "-C", release], input=archive, check=True)
+    stack = ProductionStack(release)
+    # A reload of nginx closes idle connections, and httpx doesn't repeat a request that meets one.
+    stack.http.headers["Connection"] = "close"
+    configure(stack)
+    try:
+        stack.up("--build")
+        stack.up("--no-deps", "prometheus")
+        yield stack
+        print(stack.compose("logs", "--tail=30", "nginx", "gateway", "worker"))  # noqa: T201 - pytest shows it after a failure
+    finally:
+        stack.close()
+
+
+class Traffic:
+    """Uploads pictures, each in a colour of its own, and follows links. No request may fail."""
+
+    def __init__(self, stack):
+        self.stack, self.colours, self.links, self.next_login = stack, {}, {}, 0
+
+    def user(self):
+        if time.monotonic() > self.next_login:
+            self.headers, self.next_login = self.stack.as_user(), time.monotonic() + 120
+        return self.headers
+
+    def upload(self):
+        colour = (*divmod(len(self.colours), 256), 128)
+        [image_id] = self.stack.upload(self.user(), [png(Image.new("RGB", (320, 240), colour))], processing="resize:160|format:png")
+        self.colours[image_id] = colour
+
+    def check_link(self, image_id):
+        with Image.open(io.BytesIO(self.stack.http.get(self.links[image_id]).raise_for_status().content)) as picture:
+            assert picture.convert("RGB").getcolors() == [(160 * 120, self.colours[image_id])]
+
+    def during(self, *script):
+        with ThreadPoolExecutor(1) as thread:
+            running = thread.submit(self.stack.script, *script)
+            while not running.done():
+                self.upload()
+                self.check_link(next(reversed(self.links)))
+                time.sleep(0.5)  # bounds the load
+        assert running.result().returncode == 0, running.result().stdout + running.result().stderr
+
+    def check_all(self):
+        """Checks a new upload and all earlier ones, each by the first link that it got."""
+        self.upload()
+        for image_id in self.colours:
+            [image] = self.stack.wait_for(self.user(), [image_id])
+            assert image["status"] == "completed", image
+            self.links.setdefault(image_id, image["result"]["url"])
+            self.check_link(image_id)
+
+
+def upgrade_to(checkout, stack, traffic):
+    stack.checkout = checkout
+    traffic.during("upgrade")
+
+    version = tomllib.loads((checkout / "pyproject.toml").read_text())["project"]["version"]
+    source = "from importlib.metadata import version; print(version('image-processor'))"
+    for service, count in {"gateway": 1, "worker": 2}.items():
+        assert [stack.run_python(each, source).strip() for each in stack.containers(service)] == [version] * count
+    traffic.check_all()
+
+
+def recorded(stack, seconds):
+    """Returns Prometheus' samples of the gateways at that time."""
+    url = f"http://localhost:{stack.ports['PROMETHEUS_PORT']}/api/v1/query"
+    return httpx.get(url, params={"query": 'up{job="gateway"}', "time": seconds}, timeout=30).json()["data"]["result"]
+
+
+def prometheus_image(stack):
+    return stack.inspect(*stack.containers("prometheus"))["Config"]["Image"]
+
+
+def test_an_upgrade_and_a_rollback_under_traffic_lose_nothing(stack, tmp_path):
+    release, traffic = stack.checkout, Traffic(stack)
+    traffic.check_all()
+    traffic.during("backup", tmp_path / "backup")
+    [sample] = wait_until(lambda: recorded(stack, time.time() - 10), "Prometheus to record the gateway", 120)
+
+    upgrade_to(ROOT, stack, traffic)
+    stack.up("--no-deps", "prometheus")
+    upgraded = prometheus_image(stack)
+
+    (release / "rollback.yml").write_text(rollback_file())
+    stack.files.append("rollback.yml")
+    configure(stack)
+    upgrade_to(release, stack, traffic)
+
+    # A later `up` needs the file too.
+    stack.up()
+    stack.up("--no-deps", "prometheus")
+    traffic.check_all()
+    assert prometheus_image(stack) == upgraded
+    assert recorded(stack, sample["value"][0]) == [sample]
