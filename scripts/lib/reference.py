@@ -18,6 +18,7 @@ ROOT = Path(__file__).parents[2]
 CONFIGURATION = "docs/reference/configuration.md"
 COMMANDS = "docs/reference/commands.md"
 EARLIER = "\n## Earlier commands\n"
+EXIT_CODES = "Exit codes: 0 if all went well, 1 if something failed, 2 for wrong options, 130 after Ctrl-C."
 MARK = "<!-- scripts/reference writes the rest of this page. -->\n"
 DOTENV = """\
 # Copy this file to .env, and remove the # from the lines that you change. Environment variables override this file.
@@ -68,19 +69,24 @@ def _row(*cells: str) -> str:
 
 
 def _commands_page() -> str:
-    """Options that several commands share are explained once. The section on earlier commands is kept as it is."""
+    """Options and exit codes that several commands share are explained once. The section on earlier commands is kept as it is."""
     commands = dict(_commands("image-processor", get_command(app)))
     uses = Counter(parameter for command in commands.values() for parameter in _parameters(command))
-    shared = {usage: meaning for (usage, meaning), count in uses.items() if count > 1 and usage.startswith("-")}
+    shared: dict[str, str] = {}
+    for (usage, meaning), count in uses.items():
+        # If an option has several meanings, the most frequent one is shared.
+        if count > 1 and usage.startswith("-") and count >= uses[usage, shared.get(usage, "")]:
+            shared[usage] = meaning
     page = '# Commands\n\n<!-- scripts/reference writes this page, up to "Earlier commands". -->\n'
     for name, command in commands.items():
-        page += f"\n## `{name}`\n\n{inspect.cleandoc(command.help or '')}\n"
+        text = inspect.cleandoc(command.help or "").replace(EXIT_CODES, "It has [the usual exit codes](#shared-options).")
+        page += f"\n## `{name}`\n\n{text}\n"
         parameters = _parameters(command)
         if own := [(usage, meaning) for usage, meaning in parameters if shared.get(usage) != meaning]:
             page += _table(own)
         if names := [f"`{usage.split()[0]}`" for usage, meaning in parameters if shared.get(usage) == meaning]:
             page += f"\n[Shared options](#shared-options): {', '.join(names)}.\n"
-    page += "\n## Shared options\n" + _table(list(shared.items()))
+    page += "\n## Shared options\n" + _table(list(shared.items())) + f"\n{EXIT_CODES}\n"
     return page + EARLIER + (ROOT / COMMANDS).read_text(encoding="utf-8").partition(EARLIER)[2]
 
 
