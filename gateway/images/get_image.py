@@ -78,13 +78,16 @@ async def wait_until_final(
     image_id: UUID,
     seconds: float,
     is_final: Callable[[Awaited], bool] = has_final_status,
+    known: Awaited | None = None,
 ) -> Awaited:
     """Returns the image as soon as it is final, or after `seconds` as it is then. `read` returns the image as it is now, or one
-    of its renditions, and may raise ImageNotFound."""
+    of its renditions, and may raise ImageNotFound. `known`: what the caller has just written or read."""
     now = asyncio.get_running_loop().time
     deadline = now() + seconds
     with ports.notifier.subscribe(image_id) as notified:
-        image = await read()
+        # A change before the subscription would be in the cache, which has the versions of whole images.
+        version = await _cached_version(ports, image_id) if isinstance(known, Image) else None
+        image = known if known and version is not None and version <= known.version else await read()
         seen, read_at, found_by = image.version, now(), "woken"
         while not is_final(image) and (seconds_left := deadline - now()) > 0:
             with suppress(TimeoutError):

@@ -75,7 +75,9 @@ async def _wait(
     is_final: Callable[[Awaited], bool],
 ) -> Awaited:
     image_id = image.id if isinstance(image, Image) else image.image_id
-    waiting = asyncio.create_task(wait_until_final(gateway.ports, partial(_uninterrupted, read), image_id, seconds, is_final))
+    waiting = asyncio.create_task(
+        wait_until_final(gateway.ports, partial(_uninterrupted, read), image_id, seconds, is_final, image)
+    )
     stopping = asyncio.create_task(gateway.stopping.wait())
     gone = asyncio.create_task(disconnected(request.receive))
     try:

@@ -5,6 +5,7 @@ import hashlib
 
 import pytest
 
+from gateway.images.get_image import POLL_SECONDS
 from gateway.limits import FILES_IN_MEMORY_BYTES
 from tests.support.gateway import ALICE, PICTURE, running, unavailable
 from tests.support.polling import eventually
@@ -68,6 +69,7 @@ async def test_an_upload_beyond_the_limit_of_waits_is_accepted_at_once():
         assert "Preference-Applied" not in response.headers
 
 
+@in_virtual_time
 @pytest.mark.parametrize(("fields", "name"), [({}, "default"), (THREE, "a")])
 async def test_an_outage_during_the_wait_does_not_undo_the_202(world, fields, name):
     world.cache.get = world.images.get = unavailable
@@ -85,3 +87,26 @@ async def test_a_deletion_during_the_wait_does_not_undo_the_202(world):
     await world.notifier.notify(image_id)
 
     assert ((await sending).status_code, sending.result().json()["id"]) == (202, str(image_id))
+
+
+@in_virtual_time
+@pytest.mark.parametrize("is_done_before_the_wait", [False, True])
+async def test_a_wait_reads_no_row_and_misses_no_completion(world, is_done_before_the_wait):
+    read_row, world.images.get = world.images.get, unavailable
+
+    async def complete(*_):
+        [image_id] = world.images.rows
+        world.images.get = read_row
+        await world.complete(image_id)
+        await world.cache.put(await read_row(image_id))
+        world.images.get = unavailable
+        await world.notifier.notify(image_id)
+
+    if is_done_before_the_wait:
+        world.queue.publish = complete
+    async with asyncio.timeout(POLL_SECONDS / 2):
+        sending = await _waiting(world, _form(world))
+        if not is_done_before_the_wait:
+            await complete()
+
+        assert (await sending).json()["status"] == "completed"
