@@ -12,6 +12,8 @@ from tests.support.cloudinary.example import (
 )
 from tests.support.cloudinary.servers import BLUE, RED, SOURCES, get, plain, shown
 
+pytestmark = pytest.mark.timeout(900)
+
 
 @pytest.fixture
 def service(stack, monkeypatch):
