@@ -12,6 +12,8 @@ revision = "0045"
 down_revision = "0044"
 
 RESERVES = "({0}.remake_reserved_bytes > 0 AND {0}.remake_status IS NOT NULL AND NOT {0}.deleted)"
+# PostgreSQL parses a trigger's condition for each statement, so it is short.
+MAY_RESERVE = "{0}.remake_reserved_bytes IS NOT NULL"
 SHARE = "SELECT {0}.owner, '', 0, 0, {1} * {0}.remake_reserved_bytes WHERE " + RESERVES
 TRIGGERS = {
     "images_reserved_added": ("INSERT", {"NEW": 1}),
@@ -25,7 +27,7 @@ def upgrade() -> None:
     op.add_column("images", sa.Column("remake_reserved_bytes", sa.BigInteger))
     for name, (event, signs) in TRIGGERS.items():
         rows = "(owner, tag, images, jobs, size_bytes) " + " UNION ALL ".join(SHARE.format(*each) for each in signs.items())
-        trigger = f"CREATE TRIGGER {name} AFTER {event} ON images FOR EACH ROW WHEN ({' OR '.join(map(RESERVES.format, signs))})"
+        trigger = f"CREATE TRIGGER {name} AFTER {event} ON images FOR EACH ROW WHEN ({' OR '.join(map(MAY_RESERVE.format, signs))})"
         if online.is_postgres():
             action = f"BEGIN INSERT INTO total_changes {rows}; RETURN NULL; END"
             op.execute(f"CREATE FUNCTION {name}() RETURNS trigger LANGUAGE plpgsql AS $$ {action} $$")

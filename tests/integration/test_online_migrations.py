@@ -126,7 +126,7 @@ async def test_an_invalid_index_is_built_again(url):
             await interrupted
     assert await fetch(url, INVALID_INDEXES) == [(1,)]
 
-    await asyncio.to_thread(upgrade, url)
+    await upgrade_to(url, "0020")  # a later revision drops the index
 
     assert await fetch(url, INVALID_INDEXES) == [(0,)]
     assert await fetch(url, "SELECT count(*) FROM pg_indexes WHERE indexname = 'images_turn'") == [(1,)]
@@ -134,13 +134,13 @@ async def test_an_invalid_index_is_built_again(url):
 
 async def test_the_build_of_a_killed_run_is_waited_for(url, logs):
     """PostgreSQL goes on with a statement whose client is gone."""
-    await upgrade_to(url, "0020")
-    await execute(url, "UPDATE alembic_version SET version_num = '0019'; DROP INDEX images_turn")
+    await upgrade_to(url, "0041")
+    await execute(url, "UPDATE alembic_version SET version_num = '0040'; DROP INDEX images_job_turn")
     async with transaction(url) as old_snapshot:
         await old_snapshot.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SELECT 1")
-        orphan = asyncio.ensure_future(execute(url, "CREATE INDEX CONCURRENTLY IF NOT EXISTS images_turn ON images (turn, id)"))
+        orphan = asyncio.ensure_future(execute(url, "CREATE INDEX CONCURRENTLY IF NOT EXISTS images_job_turn ON images (turn, id)"))
         await poll(url, BUILDS_THAT_WAIT, 1)
-        built = await fetch(url, "SELECT 'images_turn'::regclass::oid")
+        built = await fetch(url, "SELECT 'images_job_turn'::regclass::oid")
         async with migrating(url):
             try:
                 await logged(logs, "waiting for another migration")
@@ -148,7 +148,7 @@ async def test_the_build_of_a_killed_run_is_waited_for(url, logs):
                 await old_snapshot.execute("COMMIT")
         await orphan
 
-    assert await fetch(url, "SELECT 'images_turn'::regclass::oid") == built
+    assert await fetch(url, "SELECT 'images_job_turn'::regclass::oid") == built
     assert await fetch(url, INVALID_INDEXES) == [(0,)]
 
 
