@@ -46,10 +46,13 @@ Call = Callable[[SqlStores], Awaitable[object]]
 
 @dataclass(frozen=True, slots=True)
 class Explained:
-    """`plan` is the one that a connection comes to keep for a statement; `rows_read` what it reads, of the table or an index."""
+    """`plan` is the one that a connection comes to keep for a statement; `rows_read` what it reads, of the table or an index.
+
+    `is_kept` is false if PostgreSQL plans each call again."""
 
     plan: str
     rows_read: float
+    is_kept: bool
 
 
 async def explained(url: str, call: Call, *, without: str | None = None) -> list[Explained]:
@@ -86,7 +89,8 @@ async def _explain(connection: Any, name: str, statement: str, parameters: tuple
     for _ in range(6):
         await connection.execute(f"SAVEPOINT before; {execution}; ROLLBACK TO before")
     lines = [row[0] for row in await connection.fetch(f"EXPLAIN ANALYZE {execution}")]
-    return Explained("\n".join(lines), sum(_rows_read(lines)))
+    is_kept = await connection.fetchval("SELECT generic_plans > 0 FROM pg_prepared_statements WHERE name = $1", name)
+    return Explained("\n".join(lines), sum(_rows_read(lines)), is_kept)
 
 
 def _rows_read(lines: list[str]) -> list[float]:
@@ -531,6 +535,14 @@ async def test_turns_are_given_and_claimed_without_reading_a_backlog(empty: str,
 
     assert not many, "\n".join(many)
     assert accounts.rows_read <= 2 * NEXT_TURNS, accounts.plan
+
+
+async def test_a_backlog_does_not_make_postgres_plan_each_upload_and_claim_again(empty: str) -> None:
+    await execute(empty, _MANY_ROWS.replace("100000", "10000").replace("n % 1000 = 7", "true"))
+    await execute(empty, "ANALYZE images")
+    calls = {name: call for name, call in OF_TURNS.items() if name.startswith(("add", "claim_next"))}
+    calls |= {name: methodcaller(name) for name in ("next_accounts", "due_work")}
+    assert [name for name, call in calls.items() for each in await explained(empty, call) if not each.is_kept] == []
 
 
 async def test_a_page_of_a_large_owner_is_found_without_reading_newer_images(empty: str) -> None:

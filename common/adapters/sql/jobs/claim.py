@@ -16,7 +16,7 @@ from sqlalchemy import CTE, ColumnElement, Select, Update, bindparam, func, sele
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.tables import IMAGES
-from common.adapters.sql.jobs.scheduler import ACCOUNT, IS_LINKED, OF_ACCOUNT, URGENCY, lowest_turn, waiting
+from common.adapters.sql.jobs.scheduler import ACCOUNT, IS_LINKED, OF_ACCOUNT, ONE, URGENCY, lowest_turn, waiting
 from common.adapters.sql.jobs.states import (
     JOB_ID,
     NOT_QUARANTINED,
@@ -56,7 +56,7 @@ def _next_job_id(*, of_account: bool, newest_link: bool) -> ColumnElement[UUID]:
 
 def _first(name: str, rows: Select[Any]) -> CTE:
     # A CTE, because PostgreSQL may execute a subquery more than once, and lock another row each time.
-    return rows.limit(1).with_for_update(skip_locked=True).cte(name)
+    return rows.limit(ONE).with_for_update(skip_locked=True).cte(name)
 
 
 def claiming(db: Database, job_id: ColumnElement[UUID] = JOB_ID) -> Update:

@@ -45,7 +45,7 @@ from common.domain.rendition import AskedBy, ImageStatus
 
 _C = IMAGES.c
 # `due_at`, but null for a job that waits with a message. It is the text of the indexes in
-# migrations/versions/0041_remakes.py. A mere condition would let the planner walk the backlog in `images_due`.
+# migrations/versions/0041_remakes.py. A mere condition would let the planner walk the backlog in `images_owner_due`.
 _DISPATCH_AT = literal_column(
     "(CASE WHEN coalesce(remake_status, status) = 'queued' AND queued_at < due_at AND deaths < 2 AND NOT deleted "
     "THEN NULL ELSE due_at END)",
@@ -58,7 +58,7 @@ def earliest_due(*, deleted: bool) -> ColumnElement[datetime]:
     """Returns the time from which `take_due` finds a job."""
     # Unlike EXISTS, the first in an index's order is read from that index, whatever the statistics say.
     times = select(_C.due_at).where(_IS_INDEXED, _C.deleted == (true() if deleted else false()))
-    return times.order_by(_DISPATCH_AT).limit(1).scalar_subquery()
+    return times.order_by(_DISPATCH_AT).limit(scheduler.ONE).scalar_subquery()
 
 
 class SqlDispatchStore:

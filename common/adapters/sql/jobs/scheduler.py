@@ -28,6 +28,9 @@ URGENCY = literal_column("(CASE coalesce(remake_priority, priority) WHEN 'high' 
 IS_LINKED = func.coalesce(_C.remake_is_for_link, _C.asked_by == "link").label("is_linked")
 
 OF_ACCOUNT = bindparam("of_account", type_=Text)
+# A limit that isn't a parameter. PostgreSQL expects a parameter to let a tenth of the rows through, so with a backlog it would
+# keep no plan, and plan each call again.
+ONE = literal_column("1", Integer)
 
 
 def account_name(account: Account) -> str:
@@ -40,12 +43,12 @@ def waiting(*columns: ColumnElement[Any]) -> Select[Any]:
 
 
 def lowest_turn() -> ColumnElement[int]:
-    return waiting(_C.turn).order_by(_C.turn).limit(1).scalar_subquery()
+    return waiting(_C.turn).order_by(_C.turn).limit(ONE).scalar_subquery()
 
 
 def new_turn(account: ColumnElement[str], cost: ColumnElement[int], *, is_postgres: bool) -> ColumnElement[int]:
     """Returns the turn of a job that begins to wait: the lowest waiting turn or its account's last one, plus its cost."""
-    last = waiting(_C.turn).where(account == ACCOUNT).order_by(_C.turn.desc()).limit(1).scalar_subquery()
+    last = waiting(_C.turn).where(account == ACCOUNT).order_by(_C.turn.desc()).limit(ONE).scalar_subquery()
     larger = func.greatest if is_postgres else func.max
     return larger(func.coalesce(lowest_turn(), 0), func.coalesce(last, 0)) + cost
 
@@ -53,6 +56,6 @@ def new_turn(account: ColumnElement[str], cost: ColumnElement[int], *, is_postgr
 def next_accounts() -> Select[Any]:
     # Only legacy variants are unsigned.
     jobs = waiting(_C.owner, IS_LINKED, ACCOUNT.like("unsigned %").label("is_unsigned"), _C.turn)
-    soon = jobs.order_by(_C.turn, _C.id).limit(NEXT_TURNS).subquery()
+    soon = jobs.order_by(_C.turn, _C.id).limit(literal_column(str(NEXT_TURNS), Integer)).subquery()
     account = soon.c.owner, soon.c.is_linked, soon.c.is_unsigned
     return select(*account).group_by(*account).order_by(func.min(soon.c.turn), *account)
