@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0045, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0047, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns, and common/domain/sentinels.py the values with a second meaning.
 
 CREATE TABLE api_keys (
@@ -234,8 +234,6 @@ CASE
     ELSE due_at
 END IS NOT NULL;
 
-CREATE INDEX images_due ON images USING btree (due_at, id) WHERE due_at IS NOT NULL;
-
 CREATE INDEX images_former_key ON images USING btree (former_key, owner) WHERE former_key IS NOT NULL AND NOT deleted;
 
 CREATE INDEX images_job_share_turn ON images USING btree ((
@@ -261,8 +259,6 @@ CREATE INDEX images_job_turn ON images USING btree (turn, id) WHERE turn IS NOT 
 
 CREATE UNIQUE INDEX images_key ON images USING btree (key, owner) WHERE key IS NOT NULL AND NOT deleted;
 
-CREATE INDEX images_of_sources ON images USING btree (owner) INCLUDE (size_bytes, result_size_bytes, upload_id) WHERE by_source AND asked_by <> 'name'::text AND NOT deleted;
-
 CREATE INDEX images_owner_dispatch_at ON images USING btree (owner, (
 CASE
     WHEN COALESCE(remake_status, status) = 'queued'::text AND queued_at < due_at AND deaths < 2 AND NOT deleted THEN NULL::timestamp with time zone
@@ -283,32 +279,11 @@ CREATE INDEX images_replacing ON images USING btree (id) WHERE wanted_key IS NOT
 
 CREATE INDEX images_sha256 ON images USING btree (sha256, owner, id) WHERE upload_id IS NULL AND NOT deleted;
 
-CREATE INDEX images_share_turn ON images USING btree ((
-CASE
-    WHEN asked_by <> 'link'::text THEN 'images of '::text
-    WHEN by_source AND priority <> 'high'::text THEN 'unsigned of '::text
-    ELSE 'links of '::text
-END || owner), turn, id) WHERE turn IS NOT NULL AND NOT deleted AND deaths < 2 AND (status = 'uploaded'::text OR status = 'queued'::text AND queued_at IS NOT NULL);
-
-CREATE INDEX images_share_urgency ON images USING btree ((
-CASE
-    WHEN asked_by <> 'link'::text THEN 'images of '::text
-    WHEN by_source AND priority <> 'high'::text THEN 'unsigned of '::text
-    ELSE 'links of '::text
-END || owner), (
-CASE priority
-    WHEN 'high'::text THEN 2
-    WHEN 'normal'::text THEN 1
-    ELSE 0
-END) DESC, id) WHERE turn IS NOT NULL AND NOT deleted AND deaths < 2 AND (status = 'uploaded'::text OR status = 'queued'::text AND queued_at IS NOT NULL);
-
 CREATE INDEX images_sizes ON images USING btree (owner, id) INCLUDE (size_bytes, result_size_bytes, deleted, upload_id);
 
 CREATE INDEX images_status ON images USING btree (status, id) WHERE status <> 'completed'::text;
 
 CREATE INDEX images_trashed ON images USING btree (trashed_at) WHERE trashed_at IS NOT NULL AND NOT deleted;
-
-CREATE INDEX images_turn ON images USING btree (turn, id) WHERE turn IS NOT NULL AND NOT deleted AND deaths < 2 AND (status = 'uploaded'::text OR status = 'queued'::text AND queued_at IS NOT NULL);
 
 CREATE INDEX images_with_more ON images USING btree (owner, id) WHERE has_more;
 
@@ -649,6 +624,22 @@ CREATE OR REPLACE FUNCTION public.images_totals_removed()
  LANGUAGE plpgsql
 AS $function$ BEGIN INSERT INTO total_changes (owner, tag, images, jobs, size_bytes) SELECT OLD.owner, '', -1 * CAST(OLD.upload_id IS NULL AS integer), CASE WHEN OLD.by_source AND OLD.asked_by <> 'name' THEN 0 ELSE -1 END, CASE WHEN OLD.by_source AND OLD.asked_by <> 'name' THEN 0 ELSE -1 END * (CAST(OLD.upload_id IS NULL AS integer) * OLD.size_bytes + coalesce(OLD.result_size_bytes, 0)) WHERE NOT OLD.deleted; RETURN NULL; END $function$;
 
+CREATE OR REPLACE FUNCTION public.lock_usage(account text, OUT images bigint, OUT jobs bigint, OUT size_bytes bigint)
+ RETURNS record
+ LANGUAGE plpgsql
+ SET enable_seqscan TO 'off'
+ SET jit TO 'off'
+AS $function$
+BEGIN
+    PERFORM pg_advisory_xact_lock(7240114, hashtext(account));
+    SELECT coalesce(sum(part.images), 0), coalesce(sum(part.jobs), 0), coalesce(sum(part.size_bytes), 0)
+    INTO images, jobs, size_bytes FROM (
+        SELECT t.images, t.jobs, t.size_bytes FROM totals t WHERE owner = account AND tag = ''
+        UNION ALL
+        SELECT c.images, c.jobs, c.size_bytes FROM total_changes c WHERE owner = account AND tag = ''
+    ) AS part;
+END $function$;
+
 CREATE OR REPLACE FUNCTION public.write_deliveries()
  RETURNS trigger
  LANGUAGE plpgsql
@@ -710,11 +701,11 @@ CREATE TRIGGER images_folders_changed AFTER UPDATE OF key, deleted ON images FOR
 
 CREATE TRIGGER images_folders_removed AFTER DELETE ON images FOR EACH ROW WHEN (old.key IS NOT NULL AND NOT old.deleted) EXECUTE FUNCTION images_folders_removed();
 
-CREATE TRIGGER images_reserved_added AFTER INSERT ON images FOR EACH ROW WHEN (new.remake_reserved_bytes > 0 AND new.remake_status IS NOT NULL AND NOT new.deleted) EXECUTE FUNCTION images_reserved_added();
+CREATE TRIGGER images_reserved_added AFTER INSERT ON images FOR EACH ROW WHEN (new.remake_reserved_bytes IS NOT NULL) EXECUTE FUNCTION images_reserved_added();
 
-CREATE TRIGGER images_reserved_changed AFTER UPDATE OF owner, deleted, remake_status, remake_reserved_bytes ON images FOR EACH ROW WHEN (new.remake_reserved_bytes > 0 AND new.remake_status IS NOT NULL AND NOT new.deleted OR old.remake_reserved_bytes > 0 AND old.remake_status IS NOT NULL AND NOT old.deleted) EXECUTE FUNCTION images_reserved_changed();
+CREATE TRIGGER images_reserved_changed AFTER UPDATE OF owner, deleted, remake_status, remake_reserved_bytes ON images FOR EACH ROW WHEN (new.remake_reserved_bytes IS NOT NULL OR old.remake_reserved_bytes IS NOT NULL) EXECUTE FUNCTION images_reserved_changed();
 
-CREATE TRIGGER images_reserved_removed AFTER DELETE ON images FOR EACH ROW WHEN (old.remake_reserved_bytes > 0 AND old.remake_status IS NOT NULL AND NOT old.deleted) EXECUTE FUNCTION images_reserved_removed();
+CREATE TRIGGER images_reserved_removed AFTER DELETE ON images FOR EACH ROW WHEN (old.remake_reserved_bytes IS NOT NULL) EXECUTE FUNCTION images_reserved_removed();
 
 CREATE TRIGGER images_tags_added AFTER INSERT ON images FOR EACH ROW WHEN (new.tags IS NOT NULL) EXECUTE FUNCTION images_tags_added();
 

@@ -265,6 +265,11 @@ class Usage:
         """Very many tiny or failed renditions count for their rows instead, so that a quota also protects the database."""
         return cls(images=images, stored_bytes=max(picture_bytes, RENDITION_BYTES * (renditions - FREE_RENDITIONS)))
 
+    @staticmethod
+    def max_renditions(stored_bytes: int) -> int:
+        """Returns the largest number of renditions whose rows count for no more than these bytes."""
+        return FREE_RENDITIONS + stored_bytes // RENDITION_BYTES
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Retention:

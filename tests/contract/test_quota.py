@@ -111,4 +111,8 @@ async def test_very_many_tiny_renditions_count_for_their_rows(images: AllStores,
 
     assert await images.usage("alice") == Usage(images=1, stored_bytes=2 * 8192)
     with pytest.raises(QuotaExceeded):
-        await images.add(image(size_bytes=35), HOUR, None, 10_000)
+        await images.add(image(size_bytes=35), HOUR, None, 2 * 8192 + 34)
+    assert (await images.usage("alice")).images == 1
+    await images.add(image(size_bytes=35), HOUR, None, 2 * 8192 + 35)
+    await images.add(image(size_bytes=35), HOUR, KEY, 3 * 8192 + 35)
+    assert (await images.usage("alice")).images == 3

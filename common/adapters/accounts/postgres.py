@@ -78,7 +78,7 @@ class PostgresAccounts(Accounts):
                 await _run(admin, "CREATE DATABASE %I OWNER %I", self._database, self._owner.name)
 
     async def _grant(self) -> None:
-        """Also gives the owner the tables and their triggers' functions, if another role has made them."""
+        """Also gives the owner the tables and the functions, if another role has made them."""
         owner, app = self._owner.name, self._app.name
         tables = dict.fromkeys(METADATA.tables, "SELECT, INSERT, UPDATE, DELETE") | {"alembic_version": "SELECT"}
         async with self._session(self._database) as admin, admin.transaction():
@@ -88,6 +88,8 @@ class PostgresAccounts(Accounts):
                     await _run(admin, TABLE_RIGHTS, table, owner, app, allowed)
                 for (function,) in await admin.fetch(TRIGGERED, table):
                     await _run(admin, "ALTER FUNCTION %s OWNER TO %I", function, owner)
+            if await admin.fetchval("SELECT to_regproc('lock_usage') IS NOT NULL"):
+                await _run(admin, "ALTER FUNCTION lock_usage OWNER TO %I", owner)
             await _run(admin, "GRANT USAGE, SELECT ON ALL SEQUENCES IN SCHEMA public TO %I", app)
 
     @asynccontextmanager

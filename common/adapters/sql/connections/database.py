@@ -149,7 +149,7 @@ class Database:
 
     @asynccontextmanager
     async def transaction(self) -> AsyncIterator[AsyncConnection]:
-        """Yields a connection for several statements in one transaction."""
+        """Yields a connection for several statements in one transaction. A caller that commits it must call `check_writer`."""
         async with self.connected() as connection:
             # SQLite stays in autocommit. A call that is cancelled while it changes the level wouldn't change it back, and later
             # writes on that connection would be rolled back in silence.
@@ -161,7 +161,8 @@ class Database:
                     await connection.exec_driver_sql("BEGIN IMMEDIATE")
                 yield connection
                 # Last, because the transaction may have waited for locks.
-                await self.check_writer(connection)
+                if connection.in_transaction():
+                    await self.check_writer(connection)
 
     async def rewrite_files(self) -> None:
         """Leaves no trace of removed rows in SQLite's files. It has no time limit, and writers wait. Raises Unavailable."""

@@ -19,7 +19,7 @@ from common.domain.image import Usage
 from common.errors import QuotaExceeded, Unavailable
 from common.observability.telemetry import QUOTA_USED
 
-# For PostgreSQL's advisory locks: any number that nothing else in the database uses.
+# For PostgreSQL's advisory locks: any number that nothing else in the database uses. `lock_usage` has it too.
 _QUOTA_LOCK = 7_240_114
 _LOCKING = select(func.pg_advisory_xact_lock(_QUOTA_LOCK, func.hashtext(bindparam("of_owner", type_=Text))))
 
@@ -29,15 +29,16 @@ class OwnerLimiter:
         # SQLite has one writer at a time.
         self._max_concurrent = max(1, database.pool_size // 2) if database.is_postgres else 1
         self._time_limit_seconds = database.time_limit_seconds
-        self._semaphores: WeakValueDictionary[tuple[str, bool], asyncio.Semaphore] = WeakValueDictionary()
+        self._semaphores: WeakValueDictionary[tuple[str, bool, int], asyncio.Semaphore] = WeakValueDictionary()
         self._failing: WeakSet[asyncio.Semaphore] = WeakSet()
 
     @asynccontextmanager
-    async def slot(self, owner: str, max_stored_bytes: int | None, *, for_copy: bool = False) -> AsyncIterator[None]:
-        """Lets an owner add a few rows at once, so that connections are left for others. With a quota it is one, because more
-        would only wait for its lock. A source's copies have a limit of their own."""
+    async def slot(self, owner: str, max_stored_bytes: int | None = None, *, for_copy: bool = False) -> AsyncIterator[None]:
+        """Lets an owner add a few rows at once, so that connections are left for others. A source's copies have their own limit.
+
+        Callers of `check_quota` pass `max_stored_bytes`. They go one at a time, because more would only wait for its lock."""
         at_once = 1 if max_stored_bytes is not None else self._max_concurrent
-        semaphore = self._semaphores.setdefault((owner, for_copy), asyncio.Semaphore(at_once))
+        semaphore = self._semaphores.setdefault((owner, for_copy, at_once), asyncio.Semaphore(at_once))
         deadline = time.monotonic() + self._time_limit_seconds
         async with semaphore:
             # Otherwise each call would wait for the timeouts of all before it. A database that is only slow refuses nobody.
@@ -52,15 +53,15 @@ class OwnerLimiter:
 
 
 async def usage_of(connection: AsyncConnection, owner: str) -> Usage:
-    return _to_usage((await connection.execute(_adding_up(), {"of_owner": owner})).mappings().one())
+    return to_usage((await connection.execute(adding_up(), {"of_owner": owner})).mappings().one())
 
 
-def _to_usage(row: Row) -> Usage:
+def to_usage(row: Row) -> Usage:
     return Usage.of(images=int(row["images"]), renditions=int(row["jobs"]), picture_bytes=int(row["size_bytes"]))
 
 
 @cache
-def _adding_up() -> Select[Any]:
+def adding_up() -> Select[Any]:
     owner = bindparam("of_owner", type_=Text)
     parts = (
         select(each.images, each.jobs, each.size_bytes).where(each.owner == owner, each.tag == "")
@@ -79,10 +80,10 @@ async def check_quota(
     if max_stored_bytes is None:
         return
     await lock_quota(connection, owner)
-    _check(announced_bytes + (await usage_of(connection, owner)).stored_bytes, more_bytes, max_stored_bytes)
+    check_bytes(announced_bytes + (await usage_of(connection, owner)).stored_bytes, more_bytes, max_stored_bytes)
 
 
-def _check(stored_bytes: int, more_bytes: int, max_stored_bytes: int) -> None:
+def check_bytes(stored_bytes: int, more_bytes: int, max_stored_bytes: int) -> None:
     QUOTA_USED.observe((stored_bytes + more_bytes) / max_stored_bytes)
     if stored_bytes + more_bytes > max_stored_bytes:
         raise QuotaExceeded(stored_bytes, more_bytes, max_stored_bytes)
@@ -97,10 +98,10 @@ class QuotaCheck:
     """Does in a script what `check_quota` does in a transaction."""
 
     def __init__(self, db: Database) -> None:
-        self._locking, self._adding_up = db.prepared(_LOCKING) if db.is_postgres else None, db.prepared(_adding_up())
+        self._locking, self._adding_up = db.prepared(_LOCKING) if db.is_postgres else None, db.prepared(adding_up())
 
     def steps(self, owner: str, more_bytes: int, max_stored_bytes: int) -> Steps[None]:
         if self._locking:
             yield self._locking, {"of_owner": owner}
         [row] = yield self._adding_up, {"of_owner": owner}
-        _check(_to_usage(row).stored_bytes, more_bytes, max_stored_bytes)
+        check_bytes(to_usage(row).stored_bytes, more_bytes, max_stored_bytes)

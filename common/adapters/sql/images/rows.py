@@ -56,8 +56,13 @@ async def lock_further_rows(connection: AsyncConnection, image_id: UUID) -> None
 
 
 def inserting(db: Database) -> postgresql.Insert | sqlite.Insert:
+    return db.insert(IMAGES).values(computed_columns(db))
+
+
+def computed_columns(db: Database) -> dict[str, ColumnElement[Any]]:
+    """Returns the columns of a new row that the database computes from the parameters of `new_rows`."""
     turn = new_turn(OF_ACCOUNT, bindparam("turn_cost", type_=_C.cost.type), is_postgres=db.is_postgres)
-    return db.insert(IMAGES).values(due_at=db.due(), turn=turn)
+    return {"due_at": db.due(), "turn": turn}
 
 
 def new_rows(db: Database, jobs: list[Job], due_in: timedelta) -> list[dict[str, Any]]:

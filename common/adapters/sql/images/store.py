@@ -14,10 +14,11 @@ from common.adapters.sql.connections.oldest_snapshot import oldest_snapshot
 from common.adapters.sql.images.changes import change_image
 from common.adapters.sql.images.conversions import completed_original_only, new_row, to_job
 from common.adapters.sql.images.image_keys import leave_without_key, lock_holder, waiting_upload
-from common.adapters.sql.images.owner_limits import OwnerLimiter, check_quota
+from common.adapters.sql.images.owner_limits import OwnerLimiter
 from common.adapters.sql.images.placeholders import PlaceholderLender
 from common.adapters.sql.images.rows import ROWS_OF_IMAGE, first_row, inserting, mark_rows_deleted, new_rows, whole_images
 from common.adapters.sql.images.tables import IMAGES, KEY_LIFE, KEYS
+from common.adapters.sql.images.upload_quota import UploadQuota
 from common.adapters.sql.jobs.mark_queued import PublishedBatch
 from common.adapters.sql.schema.migrate import current_revision, head_revision
 from common.adapters.sql.sources.findings import this_moment
@@ -40,6 +41,7 @@ class SqlImageStore:
         self._db = database
         self._limiter = limiter
         self._published = published
+        self._quota = UploadQuota(database)
         self._copies = CopyBatch(database)
         self._placeholders = PlaceholderLender(database)
         self._add = self._db.prepared(inserting(self._db))
@@ -57,13 +59,24 @@ class SqlImageStore:
         ticket_id: UUID | None = None,
     ) -> AddedImage:
         max_stored_bytes = None if image.copy else max_stored_bytes
-        slot = self._limiter.slot(image.owner, max_stored_bytes, for_copy=image.copy is not None)
-        if key is None and ticket_id is None and image.key is None and max_stored_bytes is None and len(image.renditions) == 1:
-            async with slot:
-                await self._db.rows(self._add, new_rows(self._db, jobs_of(image), due_in)[0])
-            return AddedImage(image, [])
+        is_one_row = key is None and ticket_id is None and image.key is None and len(image.renditions) == 1
+        async with self._limiter.slot(image.owner, for_copy=image.copy is not None):
+            if is_one_row and await self._add_in_one_statement(image, due_in, max_stored_bytes):
+                return AddedImage(image, [])
+            return await self._add_in_transaction(image, due_in, key, max_stored_bytes, ticket_id)
+
+    async def _add_in_one_statement(self, image: Image, due_in: timedelta, max_stored_bytes: int | None) -> bool:
+        [row] = new_rows(self._db, jobs_of(image), due_in)
+        if max_stored_bytes is not None:
+            return await self._quota.try_add(image, row, max_stored_bytes)
+        await self._db.rows(self._add, row)
+        return True
+
+    async def _add_in_transaction(
+        self, image: Image, due_in: timedelta, key: IdempotencyKey | None, max_stored_bytes: int | None, ticket_id: UUID | None
+    ) -> AddedImage:
         # A repeat locks the row that it finds. That is a write, so its commit waits for a synchronous standby too.
-        async with slot, self._db.transaction() as connection:
+        async with self._db.transaction() as connection:
             holder = await lock_holder(self._db, connection, image.owner, image.key)
             if image_keys.defers_to_waiting(image, holder):
                 holder = await waiting_upload(connection, image.owner, image.key) or holder
@@ -79,10 +92,10 @@ class SqlImageStore:
                 if image_keys.confirms(image, holder):
                     await connection.execute(update(IMAGES).where(_C.id == holder.id).values(accepted_at=this_moment(self._db)))
                 return AddedImage(holder, [])
-            more_bytes = image.size_bytes + sum(each.expected_bytes for each in image.renditions)
-            await check_quota(connection, image.owner, more_bytes, max_stored_bytes)
             displaced = [await leave_without_key(self._db, connection, holder, stored)] if holder and stored.key else []
             await self._insert(connection, stored, due_in)
+            if max_stored_bytes is not None:
+                await self._quota.commit(connection, stored, max_stored_bytes)
         return AddedImage(stored, displaced)
 
     async def add_copy(self, image: Image) -> bool:

@@ -1,0 +1,142 @@
+"""An upload holds its owner's quota lock for one round trip at most, and the quota is exact all the same."""
+
+import asyncio
+import random
+from contextlib import AsyncExitStack, suppress
+from dataclasses import replace
+from datetime import timedelta
+from urllib.parse import urlsplit
+from uuid import uuid4
+
+import pytest
+
+from common.domain.erasure import WRITER, Writer
+from common.domain.image import IdempotencyKey, Image, original_only_rendition
+from common.errors import AccountErasing, QuotaExceeded
+from tests.support.builders import image, rendition_of, several
+from tests.support.databases import OTHERS, execute, opened, poll, transaction
+from tests.support.image_stores import HOUR
+from tests.support.pgbouncer import through_pgbouncer
+from tests.support.sockets import Server, proxy_to
+
+pytestmark = pytest.mark.slow
+
+# As release 1.19.0 takes it.
+LOCK = "SELECT pg_advisory_xact_lock(7240114, hashtext('alice'))"
+IS_LOCKED = """SELECT count(*) FROM pg_locks JOIN pg_database ON oid = database
+    WHERE locktype = 'advisory' AND classid = 7240114 AND datname = current_database()"""
+WAITING = f"SELECT count(*) {OTHERS} AND wait_event_type = 'Lock'"
+ROUND_TRIPS = {"plain": 1, "idempotency key": 5, "image key": 6, "replacement": 6, "several renditions": 4, "original only": 5}
+
+
+@pytest.fixture
+async def url(database):
+    await execute(database, "DELETE FROM images; DELETE FROM idempotency_keys; DELETE FROM erasures")
+    return database
+
+
+async def upload(store, kind, quota, size_bytes=10):
+    new = several("flip", "mirror", size_bytes=size_bytes) if kind == "several renditions" else image(size_bytes=size_bytes)
+    if kind == "original only":
+        new = Image.of(new, [original_only_rendition(new, new.created_at)], new.priority, new.created_at)
+    if kind == "image key":
+        new = replace(new, key=uuid4().hex)
+    if kind == "replacement":
+        new = replace(new, key="cat", replaces=new.id, sha256=uuid4().hex)
+    key = IdempotencyKey(text=uuid4().hex, fingerprint="1") if kind == "idempotency key" else None
+    return (await store.add(new, HOUR, key, quota)).image
+
+
+async def slow_upload(store, kind):
+    """Its request is so old that it has to look for an erasure."""
+    token = WRITER.set(Writer("alice", unchecked_until=0))
+    try:
+        return await upload(store, kind, 1000)
+    finally:
+        WRITER.reset(token)
+
+
+@pytest.mark.parametrize("kind", ROUND_TRIPS)
+async def test_only_the_commit_is_sent_under_the_lock(url, kind, monkeypatch):
+    monkeypatch.setattr("common.adapters.sql.connections.postgres_executor.PING_AFTER_SECONDS", 3600)
+    monkeypatch.setattr("common.adapters.sql.connections.postgres_pool.SWEEP_SECONDS", 3600)
+    monkeypatch.setattr("common.adapters.sql.images.upload_quota.SHORT_WAIT", HOUR)
+    server, was_locked = urlsplit(url), []
+
+    async def forward(reader, writer):
+        read = reader.read
+
+        async def watching(size=-1):
+            if data := await read(size):
+                was_locked.append(await observer.fetchval(IS_LOCKED))
+            return data
+
+        reader.read = watching
+        await proxy_to(server.hostname, server.port or 5432)(reader, writer)
+
+    async with transaction(url) as observer, Server(forward) as proxy:
+        netloc = f"{server.netloc.rpartition('@')[0]}@{proxy.address}"
+        async with opened(server._replace(netloc=netloc, query="sslmode=disable").geturl(), 1, 60) as store:
+            await slow_upload(store, kind)  # prepares the statements
+            for is_slow in (False, True):
+                was_locked.clear()
+
+                added = await (slow_upload(store, kind) if is_slow else upload(store, kind, 1000))
+
+                assert (sum(was_locked), len(was_locked)) == (0 if kind == "plain" else 1, ROUND_TRIPS[kind] + is_slow)
+                assert await store.get(added.id) == added
+
+
+@pytest.mark.parametrize("kind", ["plain", "idempotency key"])
+@pytest.mark.parametrize("level", ["read%20committed", "repeatable%20read"])
+async def test_an_upload_counts_what_was_committed_while_it_waited(url, kind, level):
+    async with opened(f"{url}?default_transaction_isolation={level}", 1, 60) as store, transaction(url) as other:
+        await upload(store, kind, 100)
+        await other.execute(f"{LOCK}; UPDATE images SET size_bytes = 91")  # noqa: S608 - ours
+        adding = asyncio.create_task(upload(store, kind, 100))
+        await poll(url, WAITING, 1)
+
+        await other.execute("COMMIT")
+
+        with pytest.raises(QuotaExceeded, match="91 bytes of 100"):
+            await adding
+        await upload(store, kind, 100, size_bytes=9)
+        assert (await store.usage("alice")).stored_bytes == 100
+
+
+@pytest.mark.parametrize("kind", ["plain", "idempotency key"])
+async def test_an_upload_that_waited_long_notices_an_erasure(url, kind, monkeypatch):
+    monkeypatch.setattr("common.adapters.sql.images.upload_quota.SHORT_WAIT", timedelta(seconds=0.3))
+    async with opened(url, 2, 60) as store, transaction(url) as other:
+        await other.execute(LOCK)
+        adding = asyncio.create_task(slow_upload(store, kind))
+        await poll(url, f"{WAITING} AND query_start < now() - interval '0.3 s'", 1)
+
+        await store.begin_erasure("alice")
+        await other.execute("COMMIT")
+
+        with pytest.raises(AccountErasing):
+            await adding
+        assert (await store.usage("alice")).images == 0
+
+
+@pytest.mark.parametrize("way", ["direct", "pgbouncer", "sqlite"])
+async def test_racing_gateways_fill_the_quota_exactly(url, sqlite_url, way, tmp_path):
+    kinds = random.Random(1)
+
+    async def add(store, kind, quota):
+        with suppress(QuotaExceeded):
+            if kind == "rendition":  # locks first and writes then, as the uploads of 1.19.0 do
+                return await store.add_rendition(rendition_of(first, uuid4().hex, expected_bytes=10), None, HOUR, 100, quota)
+            return await upload(store, kind, quota)
+
+    async with AsyncExitStack() as stack:
+        if way != "direct":
+            url = sqlite_url if way == "sqlite" else stack.enter_context(through_pgbouncer(url, tmp_path))
+        stores = [await stack.enter_async_context(opened(url, 4, 60)) for _ in range(3)]
+        first = await upload(stores[0], "plain", 10)
+        # In each round, six compete for the room of two.
+        for quota in range(30, 270, 20):
+            added = await asyncio.gather(*(add(each, kinds.choice([*ROUND_TRIPS, "rendition"]), quota) for each in stores * 2))
+
+            assert (added.count(None), (await stores[0].usage("alice")).stored_bytes) == (4, quota)
