@@ -17,7 +17,6 @@ from common.domain.cloudinary import API_PREFIX
 from common.observability.probes import METRICS, PROBES, metrics
 from common.ports import Ports
 from common.runtime.distribution import installed_version
-from common.runtime.lazy_imports import without_extras
 from common.usecases.check_dependencies import Dependencies
 from common.usecases.guard_database import DatabaseGuard
 from gateway.accounts.routes import accounts_router
@@ -89,7 +88,6 @@ class _Api(DescribedApi):
         return layer
 
 
-@without_extras("fastapi")
 def create_app(
     settings: Settings,
     ports: Ports,

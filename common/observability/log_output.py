@@ -9,15 +9,14 @@ import time
 from functools import lru_cache
 from typing import Any, Literal, TextIO
 
+import structlog
+from structlog.contextvars import merge_contextvars
+from structlog.processors import ExceptionRenderer
+from structlog.typing import EventDict, Processor
+
 from common.observability import tracing
 from common.observability.telemetry import NAME, log
-from common.runtime.lazy_imports import without_extras
 
-with without_extras("structlog"):
-    import structlog
-    from structlog.contextvars import merge_contextvars
-    from structlog.processors import ExceptionRenderer
-    from structlog.typing import EventDict, Processor
 # These libraries would repeat with a traceback what the adapters log in one line, or log the content of rows and pictures.
 QUIETENED = {
     "aio_pika": logging.CRITICAL,

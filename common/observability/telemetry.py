@@ -7,16 +7,13 @@ from contextlib import AbstractContextManager, contextmanager
 from itertools import chain
 from typing import TypeVar
 
+import structlog
 from prometheus_client import Counter, Gauge, Histogram
 
 from common.domain.image import Priority
 from common.domain.job import Job
 from common.domain.rendition import FailureCode, ImageStatus
 from common.observability import tracing
-from common.runtime.lazy_imports import without_extras
-
-with without_extras("structlog"):
-    import structlog
 
 NAME = "image_processor"
 log: structlog.stdlib.BoundLogger = structlog.get_logger(NAME)

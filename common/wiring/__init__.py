@@ -16,7 +16,6 @@ from common.ports.broker import Broker, DeadLetters, QueueGauge
 from common.ports.issuer import TokenVerifier
 from common.ports.work_limits import RateLimiter
 from common.runtime.connections import trusting
-from common.runtime.lazy_imports import import_minio_without_admin, without_extras
 from common.wiring.database import database_url, migrate, migrate_with_copy, sql_stores
 from common.wiring.login import discover_issuer, open_dev_issuer, open_login, with_api_keys
 from common.wiring.sources import open_budgets, open_origins
@@ -106,8 +105,7 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
 
 
 def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool, for_worker: bool) -> Ports:
-    with without_extras("redis"):
-        from common.adapters.redis import RedisClient, RedisSelectionStore, RedisStatusCache, RedisStatusNotifier
+    from common.adapters.redis import RedisClient, RedisSelectionStore, RedisStatusCache, RedisStatusNotifier
     from common.adapters.redis.cluster_mode import warn_of_cluster_mode
     from common.adapters.redis.render_queue import RedisCallQueue
     from common.adapters.render_calls.gateway_side import RemoteRenderCalls
@@ -214,7 +212,6 @@ def _blobs(settings: Settings, stack: AsyncExitStack) -> BlobStore:
         from common.adapters.files.store import FileBlobStore
 
         return FileBlobStore(settings.storage_path)
-    import_minio_without_admin()
     from common.adapters.minio import MinioBlobStore
     from common.adapters.threads import THREADS
 

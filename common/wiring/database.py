@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 
 from common.config.settings import Settings
 from common.ports import Stores
-from common.runtime.lazy_imports import without_extras
 
 if TYPE_CHECKING:
     from common.adapters.sql.connections.database import Database
@@ -75,5 +74,4 @@ def migrate(settings: Settings) -> None:
     """Upgrades the database to this program's revision."""
     from common.adapters.sql.schema.migrate import upgrade
 
-    with without_extras("alembic"):
-        upgrade(database_url(settings), settings.tls_ca_file)
+    upgrade(database_url(settings), settings.tls_ca_file)

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 
 from common.config.settings import Settings
 from common.ports.issuer import Endpoints, IssuerDiscovery, IssuerKeyStore, TokenVerifier
-from common.runtime.lazy_imports import without_extras
 
 if TYPE_CHECKING:
     from common.adapters.api_keys import ApiKeyVerifier
@@ -27,9 +26,8 @@ def with_api_keys(tokens: TokenVerifier | None, database: Database, stack: Async
 def open_login(
     settings: Settings, stack: AsyncExitStack, store: IssuerKeyStore | None = None
 ) -> tuple[TokenVerifier, IssuerDiscovery | None]:
-    with without_extras("httpx"):
-        from common.adapters.keycloak import KeycloakTokenVerifier, RemoteJwks
-        from common.adapters.oidc import DiscoveredJwks, OidcTokenVerifier
+    from common.adapters.keycloak import KeycloakTokenVerifier, RemoteJwks
+    from common.adapters.oidc import DiscoveredJwks, OidcTokenVerifier
 
     times = settings.jwks_refresh_seconds, settings.jwks_cooldown_seconds, settings.service_timeout_seconds
     roles, owner = settings.oidc_roles_claim, settings.oidc_owner_claim

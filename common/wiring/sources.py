@@ -12,7 +12,6 @@ from common.config.settings import Settings
 from common.domain.cloudinary import budget_name
 from common.ports.origin import Origin
 from common.ports.work_limits import RateLimiter
-from common.runtime.lazy_imports import import_minio_without_admin, without_extras
 
 T = TypeVar("T")
 
@@ -57,7 +56,6 @@ def _origin(settings: Settings, stack: AsyncExitStack, name: str) -> Origin:
         folders = own_folders(source, settings, settings.embedded_dir) + private_folders(source, settings.sources.values())
         origin = FolderOrigin(source.folder, limit, folders)
     elif source.bucket:
-        import_minio_without_admin()
         from common.adapters.origins.s3 import S3Origin
 
         store, hidden = store_of(source, settings), own_prefixes(source, settings)
@@ -76,8 +74,7 @@ def _origin(settings: Settings, stack: AsyncExitStack, name: str) -> Origin:
             is_own_store=settings.storage_type == "s3" and store.minio_endpoint == settings.minio_endpoint,
         )
     else:
-        with without_extras("httpx"):
-            from common.adapters.origins.web import WebOrigin
+        from common.adapters.origins.web import WebOrigin
 
         origin = WebOrigin(
             source.address or "",

@@ -9,7 +9,6 @@ from functools import cached_property
 from common.config.settings import Settings
 from common.domain.webhook import RESPONSE_TIMEOUT_SECONDS
 from common.ports.web_client import Downloader, ResponseHead, WebClient
-from common.runtime.lazy_imports import without_extras
 
 
 class WebClientOnUse:
@@ -26,8 +25,7 @@ class WebClientOnUse:
 
     @cached_property
     def _web(self) -> WebClient:
-        with without_extras("httpx"):
-            from common.adapters.web.client import HttpWebClient
+        from common.adapters.web.client import HttpWebClient
 
         web = HttpWebClient(self._settings.webhook_hosts, RESPONSE_TIMEOUT_SECONDS, self._settings.tls_ca_file)
         self._stack.push_async_callback(web.close)
@@ -35,8 +33,7 @@ class WebClientOnUse:
 
 
 def open_downloader(settings: Settings, stack: AsyncExitStack) -> Downloader:
-    with without_extras("httpx"):
-        from common.adapters.web.downloads import HttpDownloader
+    from common.adapters.web.downloads import HttpDownloader
 
     downloader = HttpDownloader(settings.import_hosts, settings.import_seconds, settings.tls_ca_file)
     stack.push_async_callback(downloader.close)

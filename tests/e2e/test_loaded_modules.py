@@ -13,8 +13,7 @@ pytestmark = pytest.mark.slow
 
 LISTING = "import atexit, sys, cli; atexit.register(lambda: print('loaded:', *sys.modules, file=sys.stderr)); cli.start()"
 PROGRAM = sys.executable, "-c", LISTING
-BY_NONE = {"rich", "pygments", "yaml", "pydantic.v1", "opentelemetry.sdk.trace", "opentelemetry.sdk.metrics", "aiokafka"}
-BY_NONE |= {"botocore", "minio.minioadmin", "Crypto", "argon2", "image_processor_client", "numpy", "PIL", "av", "rawpy"}
+BY_NONE = {"yaml", "opentelemetry.sdk.trace", "aiokafka", "botocore", "image_processor_client", "numpy", "PIL", "av", "rawpy"}
 
 
 def loaded_after_an_upload(stack):

@@ -86,27 +86,3 @@ def test_a_command_imports_only_what_it_uses(command, unused, tmp_path):
     assert ended.returncode == 0, ended.stderr
     assert "cli.main" in ended.stdout.split()
     assert unused & set(ended.stdout.split()) == set()
-
-
-LATER_USE = """
-import sys
-from common.runtime.lazy_imports import EXTRAS, import_minio_without_admin, without_extras
-
-for library in ("httpx", "structlog"):
-    with without_extras(library):
-        __import__(library)
-import_minio_without_admin()
-from minio import Minio, S3Error
-assert not {*EXTRAS.values(), "minio.minioadmin"} & set(sys.modules)
-
-import httpx._main, rich.progress
-from minio import MinioAdmin
-assert MinioAdmin is sys.modules["minio.minioadmin"].MinioAdmin and Minio is sys.modules["minio"].Minio
-"""
-
-
-@pytest.mark.slow
-def test_a_module_that_was_left_out_can_be_imported_later():
-    ended = subprocess.run([sys.executable, "-c", LATER_USE], capture_output=True, text=True, timeout=60, check=False)
-
-    assert ended.returncode == 0, ended.stderr
