@@ -21,7 +21,7 @@ ACCOUNT_BYTES = 4 * 1024 * 1024
 MIN_BYTES = 16 * 1024
 # How often a download checks that its API key still works.
 RECHECK_SECONDS = 1.0
-# A selection's `key_hash` and `trashed_until` are an entry of their own, because release 0.19.0 refuses a first entry with more.
+# A selection's `key_hash` and `trashed_until` are an entry of their own, where release 1.19.0 reads and writes them.
 _CONDITIONS = ":conditions"
 _ID_BYTES = 16
 _EXPIRED = "This download has expired, or its address is wrong. Start the download again."
@@ -67,9 +67,8 @@ class Selections:
 
         Raises ImageNotFound if the secret is unknown or has expired, or the API key that asked for it no longer works.
         Raises Unavailable."""
-        # The conditions expire last. So if they have expired, the selection has too.
         conditions = await self._ports.selections.read(_key_of(secret) + _CONDITIONS)
-        if (content := await self._ports.selections.read(_key_of(secret))) is None:
+        if conditions is None or (content := await self._ports.selections.read(_key_of(secret))) is None:
             raise ImageNotFound(_EXPIRED)
         selection = _decoded(content, conditions)
         await self._check_key(selection)
@@ -90,7 +89,7 @@ class Selections:
         if selection.principal.key_name is None:
             return
         keys = await self._ports.api_keys.all_api_keys()
-        holders = (key.principal() for key in keys if selection.key_hash in (None, key.secret_hash))
+        holders = (key.principal() for key in keys if key.secret_hash == selection.key_hash)
         if not any(holder == selection.principal and holder.expires_at > time.time() for holder in holders):
             raise ImageNotFound(_EXPIRED)
 
@@ -119,13 +118,12 @@ def _encoded(selection: ArchiveSelection) -> bytes:
     return b"".join([head.encode(), b"\n", *(each.bytes for each in selection.ids)])
 
 
-def _decoded(content: bytes, conditions: bytes | None) -> ArchiveSelection:
-    """Decodes a stored selection. A selection that release 0.19.0 has issued has no conditions."""
+def _decoded(content: bytes, conditions: bytes) -> ArchiveSelection:
     head, _, ids = content.partition(b"\n")
     subject, roles, key_name, folder = json.loads(head)
     return ArchiveSelection(
         Principal(subject=subject, roles=frozenset(roles), key_name=key_name),
         [UUID(bytes=ids[start : start + _ID_BYTES]) for start in range(0, len(ids), _ID_BYTES)],
         folder,
-        *json.loads(conditions or "[]"),
+        *json.loads(conditions),
     )
