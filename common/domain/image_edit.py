@@ -8,7 +8,7 @@ from uuid import UUID
 
 from common.domain.event import EventType
 from common.domain.image import Image
-from common.domain.job import MIN_COMPLETED_FENCE, Job, image_of
+from common.domain.job import REMADE_ABOVE_FENCE, Job, image_of
 from common.domain.rendition import AskedBy, Result
 from common.errors import NoSuchRendition, RenditionOfUpload, ResultNotReady, TooManyRenditions
 
@@ -80,7 +80,7 @@ class ImageEdit:
     def queue(self, job: Job, **changes: Any) -> None:
         """The new fence stops a worker that has the job. It also tells a deletion that the job may have several objects."""
         fresh = {"attempts": 0, "outages": 0, "crashes": 0, "remake_failure": None}
-        self.queued = self.change(job, fence=max(job.fence, MIN_COMPLETED_FENCE) + 1, **fresh, **changes)
+        self.queued = self.change(job, fence=max(job.fence, REMADE_ABOVE_FENCE) + 1, **fresh, **changes)
 
     def drop(self, job: Job, *, may_free: bool = True) -> None:
         """Removes a further job, or leaves it to links. An image's version is the sum of its jobs', and must not go back."""

@@ -24,8 +24,8 @@ from common.domain.rendition import AskedBy, ImageStatus, Rendition
 CRASHES_BEFORE_QUARANTINE = 2
 # From this fence on, an owner can retry a rendition only once a minute: deleting it has to remove what each attempt left behind.
 MANY_ATTEMPTS = 50
-# A completed job has at least this fence. Below it, release 1.13.0 guesses the keys of the results that it deletes.
-MIN_COMPLETED_FENCE = 4
+# A remake raises its job's fence above this, which tells a deletion to look for several results. Stored rows depend on the value.
+REMADE_ABOVE_FENCE = 4
 LEASE_ENDED = "The worker died or lost its connection while it processed the image."
 # Shows that a replacement without renditions can be read: all of its frames are decoded, and nearly nothing is encoded.
 VALIDATION = "resize:32x32:down|format:webp"
@@ -172,7 +172,7 @@ class Job(Rendition):
         """Of a job as its claim returned it: the key of that attempt's result, which no other attempt uses.
 
         The fence isn't enough, because a database that loses a claim in a failover gives out the same fence again. So the time of
-        the claim follows it. The name has only digits, as the sweep of every release expects."""
+        the claim follows it. The name has only digits, as the sweep expects."""
         return f"{self.id}/{self.fence}{self.updated_at:%H%M%S%f}"
 
 

@@ -57,7 +57,7 @@ class JobStore(Protocol):
         """Extends the lease to `lease` from now."""
 
     async def complete(self, job_id: UUID, fence: int, result: Result) -> EndedJob | None:
-        """Stores the result, and sets the status to `completed`. The job is never due again. See also MIN_COMPLETED_FENCE.
+        """Stores the result, and sets the status to `completed`. The job is never due again.
 
         If that completes a replacement, the key passes to it, unless the holder was accepted later (see domain/image_keys.py).
         The loser gets a new version, and the key as its `former_key`. A copy that loses is marked as deleted instead, due

@@ -5,7 +5,7 @@ from functools import partial
 from uuid import UUID
 
 from common.domain.confirmed_reads import confirmed_reads
-from common.domain.job import MIN_COMPLETED_FENCE, Job
+from common.domain.job import REMADE_ABOVE_FENCE, Job
 from common.errors import Unavailable
 from common.observability.telemetry import DELETED, about, log
 from common.ports import Ports
@@ -79,6 +79,6 @@ async def finish_deletion(ports: Ports, jobs: list[Job]) -> None:
 
 async def _result_keys(ports: Ports, job: Job) -> list[str]:
     """Asks the store only if an attempt may have left a result that the row doesn't name."""
-    if job.fence == 0 or (job.result and job.attempts == 1 and job.fence <= MIN_COMPLETED_FENCE and not job.is_retried):
+    if job.fence == 0 or (job.result and job.attempts == 1 and job.fence <= REMADE_ABOVE_FENCE and not job.is_retried):
         return [job.result.key] if job.result else []
     return [key async for key in ports.blobs.keys(Bucket.PROCESSED, str(job.id))]

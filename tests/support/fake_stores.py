@@ -17,7 +17,7 @@ from common.domain.fetch import Finding
 from common.domain.ids import uuid7
 from common.domain.image import HIDDEN_VALIDATOR, ONLY_IN_FIRST, IdempotencyKey, Image, Priority, Usage
 from common.domain.image_edit import ImageEdit, give_name
-from common.domain.job import LEASE_ENDED, MIN_COMPLETED_FENCE, AttemptError, Job, JobState, image_of, jobs_of
+from common.domain.job import LEASE_ENDED, AttemptError, Job, JobState, image_of, jobs_of
 from common.domain.labels import compared_name, compared_tag
 from common.domain.processing import parse
 from common.domain.rendition import AskedBy, Failure, ImageStatus, Rendition, Result
@@ -743,8 +743,7 @@ class FakeJobStore:
         if row is None:
             return None
         kept = None if row.job.is_original_only else result
-        fence = max(fence, MIN_COMPLETED_FENCE)
-        self._db.update(row, None, status=ImageStatus.COMPLETED, fence=fence, result=kept, completed_at=self._db.clock())
+        self._db.update(row, None, status=ImageStatus.COMPLETED, result=kept, completed_at=self._db.clock())
         affected = self._keep_placeholder(row.job, result) if result.color else []
         return self._ended(row, affected)
 

@@ -7,7 +7,7 @@ from itertools import pairwise
 from uuid import UUID
 
 from common.domain.image import Image
-from common.domain.job import MIN_COMPLETED_FENCE, Job, RetryPolicy
+from common.domain.job import Job, RetryPolicy
 from common.domain.message import decode
 from common.domain.rendition import FailureCode, ImageStatus
 from common.errors import ImageNotFound
@@ -79,7 +79,7 @@ class Promises:
                 assert not before.deleted
                 assert (before.status, after.status) in TRANSITIONS
                 fence = before.fence + (after.status is PROCESSING or before.status.is_final)
-                assert after.fence == (max(fence, MIN_COMPLETED_FENCE) if after.status is COMPLETED else fence)
+                assert after.fence == fence
                 if after.status is COMPLETED:
                     assert after.result
                     assert after.result.key[:-12] == f"{after.id}/{fence}", "completed by a worker that had lost it"

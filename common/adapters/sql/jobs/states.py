@@ -24,7 +24,7 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.tables import IMAGES, UPLOAD_FIRST
 from common.adapters.sql.jobs import scheduler
 from common.domain import sentinels
-from common.domain.job import CRASHES_BEFORE_QUARANTINE, LEASE_ENDED, MIN_COMPLETED_FENCE
+from common.domain.job import CRASHES_BEFORE_QUARANTINE, LEASE_ENDED
 from common.domain.rendition import FINAL, Failure, FailureCode, ImageStatus
 
 _C = IMAGES.c
@@ -108,8 +108,7 @@ def turn_or(other: ColumnElement[int] | None) -> ColumnElement[int]:
 def completing(db: Database) -> Update:
     """The statement's other parameters set the columns of the result."""
     completed = now_in(db, ImageStatus.COMPLETED)
-    fence = case((_C.fence < MIN_COMPLETED_FENCE, MIN_COMPLETED_FENCE), else_=_C.fence)
-    return fenced(JOB_ID, FENCE).values(**completed, fence=fence, completed_at=completed["updated_at"], due_at=None)
+    return fenced(JOB_ID, FENCE).values(**completed, completed_at=completed["updated_at"], due_at=None)
 
 
 def failing(db: Database, job_id: UUID, fence: int, failure: Failure, due_in: timedelta, error: str | None) -> Update:
