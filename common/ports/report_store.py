@@ -44,7 +44,6 @@ class Minute:
 class Figures:
     """The state of the work at `now`. `reports`: each worker's last report, with the time when it arrived.
 
-    `last_claim_at`: when the newest running job began. `last_outcome_at`: when a worker last ended a job that has an event.
     `delayed_since`: the earliest error of a delayed job."""
 
     now: datetime
@@ -52,8 +51,6 @@ class Figures:
     jobs: JobCounts
     failures: list[FailureCount]
     minutes: list[Minute]
-    last_claim_at: datetime | None = None
-    last_outcome_at: datetime | None = None
     delayed_since: datetime | None = None
 
 

@@ -1,7 +1,7 @@
 """Decide which workers run, and say in one sentence whether they keep up."""
 
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Literal
 
 from common.domain.report import REPORT_EVERY, Report
@@ -14,13 +14,11 @@ BACKLOG_SECONDS, BACKLOG_PER_PROCESS = 5, 10
 # `busy` needs two reports to show new work, so a shorter wait says nothing about idle workers.
 STALLED_AFTER = 4 * REPORT_EVERY
 IDLE_BELOW = 0.3
-# For so long, an ended job shows that work goes on.
-RECENT = timedelta(minutes=1)
 
 _DOCTOR = "Check the services with `image-processor doctor`, and read the log."
 # By whether everything runs in one process.
 _START = {
-    False: "Start one, as with `docker compose up -d worker`. If one runs, read its log. Versions before 1.12.0 don't report.",
+    False: "Start one, as with `docker compose up -d worker`. If one runs, read its log.",
     True: "The worker is part of `image-processor serve` or `standalone`. Start that, or read its log if it runs.",
 }
 _ADD = {
@@ -57,40 +55,23 @@ def summarize(figures: Figures, *, is_one_process: bool) -> Summary:
 def _summarize_jobs(figures: Figures, *, is_one_process: bool) -> Summary:
     """Tells busy workers from idle ones and from none, with advice that suits the installation."""
     jobs, workers = figures.jobs, running_workers(figures)
-    if not workers and not _has_unlisted_worker(figures):
+    if not workers:
         return Summary("no-workers", "No worker is running", _START[is_one_process])
     processes = sum(each.processes for each in workers) or 1
     is_busy = sum(each.busy * each.processes for each in workers) / processes >= IDLE_BELOW
-    is_idle = bool(workers) and not is_busy and all(at - each.started_at >= 2 * REPORT_EVERY for each, at in workers.items())
+    is_idle = not is_busy and all(at - each.started_at >= 2 * REPORT_EVERY for each, at in workers.items())
     if is_idle and jobs.oldest_wait_seconds >= STALLED_AFTER.total_seconds():
         return Summary("stalled", f"{jobs.waiting:,} waiting, although the workers are mostly idle", _DOCTOR)
     rate = sum(each.jobs_per_second for each in workers)
     if is_idle and not rate and figures.delayed_since and figures.now - figures.delayed_since >= STALLED_AFTER:
         return Summary("stalled", f"{jobs.delayed:,} delayed by errors, and the workers are idle", _DOCTOR)
-    advice = None if workers else "Jobs are being done by workers that don't report, such as those of an older version."
     if jobs.oldest_wait_seconds < BACKLOG_SECONDS and jobs.waiting <= BACKLOG_PER_PROCESS * processes:
-        return Summary("keeping-up", "Keeping up", advice)
+        return Summary("keeping-up", "Keeping up", None)
     if not is_busy:
-        return Summary("busy", f"{jobs.waiting:,} waiting", advice)
+        return Summary("busy", f"{jobs.waiting:,} waiting", None)
     rate = rate or figures.minutes[-2].completed / 60  # slow jobs don't end every few seconds
     forecast = f", done in {_roughly(jobs.waiting / rate)}" if rate else ""
     return Summary("busy", f"{jobs.waiting:,} waiting{forecast}", _ADD[is_one_process].format(2 * len(workers)))
-
-
-def _has_unlisted_worker(figures: Figures) -> bool:
-    """Returns whether there is recent work that no stopped or killed worker can have done. Workers of 1.7.0 don't report."""
-    # A killed worker went on after its last report, and has left its jobs running.
-    killed = [(each.started_at, at + 2 * REPORT_EVERY) for each, at in figures.reports.items() if not each.has_stopped]
-    stopped = [(each.started_at, at) for each, at in figures.reports.items() if each.has_stopped and each.completed + each.failed]
-
-    def is_outside(time: datetime, lives: list[tuple[datetime, datetime]]) -> bool:
-        # A worker's first job may begin before its first report.
-        return not any(start - REPORT_EVERY <= time <= end for start, end in lives)
-
-    claim_at, outcome_at = figures.last_claim_at, figures.last_outcome_at
-    if claim_at and is_outside(claim_at, killed):
-        return True
-    return outcome_at is not None and figures.now - outcome_at < RECENT and is_outside(outcome_at, killed + stopped)
 
 
 def _roughly(seconds: float) -> str:

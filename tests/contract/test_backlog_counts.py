@@ -48,9 +48,9 @@ async def test_one_of_many_workers_recounts_each_time(images):
 @pytest.mark.parametrize(("hours_ago", "waiting"), [(7, 4), (9, 5)])
 async def test_the_overview_recounts_only_if_no_worker_does(images, hours_ago, waiting):
     await five_counted_as_four(images, hours_ago)
-    running = await claimed(images)
+    await claimed(images)
     figures = await images.figures()
-    assert (figures.jobs.waiting, figures.jobs.running, figures.last_claim_at) == (waiting, 1, running.updated_at)
+    assert (figures.jobs.waiting, figures.jobs.running) == (waiting, 1)
 
 
 async def test_a_backlog_that_has_become_small_is_exact_at_once(images):

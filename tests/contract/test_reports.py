@@ -58,7 +58,8 @@ async def test_jobs_are_counted_by_whether_a_worker_could_take_them(images):
     await added(images, updated_at=await images.now() - HOUR / 2)
     await queued(images)
     await claimed(images, lease=PAST)
-    running, done = await claimed(images), await completed(images)
+    await claimed(images)
+    done = await completed(images)
     for delay in (HOUR, PAST):
         job = await claimed(images)
         await images.requeue(job.id, job.fence, delay, ERROR, outage=True)
@@ -68,7 +69,6 @@ async def test_jobs_are_counted_by_whether_a_worker_could_take_them(images):
     assert (figures.jobs.waiting, figures.jobs.running, figures.jobs.delayed) == (4, 1, 1)
     assert 1800 <= figures.jobs.oldest_wait_seconds < 1900
     assert [figures.minutes[n].waiting for n in (0, 45, 59)] == [0, 1, 5]
-    assert (figures.last_claim_at, figures.last_outcome_at) == (running.updated_at, done.updated_at)
     assert done.updated_at <= figures.delayed_since <= figures.now
 
 

@@ -20,12 +20,8 @@ CASES = {
     "one error": (figures_of(IDLE, delayed=1, delayed_since=ago(3)), "keeping-up"),
     "an outage": (figures_of(IDLE, delayed=40, delayed_since=ago(60)), "stalled"),
     "no report": (figures_of(), "no-workers"),
-    "stopped": (figures_of(STOPPED, last_outcome_at=ago(3)), "no-workers"),
-    "killed": (figures_of(KILLED, last_outcome_at=ago(16), last_claim_at=ago(16)), "no-workers"),
-    "an old worker": (figures_of({}, 412, 38, last_outcome_at=ago(9)), "busy"),
-    "an old worker has gone": (figures_of(last_outcome_at=ago(90)), "no-workers"),
-    "an old worker renders": (figures_of(STOPPED, last_claim_at=ago(90)), "keeping-up"),
-    "an old worker remains": (figures_of(KILLED | STOPPED, last_outcome_at=ago(1)), "keeping-up"),
+    "stopped": (figures_of(STOPPED), "no-workers"),
+    "killed": (figures_of(KILLED), "no-workers"),
 }
 
 

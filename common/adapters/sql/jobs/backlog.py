@@ -49,7 +49,7 @@ class JobGroup:
     minute: int
     jobs: int
     earliest: datetime
-    latest: datetime
+    latest: datetime  # release 1.19.0 needs it in a stored group
     created_at: datetime
     first_error_at: datetime | None
 
@@ -88,7 +88,7 @@ async def _count_new(db: Database, lifetimes: int) -> Counted:
     stored = await _read_or_claim(db, lifetimes)
     if stored is None:
         return await _recount(db)
-    # Running jobs show whether a worker lives, so they must be current. Usually the first rows include them all.
+    # Running jobs change quickly, so their count must be current. Usually the first rows include them all.
     processing = [each for each in first if each.status == ImageStatus.PROCESSING]
     if processing != first:
         stored = processing + [each for each in stored if each.status != ImageStatus.PROCESSING]

@@ -12,12 +12,10 @@ from sqlalchemy import ColumnElement, Row, Select, case, delete, func, select, t
 from common.adapters.sql.columns import UtcDateTime
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import PreparedStatement
-from common.adapters.sql.events.tables import EVENTS
 from common.adapters.sql.images.tables import IMAGES, NOT_COMPLETED
 from common.adapters.sql.jobs.backlog import JobGroup, count_backlog, minute_of
 from common.adapters.sql.jobs.states import lacks_font
 from common.adapters.sql.jobs.tables import WORKER_REPORTS
-from common.domain.event import EventType
 from common.domain.rendition import FailureCode
 from common.domain.report import KEEP_REPORTS_FOR, MINUTES_SHOWN, Report
 from common.ports.report_store import FailureCount, Figures, JobCounts, Minute
@@ -25,7 +23,6 @@ from common.ports.report_store import FailureCount, Figures, JobCounts, Minute
 _C, _R = IMAGES.c, WORKER_REPORTS.c
 _FIELDS = [each.name for each in fields(Report)]
 _TOTALS = ("completed", "failed", "variants")
-_EVENTS_READ = 100
 
 
 class SqlReportStore:
@@ -56,8 +53,7 @@ class SqlReportStore:
         # Workers recount after one lifetime, so a request waits for a long count only if none runs.
         groups = (await count_backlog(self._db, lifetimes=2)).groups
         failures = [FailureCount(**row) for row in (await scan(_select_failures())).mappings()]
-        times = await scan(select(type_coerce(self._db.current_time(), UtcDateTime()), _last_outcome()))
-        now, last_outcome_at = list(times.one())
+        now = (await scan(select(type_coerce(self._db.current_time(), UtcDateTime())))).scalar_one()
         reports = (await scan(_select_last_reports())).mappings()
         waiting, running, delayed = ([row for row in groups if row.state == state] for state in ("waiting", "running", "delayed"))
         return Figures(
@@ -72,8 +68,6 @@ class SqlReportStore:
             ),
             failures=failures,
             minutes=_minutes(now, (await scan(self._select_minutes())).all(), waiting + delayed),
-            last_claim_at=max((row.latest for row in running), default=None),
-            last_outcome_at=last_outcome_at,
             delayed_since=min((row.first_error_at or row.earliest for row in delayed), default=None),
         )
 
@@ -116,12 +110,3 @@ def _select_failures() -> Select[Any]:
         .group_by(text("1"))
         .order_by(text("jobs DESC, code"))
     )
-
-
-def _last_outcome() -> ColumnElement[datetime]:
-    """Reads the newest events, because no index orders the completed jobs by time."""
-    outcomes = select(EVENTS).where(text("type <> 'image.invalidated'"))
-    newest = outcomes.order_by(EVENTS.c.position.desc(), EVENTS.c.id.desc()).limit(_EVENTS_READ).subquery().c
-    # A gateway completes an upload that needs no processing.
-    attempts = func.coalesce(select(_C.attempts).where(_C.id == newest.row_id).scalar_subquery(), 1)
-    return select(func.max(newest.created_at)).where(newest.type != EventType.IMAGE_DELETED, attempts > 0).scalar_subquery()
