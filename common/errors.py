@@ -363,7 +363,7 @@ class UnreadableMessage(ImageProcessorError):
 class RenderFailed(ImageProcessorError):
     """A picture that couldn't be rendered.
 
-    `mark_id`: the watermark whose file is to blame. `detail` must name it too, because release 0.25.0 looks for it there."""
+    `mark_id`: the watermark whose file is to blame."""
 
     def __init__(self, failure_code: FailureCode, detail: str, mark_id: UUID | None = None) -> None:
         super().__init__(detail)

@@ -1,6 +1,6 @@
 """Says in which ways a worker may depart from a variant's processing, so that the visitor gets a lighter file.
 
-Only the worker sees the pixels. The processing itself stays one that every release can render, so this travels beside it.
+Only the worker sees the pixels. A leeway isn't part of the processing, so it travels beside it.
 """
 
 from enum import CONFORM, Flag

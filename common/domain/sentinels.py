@@ -1,4 +1,4 @@
-"""Values that give a field a second meaning. Stored rows and earlier releases depend on them, so they can't change."""
+"""Values that give a field a second meaning. Stored rows and release 1.19.0 depend on them, so they can't change."""
 
 from datetime import datetime, timedelta
 from uuid import UUID
@@ -12,7 +12,7 @@ _CENTURY = timedelta(days=36_525)
 
 
 def stored_check_time(copy: OriginCopy) -> datetime:
-    """Returns the `copy_checked_at` of a row. For a purge it is a century earlier, so every release finds the copy stale."""
+    """Returns the `copy_checked_at` of a row. For a purge it is a century earlier, so the copy is stale."""
     return copy.purged_at - _CENTURY if copy.purged_at else copy.checked_at
 
 
@@ -25,7 +25,7 @@ def read_copy(validator: str, stored_time: datetime) -> OriginCopy:
 def empty_result_key(image_id: UUID) -> str:
     """Returns the `result_key` of a stand-in, which has no result.
 
-    Constraints and earlier releases need a result in every completed row. No attempt has fence 0, so none uses this key."""
+    Constraints need a result in every completed row. No attempt has fence 0, so none uses this key."""
     return f"{image_id}/0"
 
 
@@ -59,8 +59,7 @@ def is_retried(failure_code: str | None, failure_detail: str | None) -> bool:
 def stored_failure(failure: Failure) -> tuple[FailureCode, str]:
     """Returns the `failure_code` and the `failure_detail` of a row.
 
-    Releases up to 0.21.0 can't read a row with the code `missing-font`. So the row has `limit-exceeded`, and its detail begins
-    with the true code."""
+    For `missing-font`, the row has `limit-exceeded`, and its detail begins with the true code."""
     if failure.code is FailureCode.MISSING_FONT:
         return FailureCode.LIMIT_EXCEEDED, _MISSING_FONT + failure.detail
     return failure.code, failure.detail

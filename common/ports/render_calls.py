@@ -105,7 +105,7 @@ MeasureReply = Measured | Failure
 Any other code means that the file is over a limit, or that this page is damaged."""
 AnyRequest = RenderRequest | MeasureRequest
 AnyReply = RenderedPicture | Measured | Failure
-"""Its `cpu_seconds` say what the call cost. They are None if no render process ran, and from workers up to release 1.9.
+"""Its `cpu_seconds` say what the call cost. They are None if no render process ran.
 A Failure concerns this request alone. If it blames a file, that is the watermark `mark_id`, or else the original."""
 RenderHandler = Callable[[AnyRequest], Awaitable[AnyReply]]
 """Renders a request in a worker. It may wait for a render process, and raises only Unavailable."""

@@ -86,7 +86,7 @@ class Transformer:
         # The result is stored as the original, which the source's `defaults` leave as it is.
         request, original = replace(self._read(path, "picture"), shows_faces=True, replaces_hiding=True), Original.of(image)
         if image.pages and 1 < request.options.page <= image.pages:
-            page = await measure_file(ports, self._limits, file.content, Format.PDF, owner, Account(owner), request.options.page)
+            page = await measure_file(ports, self._limits, file.content, owner, Account(owner), request.options.page)
             original = replace(original, size=(page.width, page.height))
         steps = request.processing(original, tuple([await self._mark(each.path) for each in request.mark_paths]))
         check_models(steps, rules)

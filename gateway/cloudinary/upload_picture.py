@@ -177,7 +177,7 @@ class CloudUploads:
             raise UnsupportedMedia(f"The file is a {kind.noun}, which is not supported in this API. Send a JPEG or PNG.")
         if preset or not self._pictures.source.pdf:
             raise BadRequest(_NOT_UNSIGNED if preset else refusal_for(kind))
-        return await measure_file(self._ports, self._limits, file.content, kind, self._owner, Account(self._owner))
+        return await measure_file(self._ports, self._limits, file.content, self._owner, Account(self._owner))
 
     async def _store_version(
         self, new: Image, file: ReceivedFile, asked: CloudUploadOptions, preset: UploadPreset | None

@@ -13,13 +13,12 @@ from common.domain.image import Upload
 from common.domain.job import VALIDATION, Account
 from common.domain.leeway import Leeway
 from common.domain.processing import Processing, parse
-from common.domain.rendition import Failure, FailureCode
+from common.domain.rendition import Failure
 from common.domain.variant import VariantId
 from common.errors import FileLost, Unavailable
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.render_calls import (
-    MEASURE_SECONDS,
     AnyReply,
     MeasureReply,
     MeasureRequest,
@@ -123,7 +122,7 @@ async def render_on_worker(
                 stand_in=stand_in,
             )
             reply = await ports.renders.call(request)
-            await _charge(call, reply, call.cpu_seconds or (policy.render_seconds if policy else 0))
+            await _charge(call, reply)
             used = stand_in if stand_in and isinstance(reply, RenderedPicture) and reply.edition < call.edition else request
             return Render(reply, made, used.large_key, unpinned)
 
@@ -151,19 +150,13 @@ async def measure_on_worker(
     located = located_original(ports, pdf) if isinstance(pdf, Upload) else nullcontext(pdf)
     async with _in_slot(limits, call), located as original:
         reply = await ports.renders.call(MeasureRequest(account=call.account, original=original, page=page))
-    await _charge(call, reply, MEASURE_SECONDS)
+    await _charge(call, reply)
     return reply
 
 
-async def _charge(call: WorkerCall, reply: AnyReply, limit_seconds: float) -> None:
-    """Pays what a reply has cost. Workers up to release 1.9 only say how long a picture took, or that it met the time limit."""
-    seconds = reply.cpu_seconds
-    if seconds is None and isinstance(reply, RenderedPicture):
-        seconds = reply.seconds
-    elif seconds is None and isinstance(reply, Failure) and reply.code is FailureCode.TIME_LIMIT:
-        seconds = limit_seconds
-    if call.bill and seconds:
-        await call.bill.charge(seconds)
+async def _charge(call: WorkerCall, reply: AnyReply) -> None:
+    if call.bill and reply.cpu_seconds:
+        await call.bill.charge(reply.cpu_seconds)
 
 
 def _stand_in(call: WorkerCall, image: Upload, name: str) -> StandIn | None:

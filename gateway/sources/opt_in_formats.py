@@ -38,7 +38,7 @@ async def measure_for_source(ports: Ports, limits: WorkLimits, source: Source, c
     visitor = Visitor(source, is_signed=not source.public)
     account, bill = visitor.workers_account(source.owner), VisitorBill(ports, visitor, paid=1)
     try:
-        return await measure_file(ports, limits, content, kind, visitor.account, account, bill=bill)
+        return await measure_file(ports, limits, content, visitor.account, account, bill=bill)
     except (UnsupportedMedia, TooLarge):
         await VisitorBill(ports, visitor).charge(UNIT_SECONDS)  # the fetch pays the first unit only if it succeeds
         raise

@@ -79,7 +79,7 @@ async def _measure_for_holder(
     async with limits.changes.slot(sender):
         await ports.tickets.reserve_upload(ticket.id, image_id, filename)
     try:
-        return await measure_file(ports, limits, file.content, kind, sender, Account(sender))
+        return await measure_file(ports, limits, file.content, sender, Account(sender))
     except Unavailable:
         with suppress(Unavailable, TicketExpired):
             async with limits.changes.slot(sender):

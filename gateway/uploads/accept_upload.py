@@ -110,7 +110,7 @@ async def check_upload(
         checked = await limits.in_thread(sender, lambda: measured_format(content) or check(inspect(content, rules.limits)))
     if isinstance(checked, Image):
         return checked
-    found = await (measure(image_id, checked) if measure else measure_file(ports, limits, content, checked, sender, Account(owner)))
+    found = await (measure(image_id, checked) if measure else measure_file(ports, limits, content, sender, Account(owner)))
     return await limits.in_thread(sender, partial(check, Header(kind=checked, size=(found.width, found.height)), found))
 
 

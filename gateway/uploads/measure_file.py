@@ -8,7 +8,6 @@ from common.domain.job import Account
 from common.domain.rendition import Failure, FailureCode
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Format
-from common.formats.unsupported import missing_extra
 from common.ports import Ports
 from common.ports.renderer import Measured
 from common.ports.work_limits import WorkLimits
@@ -22,7 +21,6 @@ async def measure_file(
     ports: Ports,
     limits: WorkLimits,
     content: bytes | Path,
-    kind: Format,
     sender: str,
     account: Account,
     page: int = 1,
@@ -34,9 +32,6 @@ async def measure_file(
     Raises UnsupportedMedia if it is damaged, needs a password or an extra that the worker lacks. Raises TooLarge,
     and Unavailable if no worker replies in time."""
     reply = await measure_on_worker(ports, limits, WorkerCall(sender, account, bill=bill), content, page)
-    # Workers of releases up to 1.5 read every file as a PDF.
-    if kind.needs_extra and (reply.detail.startswith("The PDF") if isinstance(reply, Failure) else reply.pages):
-        raise UnsupportedMedia(missing_extra(kind))
     if isinstance(reply, Failure):
         raise (UnsupportedMedia if reply.code is FailureCode.CORRUPT_IMAGE else TooLarge)(reply.detail)
     return reply

@@ -3,6 +3,7 @@
 import asyncio
 import hashlib
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from datetime import timedelta
 
 from prometheus_client import REGISTRY
@@ -109,3 +110,13 @@ async def labels(world):
 
 async def status(world, url=f"{CAT}?w=32"):
     return (await world.http.get(url)).status_code
+
+
+def report_cost(world, cpu_seconds):
+    """Adds the CPU time to each reply, because a fake renderer has no process that a worker could measure."""
+    call = world.ports.renders.call
+
+    async def metered(request):
+        return replace(await call(request), cpu_seconds=cpu_seconds)
+
+    world.ports.renders.call = metered

@@ -1,4 +1,4 @@
-"""Render calls in Redis, with the commands that the programs' account has in every release. So there are no lists, and no DEL.
+"""Render calls in Redis, with the commands that the programs' account has. So there are no lists, and no DEL.
 
 | key, after `image:calls:` | holds |
 |---|---|

@@ -1,6 +1,6 @@
 """The selection store in Redis. The key `image:handover:KEY` holds the bytes.
 
-It uses only keys and commands that the programs' account has in every release. Each key expires, so a full Redis may evict it.
+It uses only keys and commands that the programs' account has. Each key expires, so a full Redis may evict it.
 """
 
 from common.adapters.memory import SelectionBudget

@@ -1,7 +1,7 @@
 """The status cache in Redis. The key `image:ID` holds the image's version, a space, and the image as JSON.
 
 Releases that run side by side agree on the key and the version, so each replaces the other's older entries. JSON in another
-release's shape counts as a miss. It ends with a line break, without which release 0.19.0 wouldn't read it.
+release's shape counts as a miss.
 """
 
 from uuid import UUID
@@ -43,7 +43,7 @@ class RedisStatusCache:
         return int(version) if version.isdigit() else 0
 
     async def put(self, image: Image) -> None:
-        await self._put([f"image:{image.id}"], [image.version, IMAGE.dump_json(image) + b"\n", CACHED_SECONDS * 1000])
+        await self._put([f"image:{image.id}"], [image.version, IMAGE.dump_json(image), CACHED_SECONDS * 1000])
 
     async def check(self) -> None:
         # A replica, or a server whose memory is full, responds to a ping but can't store anything.

@@ -1,6 +1,6 @@
 """The gateway's side of a render call.
 
-A file that doesn't travel with its request is stored under the key of a direct upload that has no ticket. So every release's sweep
+A file that doesn't travel with its request is stored under the key of a direct upload that has no ticket. So the sweep
 removes what a crash leaves.
 """
 

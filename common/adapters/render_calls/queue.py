@@ -67,7 +67,7 @@ class CallQueue(Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ForEdition:
-    """Replaces a RenderMessage's `large_key` and `leeway` in a worker that has this edition. Releases up to 1.9 ignore it."""
+    """Replaces a RenderMessage's `large_key` and `leeway` in a worker that has this edition."""
 
     edition: int
     large_key: str
@@ -76,9 +76,7 @@ class ForEdition:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RenderMessage:
-    """A RenderRequest as a message. If `original` isn't set, the original's bytes follow the JSON.
-
-    Releases up to 1.0 neither write nor read `leeway`."""
+    """A RenderRequest as a message. If `original` isn't set, the original's bytes follow the JSON."""
 
     account: Account
     original: RawObject | None

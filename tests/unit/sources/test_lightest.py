@@ -3,7 +3,6 @@
 import base64
 import hmac
 import io
-from dataclasses import replace
 from unittest.mock import patch
 
 import pytest
@@ -157,16 +156,3 @@ async def test_making_pictures_again_leaves_half_of_the_budget_to_new_ones():
 
         assert remade == [True] * 5 + [False] * 5
         assert await shown(world) == made(OLD, "resize:32|quality:80")
-
-
-async def test_render_that_takes_longer_than_its_estimate_is_charged():
-    async with watched() as world:
-        world.ports.budgets["shop"], call = WindowRateLimiter(9, 3600), world.ports.renders.call
-
-        async def slow(request):
-            return replace(await call(request), seconds=2.2)
-
-        world.ports.renders.call = slow
-
-        assert await shown(world) == made(OLD, "resize:32|quality:80")
-        assert [(await world.http.get(f"{CAT}?w={width}")).status_code for width in (10, 11)] == [200, 429]

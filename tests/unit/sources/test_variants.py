@@ -29,7 +29,7 @@ from tests.support.fakes import FakeRenderer
 from tests.support.gateway import ALICE, slug, unavailable
 from tests.support.pictures import photo, saved
 from tests.support.polling import eventually
-from tests.support.sources import CAT, DAMAGED, KEY, NEW, OLD, counted, flush, images, made, shown, signed, status
+from tests.support.sources import CAT, DAMAGED, KEY, NEW, OLD, counted, flush, images, made, report_cost, shown, signed, status
 from tests.support.variants import LARGE, another_gateway, objects, small_and_large, watched
 
 URL, MADE = f"{CAT}?w=32", made(OLD, "resize:32|quality:80")
@@ -349,6 +349,7 @@ async def test_unsigned_drawing_gets_little_time_and_pays_for_a_timeout():
         await shown(world, signed("/s/shop/a.svg?w=10&fm=png"))
         world.ports.budgets["shop"] = WindowRateLimiter(5, 10**9)
         refuse(world, FailureCode.TIME_LIMIT)
+        report_cost(world, 2.1)
 
         assert [await status(world, f"/s/shop/a.svg?w={width}&fm=png") for width in (11, 12)] == [409, 429]
         assert [each.cpu_seconds and round(each.cpu_seconds) for each in world.calls] == [None, None, 2]

@@ -7,9 +7,10 @@ import pytest
 
 from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.job import Account
+from common.ports.render_calls import MEASURE_SECONDS
 from tests.support.gateway import ALICE, ORIGINAL, slug
 from tests.support.pdf_sources import LOCKED, MANUAL, PDF, SLOW, office
-from tests.support.sources import CAT, images, made, shown, signed
+from tests.support.sources import CAT, images, made, report_cost, shown, signed
 from tests.support.tickets import send, ticket
 
 
@@ -118,6 +119,7 @@ async def test_refused_files_use_up_a_sources_budget():
     async with office(pdf=True, new_per_minute=24) as world:
         world.ports.budgets["shop"] = WindowRateLimiter(24, 60)
         world.origin.files |= {f"{number}.pdf": SLOW for number in range(6)}
+        report_cost(world, MEASURE_SECONDS)
 
         statuses = [(await world.http.get(f"/s/shop/{number}.pdf")).status_code for number in range(6)]
 

@@ -8,7 +8,7 @@ import pytest
 
 from common.dialects import Original
 from common.domain.processing import parse
-from common.domain.rendition import Failure, FailureCode, Measured
+from common.domain.rendition import Measured
 from common.errors import InvalidProcessing, PictureRefused
 from common.formats import Format, Limits, samples
 from common.formats.check_upload import recognize
@@ -80,15 +80,6 @@ async def test_tickets_and_sources_need_the_opt_in(content, option):
 
         assert [(each.status_code, option in each.text) for each in refused] == [(415, True)] * 2
         assert (await send(world, await ticket(world, **{option: True}), content)).status_code == 202
-
-
-async def test_an_older_worker_leads_to_the_advice_to_install_the_extra():
-    async with cinema() as world:
-        world.reply = Failure(code=FailureCode.CORRUPT_IMAGE, detail="The PDF is damaged or cut off, and can't be opened.")
-
-        response = await world.upload(MP4)
-
-        assert (response.status_code, "the extra `video`" in response.text) == (415, True)
 
 
 @pytest.mark.parametrize(

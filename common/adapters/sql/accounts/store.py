@@ -52,8 +52,6 @@ class SqlAccountStore:
             await connection.execute(new.on_conflict_do_nothing(index_elements=[ERASURES.c.account]))
             await connection.execute(delete(API_KEYS).where(API_KEYS.c.account == account))
             await _narrow_webhooks(connection, account)
-            # Also here, because a worker of 1.9.0 may end the erasure.
-            await self._remember(connection, account)
 
     async def erasures(self) -> dict[str, datetime]:
         return {row["account"]: row["began_at"] for row in await self._db.rows(self._erasures, {})}

@@ -28,7 +28,7 @@ def this_moment(db: Database) -> ColumnElement[datetime]:
 def locking_purge(db: Database) -> Insert:
     """Makes a purge of the path wait until the transaction ends, so that it finds the copy. For PostgreSQL.
 
-    Release 1.0 purges without the key's lock, but every release writes this row first."""
+    A purge doesn't take the key's lock, but it writes this row first."""
     adding = db.insert(PURGES).values(key_digest=OF_PURGE, purged_at=NEVER)
     return adding.on_conflict_do_update(index_elements=[PURGES.c.key_digest], set_={"purged_at": PURGES.c.purged_at})
 
