@@ -10,6 +10,7 @@ from uuid import UUID
 from sqlalchemy import Insert, insert, literal, literal_column, select, text
 from sqlalchemy.ext.asyncio import AsyncConnection
 
+from bench.size.bulk_load import bulk_load
 from common.adapters.sql.images.tables import IMAGES
 from tests.support.pictures import jpeg, photo
 
@@ -17,15 +18,12 @@ OWNER, WIDTH, HEIGHT = "bench", 64, 48
 PICTURE = jpeg(photo(WIDTH, HEIGHT))
 # The jobs become due for another message evenly over this time.
 DUE_WITHIN_SECONDS = 6000
-_INDEXES = {
-    "postgresql": "SELECT indexname, indexdef FROM pg_indexes WHERE tablename = 'images' AND indexname <> 'images_pkey'",
-    "sqlite": "SELECT name, sql FROM sqlite_master WHERE tbl_name = 'images' AND type = 'index' AND sql > ''",
-}
+PAUSE_MS = 50
 
 
 @dataclass(frozen=True)
 class WaitingJobs:
-    """Jobs with the numbers 1 to `count`. The first `resized` shrink their picture, and the others sleep for 50 ms."""
+    """Jobs with the numbers 1 to `count`. The first `resized` shrink their picture, and the others sleep for PAUSE_MS."""
 
     count: int
     resized: int
@@ -35,24 +33,17 @@ class WaitingJobs:
         return UUID(f"{self.id_prefix}{number:012x}")
 
     async def insert(self, database: AsyncConnection) -> None:
-        """Builds the indexes afterwards, which is much quicker. Like `serve`, it gathers no statistics in SQLite."""
-        is_postgres, execute = database.dialect.name == "postgresql", database.exec_driver_sql
-        await execute("SET maintenance_work_mem = '256MB'" if is_postgres else "PRAGMA mmap_size = 2000000000")
-        indexes = [list(row) for row in await execute(_INDEXES[database.dialect.name])]
-        for name, _ in indexes:
-            await execute(f"DROP INDEX {name}")
-        await database.execute(self._inserting(is_postgres=is_postgres))
-        for _, definition in indexes:
-            await execute(definition)
-        await execute("VACUUM ANALYZE images" if is_postgres else "PRAGMA wal_checkpoint(TRUNCATE)")
+        """Fills an empty database. Searches won't find these jobs."""
+        async with bulk_load(database):
+            await database.execute(self.inserting(1, self.count, is_postgres=database.dialect.name == "postgresql"))
 
-    def _inserting(self, *, is_postgres: bool) -> Insert:
+    def inserting(self, first: int, last: int, *, is_postgres: bool) -> Insert:
         same: dict[str, Any] = {"owner": OWNER, "status": "queued", "priority": "normal", "request_id": "bench", "is_legacy": False}
         same |= {"filename": "cat.jpg", "content_type": "image/jpeg", "width": WIDTH, "height": HEIGHT}
         same |= {"size_bytes": len(PICTURE), "sha256": hashlib.sha256(PICTURE).hexdigest()}
         same |= {"fence": 0, "attempts": 0, "outages": 0, "version": 2}
         same |= dict.fromkeys(["created_at", "updated_at", "queued_at"], datetime.now(UTC) - timedelta(hours=3))
-        varying = {"turn": "100 * n", "processing": f"CASE WHEN n <= {self.resized} THEN 'resize:32' ELSE 'pause:50' END"}
+        varying = {"turn": "100 * n", "processing": f"CASE WHEN n <= {self.resized} THEN 'resize:32' ELSE 'pause:{PAUSE_MS}' END"}
         seconds = f"(n * {DUE_WITHIN_SECONDS / self.count})"
         if is_postgres:
             varying["id"] = f"CAST('{self.id_prefix}' || lpad(to_hex(n), 12, '0') AS uuid)"
@@ -60,7 +51,8 @@ class WaitingJobs:
         else:
             varying["id"] = f"printf('{self.id_prefix}%012x', n)"
             varying["due_at"] = f"datetime('now', {seconds} || ' seconds')"
-        numbers = text("(WITH RECURSIVE up(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM up WHERE n < :last) SELECT n FROM up) AS up")
+        up = "WITH RECURSIVE up(n) AS (SELECT CAST(:first AS integer) UNION ALL SELECT n + 1 FROM up WHERE n < :last)"
+        numbers = text(f"({up} SELECT n FROM up) AS up").bindparams(first=first, last=last)  # noqa: S608 - a constant
         columns: list[Any] = [literal(value, IMAGES.c[name].type) for name, value in same.items()]
         columns += map(literal_column, varying.values())
-        return insert(IMAGES).from_select([*same, *varying], select(*columns).select_from(numbers.bindparams(last=self.count)))
+        return insert(IMAGES).from_select([*same, *varying], select(*columns).select_from(numbers))

@@ -1,13 +1,13 @@
 """What a backlog costs each image, and how long other work waits beside it. docs/reference/performance.md has the method."""
 
 import asyncio
+import math
 import statistics
 import tempfile
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 from uuid import UUID
@@ -15,17 +15,19 @@ from uuid import UUID
 import httpx
 from rich.console import Console
 from rich.table import Column, Table
-from sqlalchemy import CursorResult, Executable, select, text, update
+from sqlalchemy import CursorResult, Executable, select, text
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from bench import processes
 from bench.fleet import install_pause_step
 from bench.results import show, write_results
-from bench.running import running, stopped_by_signals
+from bench.running import Running, running, stopped_by_signals
 from bench.server import Figures, one_server, run_command
 from bench.waiting_jobs import OWNER, PICTURE, WaitingJobs
 from common.adapters.sql.connections.engine import open_engine
 from common.adapters.sql.images.tables import IMAGES
+from common.adapters.sql.jobs.backlog import LIFETIME_PER_JOB
+from common.adapters.sql.jobs.tables import BACKLOG_COUNTS
 from common.adapters.sql.schema.migrate import upgrade
 from common.config.settings import Settings
 from common.domain.image import Priority
@@ -38,22 +40,24 @@ from gateway.overview.read_overview import CACHE_SECONDS
 from tests.support.polling import wait_until
 from tests.support.receivers import receiving
 
-SIZES, QUICK_SIZES = [1_000, 100_000, 1_000_000], [1_000]
-WARM_UP_JOBS, TIMEOUT_SECONDS = 30, 120
+SIZES, QUICK_SIZES = [1_000, 1_000_000], [1_000]
+WARM_UP_JOBS, REFILL_JOBS, TIMEOUT_SECONDS = 30, 100, 120
+AN_IMAGE = "an image"
 SETTINGS: dict[str, Any] = {"worker_processes": 1, "webhook_hosts": "localhost"}
 _BACKENDS = text("SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()")
 
 
 @dataclass(frozen=True)
 class Effort:
-    """`measured`: the jobs whose CPU time counts. `stored`: the jobs that have an original. `turns`: for each delay."""
+    """`counts_every`: the workers' MEASURE_INTERVAL_SECONDS. `stored`: the waiting jobs that have an original and a message.
+    `turns`: for each delay."""
 
-    measured: int
+    counts_every: float
     stored: int
     turns: int
 
 
-FULL, QUICK = Effort(500, 1_000, 3), Effort(20, 200, 1)
+FULL, QUICK = Effort(Settings.model_fields["measure_interval_seconds"].default, 1_000, 3), Effort(2, 600, 1)
 
 
 class Observer:
@@ -69,11 +73,8 @@ class Observer:
     def status(self, job_id: UUID) -> str | None:
         return self.execute(select(IMAGES.c.status).where(IMAGES.c.id == job_id)).scalar()
 
-    def wait_for(self, job_id: UUID, status: str | None) -> None:
-        wait_until(lambda: self.status(job_id) == status, f"the job {job_id} to be {status or 'gone'}", TIMEOUT_SECONDS)
-
-    def make_due(self, job_id: UUID, **columns: object) -> None:
-        self.execute(update(IMAGES).where(IMAGES.c.id == job_id).values(due_at=datetime.now(UTC), **columns))
+    def wait_for(self, job_id: UUID, status: str) -> None:
+        wait_until(lambda: self.status(job_id) == status, f"the job {job_id} to be {status}", TIMEOUT_SECONDS)
 
     def insert(self, jobs: WaitingJobs) -> None:
         self._runner.run(jobs.insert(self._connection))
@@ -90,45 +91,101 @@ class Observer:
         return sum(self._cpu_seconds.values())
 
 
+@dataclass
+class Backlog:
+    """A full stack with waiting jobs. `http` has the API key of their account."""
+
+    system: Running
+    database: Observer
+    http: httpx.Client
+    other_key: str
+    jobs: WaitingJobs
+    stored: int
+    replaced: int = 0
+
+    def completed(self) -> int:
+        return int(self.database.execute(text("SELECT count(*) FROM events")).scalar_one())
+
+    def counted_at(self) -> object:
+        return self.database.execute(select(BACKLOG_COUNTS.c.counted_at)).scalar()
+
+    def totals(self) -> tuple[int, float, float]:
+        """Returns the completed images, and the CPU seconds of PostgreSQL and of the worker."""
+        return self.completed(), self.database.postgres_cpu_seconds(), processes.cpu_seconds(self.system.workers[0].pid)
+
+    def refill(self) -> None:
+        """Replaces the completed jobs, so that the backlog keeps its size."""
+        first, last = self.replaced + 1, self.completed()
+        if last >= self.stored + self.replaced:
+            raise RuntimeError("the worker ran out of jobs with an original; measure fewer sizes, or on an idle machine")
+        if last - self.replaced >= REFILL_JOBS:
+            self.database.execute(self.jobs.inserting(self.jobs.count + first, self.jobs.count + last, is_postgres=True))
+            asyncio.run(store_and_publish(self.system.settings, self.jobs, self.stored + first, self.stored + last))
+            self.replaced = last
+
+
 def run(out: Path, sizes: list[int] | None, *, quick: bool) -> None:
     console, effort = Console(width=140), QUICK if quick else FULL
-    found: dict[int, Figures] = {}
-    for count in sizes or (QUICK_SIZES if quick else SIZES):
-        for measure in (_full_stack, _one_server):
-            with stopped_by_signals(), tempfile.TemporaryDirectory(prefix="bench-") as folder:
-                figures = measure(Path(folder), count, effort)
-            console.print(f"{count:,} jobs:", {what: round(value, 2) for what, value in figures.items()})
-            found.setdefault(count, {}).update(figures)
-    _write(console, out, dict(sorted(found.items())))
+    found = _full_stacks(sorted(set(sizes or (QUICK_SIZES if quick else SIZES))), effort)
+    console.print(found)
+    for count, figures in found.items():
+        with stopped_by_signals(), tempfile.TemporaryDirectory(prefix="bench-") as folder:
+            figures.update(_one_server(Path(folder), count, effort))
+    _write(console, out, found)
 
 
 def _write(console: Console, out: Path, found: dict[int, Figures]) -> None:
-    table = Table("waiting jobs", *(Column(f"{count:,}", justify="right") for count in found))
-    for what in next(iter(found.values())):
-        table.add_row(what, *(f"{each[what]:,.1f}" for each in found.values()))
+    smallest, *larger = found
+    titles = [*(f"{count:,}" for count in found), *(f"{count:,} ÷ {smallest:,}" for count in larger)]
+    table = Table("waiting jobs", *(Column(title, justify="right") for title in titles))
+    for what, base in found[smallest].items():
+        # The other rows have too few samples for a ratio.
+        ratios = (f"{found[count][what] / base:.2f}" if what.startswith(AN_IMAGE) else "" for count in larger)
+        table.add_row(what, *(f"{each[what]:,.1f}" for each in found.values()), *ratios)
     show(console, out, "backlog", [table])
     rows = [{"jobs": count, "what": what, "value": value} for count, each in found.items() for what, value in each.items()]
     console.print(f"Written: {write_results(out, 'backlog', rows, x='jobs', y='value', by='what')}")
 
 
-def _full_stack(folder: Path, count: int, effort: Effort) -> Figures:
-    with running(folder, gateways=0, workers=0, api_keys_only=True, **SETTINGS) as system:
-        system.environment |= install_pause_step(folder)
-        jobs, url = WaitingJobs(count, WARM_UP_JOBS + effort.measured), system.environment["POSTGRES_URL"]
+def _full_stacks(sizes: list[int], effort: Effort) -> dict[int, Figures]:
+    """All sizes run at the same time, because a virtual machine's speed drifts."""
+    with ExitStack() as stack:
+        backlogs = [stack.enter_context(_backlog(count, effort)) for count in sizes]
+        uncounted = [_overview_ms(each.database, each.http) for each in backlogs]
+        cached_until = time.monotonic() + CACHE_SECONDS
+        for each in backlogs:
+            each.system.start_worker()
+        found = _cpu_of_an_image(backlogs, effort)
+        time.sleep(max(0, cached_until - time.monotonic()))
+        for each, figures, uncounted_ms in zip(backlogs, found, uncounted, strict=True):
+            each.refill()
+            figures["the overview, PostgreSQL's CPU ms"] = _overview_ms(each.database, each.http)
+            figures["the same before a worker runs"] = uncounted_ms
+            figures.update(_delays(each.database, each.http, each.other_key, each.jobs.job_id(each.stored + each.replaced), effort))
+            each.system.workers[0].stop()
+        return dict(zip(sizes, found, strict=True))
+
+
+@contextmanager
+def _backlog(count: int, effort: Effort) -> Iterator[Backlog]:
+    """No worker runs yet."""
+    settings = SETTINGS | {"measure_interval_seconds": effort.counts_every}
+    with (
+        tempfile.TemporaryDirectory(prefix="bench-") as folder,
+        running(Path(folder), gateways=0, workers=0, api_keys_only=True, **settings) as system,
+    ):
+        system.environment |= install_pause_step(system.folder)
         key, other_key = (
-            run_command(folder, "keys", "add", name, "--role", "admin", environment=system.environment) for name in (OWNER, "other")
+            run_command(system.folder, "keys", "add", name, "--role", "admin", environment=system.environment)
+            for name in (OWNER, "other")
         )
-        with filled(url, jobs) as database:
+        jobs = WaitingJobs(count, 0)
+        with filled(system.environment["POSTGRES_URL"], jobs) as database:
             database.forbid_parallel_queries()
-            asyncio.run(store_and_publish(system.settings, jobs, effort.stored))
-            gateway = system.start_gateway()
-            with httpx.Client(base_url=gateway.url, mounts=DIRECT, headers=bearer(key), timeout=TIMEOUT_SECONDS) as http:
-                uncounted_ms, cached_until = _overview_ms(database, http), time.monotonic() + CACHE_SECONDS
-                found = _cpu_of_an_image(database, jobs, system.start_worker().pid)
-                time.sleep(max(0, cached_until - time.monotonic()))
-                found["the overview, PostgreSQL's CPU ms"] = _overview_ms(database, http)
-                found["the same before a worker runs"] = uncounted_ms
-                return found | _delays(database, http, other_key, jobs, effort)
+            asyncio.run(store_and_publish(system.settings, jobs, 1, effort.stored))
+            url = system.start_gateway().url
+            with httpx.Client(base_url=url, mounts=DIRECT, headers=bearer(key), timeout=TIMEOUT_SECONDS) as http:
+                yield Backlog(system, database, http, other_key, jobs, effort.stored)
 
 
 def _one_server(folder: Path, count: int, effort: Effort) -> Figures:
@@ -144,7 +201,7 @@ def _one_server(folder: Path, count: int, effort: Effort) -> Figures:
         began = time.perf_counter()
         database.wait_for(jobs.job_id(1), "completed")
         found = {"restart to first image, s": server.start["start, s"] + time.perf_counter() - began}
-        found |= _delays(database, server.http, other_key, jobs, effort)
+        found |= _delays(database, server.http, other_key, jobs.job_id(effort.stored), effort)
     return {f"`serve`: {what}": value for what, value in found.items()}
 
 
@@ -167,7 +224,7 @@ def observed(url: str) -> Iterator[Observer]:
             runner.run(engine.dispose())
 
 
-async def store_and_publish(settings: Settings, jobs: WaitingJobs, count: int, picture: bytes = PICTURE) -> None:
+async def store_and_publish(settings: Settings, jobs: WaitingJobs, first: int, last: int, picture: bytes = PICTURE) -> None:
     async with open_ports(settings, for_worker=True) as ports:
 
         async def add(job_id: UUID) -> None:
@@ -175,22 +232,34 @@ async def store_and_publish(settings: Settings, jobs: WaitingJobs, count: int, p
             await ports.queue.publish(JobMessage(job_id=job_id, request_id="bench"), Priority.NORMAL)
 
         await ports.blobs.check()
-        await overlap(add, [jobs.job_id(number) for number in range(1, count + 1)], 16)
+        await overlap(add, [jobs.job_id(number) for number in range(first, last + 1)], 16)
 
 
-def _cpu_of_an_image(database: Observer, jobs: WaitingJobs, worker_pid: int) -> Figures:
-    def totals_after(number: int) -> tuple[int, float, float]:
-        def is_reached() -> bool:
-            database.postgres_cpu_seconds()
-            return database.status(jobs.job_id(number)) == "completed"
+def _cpu_of_an_image(backlogs: list[Backlog], effort: Effort) -> list[Figures]:
+    """Measures for the time between two recounts of the last and largest backlog, and until one of them has ended."""
+    largest = backlogs[-1]
+    intervals = math.ceil((largest.jobs.count * LIFETIME_PER_JOB).total_seconds() / effort.counts_every)
+    for each in backlogs:
+        each.database.wait_for(each.jobs.job_id(WARM_UP_JOBS), "completed")
+    counted_at, starts, began = largest.counted_at(), [each.totals() for each in backlogs], time.monotonic()
+    period = intervals * effort.counts_every
 
-        wait_until(is_reached, f"{number} images", TIMEOUT_SECONDS)
-        images = database.execute(text("SELECT count(*) FROM events")).scalar_one()
-        return images, database.postgres_cpu_seconds(), processes.cpu_seconds(worker_pid)
+    def has_ended() -> bool:
+        time.sleep(0.2)
+        for each in backlogs:
+            each.database.postgres_cpu_seconds()  # it can't be read once a connection is closed
+            each.refill()
+        # A small backlog is counted in every interval, and its count may not be stored.
+        return time.monotonic() - began >= period and (intervals == 1 or largest.counted_at() != counted_at)
 
-    first, last = totals_after(WARM_UP_JOBS), totals_after(jobs.resized)
-    images, postgres, worker = (after - before for before, after in zip(first, last, strict=True))
-    return {"an image, PostgreSQL's CPU ms": 1000 * postgres / images, "an image, the worker's CPU ms": 1000 * worker / images}
+    wait_until(has_ended, "a recount", period + TIMEOUT_SECONDS)
+    seconds, found = time.monotonic() - began, []
+    for each, start in zip(backlogs, starts, strict=True):
+        images, postgres, worker = (after - before for before, after in zip(start, each.totals(), strict=True))
+        parts = {"PostgreSQL's CPU ms": postgres, "the worker's CPU ms": worker, "both": postgres + worker}
+        times = {f"{AN_IMAGE}, {what}": 1000 * used / images for what, used in parts.items()}
+        found.append(times | {"images a second": images / seconds})
+    return found
 
 
 def _overview_ms(database: Observer, http: httpx.Client) -> float:
@@ -199,7 +268,7 @@ def _overview_ms(database: Observer, http: httpx.Client) -> float:
     return 1000 * (database.postgres_cpu_seconds() - before)
 
 
-def _delays(database: Observer, http: httpx.Client, other_key: str, jobs: WaitingJobs, effort: Effort) -> Figures:
+def _delays(database: Observer, http: httpx.Client, other_key: str, last_stored: UUID, effort: Effort) -> Figures:
     """Returns the median time until each kind of work is done. `http` has the API key of the backlog's account."""
     seconds: dict[str, list[float]] = {}
 
@@ -215,7 +284,7 @@ def _delays(database: Observer, http: httpx.Client, other_key: str, jobs: Waitin
 
     with receiving() as (url, received):
         http.post("/api/v1/webhooks", json={"url": url}, headers=bearer(other_key)).raise_for_status()
-        for turn in range(effort.turns):
+        for _ in range(effort.turns):
             received.clear()
             with timed("another account's upload"):
                 upload(headers=bearer(other_key))
@@ -223,13 +292,7 @@ def _delays(database: Observer, http: httpx.Client, other_key: str, jobs: Waitin
                 wait_until(lambda: received, "the webhook", TIMEOUT_SECONDS)
             with timed("an urgent upload"):
                 upload(data={"priority": "high"})
-            with timed("an urgent job's due retry"):
-                database.make_due(job_id := jobs.job_id(effort.stored - turn), priority="high", attempts=1, queued_at=None)
-                database.wait_for(job_id, "completed")
-            with timed("a due deletion"):
-                database.make_due(job_id, deleted=True)
-                database.wait_for(job_id, None)
-    if database.status(jobs.job_id(effort.stored - effort.turns)) != "queued":
+    if database.status(last_stored) != "queued":
         raise RuntimeError(f"the worker ran out of jobs with an original, because these took too long: {seconds}")
     return {what: statistics.median(each) for what, each in seconds.items()}
 

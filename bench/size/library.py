@@ -5,7 +5,6 @@ import statistics
 import tempfile
 import time
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor, wait
 from datetime import timedelta
 from functools import partial
 from pathlib import Path
@@ -30,7 +29,7 @@ from common.ports.blob_store import Bucket
 from common.runtime.connections import DIRECT
 
 # PostgreSQL may change a statement's plan after five runs.
-WARM_UP_TURNS, TURNS = 6, 7
+WARM_UP_TURNS, TURNS = 6, 31
 SETTINGS: dict[str, Any] = {"max_stored_bytes": 10**12, "worker_processes": 1}
 _ADD_USER = ("keys", "add", "user", "--account", OWNER)
 _POSTGRES_BYTES = text("SELECT pg_database_size(current_database())")
@@ -46,8 +45,7 @@ def run(out: Path, sizes: list[int] | None, *, quick: bool) -> None:
             own_database(load(api_keys_only=True)) as postgres,
         ):
             sqlite = f"sqlite:///{folder}/data/images.db"
-            for url in (postgres, sqlite):
-                asyncio.run(fill(url, count))
+            asyncio.run(fill([postgres, sqlite], count))
             found["PostgreSQL"][count] = _migration(postgres, count) | _gateway(Path(folder), postgres)
             found["SQLite"][count] = _migration(sqlite, count) | _one_server(Path(folder))
     _write(out, found)
@@ -66,22 +64,12 @@ def _write(out: Path, found: dict[str, dict[int, Figures]]) -> None:
 
 
 def _migration(url: str, count: int) -> Figures:
-    is_sqlite = url.startswith("sqlite:")
-
-    def bytes_of_an_image() -> float:
-        return int(database.execute(_SQLITE_BYTES if is_sqlite else _POSTGRES_BYTES).scalar_one()) / count
-
-    def cpu_seconds() -> float:
-        return time.process_time() + (0 if is_sqlite else database.postgres_cpu_seconds())
-
-    with observed(url) as database, ThreadPoolExecutor(1) as thread:
-        before, used, began = bytes_of_an_image(), cpu_seconds(), time.perf_counter()
-        upgrading = thread.submit(upgrade, url)
-        while wait([upgrading], 0.2).not_done:
-            cpu_seconds()  # it can't be read once the connections are closed
-        upgrading.result()
-        found = {"the migration, s": time.perf_counter() - began, "the migration, CPU s": cpu_seconds() - used}
-        return found | {"bytes for each image, before": before, "bytes for each image, after": bytes_of_an_image()}
+    began = time.perf_counter()
+    upgrade(url)
+    seconds = time.perf_counter() - began
+    with observed(url) as database:
+        size_bytes = int(database.execute(_SQLITE_BYTES if url.startswith("sqlite:") else _POSTGRES_BYTES).scalar_one())
+    return {"the migration from 1.19.0, s": seconds, "bytes for each image": size_bytes / count}
 
 
 def _gateway(folder: Path, url: str) -> Figures:
@@ -91,11 +79,8 @@ def _gateway(folder: Path, url: str) -> Figures:
         observed(url) as database,
     ):
         user = run_command(folder, *_ADD_USER, environment=system.environment)
-        admin = run_command(folder, "keys", "add", "admin", "--role", "admin", environment=system.environment)
         database.forbid_parallel_queries()
-        with httpx.Client(
-            base_url=system.start_gateway().url, mounts=DIRECT, headers=bearer(admin), timeout=TIMEOUT_SECONDS
-        ) as http:
+        with httpx.Client(base_url=system.start_gateway().url, mounts=DIRECT, timeout=TIMEOUT_SECONDS) as http:
             return _requests(http, user, database.postgres_cpu_seconds)
 
 
@@ -110,13 +95,12 @@ def _one_server(folder: Path) -> Figures:
 
 
 def _requests(http: httpx.Client, user_key: str, cpu_seconds: Callable[[], float]) -> Figures:
-    """`http` has an admin's API key."""
     get, post = (partial(send, headers=bearer(user_key)) for send in (http.get, http.post))
 
-    def search(parameter: str) -> httpx.Response:
-        response = get("/api/v1/images", params={parameter: RARE_WORD}).raise_for_status()
+    def search() -> httpx.Response:
+        response = get("/api/v1/images", params={"q": RARE_WORD}).raise_for_status()
         if not 0 < len(response.json()["items"]) <= RARE_IMAGES + 1:
-            raise RuntimeError(f"the search by {parameter} should find a few images: {response.text[:500]}")
+            raise RuntimeError(f"the search should find a few images: {response.text[:500]}")
         return response
 
     def milliseconds(request: Callable[[], httpx.Response]) -> float:
@@ -126,10 +110,8 @@ def _requests(http: httpx.Client, user_key: str, cpu_seconds: Callable[[], float
 
     requests: dict[str, Callable[[], httpx.Response]] = {
         "`/usage`": lambda: get("/api/v1/usage"),
-        "`/accounts`": lambda: http.get("/api/v1/accounts"),
         "`/tags`": lambda: get("/api/v1/tags"),
-        "a search by `q`": lambda: search("q"),
-        "a search by `name`": lambda: search("name"),
+        "a search": search,
         "failed images": lambda: get("/api/v1/images?status=failed"),
         "the trash": lambda: get("/api/v1/images?trashed=true"),
         "an upload with a quota": lambda: post("/api/v1/images", files={"image": PICTURE}),

@@ -1,58 +1,46 @@
-"""Fills an empty PostgreSQL or SQLite database with one account's library, in the schema of release 1.13.0."""
+"""Fills empty PostgreSQL or SQLite databases with one account's library, in the schema of release 1.19.0."""
+# ruff: noqa: S608 - all SQL is put together from constants
 
+import asyncio
 import time
 
 from alembic import command
-from sqlalchemy import Connection
 
+from bench.size.bulk_load import bulk_load
 from bench.waiting_jobs import HEIGHT, OWNER, PICTURE, WIDTH
 from common.adapters.sql.connections.engine import open_engine
 from common.adapters.sql.schema.migrate import config_for
 
-REVISION = "0037"
+REVISION = "0044"
 # In the names of five images, which are spread over the library.
 RARE_WORD, RARE_IMAGES = "zebra", 5
 COMMON_TAG = "photo"
-_TABLES = "('images', 'image_tags', 'image_folders')"
-# For each index and trigger, the statements that remove it and bring it back. Only constants are written into any statement here.
-# ruff: noqa: S608
-_SLOWING = {
-    "postgresql": f"""
-        SELECT 'DROP INDEX ' || indexname, indexdef FROM pg_indexes WHERE tablename IN {_TABLES} AND indexname !~ '_pkey'
-        UNION ALL SELECT 'ALTER TABLE images DISABLE TRIGGER USER', 'ALTER TABLE images ENABLE TRIGGER USER'
-        UNION ALL SELECT concat('ALTER TABLE ', conrelid::regclass, ' DROP CONSTRAINT ', conname),
-            concat('ALTER TABLE ', conrelid::regclass, ' ADD ', pg_get_constraintdef(oid))
-        FROM pg_constraint WHERE contype = 'p' AND conrelid::regclass::text IN {_TABLES}""",
-    "sqlite": f"""
-        SELECT 'DROP ' || type || ' ' || name, sql FROM sqlite_master
-        WHERE tbl_name IN {_TABLES} AND type <> 'table' AND sql > '' ORDER BY rowid""",
-}
-_TUNING = {
-    "postgresql": ["SET maintenance_work_mem = '512MB'", "SET jit = off"],
-    "sqlite": ["PRAGMA journal_mode = OFF", "PRAGMA synchronous = OFF", "PRAGMA mmap_size = 2000000000"],
-}
+# What the triggers of migrations/versions/0044_search_index.py write for ASCII without an alt text.
+_TEXTS = """INSERT INTO image_texts (image_id, owner, forms)
+    SELECT id, owner, upper(filename || ' ' || coalesce(key, trashed_key) || ' ' || tags || ' ')
+    FROM images WHERE upload_id IS NULL"""
 # What the image with the number `n` has.
 _FOLDER, _OWN_TAG = "'album-' || (1000 + n / 1000) || '/'", "'event-' || (100 + n % 199)"
 _IS_TRASHED, _HAS_FAILED, _HAS_MORE, _HAS_COMMON_TAG = "n % 100 = 51", "n % 1000 = 52", "n % 10 = 5", "n % 10 <> 3"
 
 
-async def fill(url: str, count: int) -> None:
+async def fill(urls: list[str], count: int) -> None:
+    """Fills the databases at the same time."""
+    migrating = asyncio.Lock()  # alembic's state is global
+    await asyncio.gather(*(_fill(url, count, migrating) for url in urls))
+
+
+async def _fill(url: str, count: int, migrating: asyncio.Lock) -> None:
     engine = open_engine(url, 1, 60)
     try:
-        async with engine.connect() as connection:
-            await connection.run_sync(_fill, count)
+        async with engine.connect() as database:
+            async with migrating:
+                await database.run_sync(lambda connection: command.upgrade(config_for(connection), REVISION))
+            async with bulk_load(database):
+                for statement in _inserts(count, is_postgres=database.dialect.name == "postgresql"):
+                    await database.exec_driver_sql(statement)
     finally:
         await engine.dispose()
-
-
-def _fill(database: Connection, count: int) -> None:
-    """Like `serve`, it gathers no statistics in SQLite."""
-    dialect, execute = database.dialect.name, database.exec_driver_sql
-    command.upgrade(config_for(database), REVISION)
-    removing, restoring = zip(*execute(_SLOWING[dialect]), strict=True)
-    for statement in (*_TUNING[dialect], *removing, *_inserts(count, is_postgres=dialect == "postgresql"), *restoring):
-        execute(statement)
-    execute("VACUUM ANALYZE" if dialect == "postgresql" else "PRAGMA journal_mode = WAL").close()
 
 
 def _inserts(count: int, *, is_postgres: bool) -> list[str]:
@@ -73,6 +61,7 @@ def _inserts(count: int, *, is_postgres: bool) -> list[str]:
         numbers,
         insert("images", job | labels),
         insert("images", job | rendition, _HAS_MORE),
+        _TEXTS,
         insert("image_tags", {"owner": f"'{OWNER}'", "tag": _OWN_TAG, "image_id": "id"}),
         insert("image_tags", {"owner": f"'{OWNER}'", "tag": f"'{COMMON_TAG}'", "image_id": "id"}, _HAS_COMMON_TAG),
         *(

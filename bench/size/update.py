@@ -1,4 +1,7 @@
-"""The rate of `renditions update` beside a plain backlog's, and its memory. docs/reference/performance.md has the method."""
+"""The rate of `renditions update` beside a plain backlog's, and its memory.
+
+The results are in colour, so they take longer than the gray ones of bench/distance.py.
+"""
 
 import asyncio
 import hashlib
@@ -21,7 +24,7 @@ from tests.support.pictures import jpeg, photo
 from tests.support.polling import wait_until
 from tests.support.stack import Process
 
-SIZES, QUICK_SIZES = [1_000, 30_000], [1_000]
+SIZES = [1_000]
 PHOTOS, QUICK_PHOTOS = 300, 10
 WIDTH, HEIGHT, OLD, NEW = 1920, 1280, "resize:800", "resize:801"
 TIMEOUT_SECONDS = 900
@@ -29,7 +32,7 @@ _C = IMAGES.c
 
 
 def run(out: Path, sizes: list[int] | None, *, quick: bool) -> None:
-    console, counts = Console(width=140), sorted(sizes or (QUICK_SIZES if quick else SIZES))
+    console, counts = Console(width=140), sorted(sizes or SIZES)
     titles = "images", "plain backlog, a second", "`update`, a second", "ratio", "the command's peak RSS, MB"
     table = Table("services", *(Column(title, justify="right") for title in titles))
     rows: list[dict[str, Any]] = []
@@ -56,7 +59,7 @@ def _measure(system: Running, jobs: WaitingJobs) -> tuple[float, float, float]:
     with filled(system.environment["POSTGRES_URL"], jobs) as database:
         database.execute(update(IMAGES).where(_C.id <= last).values(processing=OLD, **file))
         database.execute(update(IMAGES).where(_C.id > last).values(processing=NEW, **done, **result))
-        asyncio.run(store_and_publish(system.settings, jobs, jobs.resized, picture))
+        asyncio.run(store_and_publish(system.settings, jobs, 1, jobs.resized, picture))
         system.start_worker()
         for number in range(jobs.resized, 0, -1):
             database.wait_for(jobs.job_id(number), "completed")
