@@ -13,6 +13,7 @@ from functools import cache
 from pathlib import Path
 from urllib.parse import urlsplit
 
+import httpx
 import hypothesis
 import pytest
 import structlog
@@ -72,6 +73,21 @@ def shared_routes() -> Iterator[None]:
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(app, "ROUTERS", tuple(map(cache, app.ROUTERS)))
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def shared_authorities():
+    """httpx would read all certificate authorities for each client and each `httpx.get`, which takes longer than most tests."""
+    usual = cache(lambda trust_env, *_: httpx.create_ssl_context(trust_env=trust_env))
+
+    def context(verify, cert, trust_env):
+        if verify is True and not cert:
+            return usual(trust_env, os.environ.get("SSL_CERT_FILE"), os.environ.get("SSL_CERT_DIR"))
+        return httpx.create_ssl_context(verify, cert, trust_env)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("httpx._transports.default.create_ssl_context", context)
         yield
 
 

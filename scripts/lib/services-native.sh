@@ -41,7 +41,8 @@ dead() {
 }
 
 launch_postgres() {
-  local home bin made file
+  local home bin made file fsync=on
+  if [ "$SHIFT" = 0 ]; then fsync=${TEST_FSYNC:-on}; fi
   home=$(pg_home)
   mkdir -p "$home"
   made=$(cat "$home/data/PG_VERSION" 2> /dev/null || true)
@@ -70,7 +71,8 @@ launch_postgres() {
   for file in "$home/data/postmaster.pid" "$home/run/.s.PGSQL.$POSTGRES_PORT.lock"; do
     if dead "$(head -n 1 "$file" 2> /dev/null)"; then rm -f "$file"; fi
   done
-  spawn postgres "$home/data" "${AS_POSTGRES[@]}" "$bin/postgres" -D "$home/data" -c listen_addresses=127.0.0.1 -p "$POSTGRES_PORT" -k "$home/run"
+  spawn postgres "$home/data" "${AS_POSTGRES[@]}" "$bin/postgres" -D "$home/data" -c listen_addresses=127.0.0.1 -p "$POSTGRES_PORT" -k "$home/run" \
+    -c "fsync=$fsync"
 }
 
 ready_postgres() {

@@ -7,6 +7,7 @@ import pytest
 
 from common.domain.ids import uuid7
 from tests.support.commands import run_command
+from tests.support.forked import ForkedStack
 from tests.support.pictures import photo_jpeg
 from tests.support.stack import Stack, free_port
 
@@ -22,7 +23,7 @@ def sweep(*arguments: str, **environment: str) -> tuple[int, list[str], str]:
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
-    stack = Stack(tmp_path_factory.mktemp("swept"), {}, None)
+    stack = ForkedStack(tmp_path_factory.mktemp("swept"), {}, None)
     try:
         stack.start()
         yield stack
