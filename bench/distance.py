@@ -14,7 +14,7 @@ from rich.progress import track
 from rich.table import Column, Table
 
 from bench import installed, processes
-from bench.results import median_ratio, show, write_results
+from bench.results import show, write_results
 from bench.running import running
 from bench.services import FAR_MS, NEAR_MS
 from bench.systems import Clients, OurSystem, System, celery
@@ -89,9 +89,9 @@ def _row(case: Case, system: System, rates: dict[Case, list[float]]) -> dict[str
         "contender": contender,
         "services": distance,
         "render_processes": render_processes,
-        "images_per_second": statistics.median(rates[case]),
+        "images_per_second": statistics.fmean(rates[case]),
         "images_per_second_by_turn": rates[case],
-        "to_near": median_ratio(rates[case], rates[contender, "near", 1]),
+        "to_near": sum(rates[case]) / sum(rates[contender, "near", 1]),
         "rss_mb": processes.rss_bytes(*system.pids()) / 1e6,
         "pss_mb": processes.pss_bytes(*system.pids()) / 1e6,
     }

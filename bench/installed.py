@@ -65,7 +65,7 @@ PLOT_BYTES = replace(PLOT, command=[_python("plot"), str(HERE / "plot_bytes.py")
 CELERY = Peer(
     "celery",
     [_python("celery")],
-    _environment_with("celery", "celery[redis]", "fastapi", "uvicorn[standard]", "python-multipart", "minio", "pillow"),
+    _environment_with("celery", "celery[redis]", "hiredis", "fastapi", "uvicorn[standard]", "python-multipart", "minio", "pillow"),
     {},
 )
 # A server that makes pictures by URL, which bench/peer_servers.py runs.

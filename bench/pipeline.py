@@ -11,6 +11,7 @@ that images per second are of this machine with its clients; their CPU time is n
 
 import asyncio
 import io
+import math
 import statistics
 import tempfile
 import time
@@ -25,9 +26,9 @@ from rich.progress import track
 from rich.table import Column, Table
 
 from bench import installed, processes
-from bench.results import median_ratio, show, write_results
+from bench.results import show, write_results
 from bench.services import server_processes
-from bench.systems import MANY_ACCOUNTS, Clients, System, celery, ours
+from bench.systems import MANY_ACCOUNTS, WAITING, Clients, System, celery, ours
 from bench.weight import score_against
 from common.config.settings import load
 from tests.support.pictures import jpeg, photo
@@ -42,11 +43,12 @@ LABELS = {SMALL: "640 × 480", "1920x1280": "1920 × 1280", "12mp": "12 megapixe
 class Effort:
     rounds: int
     turn_seconds: float
+    warm_up_seconds: float
     idle_seconds: float
 
 
-# Many short turns, because a virtual machine's speed changes from second to second.
-FULL, QUICK = Effort(7, 1, 0.5), Effort(1, 0.5, 0.5)
+# Many turns, because a virtual machine's speed changes from second to second.
+FULL, QUICK = Effort(16, 2, 6, 0.25), Effort(1, 0.5, 0.5, 0.25)
 
 
 @dataclass(frozen=True)
@@ -66,7 +68,7 @@ class Measured:
     idle_seconds: list[float] = field(default_factory=list)
 
     def cpu_ms(self, idle: dict[str, float], *names: str) -> float:
-        return statistics.median(self.cpu_ms_by_turn(idle, *names))
+        return statistics.fmean(self.cpu_ms_by_turn(idle, *names))
 
     def cpu_ms_by_turn(self, idle: dict[str, float], *names: str) -> list[float]:
         """An image. `idle`: CPU seconds a second, by service."""
@@ -79,7 +81,7 @@ class Measured:
 
     @property
     def rate(self) -> float:
-        return statistics.median(turn.images / turn.seconds for turn in self.turns)
+        return statistics.fmean(turn.images / turn.seconds for turn in self.turns)
 
 
 def run(out: Path, *, quick: bool, rounds: int | None) -> None:
@@ -106,17 +108,28 @@ def run(out: Path, *, quick: bool, rounds: int | None) -> None:
 def _compare_with_celery(
     console: Console, out: Path, found: dict[tuple[str, str], Measured], idle: dict[str, float], scores: list[Table | str]
 ) -> None:
-    columns = (Column(title, justify="right") for title in ("Celery", "ours", "ours ÷ Celery"))
+    columns = (Column(title, justify="right") for title in ("Celery", "ours", "ours ÷ Celery", "±"))
     table, rows = Table("", *columns, title="CPU ms for an upload, in all processes and services", title_justify="left"), []
     for (contender, picture), measured in found.items():
-        if contender in ("ours", MANY_ACCOUNTS):
+        if contender != "celery":
             own, theirs = (each.cpu_ms_by_turn(idle, *PROCESSES) for each in (measured, found["celery", picture]))
-            ratio = median_ratio(own, theirs)
-            times = (f"{statistics.median(each):.1f}" for each in (theirs, own))
-            table.add_row(LABELS[picture] + contender.removeprefix("ours"), *times, f"{ratio:.2f}")
-            rows.append({"picture": picture, "contender": contender, "to_celery": ratio})
+            ratio, margin = ratio_with_margin(own, theirs)
+            times = (f"{statistics.fmean(each):.1f}" for each in (theirs, own))
+            table.add_row(
+                LABELS[picture] + contender.removeprefix("ours"), *times, f"{ratio:.2f}", f"{margin:.2f}" if margin else "-"
+            )
+            rows.append({"picture": picture, "contender": contender, "to_celery": ratio, "margin": margin})
     show(console, out, "celery", [table, *scores])
     console.print(f"Written: {write_results(out, 'celery', rows, x='picture', y='to_celery', by='contender')}")
+
+
+def ratio_with_margin(values: list[float], bases: list[float]) -> tuple[float, float | None]:
+    """Returns the quotient of the means, and twice its standard error. A round's two turns are a pair, so drift cancels out."""
+    ratio = sum(values) / sum(bases)
+    if len(values) == 1:
+        return ratio, None
+    spread = statistics.stdev(value - ratio * base for value, base in zip(values, bases, strict=True))
+    return ratio, 2 * spread / math.sqrt(len(values)) / statistics.fmean(bases)
 
 
 def _compare_results(systems: dict[str, System], pictures: dict[str, bytes]) -> Table | str:
@@ -148,17 +161,20 @@ def _take_turns(
     console: Console, systems: dict[str, System], pictures: dict[str, bytes], effort: Effort
 ) -> tuple[dict[tuple[str, str], Measured], dict[str, float]]:
     """Returns the measurements, and what the services use when idle, in CPU seconds a second."""
-    # What many accounts add hardly depends on the picture, so they get only the one where it shows most.
-    cases = [
-        (contender, picture) for picture in pictures for contender in systems if picture == SMALL or contender != MANY_ACCOUNTS
-    ]
-    found, idle = {case: Measured() for case in cases}, []
-    for contender, picture in cases:  # loads programs, makes connections and fills caches
-        asyncio.run(_measure(systems[contender], pictures[picture], effort, Measured()))
-    for _ in track(range(effort.rounds), "CPU time", console=console):
-        idle.append(_idle_cpu(effort.idle_seconds))
-        for (contender, picture), measured in found.items():
-            asyncio.run(_measure(systems[contender], pictures[picture], effort, measured))
+    found, idle = {}, []
+    for name, picture in pictures.items():
+        # What accounts and waiting change hardly depends on the picture, so they get only the one where it shows most.
+        contenders = [each for each in systems if name == SMALL or each not in (MANY_ACCOUNTS, WAITING)]
+        for contender in contenders:  # loads programs, makes connections and fills caches
+            asyncio.run(_turn(systems[contender], picture, effort.warm_up_seconds if name == SMALL else effort.turn_seconds))
+            found[contender, name] = Measured()
+        for _ in track(range(effort.rounds), LABELS[name], console=console):
+            idle.append(_idle_cpu(effort.idle_seconds))
+            for contender in contenders:
+                if contender == MANY_ACCOUNTS:  # its render processes have released their memory during the others' turns
+                    asyncio.run(_turn(systems[contender], picture, effort.turn_seconds / 2))
+                found[contender, name].turns.append(asyncio.run(_turn(systems[contender], picture, effort.turn_seconds)))
+            contenders.reverse()  # so that none gains from its place
     for (contender, picture), measured in track(found.items(), "time to completed", console=console):
         asyncio.run(_time(systems[contender], pictures[picture], effort, measured))
     return found, {name: statistics.median(sample[name] for sample in idle) for name in idle[0]}
@@ -173,16 +189,14 @@ def _idle_cpu(seconds: float) -> dict[str, float]:
     return {name: (after[name] - before[name]) / passed for name in servers}
 
 
-async def _measure(system: System, picture: bytes, effort: Effort, measured: Measured) -> None:
+async def _turn(system: System, picture: bytes, seconds: float) -> Turn:
     async with system.clients() as clients:
         # The change from the turn before, such as a new render process, doesn't count.
         await _one(clients, picture)
         before, began = system.cpu_seconds(), time.monotonic()
-        images = sum(
-            await asyncio.gather(*(_one_after_another(clients, picture, began + effort.turn_seconds) for _ in range(IN_FLIGHT)))
-        )
+        images = sum(await asyncio.gather(*(_one_after_another(clients, picture, began + seconds) for _ in range(IN_FLIGHT))))
         passed, after = time.monotonic() - began, system.cpu_seconds()
-    measured.turns.append(Turn({name: after[name] - before[name] for name in PROCESSES}, passed, images))
+    return Turn({name: after[name] - before[name] for name in PROCESSES}, passed, images)
 
 
 async def _one_after_another(clients: Clients, picture: bytes, until: float) -> int:

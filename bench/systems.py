@@ -2,7 +2,7 @@
 
 Both have a gateway and a worker, on names of their own on the same services. So that nobody's way of
 waiting is measured, clients of both learn that an image is final from what its worker publishes in Redis, where it does that
-anyway; then they ask the gateway for its state, once.
+anyway; then they ask the gateway for its state, once. That is left out if the upload's response already has the final state.
 """
 
 import asyncio
@@ -32,6 +32,7 @@ from tests.support.stack import Process, free_port
 
 WAIT_SECONDS = 30
 MANY_ACCOUNTS = f"ours, {ACCOUNTS} accounts"
+WAITING = "ours, with Prefer: wait"
 Headers = dict[str, str]
 
 
@@ -61,6 +62,7 @@ class Clients:
         self._http = http
         self._accounts = accounts
         self._owners: dict[str, Headers] = {}
+        self._done_at_once: set[str] = set()
         self._finals: dict[str, asyncio.Future[None]] = {}
 
     async def upload(self, picture: bytes) -> str:
@@ -68,7 +70,10 @@ class Clients:
         account, form = next(self._accounts), aiohttp.FormData()
         form.add_field("image", picture, filename="photo.jpg", content_type="image/jpeg")
         response = await self._http.post(self._api.upload, headers=account, data=form)
-        image_id = str((await response.json())["id"])
+        image = await response.json()
+        image_id = str(image["id"])
+        if image.get("status") == self._api.done:
+            self._done_at_once.add(image_id)
         self._owners[image_id] = account
         return image_id
 
@@ -77,6 +82,8 @@ class Clients:
         async with asyncio.timeout(WAIT_SECONDS):
             await self._final(image_id)
         del self._finals[image_id]
+        if image_id in self._done_at_once:
+            return
         response = await self._http.get(self._api.state.format(image_id), headers=self._owners.pop(image_id))
         state = (await response.json())["status"]
         if state != self._api.done:
@@ -160,15 +167,18 @@ class OurSystem:
 
 @contextmanager
 def ours(folder: Path, workers: int) -> Iterator[dict[str, System]]:
-    """Yields one system, used in two ways."""
+    """Many accounts get a system of their own, because their idle render processes would cost the one account's turns."""
     settings = load()
+    (folder / "many").mkdir()
     with (
         own_accounts(settings, ACCOUNTS) as (realm, accounts),
         running(folder, workers=workers, worker_processes=1, keycloak_realm=realm) as system,
+        running(folder / "many", workers=workers, worker_processes=1, keycloak_realm=realm) as shared,
     ):
         yield {
             "ours": OurSystem(system, repeat(accounts[0])),
-            MANY_ACCOUNTS: OurSystem(system, by_zipf(accounts)),
+            MANY_ACCOUNTS: OurSystem(shared, by_zipf(accounts)),
+            WAITING: OurSystem(system, repeat(accounts[0] | {"Prefer": f"wait={WAIT_SECONDS}"})),
         }
 
 

@@ -40,7 +40,7 @@ SUBJECTS = {Subject.BACKLOG: backlog.run, Subject.LIBRARY: library.run, Subject.
 def pipeline(
     only: Annotated[PipelinePart | None, typer.Option(help="measure only this")] = None,
     turns: Annotated[
-        int | None, typer.Option(metavar="N", min=1, help="turns for each row; default 7 for cpu, 3 for distance")
+        int | None, typer.Option(metavar="N", min=1, help="turns for each row; default 16 for cpu, 3 for distance")
     ] = None,
     quick: Annotated[bool, typer.Option("--quick", help="one picture, one turn each: whether it works, not how fast")] = False,
     out: Out = Path("bench-results"),
