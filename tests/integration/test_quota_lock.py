@@ -140,3 +140,17 @@ async def test_racing_gateways_fill_the_quota_exactly(url, sqlite_url, way, tmp_
             added = await asyncio.gather(*(add(each, kinds.choice([*ROUND_TRIPS, "rendition"]), quota) for each in stores * 2))
 
             assert (added.count(None), (await stores[0].usage("alice")).stored_bytes) == (4, quota)
+
+
+async def test_uploads_behind_the_locks_of_a_silent_gateway_leave_connections_for_others(url):
+    async with opened(url, 4, 60) as store, transaction(url) as silent:
+        await silent.execute(f"{LOCK}; {LOCK.replace('alice', 'bob')}")
+        adding = asyncio.gather(*(store.add(image(owner=owner), HOUR, None, 10**9) for owner in ["alice", "bob"] * 4))
+        await poll(url, WAITING.replace("count(*)", "least(count(*), 2)"), 2)
+        try:
+            async with asyncio.timeout(20):
+                await store.add(image(owner="carol"), HOUR, None, 10**9)
+        finally:
+            await silent.execute("COMMIT")
+
+        assert len(await adding) == 8

@@ -29,16 +29,16 @@ class OwnerLimiter:
         # SQLite has one writer at a time.
         self._max_concurrent = max(1, database.pool_size // 2) if database.is_postgres else 1
         self._time_limit_seconds = database.time_limit_seconds
-        self._semaphores: WeakValueDictionary[tuple[str, bool, int], asyncio.Semaphore] = WeakValueDictionary()
+        self._semaphores: WeakValueDictionary[tuple[str, bool], asyncio.Semaphore] = WeakValueDictionary()
         self._failing: WeakSet[asyncio.Semaphore] = WeakSet()
 
     @asynccontextmanager
-    async def slot(self, owner: str, max_stored_bytes: int | None = None, *, for_copy: bool = False) -> AsyncIterator[None]:
+    async def slot(self, owner: str, max_stored_bytes: int | None, *, for_copy: bool = False) -> AsyncIterator[None]:
         """Lets an owner add a few rows at once, so that connections are left for others. A source's copies have their own limit.
 
-        Callers of `check_quota` pass `max_stored_bytes`. They go one at a time, because more would only wait for its lock."""
+        Under a quota they go one at a time. If a silent machine holds its lock, more would fill the pool while they wait."""
         at_once = 1 if max_stored_bytes is not None else self._max_concurrent
-        semaphore = self._semaphores.setdefault((owner, for_copy, at_once), asyncio.Semaphore(at_once))
+        semaphore = self._semaphores.setdefault((owner, for_copy), asyncio.Semaphore(at_once))
         deadline = time.monotonic() + self._time_limit_seconds
         async with semaphore:
             # Otherwise each call would wait for the timeouts of all before it. A database that is only slow refuses nobody.
