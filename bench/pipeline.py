@@ -175,8 +175,8 @@ def _take_turns(
                     asyncio.run(_turn(systems[contender], picture, effort.turn_seconds / 2))
                 found[contender, name].turns.append(asyncio.run(_turn(systems[contender], picture, effort.turn_seconds)))
             contenders.reverse()  # so that none gains from its place
-    for (contender, picture), measured in track(found.items(), "time to completed", console=console):
-        asyncio.run(_time(systems[contender], pictures[picture], effort, measured))
+    for (contender, name), measured in track(found.items(), "time to completed", console=console):
+        asyncio.run(_time(systems[contender], pictures[name], effort, measured))
     return found, {name: statistics.median(sample[name] for sample in idle) for name in idle[0]}
 
 
