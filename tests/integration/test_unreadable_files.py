@@ -20,6 +20,7 @@ from gateway.images.remake_rendition import repair_result
 from tests.contract.scripted_s3 import store_at
 from tests.support.garage import ACCESS_KEY, SECRET_KEY, running_garage
 from tests.support.links import signed
+from tests.support.polling import wait_until
 from tests.support.remaking_gateway import served_library, with_worker
 from tests.support.rotting import rotting_minio
 
@@ -171,7 +172,8 @@ async def test_truncated_block_of_garage(tmp_path):
         try:
             await store.put(Bucket.RAW, "cut", LARGE[:100_000], "image/jpeg")
             (block,) = tmp_path.glob("data/*/*/*")
-            block.write_bytes(block.read_bytes()[:10])
+            # Garage may respond before it has filled the file.
+            block.write_bytes(wait_until(block.read_bytes, "the block's bytes", 30)[:10])
             for read in (partial(store.read, Bucket.RAW, "cut", 100_000), partial(store.head, Bucket.RAW, "cut", 1)):
                 with pytest.raises(Unreadable):
                     await read_object(store, Bucket.RAW, read)

@@ -144,6 +144,10 @@ class Proxy:
 
     async def _close(self) -> None:
         if self._server is not None:
+            # asyncio leaks a connection that it accepts just before the close. Three iterations bring one to `_accept`.
+            self._loop.remove_reader(self._server.sockets[0].fileno())
+            for _ in range(3):
+                await asyncio.sleep(0)
             self._server.close()
         await self._reset()
 
