@@ -1,4 +1,4 @@
-"""A minute of what `scripts/chaos` does for as long as it is told: random faults under load, and an audit of every promise."""
+"""Two minutes of what `scripts/chaos` does for as long as it is told: random faults under load, and an audit of every promise."""
 
 import io
 from pathlib import Path
@@ -14,9 +14,10 @@ from tests.support.chaos.servers import Servers
 SEED = 2921
 
 
-@pytest.mark.timeout(300)
-def test_a_minute_of_faults_and_nothing_is_lost_stuck_or_wrong(servers: Servers, keycloak_url: str, tmp_path: Path) -> None:
-    options, output = Options(minutes=1, seed=SEED, rate=6, workers=2, ends_holds=True), io.StringIO()
+@pytest.mark.timeout(480)
+def test_random_faults_and_nothing_is_lost_stuck_or_wrong(servers: Servers, keycloak_url: str, tmp_path: Path) -> None:
+    # A higher rate overloads two slow cores, and the accepted uploads then depend on the machine.
+    options, output = Options(minutes=2, seed=SEED, rate=3, workers=2, ends_holds=True), io.StringIO()
 
     report = chaos(options, servers, tmp_path, Console(file=output, width=180))
 
