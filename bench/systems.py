@@ -167,7 +167,9 @@ class OurSystem:
 
 @contextmanager
 def ours(folder: Path, workers: int) -> Iterator[dict[str, System]]:
-    """Many accounts get a system of their own, because their idle render processes would cost the one account's turns."""
+    """Yields our contenders by name.
+
+    Many accounts get a system of their own, because their idle render processes would cost the one account's turns."""
     settings = load()
     (folder / "many").mkdir()
     with (

@@ -49,7 +49,9 @@ _BACKENDS = text("SELECT pid FROM pg_stat_activity WHERE datname = current_datab
 
 @dataclass(frozen=True)
 class Effort:
-    """`counts_every`: the workers' MEASURE_INTERVAL_SECONDS. `stored`: the waiting jobs that have an original and a message.
+    """How thorough a run is.
+
+    `counts_every`: the workers' MEASURE_INTERVAL_SECONDS. `stored`: the waiting jobs that have an original and a message.
     `turns`: for each delay."""
 
     counts_every: float
@@ -148,7 +150,7 @@ def _write(console: Console, out: Path, found: dict[int, Figures]) -> None:
 
 
 def _full_stacks(sizes: list[int], effort: Effort) -> dict[int, Figures]:
-    """All sizes run at the same time, because a virtual machine's speed drifts."""
+    """Measures each size on a stack of its own. They run at the same time, because a virtual machine's speed drifts."""
     with ExitStack() as stack:
         backlogs = [stack.enter_context(_backlog(count, effort)) for count in sizes]
         uncounted = [_overview_ms(each.database, each.http) for each in backlogs]
@@ -168,7 +170,7 @@ def _full_stacks(sizes: list[int], effort: Effort) -> dict[int, Figures]:
 
 @contextmanager
 def _backlog(count: int, effort: Effort) -> Iterator[Backlog]:
-    """No worker runs yet."""
+    """Starts a gateway on a database with so many waiting jobs. No worker runs yet."""
     settings = SETTINGS | {"measure_interval_seconds": effort.counts_every}
     with (
         tempfile.TemporaryDirectory(prefix="bench-") as folder,
