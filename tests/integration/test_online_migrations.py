@@ -116,6 +116,14 @@ async def test_an_index_build_says_whom_it_waits_for_and_blocks_no_write(url, lo
         await execute(url, "SET lock_timeout = '20s'; UPDATE images SET version = version + 1")
 
 
+async def test_dropping_an_index_says_whom_it_waits_for(url, logs, monkeypatch):
+    monkeypatch.setattr(migration_sessions, "PROGRESS_SECONDS", 0.05)
+    await upgrade_to(url, "0045")
+
+    async with migrating_beside(url, "LOCK images IN ACCESS SHARE MODE") as dump:
+        assert (await logged(logs, "migration is dropping an index"))["waiting_for_session"] == dump.get_server_pid()
+
+
 async def test_an_invalid_index_is_built_again(url):
     async with transaction(url) as old_snapshot:
         await old_snapshot.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SELECT 1")

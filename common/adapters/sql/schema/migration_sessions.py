@@ -26,6 +26,10 @@ _INDEX_BUILDS = text("""
            NULLIF(current_locker_pid, 0) AS waiting_for_session
     FROM pg_stat_progress_create_index WHERE datname = current_database()
 """)
+_BLOCKERS_OF_DROPS = text("""
+    SELECT unnest(pg_blocking_pids(pid)) FROM pg_stat_activity
+    WHERE datname = current_database() AND query ~ '^\\s*DROP INDEX CONCURRENTLY'
+""")
 
 
 @asynccontextmanager
@@ -58,7 +62,7 @@ async def remove_timeouts(connection: AsyncConnection) -> None:
 
 @asynccontextmanager
 async def logging_progress(engine: AsyncEngine) -> AsyncIterator[None]:
-    """Logs every few seconds how far an index build has come, and which session it waits for."""
+    """Logs every few seconds how far an index build has come, and which session a build or a drop waits for."""
 
     async def watch() -> None:
         while True:
@@ -67,6 +71,8 @@ async def logging_progress(engine: AsyncEngine) -> AsyncIterator[None]:
                 async with connected(engine, _REPORT_TIMEOUT_SECONDS) as connection:
                     for build in (await connection.execute(_INDEX_BUILDS)).mappings():
                         log.info("migration is building an index", **{k: v for k, v in build.items() if v is not None})
+                    for session in await connection.scalars(_BLOCKERS_OF_DROPS):
+                        log.info("migration is dropping an index", waiting_for_session=session)
 
     watching = asyncio.create_task(watch())
     try:
