@@ -2,6 +2,7 @@
 
 import asyncio
 import socket
+import sys
 from contextlib import AsyncExitStack, asynccontextmanager
 from datetime import timedelta
 from functools import partial
@@ -22,6 +23,7 @@ from tests.support.chaos.proxy import Proxy
 from tests.support.databases import execute, opened, patient
 from tests.support.deliveries import until
 from tests.support.polling import eventually
+from tests.support.silent_addresses import drop_incoming_packets
 
 HOUR = timedelta(hours=1)
 SQL = "common.adapters.sql"
@@ -116,6 +118,34 @@ async def test_keepalive_is_the_default(database, query, is_on):
     async with opened(database + query) as store, store.connected() as connection:
         used = socket_of((await connection.get_raw_connection()).driver_connection)
         assert bool(used.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)) is is_on
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs a socket filter")
+@pytest.mark.parametrize("last", ["SELECT", "SELECT pg_sleep(0.5)"], ids=["idle", "response on its way"])
+async def test_the_server_releases_the_locks_of_a_lost_machine(database, monkeypatch, last):
+    monkeypatch.setattr(f"{SQL}.connections.postgres_connections.PROBE_SECONDS", 1)
+    async with opened(f"{database}?keepalives=0", 1, 120) as store, store.connected() as connection:
+        driver = (await connection.get_raw_connection()).driver_connection
+        if await driver.fetchval("SELECT inet_client_port()") != socket_of(driver).getsockname()[1]:
+            pytest.skip("a proxy, such as Docker's, would answer the server's probes")
+        await driver.execute("BEGIN; SELECT pg_advisory_xact_lock(1)")
+        running = asyncio.ensure_future(driver.execute(last))
+        await asyncio.sleep(0.3)
+
+        drop_incoming_packets(socket_of(driver))
+
+        try:
+            await execute(database, "SET lock_timeout = '30s'; SELECT pg_advisory_xact_lock(1)")
+        finally:
+            driver.terminate()
+            await asyncio.gather(running, return_exceptions=True)
+            await connection.invalidate()
+
+
+async def test_the_server_keeps_keepalives_that_somebody_has_chosen(database):
+    chosen = select(func.current_setting("tcp_keepalives_idle"), func.current_setting("tcp_user_timeout"))
+    async with opened(f"{database}?tcp_keepalives_idle=300") as store:
+        assert (await store.database.execute(chosen)).one() == ("300", "0")
 
 
 async def sessions_of(store, calls, seconds):

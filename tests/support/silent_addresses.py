@@ -1,6 +1,8 @@
 """A machine that is switched off, and a name with several addresses, both on loopback."""
 
+import ctypes
 import socket
+import struct
 from contextlib import contextmanager
 
 from common.adapters import addresses
@@ -11,6 +13,13 @@ def silent_address(ip="127.0.0.1", port=0):
     """Yields the port of a listener whose backlog is full, so that Linux ignores attempts to connect."""
     with socket.create_server((ip, port), backlog=0) as listener, socket.create_connection(listener.getsockname()):
         yield listener.getsockname()[1]
+
+
+def drop_incoming_packets(connected):
+    """Unlike a silent proxy, the socket then acknowledges nothing. Source: socket(7) of Linux."""
+    so_attach_filter, bpf_ret = 26, 6
+    keep_nothing = ctypes.create_string_buffer(struct.pack("HBBI", bpf_ret, 0, 0, 0))
+    connected.setsockopt(socket.SOL_SOCKET, so_attach_filter, struct.pack("HP", 1, ctypes.addressof(keep_nothing)))
 
 
 def give_addresses(monkeypatch, name, *ips):

@@ -19,7 +19,14 @@ from common.observability.telemetry import log
 # A connection keeps its plans. One that was made while a table was small would go on reading all of it, however fast it grows.
 # Statements that have no index now seem costly, and must not be compiled for that.
 # A pooler invents the process id that it tells its client. Behind one, this sets nothing and returns no row.
-PLANNING = "SELECT set_config('enable_seqscan', 'off', false), set_config('jit', 'off', false) WHERE pg_backend_pid() = {:d}"
+PLANNING = "SELECT set_config('enable_seqscan', 'off', false), set_config('jit', 'off', false) WHERE pg_backend_pid() = {pid:d}"
+# By default, the server notices a lost machine after two hours, and keeps its locks until then. An operator's own choice stays.
+# Probes find an idle connection. The timeout is for one whose last response is never acknowledged.
+_KEEPALIVES = """
+    SELECT set_config('tcp_keepalives_idle', '{probe:d}s', false), set_config('tcp_keepalives_interval', '{probe:d}s', false),
+           set_config('tcp_user_timeout', '{lost:d}s', false)
+    WHERE pg_backend_pid() = {pid:d} AND current_setting('tcp_keepalives_idle') = '7200'"""
+PROBE_SECONDS = 5
 
 
 class _PoolerFound(Exception):
@@ -49,8 +56,9 @@ class Connector:
 
     async def _open_for_preparing(self) -> Any:
         connection = await self._open()
+        settings = f"{_KEEPALIVES}; {PLANNING}".format(pid=connection.get_server_pid(), probe=PROBE_SECONDS, lost=4 * PROBE_SECONDS)
         try:
-            is_direct = await connection.execute(PLANNING.format(connection.get_server_pid())) == "SELECT 1"
+            is_direct = await connection.execute(settings) == "SELECT 1"
         except BaseException:
             connection.terminate()
             raise
