@@ -77,7 +77,9 @@ def run(name: str, settings: "Settings", program: Callable[[asyncio.Event], Awai
     try:
         with scratch_folder(), exporting(settings.otel_exporter_otlp_endpoint, name):
             uvloop.run(until_signal())
-    except* FORESEEN as group:
+    except ExceptionGroup as group:  # before Python 3.11.4, `except*` would put the error into a group again
+        if group.split(FORESEEN)[1] is not None:
+            raise
         error: BaseException = group
         while isinstance(error, BaseExceptionGroup):
             error = error.exceptions[0]

@@ -25,7 +25,8 @@ WITH_EXPORT = ["8243ece6"]
 def unpack(archive, folder):
     """Returns what the release saw."""
     with tarfile.open(archive) as packed:
-        packed.extractall(folder, filter="data")
+        packed.extraction_filter = getattr(tarfile, "data_filter", None)  # Debian 12's Python has none
+        packed.extractall(folder)  # noqa: S202 - our own archives
     return json.loads((folder / "seen.json").read_text())
 
 
