@@ -94,7 +94,7 @@ class Run:
             rows, *_ = await asyncio.gather(self._final_rows(load), self.visitors.drain(), self.newcomers.drain())
             ledger.wrong_responses.extend(await judge_followed(followed, receiver))
         # Visitors may have added rows meanwhile. Those that were stuck before have had their time.
-        all_rows = await asyncio.to_thread(wait_until_idle, self.system, CLIENTS_SECONDS, shortens_pauses=self.options.ends_holds)
+        all_rows = await asyncio.to_thread(wait_until_idle, self.system, CLIENTS_SECONDS)
         leftovers = await asyncio.to_thread(self.leftovers.count, all_rows)
         of_source = {image_id: row for image_id, row in all_rows.items() if row.owner == OWNER}
         without_row = await asyncio.to_thread(self.leftovers.superfluous, all_rows)
@@ -135,7 +135,7 @@ class Run:
 
     async def _final_rows(self, load: Load) -> dict[str, Row]:
         """Returns the rows of uploads, once their results are fetched and their events delivered."""
-        rows = await asyncio.to_thread(wait_until_idle, self.system, DRAIN_SECONDS, shortens_pauses=self.options.ends_holds)
+        rows = await asyncio.to_thread(wait_until_idle, self.system, DRAIN_SECONDS)
         await self._fetch_all(load, rows)
         if self.options.ends_holds:
             await asyncio.to_thread(end_holds, self.system)

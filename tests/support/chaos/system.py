@@ -46,13 +46,6 @@ SHORT = {
     "LOG_FORMAT": "json",
     "LOG_LEVEL": "info",
 }
-# After many outages, a retry may pause for five minutes, which is longer than an audit waits. A job that is due later than its
-# attempts explain stays so, and counts as stuck.
-PAUSES_SHORTENED = """
-    UPDATE images SET due_at = now() + interval '5 s' WHERE id IN (
-        SELECT id FROM images WHERE status = 'queued' AND queued_at IS NULL AND outages > 0
-            AND due_at BETWEEN now() + interval '5 s' AND now() + least(300, 2 ^ (attempts - 1)) * interval '1 s'
-        FOR UPDATE SKIP LOCKED)"""
 TOKEN_SECONDS = 120
 # By default, each of httpx's clients loads all certificates. A poll would spend half its time on that.
 NO_CERTIFICATES = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -241,7 +234,7 @@ def _sum_of(metrics: str, name: str, labels: dict[str, str]) -> float:
     return sum(sample.value for sample in samples if sample.name == name and labels.items() <= sample.labels.items())
 
 
-def wait_until_idle(system: System, seconds: float, *, shortens_pauses: bool = False) -> dict[str, Row]:
+def wait_until_idle(system: System, seconds: float) -> dict[str, Row]:
     """Returns the rows, once none is left to be seen to, or when the time is over."""
     deadline = time.monotonic() + seconds
     while True:
@@ -251,8 +244,6 @@ def wait_until_idle(system: System, seconds: float, *, shortens_pauses: bool = F
             return rows
         if time.monotonic() > deadline:
             return rows
-        if shortens_pauses:
-            asyncio.run(execute(system.settings.postgres_url.get_secret_value(), PAUSES_SHORTENED))
         time.sleep(0.5)
 
 
