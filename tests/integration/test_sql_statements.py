@@ -8,6 +8,7 @@ from itertools import groupby
 from typing import Any
 from urllib.parse import urlsplit
 
+from common.adapters.sql.connections.engine import REFRESH_SCHEMA
 from common.domain.image import IdempotencyKey
 from common.domain.rendition import ImageStatus
 from common.errors import IdempotencyMismatch
@@ -103,7 +104,7 @@ async def test_an_upload_is_an_insert_and_an_update_and_no_more(sqlite_url: str)
     # SQLite reports a statement again when it executes a trigger.
     # It reports FTS5's inner statements too. A connection creates its temporary trigger once.
     own = [each for each in ran if not each.lstrip().startswith(("--", "CREATE TEMP TRIGGER")) and "image_trigrams_" not in each]
-    verbs = [statement.split()[0] for statement, _ in groupby(own)]
+    verbs = [statement.split()[0] for statement, _ in groupby(own) if statement != REFRESH_SCHEMA]
     assert [verb for verb in verbs if verb != "PRAGMA"] == ["BEGIN", "INSERT", "COMMIT", "BEGIN", "UPDATE", "COMMIT"]
 
 

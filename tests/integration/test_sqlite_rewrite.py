@@ -2,8 +2,24 @@
 
 import sqlite3
 from contextlib import closing
+from datetime import timedelta
+
+import pytest
+from sqlalchemy import event, text
 
 from common.adapters.sql.connections import sqlite_files
+from tests.support.builders import image
+from tests.support.databases import opened, sqlite_database
+
+HOUR = timedelta(hours=1)
+# Its triggers reach the search index, as those of an upload do.
+DELETE = text("DELETE FROM images")
+
+
+@pytest.fixture
+async def store(tmp_path):
+    async with opened(sqlite_database(tmp_path), 1, 60) as store:
+        yield store
 
 
 def test_a_rewrite_leaves_the_temporary_folder_of_other_connections_alone(tmp_path, monkeypatch):
@@ -22,3 +38,34 @@ def test_a_rewrite_leaves_the_temporary_folder_of_other_connections_alone(tmp_pa
         assert folders == [None, None]
         assert other.execute("SELECT * FROM t").fetchall() == []
         assert not any(b"secret" in each.read_bytes() for each in tmp_path.iterdir())
+
+
+async def test_an_upload_follows_a_rewrite(store):
+    def no_statements():
+        yield from ()
+
+    await store.database.run(no_statements)  # connects
+    await store.database.rewrite_files()
+
+    await store.add(added := image(), HOUR)
+    assert await store.get(added.id)
+
+
+async def test_a_single_write_follows_a_rewrite(store):
+    await store.add(image(), HOUR)
+    await store.database.execute(text("SELECT 1"))  # connects
+    await store.database.rewrite_files()
+
+    assert (await store.database.execute(DELETE)).rowcount == 1
+
+
+async def test_a_transaction_follows_a_rewrite_that_got_the_lock_first(store, tmp_path):
+    await store.add(image(), HOUR)
+
+    @event.listens_for(store.database._engine.sync_engine, "before_cursor_execute")
+    def rewrite_first(_connection, _cursor, statement, *_):
+        if statement.startswith("BEGIN"):
+            sqlite_files.rewrite(tmp_path / "images.db")
+
+    async with store.database.transaction() as connection:
+        assert (await connection.execute(DELETE)).rowcount == 1

@@ -22,7 +22,7 @@ from sqlalchemy.dialects import postgresql, sqlite
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 
 from common.adapters.sql.columns import Row, UtcDateTime, first_or_none
-from common.adapters.sql.connections.engine import open_engine, translated
+from common.adapters.sql.connections.engine import REFRESH_SCHEMA, open_engine, translated
 from common.adapters.sql.connections.erasure_check import refuse_erased, select_erased
 from common.adapters.sql.connections.postgres_executor import PostgresExecutor
 from common.adapters.sql.connections.prepared import Parameters, PreparedStatement, Script, Statement
@@ -100,6 +100,7 @@ class Database:
     async def _sqlite_connected(self) -> AsyncIterator[AsyncConnection]:
         with translated(self.time_limit_seconds):
             async with asyncio.timeout(self.time_limit_seconds), self._write_lock, self._engine.connect() as connection:
+                await _refresh_schema(connection)
                 yield connection
 
     def scanning(self) -> AbstractAsyncContextManager[AsyncConnection]:
@@ -159,6 +160,7 @@ class Database:
                 if not self.is_postgres:
                     # Waits for the lock.
                     await connection.exec_driver_sql("BEGIN IMMEDIATE")
+                    await _refresh_schema(connection)  # another process may have had the lock for a VACUUM
                 yield connection
                 # Last, because the transaction may have waited for locks.
                 if connection.in_transaction():
@@ -190,6 +192,12 @@ class Database:
 
     def due_in(self, duration: timedelta) -> timedelta | datetime:
         return duration if self.is_postgres else datetime.now(UTC) + duration
+
+
+async def _refresh_schema(connection: AsyncConnection) -> None:
+    # Through SQLAlchemy, it would begin a transaction and take several hops to the connection's thread.
+    driver: Any = (await connection.get_raw_connection()).driver_connection
+    await driver.execute_fetchall(REFRESH_SCHEMA)
 
 
 def _now() -> datetime:

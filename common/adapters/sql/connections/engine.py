@@ -36,6 +36,9 @@ BUGS = (
 
 # Twice the size at which SQLite begins the log again, so that only a log that has grown beyond that is cut.
 MAX_IDLE_LOG_BYTES = 8 * 1024 * 1024
+# Run this before a write. After another connection's VACUUM, SQLite may notice the new schema only while it prepares a trigger
+# that uses the search index. The write then fails with "no such table".
+REFRESH_SCHEMA = "SELECT 1 FROM sqlite_master LIMIT 0"
 # For the search index. It isn't stored in the file, because programs without these functions couldn't write then.
 _NORMALIZE_TEXTS = """
     CREATE TEMP TRIGGER normalize_texts AFTER INSERT ON main.image_texts WHEN NEW.forms IS NULL BEGIN

@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 from sqlalchemy import exc
 
 from common.adapters.sql.columns import Row
-from common.adapters.sql.connections.engine import connect_sqlite
+from common.adapters.sql.connections.engine import REFRESH_SCHEMA, connect_sqlite
 from common.adapters.sql.connections.prepared import Parameters, PreparedStatement, Script, Steps
 
 T = TypeVar("T")
@@ -103,6 +103,7 @@ class _Writer(_Reader):
         try:
             self.connection.execute(f"PRAGMA synchronous = {'FULL' if any(call.durable for call in calls) else 'NORMAL'}")
             self.connection.execute("BEGIN IMMEDIATE")
+            self.connection.execute(REFRESH_SCHEMA)
             for call in calls:
                 self._follow(call)
             self.connection.execute("COMMIT")
