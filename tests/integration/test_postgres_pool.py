@@ -1,11 +1,14 @@
 """PostgreSQL's connections: how many a process uses, and what it does about bad ones."""
 
 import asyncio
+import ctypes
 import socket
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, asynccontextmanager
 from datetime import timedelta
 from functools import partial
+from pathlib import Path
 from urllib.parse import urlsplit
 from uuid import uuid4
 
@@ -20,11 +23,15 @@ from common.domain.image import IdempotencyKey
 from common.errors import Unavailable
 from tests.support.builders import image
 from tests.support.chaos.proxy import Proxy
+from tests.support.connection_flood import start_loopback
 from tests.support.databases import execute, opened, patient
 from tests.support.deliveries import until
 from tests.support.polling import eventually
+from tests.support.programs import run_privileged
+from tests.support.replicas import replicated_database
 from tests.support.silent_addresses import drop_incoming_packets
 
+CLONE_NEWNET = 0x40000000
 HOUR = timedelta(hours=1)
 SQL = "common.adapters.sql"
 
@@ -142,10 +149,38 @@ async def test_the_server_releases_the_locks_of_a_lost_machine(database, monkeyp
             await connection.invalidate()
 
 
-async def test_the_server_keeps_keepalives_that_somebody_has_chosen(database):
-    chosen = select(func.current_setting("tcp_keepalives_idle"), func.current_setting("tcp_user_timeout"))
-    async with opened(f"{database}?tcp_keepalives_idle=300") as store:
-        assert (await store.database.execute(chosen)).one() == ("300", "0")
+async def keepalives_at(url):
+    settings = select(func.current_setting("tcp_keepalives_idle"), func.current_setting("tcp_user_timeout"))
+    async with opened(url) as store:
+        return (await store.database.execute(settings)).one()
+
+
+@pytest.mark.parametrize(
+    ("chosen", "expected"),
+    [
+        ("tcp_keepalives_idle=300", ("300", "0")),
+        ("tcp_keepalives_idle=7200", ("7200", "0")),
+        ("options=-ctcp_user_timeout%3D60000", ("5", "60000")),
+    ],
+)
+async def test_the_server_keeps_keepalives_that_somebody_has_chosen(database, chosen, expected):
+    assert await keepalives_at(f"{database}?{chosen}") == expected
+
+
+@pytest.mark.slow
+def test_the_keepalive_time_of_the_servers_host_is_no_choice():
+    def in_own_network():
+        # Only this thread and its children move. Python 3.11 has no `os.unshare`.
+        assert ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0
+        start_loopback()
+        Path("/proc/sys/net/ipv4/tcp_keepalive_time").write_text("600")
+        with replicated_database() as (server, _):
+            assert server.ask("SHOW tcp_keepalives_idle") == "600"
+            return asyncio.run(keepalives_at(server.url))
+
+    run_privileged("unshare", "--net", "sh", "-c", "echo 600 > /proc/sys/net/ipv4/tcp_keepalive_time")
+    with ThreadPoolExecutor(1) as thread:
+        assert thread.submit(in_own_network).result() == ("5", "20000")
 
 
 async def sessions_of(store, calls, seconds):

@@ -24,9 +24,13 @@ def _gets_through(source: tuple[str, int], connections: ExitStack, seconds: floa
     return True
 
 
-def main(flood: str) -> None:
+def start_loopback() -> None:
     with socket.socket() as any_socket:
         fcntl.ioctl(any_socket, _SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", _IFF_UP))
+
+
+def main(flood: str) -> None:
+    start_loopback()
     with socket.create_server(("127.0.0.1", 443), backlog=1000) as server, ExitStack() as connections:
         count, began = 0, time.monotonic()
         for _ in range(350):

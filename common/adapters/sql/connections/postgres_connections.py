@@ -20,12 +20,13 @@ from common.observability.telemetry import log
 # Statements that have no index now seem costly, and must not be compiled for that.
 # A pooler invents the process id that it tells its client. Behind one, this sets nothing and returns no row.
 PLANNING = "SELECT set_config('enable_seqscan', 'off', false), set_config('jit', 'off', false) WHERE pg_backend_pid() = {pid:d}"
-# By default, the server notices a lost machine after two hours, and keeps its locks until then. An operator's own choice stays.
+# By default, the server notices a lost machine after two hours, and keeps its locks until then. A choice made in PostgreSQL stays.
 # Probes find an idle connection. The timeout is for one whose last response is never acknowledged.
 _KEEPALIVES = """
-    SELECT set_config('tcp_keepalives_idle', '{probe:d}s', false), set_config('tcp_keepalives_interval', '{probe:d}s', false),
-           set_config('tcp_user_timeout', '{lost:d}s', false)
-    WHERE pg_backend_pid() = {pid:d} AND current_setting('tcp_keepalives_idle') = '7200'"""
+    WITH unset AS (SELECT name FROM pg_settings WHERE source = 'default')
+    SELECT set_config(name, CASE name WHEN 'tcp_user_timeout' THEN '{lost:d}s' ELSE '{probe:d}s' END, false) FROM unset
+    WHERE name IN ('tcp_keepalives_idle', 'tcp_keepalives_interval', 'tcp_user_timeout')
+        AND pg_backend_pid() = {pid:d} AND 'tcp_keepalives_idle' IN (SELECT name FROM unset)"""
 PROBE_SECONDS = 5
 
 
