@@ -114,6 +114,7 @@ REASONS = {
     "docs/operations/security.md lists them.",
     "most of its members": "Start the RabbitMQ nodes that hold this queue. docs/operations/brokers.md says how to add members.",
     "cluster mode": "Name a Redis without cluster mode in REDIS_URL. For failover, use Sentinel: redis+sentinel://.",
+    "the sentinel refuses a command": "Give the sentinels' user the rights `+sentinel|master +sentinel|replicas`.",
     "the sentinel refuses": "Give the sentinels' account in REDIS_URL, as the parameters sentinel_password and sentinel_username.",
     "knows no working primary": "Is the name in REDIS_URL the one after `sentinel monitor`? If it is, a failover may be under way.",
     "CERTIFICATE_VERIFY_FAILED": "Is its certificate by a CA in TLS_CA_FILE, and for the host name in the setting?",

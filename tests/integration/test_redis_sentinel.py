@@ -12,6 +12,7 @@ import pytest
 import trustme
 from redis import Redis, ResponseError
 
+from cli.doctor.examine import advice_on
 from common.adapters.accounts.redis import RedisAccounts
 from common.adapters.redis import RedisClient, RedisStatusCache, RedisStatusNotifier, cluster_mode
 from common.adapters.redis.render_queue import RedisCallQueue
@@ -154,6 +155,36 @@ async def test_a_sentinels_refusal_is_reported_without_the_password(servers):
             await check(url_of(sentinels, **wrong))
         assert said in failed.value.reason
         assert PASSWORD not in failed.value.reason
+
+
+def url_with_rights(sentinel, rights, **parts):
+    sentinel.command("ACL", "SETUSER", "limited", "reset", "on", f">{PASSWORD}", *rights.split())
+    return f"{url_of([sentinel], **parts)}&sentinel_username=limited"
+
+
+async def advice_for(url):
+    with pytest.raises(Unavailable) as failed:
+        await check(url)
+    return advice_on(failed.value.reason)
+
+
+@pytest.mark.parametrize("rights", ["+sentinel|master +sentinel|replicas", "+ping +sentinel|masters +sentinel|slaves"])
+async def test_a_sentinels_user_needs_few_rights(servers, rights):
+    primary, replica, (sentinel, _) = servers
+    await check(url := url_with_rights(sentinel, rights))
+    await asyncio.to_thread(RedisAccounts(url, url_of([sentinel], "app:secret@"), 20, None).apply, None)
+    assert b"app" in replica.command("ACL", "USERS")
+    assert "sentinel monitor" in await advice_for(url_with_rights(sentinel, rights, name="other"))
+
+    primary.process.kill()
+    sentinel.command("SENTINEL", "SET", "main", "down-after-milliseconds", 100)
+    await until(lambda: sentinel.command("SENTINEL MASTER", "main")["is_sdown"], "the sentinel to notice", 30)
+    assert "a failover may be under way" in await advice_for(url)
+
+
+async def test_doctor_names_the_rights_that_a_sentinels_user_lacks(start):
+    sentinel = start(f"sentinel monitor main 127.0.0.1 {start().port} 1", is_sentinel=True)
+    assert "+sentinel|master +sentinel|replicas" in await advice_for(url_with_rights(sentinel, "+ping"))
 
 
 @pytest.mark.parametrize("has_sentinel", [False, True])

@@ -6,14 +6,15 @@ The SDK's own pool for Sentinel asks one sentinel after another, so a silent one
 import asyncio
 import socket
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
 
-from redis.asyncio import BlockingConnectionPool, Connection, Sentinel, SSLConnection, UnixDomainSocketConnection
+from redis.asyncio import BlockingConnectionPool, Connection, Redis, SSLConnection, UnixDomainSocketConnection
 from redis.asyncio.connection import RedisSSLContext
 from redis.asyncio.sentinel import MasterNotFoundError
-from redis.exceptions import AuthenticationError, RedisError, ResponseError
+from redis.exceptions import AuthenticationError, NoPermissionError, RedisError, ResponseError
 
 from common.adapters.addresses import Address, Addresses
 from common.adapters.redis.url import Host, read_url
@@ -59,19 +60,20 @@ class RedisServers:
 
     async def _ask_sentinel(self, address: Address, *, with_replicas: bool = False) -> list[Host]:
         name, pool = self._url.primary_name, self._pool(partial(_open, address), self._url.sentinel_login)
-        sentinel = Sentinel([address[:2]], sentinel_kwargs={"connection_pool": pool})  # type: ignore[no-untyped-call]  # the SDK's gap
+        sentinel = Redis(connection_pool=pool)
         try:
-            # `discover_master` would hide why a connection or a login failed.
-            await sentinel.sentinels[0].ping()
-            primary = await sentinel.discover_master(name)
-            replicas = await sentinel.sentinels[0].sentinel_slaves(name) if with_replicas else []
-            return [primary, *((each["ip"], each["port"]) for each in replicas)]
+            primary = await _primary_state(sentinel, name)
+            if not primary or primary["is_sdown"] or primary["is_odown"]:
+                raise MasterNotFoundError
+            replicas = await _replica_states(sentinel, name) if with_replicas else []
+            return [(each["ip"], each["port"]) for each in (primary, *replicas)]
         except MasterNotFoundError:
             raise MasterNotFoundError(
                 f"the sentinel at {address.host}:{address.port} knows no working primary of that name"
             ) from None
         except (AuthenticationError, ResponseError) as error:
-            raise RedisError(f"the sentinel refuses, at {address.host}:{address.port}: {error}") from None
+            refused = "a command" if isinstance(error, NoPermissionError) else "the request"
+            raise RedisError(f"the sentinel refuses {refused}, at {address.host}:{address.port}: {error}") from None
         except RedisError as error:
             # As an error of the network, it doesn't hide what another sentinel has responded.
             raise ConnectionError(f"no sentinel responds: {error}") from None
@@ -105,6 +107,25 @@ class _Connection(Connection):
 
     def _connection_arguments(self) -> dict[str, Any]:
         return self._arguments
+
+
+async def _primary_state(sentinel: Any, name: str) -> Any:
+    """Returns None for an unknown name. Here and for replicas, a user may have the right to either of two commands."""
+    with suppress(NoPermissionError):
+        return (await sentinel.sentinel_masters()).get(name)
+    try:
+        return await sentinel.sentinel_master(name)
+    except ResponseError as error:
+        if "No such master" not in str(error):
+            raise
+        return None
+
+
+async def _replica_states(sentinel: Any, name: str) -> Any:
+    with suppress(NoPermissionError):
+        return await sentinel.sentinel_slaves(name)
+    sentinel.set_response_callback("SENTINEL REPLICAS", sentinel.response_callbacks["SENTINEL SLAVES"])
+    return await sentinel.execute_command("SENTINEL REPLICAS", name)
 
 
 async def _open(address: Address) -> Opened:
