@@ -1,6 +1,6 @@
 // Writes the steps for a watermark and a text, and an image's focus. The others are written by hand, as in resize:400x400:fill.
 
-const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
+const UUID = /^([0-9a-f]{8})-?([0-9a-f]{4})-?([0-9a-f]{4})-?([0-9a-f]{4})-?([0-9a-f]{12})$/i
 // After one of these steps, the focus is no longer where the image says.
 const MOVING = /(?<=^|[|/])\s*(crop|trim|rotate|flip|mirror|pad|margin|resize\s*:[^:|/]*:\s*fill)\b/i
 const NO_POSITION = /^\s*(:\s*down\s*)?($|[|/])/i
@@ -11,7 +11,7 @@ const TEXT_OPTIONS = ["size", "color", "background", "at", "pad", "width", "alig
 export function checkedId(image) {
   const id = image.id ?? image
   if (!UUID.test(id)) throw new TypeError(`${id} isn't the id of an image.`)
-  return id
+  return String(id).replace(UUID, "$1-$2-$3-$4-$5")
 }
 
 const rounded = (number) => Math.round(number * 1000) / 1000

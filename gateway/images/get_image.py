@@ -16,7 +16,7 @@ from common.observability.telemetry import CACHE_READS, WAITS, log
 from common.ports import Ports
 from common.ports.status_cache import CACHED_SECONDS
 
-_UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
+_UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{32}", re.IGNORECASE)
 # A notification may get lost, so a waiting reader also polls at this interval.
 POLL_SECONDS = 2.0
 Awaited = TypeVar("Awaited", Image, Rendition)
@@ -62,7 +62,7 @@ async def _remember(ports: Ports, image: Image) -> None:
 
 
 def image_id_of(image_id: str) -> UUID:
-    """Reads the id in the path. An id that isn't a UUID can't belong to an image, so this raises ImageNotFound."""
+    """Reads an id, with or without dashes. An id that isn't a UUID can't belong to an image, so this raises ImageNotFound."""
     if not _UUID.fullmatch(image_id):
         raise ImageNotFound
     return UUID(image_id)

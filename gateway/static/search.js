@@ -9,6 +9,7 @@ const PAGE = 100
 const MAX_WORDS = 16
 const LONGEST_SEARCH = 255
 const ID = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/i
+const WITHOUT_DASHES = /^(\w{8})(\w{4})(\w{4})(\w{4})(\w{12})$/
 
 // As the service compares them: see common/domain/labels.py.
 const folded = (text) => text.toLowerCase().normalize()
@@ -20,7 +21,8 @@ export const isSameTag = (a, b) => comparedTag(a) === comparedTag(b)
 // Returns what a text may mean: each is `{ words }` or `{ id }`, and `{}` is any picture.
 export function meanings(text) {
   if (!text) return [{}]
-  return [{ words: text.toWellFormed().split(/\s+/) }, ...(ID.test(text) ? [{ id: text.match(ID)[0].toLowerCase() }] : [])]
+  const id = text.replace(WITHOUT_DASHES, "$1-$2-$3-$4-$5").match(ID)?.[0].toLowerCase()
+  return [{ words: text.toWellFormed().split(/\s+/) }, ...(id ? [{ id }] : [])]
 }
 
 // Whether each word is a part of one of the texts.

@@ -234,6 +234,7 @@ test("private links expire, and only the browser may cache them", async () => {
 test("the service accepts the links that the client signs", async () => {
   const image = await service.wait(await service.upload(photo, small))
   assert.equal(await links.sign(image, "resize:30"), image.result.url)
+  assert.equal(await links.sign(image.id.replaceAll("-", ""), "resize:30"), image.result.url)
   assert.equal((await fetch(await links.sign(image, " Resize: 20×20 | crop:5x5+1+1|background:#ff0000", { expiresIn: 90 }))).status, 200)
   assert.equal((await fetch(await links.sign(image.id, "resize:30", { expiresIn: -5 }))).status, 410)
   const sources = (await links.srcset(image, [9000, 40, 8000], { ratio: 1 })).split(", ").map((each) => each.split(" "))

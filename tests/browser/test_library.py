@@ -114,6 +114,15 @@ def test_a_name_that_is_taken_is_replaced_kept_or_skipped(page, stack):
     assert [image["sha256"] for image in restored] == [old[2]["sha256"]]
 
 
+def test_the_search_finds_an_id_without_dashes(page, stack):
+    wanted = stored(stack, "wanted.jpg")
+    stored(stack, "other.jpg")
+    page.goto(stack.url)
+    expect_done(page, "other.jpg")
+    page.get_by_role("searchbox").fill(wanted["id"].replace("-", ""))
+    expect(page.locator(".row .name")).to_have_text(["wanted.jpg"])
+
+
 def test_one_search_finds_names_tags_and_keys_and_all_are_selected(page, stack):
     user = stack.as_user()
     # Several pages, and some have the word more than once.

@@ -16,6 +16,7 @@ from tests.support.fake_cloud import (
     refusal,
     same_second,  # noqa: F401 - a fixture
 )
+from tests.support.gateway import ALICE
 from tests.support.overlaps import Overlaps
 from tests.support.pictures import photo_png
 
@@ -41,6 +42,19 @@ async def test_destroy_deletes_all_versions_and_nothing_else(monkeypatch):
         assert (await shop.http.get(A)).status_code == 404
         assert {each.hex for each in shop.world.images.rows} == {other["asset_id"]}
         assert (await shop.call("destroy", public_id="a")).json() == {"result": "not found"}
+
+
+async def test_asset_id_is_an_id_on_our_api():
+    async with cloud() as shop:
+        asset_id = (await shop.upload(public_id="a"))["asset_id"]
+        [image], path = await shop.images(), f"/api/v1/images/{asset_id}"
+
+        assert (await shop.world.get(path)).json().get("id") == image["id"]
+        assert (await shop.world.get(f"{path}/original")).content == RED
+        link = await shop.http.post(f"{path}/links", headers=ALICE, json={"processing": f"watermark:{asset_id}"})
+        assert "/{id}/watermark:{id}".format_map(image) in link.json()["url"]
+        archive = await shop.http.post("/api/v1/archives", headers=ALICE, json={"ids": [asset_id]})
+        assert RED in (await shop.http.get(archive.json()["url"])).content
 
 
 async def test_api_reaches_no_image_outside_its_source():
