@@ -21,7 +21,9 @@ from gateway.app import create_app
 from gateway.uploads.restore_original import restore_original
 from tests.support import gateway
 from tests.support.databases import execute, opened, poll
+from tests.support.direct_uploads import UPLOADS, announcement
 from tests.support.replicas import replicated_database
+from worker.upkeep.erase_accounts import erase_accounts
 from worker.upkeep.sweep import sweep
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("synchronous_standby")]
@@ -148,6 +150,19 @@ async def test_no_file_goes_for_a_deletion_that_the_standby_lacks(site):
     assert site.ports.blobs.objects == before
 
     assert len((await sweep(site.ports, timedelta(0), AsyncMock(return_value=True))).superfluous) == 2
+
+
+async def test_no_file_goes_for_an_erasure_that_the_standby_lacks(site, monkeypatch):
+    monkeypatch.setattr("worker.upkeep.erase_accounts.MIN_DURATION", timedelta(0))
+    direct = await site.http.post(UPLOADS, json=announcement(gateway.PICTURE))
+    site.ports.blobs.objects[Bucket.RAW, f"uploads/{direct.json()['id']}"] = gateway.PICTURE
+    async with site.cut_off():
+        await site.commit_locally("INSERT INTO erasures VALUES ('alice', now())")
+        await erase_accounts(site.ports, asyncio.Event())
+    assert site.ports.blobs.objects
+
+    await erase_accounts(site.ports, asyncio.Event())
+    assert not site.ports.blobs.objects
 
 
 async def test_restored_original_stays_for_a_deletion_that_the_standby_lacks(site):

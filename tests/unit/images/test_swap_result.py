@@ -8,7 +8,7 @@ import pytest
 from common.domain.ids import uuid7
 from common.domain.image_edit import ImageEdit, give_name, remove_name
 from common.domain.processing import parse
-from common.domain.remake import request_remake, swap_result
+from common.domain.remake import request_content, request_remake, swap_result
 from common.domain.rendition import AskedBy, ImageStatus
 from common.domain.reservation import reserve
 from common.errors import ImageTrashed, RemakePending
@@ -91,6 +91,14 @@ def test_the_content_waits_for_the_remake_of_another_name():
     claimed = request(edit, "x", "C")
     with pytest.raises(RemakePending):
         swapped(edit, claimed)
+
+
+def test_a_request_for_the_content_keeps_the_waiting_redaction_of_another_name():
+    edit = image("A:y B:x")
+    redaction = request(edit, "y", "F")
+    with pytest.raises(RemakePending):
+        request_content(edit, "x", redaction.priority)
+    assert swapped(edit, redaction) == "A: B:x F:y*"
 
 
 def test_an_image_in_the_trash_gets_no_remake():
