@@ -27,6 +27,7 @@ class Catalog:
             "CREATE INDEX twins ON files (sha256, key);"
             "CREATE TABLE earlier (path, id, key, sha256, line, UNIQUE (path, id));"
             "CREATE TABLE pending (path, id, key, sha256, line);"
+            "CREATE TABLE retained (path, id UNIQUE, key, sha256, line);"
             "CREATE TABLE claims (path PRIMARY KEY, holder) WITHOUT ROWID"
         )
         self._db.executemany("INSERT INTO claims VALUES (?, 'export')", [(name,) for name in (*_TABLES, UNFINISHED, SCRATCH)])
@@ -46,15 +47,20 @@ class Catalog:
     def count_selected(self) -> int:
         return int(self._db.execute("SELECT count(*) FROM selected").fetchone()[0])
 
-    def rivals(self, line: Line) -> list[Line]:
-        """Returns the unselected images whose line this one may take: by its image key, or else by its bytes."""
-        unselected = "files WHERE id NOT IN (SELECT id FROM selected)"
-        if line.key:
-            return list(self._lines(f"{unselected} AND key = ?", line.key))
-        return [] if self.file_of(line.id) else list(self._lines(f"{unselected} AND sha256 = ? AND key IS NULL", line.sha256))
+    def retain(self, image_id: str) -> None:
+        """Marks an exported image that has left the selection, so that no other image takes its line."""
+        self._db.execute("INSERT INTO retained SELECT * FROM files WHERE id = ?", (image_id,))
+
+    def retained_with_keys(self) -> Iterator[Line]:
+        return self._lines("retained WHERE key IS NOT NULL")
+
+    def _twins(self, line: Line) -> list[Line]:
+        """Returns the lines that an image without a key may take, because they have its bytes and their images are gone."""
+        gone = "files WHERE id NOT IN (SELECT id FROM selected) AND id NOT IN (SELECT id FROM retained)"
+        return [] if self.file_of(line.id) else list(self._lines(f"{gone} AND sha256 = ? AND key IS NULL", line.sha256))
 
     def all_rivals(self) -> Iterator[Line]:
-        """Yields each image once that is among the `rivals` of a selected one."""
+        """Yields the unselected images whose line a selected one may take: by its image key, or else by its bytes."""
         return self._lines(
             "files WHERE id NOT IN (SELECT id FROM selected) AND (key IN (SELECT key FROM selected) OR key IS NULL AND "
             "sha256 IN (SELECT sha256 FROM selected WHERE key IS NULL AND id NOT IN (SELECT id FROM files)))"
@@ -65,7 +71,7 @@ class Catalog:
         self._db.execute("UPDATE files SET key = NULL WHERE id IN (SELECT id FROM selected)")
         for line in self.selected():
             # A restored image has a new id. Without a key, only its bytes lead to its file.
-            twins = [] if line.key else self.rivals(line)
+            twins = [] if line.key else self._twins(line)
             alike = [each for each in twins if each.labels == line.labels]
             if old := self.file_of(line.id) or next(iter(alike or twins), None):
                 self.record(line.model_copy(update=old.model_dump(include={"path", "sha256", "content_type", "fingerprint"})))

@@ -19,6 +19,7 @@ from cli.messages import RequestFailed, WrongUsage
 from cli.running import finishes
 from cli.session import exit_if_incomplete, logged_in, own_account
 from common.config.settings import Settings
+from common.domain.labels import compared_tag
 from common.runtime.overlap import results_ahead
 from image_processor_client import AsyncClient, Image, ImageProcessorError, Refused
 
@@ -31,6 +32,10 @@ class Selection(NamedTuple):
     tags: Sequence[str]
     key_prefix: str | None
     rendition: str | None
+
+    def includes(self, line: Line) -> bool:
+        has_tags = set(map(compared_tag, self.tags)) <= set(map(compared_tag, line.tags))
+        return has_tags and (line.key or "").startswith(self.key_prefix or "")
 
 
 async def run_export(settings: Settings, url: str | None, login: Login, to: str, selection: Selection, stop: asyncio.Event) -> None:
@@ -65,21 +70,17 @@ async def _export(client: AsyncClient, to: str, style: str, selection: Selection
         images = client.images(owner=owner, tags=selection.tags, key_prefix=selection.key_prefix, order="oldest", earlier=False)
         async for image in images:
             if not image.get("is_copy"):
-                await _select(client, catalog, _line_of(image, selection.rendition))
+                await _select(client, catalog, selection, _line_of(image, selection.rendition))
                 tally.total += 1
                 if tally.total % LISTED_PER_MESSAGE == 0:
                     typer.echo(f"Listed {tally.total:,} images …")
         if not tally.total:
             raise WrongUsage(f"the account {account} has no such images; check --url, --owner and the filters. {LEFT_OUT}")
         # An exported image may only have left the filters. Then it must keep its line.
-        while True:
-            before = catalog.count_selected()
-            async for present in results_ahead(partial(_read_again, client), catalog.all_rivals()):
-                await _select(client, catalog, present)
-            tally.total = catalog.count_selected()
-            if tally.total <= before:  # an image that was added may have a rival of its own
-                break
-        catalog.relabel()
+        async for present in results_ahead(partial(_read_again, client), catalog.all_rivals()):
+            if present:
+                catalog.retain(present.id)
+        tally.total = catalog.count_selected()
         with progress_bar(tally):
             await Copying(client, destination, catalog, tally).run(is_first=not manifest)
 
@@ -99,10 +100,10 @@ async def _recall_unlisted(destination: Destination, catalog: Catalog) -> None:
                     (catalog.record if listed else catalog.record_earlier)(line)
 
 
-async def _select(client: AsyncClient, catalog: Catalog, line: Line | None) -> None:
+async def _select(client: AsyncClient, catalog: Catalog, selection: Selection, line: Line) -> None:
     """Selects an image. If another was listed with its key, that one has changed since, so it is read again."""
-    while line and (other := catalog.select(line)):
-        line = await _read_again(client, other)
+    while (other := catalog.select(line)) and (present := await _read_again(client, other)) and selection.includes(present):
+        line = present
 
 
 async def _read_again(client: AsyncClient, line: Line) -> Line | None:

@@ -44,6 +44,8 @@ class Copying:
         if is_first:
             (mark := self.destination.scratch / uuid4().hex).write_text(f"{NEVER_FINISHED}\n", encoding="utf-8")
             await self.destination.put(UNFINISHED, mark, "text/plain")
+        await self._run_stage(self._release_key, self.catalog.retained_with_keys())
+        self.catalog.relabel()
         try:
             await self._run_stage(self._plan, self.catalog.selected())
             await self._save(EARLIER, MANIFEST, PENDING)
@@ -97,6 +99,15 @@ class Copying:
             else:
                 is_elsewhere = line.key and line.path.startswith(line.id)
                 self.tally.count(status, line.key or line.id, f"saved as {line.path}" if is_elsewhere else "")
+
+    async def _release_key(self, old: Line) -> str:
+        """Moves aside an image that has left the selection, and whose key another has now. Its old bytes and other labels stay."""
+        with skipping_bad_name():
+            exists = stays_inside(old.path) and await self.destination.fingerprint(old.path)
+            is_whole = exists and await self.destination.sha256(old.path) == old.sha256
+            if is_whole and await self._copy_aside(old) and (moved := self.catalog.file_of(old.id)):
+                self.catalog.record(moved.model_copy(update={"key": None}))
+        return ""
 
     async def _plan(self, line: Line) -> str:
         if not line.sha256:

@@ -43,10 +43,10 @@ class Library:
         file = {"sha256": checksum(self.stored[image_id]["content"]), "content_type": "image/png"}
         return self.stored[image_id] | file | {"renditions": {"web": {"processing": "", "result": file}}}
 
-    async def images(self, tags, **_):
+    async def images(self, tags, key_prefix, **_):
         last = ""
         while last := min((name for name in self.stored if name > last), default=""):
-            if set(tags) <= set(self.stored[last]["tags"]):
+            if set(tags) <= set(self.stored[last]["tags"]) and (self.stored[last]["key"] or "").startswith(key_prefix or ""):
                 yield await self.get(last)
             self.while_listing()
 
@@ -59,7 +59,7 @@ class Library:
     async def usage(self):
         return {}
 
-    async def export(self, writes=1000, tags=()):
+    async def export(self, writes=1000, tags=(), key_prefix=None):
         """Returns whether all went well. After so many `writes`, nothing more is stored, as if the process had been killed."""
         put, done, tally = FolderDestination.put, itertools.count(), Tally("copied")
 
@@ -72,7 +72,7 @@ class Library:
             patch.setattr(FolderDestination, "put", limited)
             patch.setattr("os.fsync", lambda _: None)
             try:
-                await _export(self, str(self.out), "", Selection("me", tags, None, self.rendition), catalog, tally)
+                await _export(self, str(self.out), "", Selection("me", tags, key_prefix, self.rendition), catalog, tally)
             except* OSError:
                 assert next(done) > writes
                 tally.counts["failed"] += 1
@@ -170,7 +170,85 @@ async def test_the_path_of_a_moved_image_gets_the_new_picture(library, exports_b
     library.add("hero.png", b"dog", "new")
     assert await library.export(tags=["new"])
     assert (library.out / "hero.png").read_bytes() == b"dog"
+    key = "old.png" if exports_between else None
+    assert set(await library.restored()) == {("id0000", key, b"cat"), ("new", "hero.png", b"dog")}
+
+
+FILTERS = pytest.mark.parametrize("filters", [{"key_prefix": "public/"}, {"tags": ["public"]}], ids=["prefix", "tag"])
+
+
+def make_private(library, image):
+    image.update(key=image["key"] and "secret/a.png", tags=["secret"], filename="secret.png", metadata={"name": "secret"})
+    if library.rendition:
+        image["content"] = b"secret"
+
+
+def leaks(library):
+    return [file for file in library.out.rglob("*") if "secret" in file.name or (file.is_file() and b"secret" in file.read_bytes())]
+
+
+@FILTERS
+@pytest.mark.parametrize("rendition", [None, "web"])
+@pytest.mark.parametrize("successor", ["uploaded", "moved"])
+async def test_nothing_new_is_written_of_an_image_that_left_the_selection(tmp_path, filters, rendition, successor):
+    for writes in range(8):
+        library = Library(tmp_path.resolve() / str(writes))
+        library.rendition, image = rendition, library.add("public/a.png", tag="public")
+        other = library.add("public/b.png", b"dog", "public") if successor == "moved" else None
+        await library.export(**filters)
+        make_private(library, image)
+        (other or library.add(None, b"dog", "public"))["key"] = "public/a.png"
+
+        await library.export(writes, **filters)
+        assert not leaks(library)
+        assert b"cat" in [content for *_, content in await library.restored()]
+
+        assert await library.export(**filters)
+        assert not leaks(library)
+        assert await library.restored() == [("public", "public/a.png", b"dog"), ("public", None, b"cat")]
+        assert (library.out / "public/a.png").read_bytes() == b"dog"
+
+    assert await library.export()
     assert set(await library.restored()) == library.state()
+
+
+@FILTERS
+async def test_an_image_that_leaves_the_selection_during_the_listing_is_left_out(library, filters):
+    def move():
+        if image["key"] == "public/a.png":
+            make_private(library, image)
+            library.add("public/a.png", b"dog", "public")
+
+    image, library.while_listing = library.add("public/a.png", tag="public"), move
+    assert await library.export(**filters)
+    assert await library.restored() == [("public", "public/a.png", b"dog")]
+
+
+async def test_a_twin_without_a_key_keeps_its_old_line_outside_the_selection(library):
+    image = library.add(None, tag="public")
+    await library.export(tags=["public"])
+    make_private(library, image)
+    library.add(None, tag="public")
+    assert await library.export(tags=["public"])
+    assert await library.restored() == [("public", None, b"cat")] * 2
+
+
+@pytest.mark.parametrize("fate", ["removed", "edited", "outside"])
+async def test_only_the_exported_file_of_an_unselected_image_moves_aside(tmp_path, fate):
+    library = Library(tmp_path.resolve() / "out")
+    image, file, manifest = library.add("a", tag="public"), library.out / "a", library.out / MANIFEST
+    await library.export()
+    file.rename(tmp_path / "a")
+    if fate == "edited":
+        file.write_bytes(b"edited")
+    elif fate == "outside":
+        manifest.write_text(json.dumps(json.loads(manifest.read_text()) | {"path": "../a"}))
+    make_private(library, image)
+    library.add("a", b"dog", "public")
+
+    assert await library.export(tags=["public"])
+    assert await library.restored() == [("public", "a", b"dog")]
+    assert not (library.out / image["id"]).exists()
 
 
 async def test_a_file_that_gives_way_keeps_its_labels(library):
