@@ -5,7 +5,7 @@ from contextlib import asynccontextmanager, nullcontext
 from dataclasses import replace
 from datetime import timedelta
 from unittest.mock import AsyncMock, patch
-from uuid import UUID
+from uuid import UUID, uuid4
 
 import asyncpg
 import httpx
@@ -13,6 +13,7 @@ import pytest
 
 from cli.installation import run_with_ports
 from cli.keys.add_api_key import add_api_key
+from common.domain.confirmed_reads import confirmed_reads
 from common.domain.principal import Role
 from common.errors import Unavailable
 from common.ports.blob_store import Bucket
@@ -90,13 +91,24 @@ async def test_upload_is_accepted_only_once_the_standby_has_it(site, how):
     assert (Bucket.RAW, accepted.json()["id"]) in site.ports.blobs.objects
 
 
-async def test_commit_whose_wait_an_operator_cancels_is_no_success(site):
+async def with_cancelled_waits(site, call):
     async with site.cut_off(30):
-        uploading, operator = asyncio.create_task(site.upload()), await asyncpg.connect(site.url)
-        while not (await asyncio.wait([uploading], timeout=0.05))[0]:
+        running, operator = asyncio.create_task(call), await asyncpg.connect(site.url)
+        while not (await asyncio.wait([running], timeout=0.05))[0]:
             await operator.execute(f"SELECT pg_cancel_backend(pid) {WAITING}")
         await operator.close()
-    assert uploading.result().status_code == 503
+    return running.result()
+
+
+async def test_commit_whose_wait_an_operator_cancels_is_no_success(site):
+    assert (await with_cancelled_waits(site, site.upload())).status_code == 503
+
+
+async def test_read_whose_confirmation_an_operator_cancels_is_no_success(site):
+    # One read only, because the connection's next call would notice the cancellation too.
+    with confirmed_reads(), pytest.raises(Unavailable) as failed:
+        await with_cancelled_waits(site, site.ports.images.get(uuid4()))
+    assert "was cancelled" in failed.value.reason
 
 
 async def test_neither_an_upload_nor_a_stranger_costs_a_confirmation(site):
