@@ -312,9 +312,11 @@ class StoreFault(Unavailable):
 class Unreadable(Unavailable):
     """An object that keeps failing while the store works. It may come back, so nothing is deleted for this."""
 
+    # Responses and stored failures are recognized by this text, also those of other versions.
+    DETAIL = "The image's file is unreadable in the object store. `image-processor verify` says how to restore it."
+
     def __init__(self, reason: str) -> None:
-        detail = "The image's file is unreadable in the object store. `image-processor verify` says how to restore it."
-        super().__init__("object store", reason, detail)
+        super().__init__("object store", reason, self.DETAIL)
 
 
 class Archived(Unavailable):

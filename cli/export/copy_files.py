@@ -18,7 +18,7 @@ from cli.importing.entry import BadFile
 from cli.importing.manifest import EARLIER, MANIFEST, NEVER_FINISHED, PENDING, UNFINISHED, Line, sha256_of, stays_inside
 from cli.importing.report import Tally
 from cli.push.send_files import HOPELESS_STATUSES, UPLOADS_AT_ONCE
-from common.errors import Archived, Unavailable
+from common.errors import Archived, Unavailable, Unreadable
 from image_processor_client import AsyncClient, Refused, Unreachable
 
 SAVE_SECONDS = 30
@@ -93,7 +93,7 @@ class Copying:
                 if isinstance(error, Unreachable):
                     # The download of a damaged file breaks off. This raises if the whole service is unavailable.
                     await self.client.usage()
-                elif isinstance(error, Refused) and error.status in HOPELESS_STATUSES:
+                elif isinstance(error, Refused) and error.status in HOPELESS_STATUSES and error.detail != Unreadable.DETAIL:
                     raise
                 self.tally.count("failed", line.key or line.id, _BREAKS_OFF if isinstance(error, Unreachable) else str(error))
             else:

@@ -16,7 +16,7 @@ from cli.importing.report import FileOutcome, ImportReport
 from cli.push.find_files import format_of, missing_option
 from cli.push.send_files import HOPELESS_STATUSES, UPLOADS_AT_ONCE, WAIT_SECONDS
 from common.domain.labels import checked_key, checked_metadata, checked_tags
-from common.errors import InvalidParameter
+from common.errors import InvalidParameter, Unreadable
 from common.formats import opt_ins_of
 from image_processor_client import AsyncClient, Image, NotFinished, ProcessingFailed, Refused
 
@@ -186,7 +186,7 @@ class Storing:
             await self._client.save(image["id"], stored, original=True)
             return await asyncio.to_thread(sha256_of, stored) != image["sha256"]
         except Refused as error:
-            if error.status != 404:
+            if error.status != 404 and error.detail != Unreadable.DETAIL:
                 raise
             return True
         finally:

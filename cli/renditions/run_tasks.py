@@ -23,6 +23,7 @@ from common.errors import (
     ImageProcessorError,
     NotMigrated,
     OriginFailed,
+    RemakePending,
     Unreadable,
     WrongConfiguration,
 )
@@ -120,7 +121,7 @@ class TaskRunner:
 
     async def _start(self, task: Task) -> None:
         try:
-            freed_bytes = await self._report.retry(lambda: read_object(self._ports.blobs, Bucket.RAW, task.start))
+            freed_bytes = await self._report.retry(partial(self._try_start, task))
         except (NotMigrated, WrongConfiguration):
             raise
         except (ImageProcessorError, Overtaken) as error:
@@ -135,6 +136,13 @@ class TaskRunner:
         else:
             self._pending.append(task)
 
+    async def _try_start(self, task: Task) -> Any:
+        try:
+            return await read_object(self._ports.blobs, Bucket.RAW, task.start)
+        except RemakePending:
+            await self._read_files(task, await self._ports.catalog.all_jobs([task.image.id]))
+            raise
+
     async def _poll(self) -> None:
         await asyncio.sleep(self._next_poll - time.monotonic())
         jobs = await jobs_by_image(self._ports, list({task.image.id for task in self._pending}), self._report)
@@ -143,19 +151,31 @@ class TaskRunner:
         self._ended_at.extend([time.monotonic()] * (len(self._pending) - len(waiting)))
         self._pending, self._next_poll = waiting, time.monotonic() + POLL_SECONDS
         if time.monotonic() > (self._ended_at[-1] if self._ended_at else self._began) + PROGRESS_SECONDS:
-            unchecked = [task for task in waiting if not task.old_bytes and task.image.id not in self._readable]
-            await overlap(self._fail_if_unreadable, unchecked, AT_ONCE)
+            unchecked = [task for task in waiting if task.image.id not in self._readable]
+            await overlap(lambda task: self._fail_if_unreadable(task, jobs[task.image.id]), unchecked, AT_ONCE)
             self._readable = {task.image.id for task in self._pending}
 
-    async def _fail_if_unreadable(self, task: Task) -> None:
-        """Unlike a remake, a new picture's job waits until its original or watermark is back. The command doesn't."""
+    async def _fail_if_unreadable(self, task: Task, jobs: Sequence[Job]) -> None:
+        """A job with new steps waits until its original or watermark is back. The command doesn't."""
         try:
-            for image_id in (task.image.id, *parse(task.processing).marks):
-                await self._report.retry(partial(stored_sha256, self._ports, Bucket.RAW, str(image_id)))
+            await self._report.retry(partial(self._read_files, task, jobs))
         except (Unreadable, Archived) as error:
             self._pending.remove(task)
-            detail = error.detail if image_id == task.image.id else f"The watermark {image_id} can't be used. {error.detail}"
-            self._report.fail(task.image, detail, detail)
+            self._report.fail(task.image, error.detail, error.detail)
+
+    async def _read_files(self, task: Task, jobs: Sequence[Job]) -> None:
+        """Reads the original, and the watermarks of the task and of the remakes that may be in its way."""
+        steps = [
+            task.processing,
+            *(job.work for job in jobs if job.remake and (job.is_first or (task.old and task.old.id == job.id))),
+        ]
+        for image_id in (task.image.id, *{mark for each in steps for mark in parse(each, keeps_unknown=True).marks}):
+            try:
+                await stored_sha256(self._ports, Bucket.RAW, str(image_id))
+            except (Unreadable, Archived) as error:
+                if image_id != task.image.id:
+                    error.detail = f"The watermark {image_id} can't be used. {error.detail}"
+                raise
 
     def _count_if_ended(self, task: Task, jobs: list[Job]) -> bool:
         names = next((job.given_names for job in jobs if job.is_first), {})

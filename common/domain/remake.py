@@ -74,10 +74,13 @@ def request_content(edit: ImageEdit, name: str, priority: Priority) -> None:
 
 def _check_not_busy(edit: ImageEdit, job: Job, name: str) -> None:
     """A job holds one remake. Another name's may only be replaced if it changes nothing but this job's bytes."""
-    if job.remake is None or job.remake.name == name:
-        return
-    if job.work != job.processing or (edit.is_content(job.remake.name) and not job.is_first):
+    if job.remake and job.remake.name != name and changes_steps(edit, job):
         raise RemakePending
+
+
+def changes_steps(edit: ImageEdit, job: Job) -> bool:
+    """Whether the job has a remake that gives new steps to its name, or to the image's own result."""
+    return job.remake is not None and (job.work != job.processing or (edit.is_content(job.remake.name) and not job.is_first))
 
 
 def request_repair(edit: ImageEdit, lost: Rendition, *, is_request: bool, is_for_link: bool) -> None:

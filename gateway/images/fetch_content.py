@@ -162,7 +162,7 @@ async def _loss_of(ports: Ports, content: Content) -> Exception:
 async def opened(ports: Ports, content: Content, part: range | None = None, read_bytes: int = CHUNK_BYTES) -> AsyncIterator[Blob]:
     """Opens the object, or the given part of it.
 
-    If it is missing, unreadable or cut, raises VariantLost, ResultLost, or for an original FileLost or ImageNotFound."""
+    If it is missing or damaged, raises VariantLost, ResultLost, or for an original FileLost, Unreadable or ImageNotFound."""
     if content.is_variant:
         part = part or range(content.size_bytes)
     try:
@@ -181,7 +181,7 @@ async def opened(ports: Ports, content: Content, part: range | None = None, read
             await stored_sha256(ports, content.bucket, content.key, part)
         except Unreadable as error:
             log.warning("a file is unreadable", key=content.key, reason=error.reason)
-            raise (FileLost(error.detail) if content.bucket is Bucket.RAW else await _loss_of(ports, content)) from None
+            raise (error if content.bucket is Bucket.RAW else await _loss_of(ports, content)) from None
         raise
 
 

@@ -11,7 +11,7 @@ from common.domain.processing import Processing, parse
 from common.domain.remake import request_content, request_remake, request_repair
 from common.domain.rendition import AskedBy, Rendition
 from common.domain.reservation import reserve
-from common.errors import Archived, FileLost, ImageNotFound, NoSuchRendition, Unreadable
+from common.errors import Archived, FileLost, ImageNotFound, NoSuchRendition
 from common.ports import Ports
 from common.usecases.announce import announce_images
 from common.usecases.fetch_file import is_lost, matches_checksum
@@ -83,7 +83,7 @@ async def repair_result(
         await keep_original(ports, first.upload)
         if not await is_stored(ports, first.upload):
             raise FileLost
-    except (Unreadable, Archived) as error:
+    except Archived as error:
         raise FileLost(error.detail) from error
     edit = await _edit(ports, first.id, partial(request_repair, lost=rendition, is_request=is_request, is_for_link=is_for_link))
     if edit.queued:

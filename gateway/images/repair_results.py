@@ -11,7 +11,7 @@ from uuid import UUID
 from common.domain.principal import visitors_of
 from common.domain.remake import REPAIR_EVERY
 from common.domain.rendition import FailureCode, Rendition
-from common.errors import BlobNotFound, FileLost, ResultLost, StoreFault, Unavailable
+from common.errors import BlobNotFound, FileLost, ResultLost, StoreFault, Unavailable, Unreadable
 from common.observability.telemetry import LOST_RESULTS, log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
@@ -126,6 +126,8 @@ class ResultRepairs:
                     await asyncio.wait_for(notified.wait(), POLL_SECONDS)
                 notified.clear()
         if rendition and has_same_steps and (failure := rendition.remake_failure):
+            if Unreadable.DETAIL in failure.detail:
+                raise Unreadable("a repair couldn't read its original or watermark")
             raise FileLost if failure.code is FailureCode.SOURCE_MISSING else processing_failed(failure.code, failure.detail)
 
     async def _rendition_of(self, loss: Loss) -> Rendition | None:

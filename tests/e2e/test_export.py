@@ -89,6 +89,23 @@ def test_only_its_own_unedited_files_are_replaced(library, tmp_path):
     assert not (tmp_path / "a").exists()
 
 
+def test_an_unreadable_original_is_named_by_export_and_restored_by_import(library, embedded_stack, monkeypatch):
+    monkeypatch.setattr("cli.api_client.ATTEMPTS", 1)
+    rotten, _ = library.add("rotten"), library.add("whole")
+    library.run("export")
+    (file := next(embedded_stack.folder.rglob(f"raw-images/{rotten}"))).unlink()
+    file.symlink_to(file)
+    library.place = "second"
+
+    said = library.run("export", code=1)
+
+    assert "1 copied, 1 failed" in said
+    assert "rotten: 503: The image's file is unreadable" in said
+    library.place = "out"
+    assert "1 restored" in library.run("import", "--verify")
+    assert file.read_bytes() == CAT
+
+
 def test_a_rendition_gets_its_extension(library):
     library.add("ex.jpg", processing="format:webp")
     library.add("without")

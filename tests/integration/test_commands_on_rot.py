@@ -27,6 +27,7 @@ def minio(tmp_path_factory):
 async def world(minio, tmp_path, monkeypatch):
     monkeypatch.setattr("cli.renditions.run_tasks.POLL_SECONDS", 0.05)
     monkeypatch.setattr("cli.renditions.run_tasks.PROGRESS_SECONDS", 0.5)
+    monkeypatch.setattr("common.adapters.http_retries.pause_seconds", lambda _: 0)
     async with opened(sqlite_database(tmp_path)) as stores:
         world, blobs = Operated(tmp_path, stores), minio.store()
         world.ports = replace(world.ports, blobs=blobs)
@@ -58,8 +59,22 @@ async def test_a_rotten_original_is_named(world, command):
     assert (await world.images.get(world.rotten.id)).named()["thumb"].result == world.rotten.named()["thumb"].result
 
 
-async def test_a_rotten_watermark_is_named(world):
-    assert await world.apply(Update("new", parse(f"watermark:{world.rotten.id}"), RENDITIONS)) == (0, 0, 0, 2)
+@pytest.mark.parametrize("rotten", ["original", "watermark"])
+async def test_no_command_waits_behind_another_names_postponed_remake(world, rotten):
+    image, steps = (world.rotten, "resize:30") if rotten == "original" else (world.other, f"watermark:{world.rotten.id}")
+    await world.remake(image, "alias", "resize:10")
+    await world.remake(image, "thumb", steps)
+    await world.work()
+
+    assert await world.apply(Update("alias", NEW, RENDITIONS, only_existing=True, force=True)) == (0, 0, 1, 1)
+
+    assert [line.split()[0] for line in world.lines if "failed: " in line and "is unreadable" in line] == [str(image.id)]
+    assert (await world.images.get(image.id)).named()["thumb"].remake
+
+
+@pytest.mark.parametrize("name", ["new", "thumb"])
+async def test_a_rotten_watermark_is_named(world, name):
+    assert await world.apply(Update(name, parse(f"watermark:{world.rotten.id}"), RENDITIONS)) == (0, 0, 0, 2)
 
     assert f"The watermark {world.rotten.id}" in "".join(world.lines)
 

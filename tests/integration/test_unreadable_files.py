@@ -4,7 +4,7 @@ import asyncio
 from contextlib import asynccontextmanager
 from datetime import timedelta
 from functools import partial
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import AsyncMock, Mock, patch
 
 import pytest
 from aiohttp import web
@@ -26,6 +26,7 @@ from tests.support.rotting import rotting_minio
 
 pytestmark = pytest.mark.slow
 LARGE = b"x" * (3 << 19)
+REDACTED = parse("redact:5x5+1+1").canonical
 
 
 @pytest.fixture(autouse=True)
@@ -118,7 +119,7 @@ async def test_original_is_named_and_no_row_changes(shelf):
 
     for file in ("original", "content"):
         response = await shelf.http.get(f"{shelf.path}/{file}")
-        assert (response.status_code, response.headers["Cache-Control"]) == (404, "no-store")
+        assert (response.status_code, response.headers["Cache-Control"]) == (503, "no-store")
         assert "unreadable" in response.json()["detail"]
     assert await first_job(shelf) == job
 
@@ -144,6 +145,25 @@ async def test_remake_ends_and_keeps_the_old_picture(shelf):
     assert (job.remake, job.result) == (None, old.result)
     assert "unreadable" in job.remake_failure.detail
     shelf.slots.pause_after_outage.assert_not_called()
+
+
+async def test_unreadable_old_picture_ends_a_remake_only_after_its_attempts(shelf):
+    image = await stored(shelf, "redact:faces")  # this picture has to stay, so it is copied
+    shelf.rot(Bucket.PROCESSED, image.result.key)
+    await shelf.remake(image, "default", REDACTED)
+
+    assert (await shelf.process(image)).first.remake
+    assert "unreadable" in (await shelf.process(image)).first.remake_failure.detail
+
+
+async def test_repair_that_cannot_read_the_original_gets_503(minio, store, tmp_path):
+    async with served_library(tmp_path, LARGE, store) as shelf:
+        minio.rot(Bucket.RAW, shelf.image.raw_key)  # the gateway reads only its first byte
+        await store.delete(Bucket.PROCESSED, (await first_job(shelf)).result.key)
+
+        response = await with_worker(shelf, shelf.http.get(f"{shelf.path}/content"))
+
+        assert (response.status_code, "unreadable" in response.text) == (503, True)
 
 
 async def test_new_image_waits_for_its_original(shelf):
@@ -217,3 +237,27 @@ async def test_archived_files_are_named_and_left_alone(tmp_path):
             response = await shelf.http.get(f"{shelf.path}/{file}")
             assert (response.status_code, "archived" in response.text) == (status, True)
         assert not await shelf.waiting()
+
+        shelf.blobs.read = store.read
+        await shelf.remake(shelf.image, "default", REDACTED)
+        assert "archived" in (await shelf.process(shelf.image)).first.remake_failure.detail
+
+
+async def test_redactions_outlast_internal_errors_for_all_stored_objects(tmp_path):
+    async with served_library(tmp_path) as shelf:
+        images = [await stored(shelf, "resize:9") for _ in range(6)]
+        # This name has the steps already, so its remake changes only the image's own result.
+        await shelf.http.put(f"/api/v1/images/{images[0].id}/renditions/default", json={"processing": REDACTED})
+        await shelf.work()
+        remakes = [await shelf.remake(image, "default", REDACTED) for image in images]
+
+        async with refusing(500, "InternalError", tuple(key for _, key in shelf.blobs.objects)) as store:
+            with patch.multiple(shelf.blobs, open=store.open, read=store.read, head=store.head):
+                for remake in remakes * 4:  # more than a job's attempts
+                    await shelf.process(await shelf.ports.images.job(remake.id))
+                responses = [await shelf.http.get(f"{shelf.path}/{file}") for file in ("original", "content")]
+
+        for remake in remakes:
+            await shelf.process(await shelf.ports.images.job(remake.id))
+            assert REDACTED in (await shelf.http.get(f"/api/v1/images/{remake.image_id}/content")).text
+        assert [(each.status_code, each.headers["Retry-After"]) for each in responses] == [(503, "5")] * 2

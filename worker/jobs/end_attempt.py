@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, replace
 from datetime import timedelta
 
 from common.domain.job import Job, RetryPolicy
+from common.domain.remake import changes_steps
 from common.domain.rendition import Failure, FailureCode, Result
 from common.domain.sentinels import empty_result_key, placeholder_mark
 from common.errors import (
@@ -89,9 +90,10 @@ async def ending_errors(ports: Ports, policy: ProcessPolicy, job: Job, on_outage
     except InvalidProcessing as error:
         await _postpone(ports, job, policy.retry, f"A worker lacks a plugin, or is too old for {error.detail.partition(';')[0]}.")
     except (Unreadable, Archived) as error:
-        if job.remake:
+        edit = await ports.remakes.edit(job.image_id, lambda _: None) if job.remake else None
+        if edit and (isinstance(error, Archived) or not changes_steps(edit, job)):
             await fail_remake(ports, job, Failure(code=FailureCode.SOURCE_MISSING, detail=error.detail))
-        else:  # a degraded cluster looks the same, so the image must not fail
+        else:  # a degraded cluster looks the same, so neither an image nor its new steps may fail
             await _postpone(ports, job, policy.retry, error.detail)
     except Unavailable as error:
         if error.service == FACE_MODELS or isinstance(error, RemakePending):

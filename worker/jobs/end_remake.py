@@ -20,8 +20,16 @@ from common.usecases.free_results import can_be_made_again
 
 
 async def complete_remake(ports: Ports, job: Job, result: Result, today: RenderLimits) -> None:
-    """Raises RemakePending if another job has to end first, PictureRefused, and RenderInterrupted if the store loses a write."""
+    """Raises RemakePending if another job has to end first, PictureRefused, and RenderInterrupted if the store loses a file."""
     await _check_stored(ports, result.key, result.size_bytes)
+    try:
+        await _swap_in(ports, job, result, today)
+    except Unreadable as error:
+        # The store has just read the new picture. Waiting for the old one without a limit would block that one's repair.
+        raise RenderInterrupted(FailureCode.SOURCE_MISSING, error.detail) from error
+
+
+async def _swap_in(ports: Ports, job: Job, result: Result, today: RenderLimits) -> None:
     new_ids, stored = (uuid7(), uuid7()), {result.key: result}
     result = await _checked_picture(ports, job) or result
     # The render has shown that the original is whole.
