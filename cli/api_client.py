@@ -10,6 +10,7 @@ import httpx
 from cli.embedded.settings import service_using
 from cli.messages import RequestFailed, WrongUsage
 from common.config.settings import Settings
+from common.errors import Unreadable
 from common.runtime.connections import DIRECT, trusting_also
 from image_processor_client import ApiKey, AsyncClient, ClientCredentials, ImageProcessorError, Password, Refused
 from image_processor_client.login import KEY_VARIABLE, key_from_environment
@@ -67,8 +68,15 @@ def connect(settings: Settings, url: str, login: Login, *, retry_seconds: float 
         verify=trusting_also(settings.tls_ca_file),
         # The commands limit what they do at once.
         limits=httpx.Limits(max_connections=None, max_keepalive_connections=None),
+        event_hooks={"response": [_raise_if_unreadable]},
     )
     return AsyncClient(url, login, http=http, max_attempts=ATTEMPTS, max_seconds=retry_seconds)
+
+
+async def _raise_if_unreadable(response: httpx.Response) -> None:
+    """The client repeats every 503. This one concerns a single file, which a command names without waiting for it."""
+    if response.status_code == 503 and Unreadable.DETAIL.encode() in await response.aread():
+        raise Refused(response)
 
 
 async def check_login(settings: Settings, url: str, login: Login, *, only_reads: bool = False) -> None:

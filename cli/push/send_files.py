@@ -20,6 +20,7 @@ from cli.running import finishes
 from common.domain.image import DEFAULT_NAME
 from common.domain.labels import folded
 from common.domain.rendition import FailureCode
+from common.errors import Unreadable
 from common.formats import Format, opt_ins_of
 from image_processor_client import AsyncClient, Image, ImageProcessorError, NotFinished, ProcessingFailed, Refused, Result
 
@@ -130,7 +131,8 @@ class _Pushing:
         except OSError as error:
             self._report.note_failed(source.path, error.strerror or str(error))
         except (Refused, ProcessingFailed) as error:
-            if isinstance(error, Refused) and (error.status in HOPELESS_STATUSES or error.slug in HOPELESS_SLUGS):
+            is_hopeless = isinstance(error, Refused) and (error.status in HOPELESS_STATUSES or error.slug in HOPELESS_SLUGS)
+            if is_hopeless and error.detail != Unreadable.DETAIL:
                 raise
             # The next attempt needs a new image. But a damaged file would only fail again, and leave another failed image.
             if isinstance(error, Refused) or error.code != FailureCode.CORRUPT_IMAGE:

@@ -2,13 +2,16 @@
 
 import errno
 import json
+from unittest.mock import Mock
 from uuid import uuid4
 
+import httpx
 import pytest
 from minio import Minio
 
 from cli.importing.manifest import PENDING, UNFINISHED
-from image_processor_client import AsyncClient, Client
+from common.errors import Unreadable
+from image_processor_client import AsyncClient, Client, Refused
 from tests.conftest import require_services
 from tests.support.commands import run_command
 from tests.support.pictures import photo_jpeg
@@ -90,7 +93,7 @@ def test_only_its_own_unedited_files_are_replaced(library, tmp_path):
 
 
 def test_an_unreadable_original_is_named_by_export_and_restored_by_import(library, embedded_stack, monkeypatch):
-    monkeypatch.setattr("cli.api_client.ATTEMPTS", 1)
+    monkeypatch.setattr("image_processor_client.service._pause", Mock(side_effect=AssertionError("it waits to ask again")))
     rotten, _ = library.add("rotten"), library.add("whole")
     library.run("export")
     (file := next(embedded_stack.folder.rglob(f"raw-images/{rotten}"))).unlink()
@@ -104,6 +107,15 @@ def test_an_unreadable_original_is_named_by_export_and_restored_by_import(librar
     library.place = "out"
     assert "1 restored" in library.run("import", "--verify")
     assert file.read_bytes() == CAT
+
+
+def test_push_names_unreadable_files_and_goes_on(library, monkeypatch):
+    monkeypatch.setattr(AsyncClient, "save", Mock(side_effect=Refused(httpx.Response(503, json={"detail": Unreadable.DETAIL}))))
+    library.out.mkdir()
+    (library.out / "cat.jpg").write_bytes(CAT)
+    (library.out / "dog.jpg").write_bytes(DOG)
+
+    assert "2 failed" in library.run("push", code=1)
 
 
 def test_a_rendition_gets_its_extension(library):
