@@ -4,11 +4,12 @@ import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable
 from contextlib import aclosing, asynccontextmanager, suppress
 from typing import Any
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, patch
 from urllib.parse import urlsplit
 from uuid import uuid4
 
 import aio_pika
+import aiormq
 import pamqp.frame
 import pytest
 from pamqp.commands import Connection
@@ -503,3 +504,52 @@ async def test_a_connection_that_fails_is_not_left_to_the_garbage_collector(monk
             await queue.check()
 
     assert {each.is_closed for each in made} == {True}
+
+
+async def test_a_message_that_arrives_during_a_check_is_requeued(queue, monkeypatch):
+    get, taken = aiormq.Channel.basic_get, []
+
+    async def get_after_publish(channel, name):
+        if name == "images.normal":
+            await queue.publish(a_job(), Priority.NORMAL)
+        taken.append(await get(channel, name))
+        return taken[-1]
+
+    monkeypatch.setattr(aiormq.Channel, "basic_get", get_after_publish)
+    await queue.check()
+
+    async with aclosing(queue.deliveries(1)) as deliveries:
+        assert [(await take(deliveries)).body] == [each.body for each in taken if each.body]
+
+
+async def test_checks_of_an_account_that_may_not_read_reuse_their_channel(broker, queue):
+    await queue.check()
+    await broker.ask(
+        "PUT",
+        f"permissions/{{}}/{urlsplit(broker.url).username}",
+        json={"configure": ".*", "write": ".*", "read": "^images(.dlx)?$"},
+    )
+    async with opened(broker.url) as publisher:
+        with patch.object(aiormq.Channel, "open", autospec=True, side_effect=aiormq.Channel.open) as opens:
+            for _ in range(2):
+                await publisher.check()
+            before = opens.call_count
+            await publisher.check()
+            await publisher.depths()
+
+    assert opens.call_count == before
+
+
+async def test_a_cancelled_question_spoils_no_later_one(broker):
+    cable = Cable(broker.url)
+    async with Server(cable.carry) as server, opened(through(server, broker)) as queue:
+        await queue.publish(a_job(), Priority.NORMAL)
+        before = await queue.depths()
+        cable.silence()
+        asking = asyncio.create_task(queue.depths())
+        await eventually(cable.holds_something, "the question to be sent")
+        asking.cancel()
+        await asyncio.wait([asking])
+        cable.restore()
+
+        assert await queue.depths() == before == {"high": 0, "normal": 1, "low": 0, "dead": 0}

@@ -18,7 +18,7 @@ _FORKS = multiprocessing.get_context("forkserver")
 _FORKS.set_forkserver_preload(["tests.support.preloaded", __name__])
 
 
-def _run(arguments: list[str], environment: dict[str, str], log: Path) -> None:
+def run_program(arguments: list[str], environment: dict[str, str], log: Path) -> None:
     os.setsid()
     os.chdir(log.parent)
     os.environ.clear()
@@ -33,10 +33,12 @@ def _run(arguments: list[str], environment: dict[str, str], log: Path) -> None:
 
 
 class ForkedProcess(Process):
+    run = staticmethod(run_program)
+
     def __init__(self, arguments: list[str], environment: dict[str, str], log: Path) -> None:
         self.log = log
         log.touch()
-        self._fork = _FORKS.Process(target=_run, args=(arguments, os.environ | environment, log), daemon=True)
+        self._fork = _FORKS.Process(target=self.run, args=(arguments, os.environ | environment, log), daemon=True)
         self._fork.start()
 
     @property
@@ -59,6 +61,9 @@ class ForkedProcess(Process):
 
 
 class ForkedStack(Stack):
+    process = ForkedProcess
+    worker_port = 0
+
     def start_gateway(self) -> None:
         if self.embedded:
             if not (data := self.folder / "data").exists():
@@ -67,11 +72,12 @@ class ForkedStack(Stack):
             arguments, environment = [*self.command(), "--port", str(self.port), "--data", str(data)], self.environment
         else:
             arguments, environment = ["gateway"], self.environment | {"GATEWAY_PORT": str(self.port)}
-        self.gateway = ForkedProcess(arguments, environment, self.folder / f"{arguments[0]}.log")
+        self.gateway = self.process(arguments, environment, self.folder / f"{arguments[0]}.log")
         wait_until(self._responds, f"the gateway; its log: {self.gateway.log}", 60)
 
     def start_worker(self) -> Process:
-        worker = ForkedProcess(["worker"], self.environment | {"WORKER_PORT": "0"}, self.folder / f"worker-{len(self.workers)}.log")
+        environment = self.environment | {"WORKER_PORT": str(self.worker_port)}
+        worker = self.process(["worker"], environment, self.folder / f"worker-{len(self.workers)}.log")
         self.workers.append(worker)
         return worker
 

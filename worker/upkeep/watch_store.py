@@ -12,7 +12,7 @@ from common.ports.blob_store import Bucket
 from common.runtime.coalescer import Coalescer
 from worker.upkeep.send_reports import TIMEOUT_SECONDS, Reporter
 
-CHECK_SECONDS = 5.0
+CHECK_SECONDS = CHECK_EVERY_SECONDS = 5.0
 # Calls may have no worker until one that stands aside sees that its last peer has failed too.
 TICK_SECONDS = 1.0
 # No image has this key. `BlobStore.check` wouldn't do: it uses other connections than transfers, and can't be cancelled.
@@ -33,7 +33,7 @@ class StoreWatcher:
         while True:
             await asyncio.sleep(TICK_SECONDS)
             if self.stands_aside or clock() >= self._due_at:
-                self._due_at = clock() + CHECK_SECONDS
+                self._due_at = clock() + CHECK_EVERY_SECONDS
                 with self._probes.join(PROBE_KEY) as probe:
                     while not probe.done():
                         await asyncio.wait([probe], timeout=TICK_SECONDS)

@@ -6,12 +6,13 @@ publisher waits without a limit while the broker is unavailable, and an upload m
 
 import asyncio
 import time
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
+import aiormq
 from aio_pika import Connection, Message
 from aio_pika.abc import AbstractChannel
 from aio_pika.connection import make_url
@@ -124,6 +125,9 @@ class Session:
         self._on_close = on_close
         self._connection = connection
         self.channel = channel
+        self._question_channel: aiormq.abc.AbstractChannel | None = None
+        self._question_lock = asyncio.Lock()
+        self._unreadable: set[str] = set()
 
     @property
     def is_open(self) -> bool:
@@ -150,31 +154,50 @@ class Session:
         )
 
     async def depths(self, queues: Sequence[str]) -> list[int]:
-        """Returns the number of messages in each queue. Uses a channel of its own, because asking for a missing queue closes the
-        channel."""
-        async with self._connection.channel() as channel:
-            results = [(await channel.declare_queue(name, passive=True)).declaration_result for name in queues]
-            return [result.message_count or 0 for result in results]
+        """Returns the number of messages in each queue."""
+        async with self._asking() as channel:
+            return [(await channel.queue_declare(name, passive=True)).message_count or 0 for name in queues]
 
     async def check(self, queues: Sequence[str]) -> None:
         """Checks that the node responds, and that each queue can be used. Raises Unavailable.
 
         RabbitMQ describes a quorum queue without a leader as empty, and tells its consumers nothing. So this asks each empty queue
-        for a message, which only succeeds with most of its members. If one has just arrived, closing the channel requeues it."""
+        for a message, which only succeeds with most of its members."""
         suspect = None
         try:
-            # An account that only publishes may not ask.
-            with translated(), suppress(ChannelAccessRefused):
-                async with asyncio.timeout(CHECK_SECONDS), self._connection.channel(publisher_confirms=False) as channel:
+            with translated():
+                async with asyncio.timeout(CHECK_SECONDS):
                     for suspect in queues:
-                        if not (await channel.declare_queue(suspect, passive=True)).declaration_result.message_count:
-                            await (await channel.get_underlay_channel()).basic_get(suspect)
+                        await self._check_queue(suspect)
         except Unavailable as error:
-            if suspect is None:
+            raise Unavailable("queue", f"{suspect} can't be used: are its nodes running? ({error.reason:.200})") from error
+
+    async def _check_queue(self, name: str) -> None:
+        try:
+            async with self._asking() as channel:
+                if (await channel.queue_declare(name, passive=True)).message_count or name in self._unreadable:
+                    return
+                if tag := (await channel.basic_get(name)).delivery_tag:
+                    await channel.basic_nack(tag, requeue=True)
+        except ChannelAccessRefused:  # this account only publishes, and each refusal closes the channel
+            self._unreadable.add(name)
+
+    @asynccontextmanager
+    async def _asking(self) -> AsyncIterator[aiormq.abc.AbstractChannel]:
+        """Lends the channel for questions about queues. It is a second one, because asking for a missing queue closes it.
+
+        It is aiormq's own, because aio-pika keeps every closed channel in memory for as long as its connection."""
+        async with self._question_lock:
+            channel, self._question_channel = self._question_channel, None
+            if channel is None or channel.is_closed:
+                connection = (await self.channel.get_underlay_channel()).connection
+                channel = await connection.channel(publisher_confirms=False)
+            try:
+                yield channel
+            except BaseException:
+                await channel.close()  # a late response would reach the next question, or hold a message back
                 raise
-            raise Unavailable(
-                "queue", f"{suspect} can't be used: are most of its members running? ({error.reason:.200})"
-            ) from error
+            self._question_channel = channel
 
     async def close(self) -> None:
         self._on_close()

@@ -1,0 +1,170 @@
+"""No loop, probe, scrape, upload or reconnection leaves anything behind."""
+
+import asyncio
+import logging
+from contextlib import ExitStack, aclosing, closing, suppress
+from urllib.parse import urlsplit
+from uuid import uuid4
+
+import httpx
+import pytest
+
+from common.config.settings import load
+from common.domain.image import Priority
+from common.domain.message import JobMessage
+from common.errors import BlobNotFound, Unavailable
+from common.ports.blob_store import Bucket
+from common.wiring import open_ports
+from tests.e2e.conftest import migrate, own_services
+from tests.support.brokers import BROKERS, own_queues
+from tests.support.census import census, leaks
+from tests.support.chaos.proxy import Proxy
+from tests.support.forked import ForkedServer, ForkedStack
+from tests.support.hurried import HurriedProcess
+from tests.support.pictures import photo_jpeg
+from tests.support.polling import wait_until
+from tests.support.sockets import free_port
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+
+ROUNDS, LOOP_ROUNDS = 100, 200
+# A pool or a cache may still fill in one period. A leak grows in each.
+PERIODS = 3
+PICTURE = photo_jpeg(32, 24)
+ADAPTERS_PAUSES = (
+    "kafka.connection.POLL_SECONDS",
+    "kafka.connection.RETRY_SECONDS",
+    "kafka.consumer.COMMIT_SECONDS",
+    "kafka.consumer.POLL_SECONDS",
+    "kafka.consumer.RECONNECT_SECONDS",
+    "rabbitmq.consumer.RECONNECT_SECONDS",
+    "rabbitmq.queue.RETRY_SECONDS",
+    "redis.client.PAUSE_SECONDS",
+    "redis.notifier.PAUSE_SECONDS",
+    "redis_streams.queue.RECLAIM_SECONDS",
+    "redis_streams.queue.RECONNECT_SECONDS",
+    "redis_streams.streams.BLOCK_SECONDS",
+)
+
+
+@pytest.fixture(scope="module")
+def services(settings):
+    with own_services(settings) as environment:
+        migrate(environment)
+        yield environment | {"MINIO_ENDPOINT": settings.minio_endpoint, "S3_PREFIX": f"leaks-{uuid4().hex}"}
+
+
+@pytest.fixture
+def short_pauses(monkeypatch):
+    logging.disable()  # pytest would keep each record, with its traceback
+    for name in ADAPTERS_PAUSES:
+        monkeypatch.setattr(f"common.adapters.{name}", 0.01)
+    yield
+    logging.disable(logging.NOTSET)
+
+
+@pytest.mark.parametrize("mode", ["serve", "full stack"])
+def test_programs_stay_level(mode, services, settings, tmp_path):
+    stack = ForkedServer(tmp_path, {}) if mode == "serve" else ForkedStack(tmp_path, services, settings.issuer)
+    stack.environment |= {"RATE_LIMIT": "1000/second", "SWEEP_INTERVAL_SECONDS": "2"}
+    stack.process, stack.worker_port = HurriedProcess, free_port()
+    urls = [stack.url] if mode == "serve" else [stack.url, f"http://127.0.0.1:{stack.worker_port}"]
+
+    def is_ready(url):
+        with suppress(httpx.TransportError):
+            return stack.http.get(f"{url}/health/ready").json()["status"] == "ok"
+
+    def work(rounds, loop_rounds):
+        for _ in range(rounds):
+            wait_until(lambda: all(map(is_ready, urls)), f"the programs to be ready; logs in {tmp_path}", 90)
+            for path in (*(f"{url}/metrics" for url in urls), "/api/v1/overview"):
+                stack.http.get(path, headers=stack.as_user("admin-user")).raise_for_status()
+            stack.upload(stack.as_user() | {"Prefer": "wait=30"}, PICTURE, processing="resize:8").raise_for_status()
+        assert sum(each.skip(loop_rounds) for each in stack.processes()) >= 10
+
+    with closing(stack):
+        stack.start()
+        work(10, 20)
+        counts = {each: [each.census()] for each in stack.processes()}
+        for _ in range(PERIODS):
+            work(ROUNDS, LOOP_ROUNDS)
+            for process, each in counts.items():
+                each.append(process.census())
+            if not (found := {process.log.name: grown for process, each in counts.items() if (grown := leaks(each, ROUNDS))}):
+                break
+        assert found == {}
+
+
+async def check_level(use, proxies=()):
+    """Resets the connections before each use."""
+
+    async def work(rounds):
+        for _ in range(rounds):
+            for proxy in proxies:
+                proxy.reset()
+            async with asyncio.timeout(60):
+                while True:
+                    with suppress(Unavailable):
+                        await use()
+                        break
+                    await asyncio.sleep(0.005)
+
+    await work(10)
+    counts = [census()]
+    for _ in range(PERIODS):
+        await work(ROUNDS)
+        counts.append(census())
+        if not leaks(counts, ROUNDS):
+            break
+    assert leaks(counts, ROUNDS) == {}
+
+
+@pytest.mark.usefixtures("short_pauses")
+@pytest.mark.parametrize("reconnects", [False, True])
+@pytest.mark.parametrize("broker", BROKERS)
+async def test_brokers_stay_level(broker, reconnects, settings):
+    async with own_queues(broker, settings) as queues:
+        with queues.proxy() as proxy:
+            queue = queues.open(proxy)
+
+            async def receive():
+                async with aclosing(queue.deliveries(4)) as deliveries:
+                    async for delivery in deliveries:
+                        await delivery.ack()
+
+            async def use():
+                await queue.check()
+                if not queue.is_receiving:
+                    raise Unavailable("queue", "not yet")
+                if not reconnects:
+                    await queue.depths()
+                    await queue.publish(JobMessage(job_id=uuid4(), request_id="leaks"), Priority.NORMAL)
+
+            receiving = asyncio.create_task(receive())
+            try:
+                await check_level(use, [proxy] * reconnects)
+            finally:
+                receiving.cancel()
+                await asyncio.wait([receiving])
+                await queue.close()
+
+
+@pytest.mark.usefixtures("short_pauses")
+async def test_reconnections_to_database_cache_and_store_stay_level(services):
+    with ExitStack() as cleanup:
+        values, proxies = {name.lower(): value for name, value in services.items()}, []
+        for name in ("postgres_url", "redis_url", "minio_endpoint"):
+            port = urlsplit(f"//{values[name].rpartition('//')[2]}").port
+            proxies.append(cleanup.enter_context(Proxy(port)))
+            values[name] = values[name].replace(f":{port}", f":{proxies[-1].port}")
+
+        async with open_ports(load(**values)) as ports:
+
+            async def use():
+                await asyncio.sleep(0.002)  # so that the reset has arrived, and no retry pauses
+                with ports.notifier.subscribe(None), suppress(BlobNotFound):
+                    for port in (ports.images, ports.cache, ports.blobs):
+                        await port.check()
+                    await ports.blobs.head(Bucket.RAW, "missing", 1)
+
+            await check_level(use, proxies)

@@ -1,0 +1,48 @@
+"""Counts what a process holds, to find leaks."""
+
+import asyncio
+import gc
+import threading
+import weakref
+from collections import Counter, deque
+from functools import lru_cache, reduce
+from itertools import pairwise
+from pathlib import Path
+
+_LRU_CACHE = type(lru_cache(len))
+# A pool may open this many more connections, each with its task or thread.
+POOL_SLACK = 25
+
+
+class _Census(Counter):
+    """Isn't counted itself."""
+
+
+def census():
+    """Returns the numbers of tasks, threads, descriptors and each type's objects, and the length of each large container."""
+    for each in gc.get_objects():
+        if type(each) is _LRU_CACHE and each.cache_info().maxsize:
+            each.cache_clear()
+    gc.collect()
+    objects = gc.get_objects()
+    held = _Census(tasks=len(asyncio.all_tasks()), threads=threading.active_count())
+    held["descriptors"] = len(list(Path("/dev/fd").iterdir()))
+    for kind, number in Counter(map(type, objects)).items():
+        held[f"{kind.__module__}.{kind.__qualname__}"] += number
+    # The garbage collector lists neither plain values nor a dictionary of them.
+    containers = {id(each): each for each in gc.get_referents(*objects) if issubclass(type(each), (dict, list, set, deque))}
+    for address, each in containers.items():
+        if len(each) > 20 and type(each) is not _Census:
+            # A connection to SQLite refers to its past cursors, and tidies up after 200.
+            if type(each) is list and type(each[0]) is weakref.ref and len(each) < 220:
+                held["weakref.ReferenceType"] -= len(each)
+            else:
+                held[f"{type(each).__name__} at {address:x}"] = len(each)
+    return held
+
+
+def leaks(counts, rounds):
+    """Returns what has grown with nearly every round, from each count to the next."""
+    limits = dict.fromkeys(("tasks", "threads", "descriptors"), POOL_SLACK)
+    grown = reduce(Counter.__and__, (after - before for before, after in pairwise(counts)))
+    return {name: more for name, more in grown.items() if more >= limits.get(name, 0.9 * rounds)}
