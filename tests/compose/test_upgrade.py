@@ -16,7 +16,7 @@ from tests.support.polling import wait_until
 
 pytestmark = pytest.mark.timeout(2400)
 
-LAST_RELEASE = "8243ece6"  # 1.19.0
+LAST_RELEASE = "6aba5ca1"  # 1.25.0
 
 
 def configure(stack):

@@ -28,7 +28,7 @@ from tests.support.stack import Process, Stack
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
-LAST_RELEASE = "8243ece6"  # 1.19.0
+LAST_RELEASE = "6aba5ca1"  # 1.25.0
 IMAGES = 100_000
 CROPPED = saved("JPEG", photo(96, 64), quality=20, optimize=True).replace(b"\x08\0\x40\0\x60", b"\x08\0\x31\0\x60", 1)  # to 49 rows
 EDGE_BLOCKS = CROPPED[-50:]

@@ -1,4 +1,4 @@
-"""A gateway and a worker of 1.19.0 change the same images' names as today's programs, and no picture is lost."""
+"""A gateway and a worker of 1.25.0 change the same images' names as today's programs, and no picture is lost."""
 
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
@@ -19,7 +19,7 @@ from tests.support.stack import Stack
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
-RELEASE = "8243ece6"  # 1.19.0
+RELEASE = "6aba5ca1"  # 1.25.0
 # The request, the name, and its new width. Names share pictures, leave them, and come back to freed ones.
 CHANGES = [
     ("PUT", "a", 20),

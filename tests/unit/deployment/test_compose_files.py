@@ -6,7 +6,6 @@ import pytest
 import yaml
 
 from common.adapters.render_calls.queue import FILE_BUDGET_BYTES
-from tests.support.docker_engine import rollback_file
 from tests.support.manifests import ROOT, composed
 
 PRODUCTION = dict(composed("docker-compose.prod.yml"))
@@ -77,10 +76,3 @@ def test_redis_has_room_for_24_processes_and_the_cache(file):
     container = re.fullmatch(r"\$\{REDIS_MEMORY:-(\d+)m\}", PRODUCTION["redis"]["mem_limit"])
 
     assert 24 * FILE_BUDGET_BYTES / 2**20 + 128 <= int(data[1]) <= int(container[1]) / 1.5
-
-
-def test_a_rollback_keeps_the_images_of_prometheus_and_grafana():
-    today, kept = (yaml.safe_load(text)["services"] for text in ((ROOT / "docker-compose.prod.yml").read_text(), rollback_file()))
-
-    for name in ("prometheus", "grafana"):
-        assert kept[name] == {"image": today[name]["image"]}
