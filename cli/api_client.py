@@ -14,12 +14,13 @@ from common.errors import Unreadable
 from common.runtime.connections import DIRECT, trusting_also
 from image_processor_client import ApiKey, AsyncClient, ClientCredentials, ImageProcessorError, Password, Refused
 from image_processor_client.login import KEY_VARIABLE, key_from_environment
-from image_processor_client.service import NOT_ACCEPTED
+from image_processor_client.service import NOT_ACCEPTED, RESTARTS_TIME_LIMIT
 
 TIMEOUT_SECONDS = 60
-# How long a command waits for a service that restarts. Only the time limits the attempts.
+# How long a command waits for a service that restarts.
 RETRY_SECONDS = 120
-ATTEMPTS = 1000
+# Ends the wait for an overloaded service, after 25 minutes or more.
+ATTEMPTS = 200
 
 
 IssuerLogin = Password | ClientCredentials
@@ -68,7 +69,7 @@ def connect(settings: Settings, url: str, login: Login, *, retry_seconds: float 
         verify=trusting_also(settings.tls_ca_file),
         # The commands limit what they do at once.
         limits=httpx.Limits(max_connections=None, max_keepalive_connections=None),
-        event_hooks={"response": [_raise_if_unreadable]},
+        event_hooks={"response": [_raise_if_unreadable, _wait_out_overload]},
     )
     return AsyncClient(url, login, http=http, max_attempts=ATTEMPTS, max_seconds=retry_seconds)
 
@@ -77,6 +78,12 @@ async def _raise_if_unreadable(response: httpx.Response) -> None:
     """The client repeats every 503. This one concerns a single file, which a command names without waiting for it."""
     if response.status_code == 503 and Unreadable.DETAIL.encode() in await response.aread():
         raise Refused(response)
+
+
+async def _wait_out_overload(response: httpx.Response) -> None:
+    """A gateway that sheds load is working. Among thousands of files, some are refused for longer than an outage may last."""
+    if response.status_code == 503 and re.search(rb"Too many [^,]+ are under way", await response.aread()):
+        response.extensions[RESTARTS_TIME_LIMIT] = True
 
 
 async def check_login(settings: Settings, url: str, login: Login, *, only_reads: bool = False) -> None:

@@ -24,6 +24,8 @@ BUSY = (429, 502, 503, 504)
 # After these, the service hasn't carried out the request.
 NOT_ACCEPTED, NOT_SENT = (429, 503), (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout)
 LONGEST_PAUSE_SECONDS = 5.0
+# An httpx event hook may set this extension of a response. Then `max_seconds` count from that response.
+RESTARTS_TIME_LIMIT = "restarts_time_limit"
 # A token is renewed so long before it ends.
 EARLY_SECONDS = 30
 
@@ -154,13 +156,17 @@ class Service:
             response = await self._send_once(request, to, is_stream)
             if isinstance(response, httpx.Response) and response.status_code not in BUSY:
                 return response
-            pause = _pause(response, attempt)
+            if isinstance(response, httpx.Response) and response.extensions.get(RESTARTS_TIME_LIMIT):
+                gives_up_at = time.monotonic() + self._max_seconds
+            pause, seconds_left = _shortest_pause(response, attempt), gives_up_at - time.monotonic()
             is_undone = (
                 response.status_code in NOT_ACCEPTED if isinstance(response, httpx.Response) else isinstance(response, NOT_SENT)
             )
-            if not (is_repeatable or is_undone) or attempt >= self._max_attempts or time.monotonic() + pause > gives_up_at:
+            if not (is_repeatable or is_undone) or attempt >= self._max_attempts or pause > seconds_left:
                 break
-            await self.network.sleep(pause)
+            # Clients that failed together don't come back together.
+            jitter = random.uniform(0, min(pause, LONGEST_PAUSE_SECONDS, seconds_left - pause))  # noqa: S311 - not for security
+            await self.network.sleep(pause + jitter)
         if isinstance(response, httpx.Response):
             return response
         reason = str(response) or type(response).__name__
@@ -207,10 +213,9 @@ def _checked(login: Login | None) -> ApiKey | Password | ClientCredentials | Tok
     )
 
 
-def _pause(response: httpx.Response | httpx.TransportError, attempt: int) -> float:
+def _shortest_pause(response: httpx.Response | httpx.TransportError, attempt: int) -> float:
     """Returns how many seconds to wait. A server may say it in `Retry-After` (RFC 9110, section 10.2.3)."""
     asked = str(response.headers.get("Retry-After")) if isinstance(response, httpx.Response) else ""
     if asked.isdecimal():
         return float(asked)
-    # Clients that failed together don't come back together.
-    return min(LONGEST_PAUSE_SECONDS, 0.1 * 2.0**attempt) * random.uniform(0.5, 1)  # noqa: S311 - not for security
+    return min(LONGEST_PAUSE_SECONDS, 0.1 * 2.0**attempt) / 2

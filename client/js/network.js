@@ -48,11 +48,12 @@ export async function retrying(action, { maxAttempts = 10, maxSeconds = 120, onR
       return await action()
     } catch (error) {
       if (!(error instanceof Unreachable || BUSY.includes(error?.status))) throw error
-      // Clients that failed together don't come back together.
-      const seconds = error.retryAfter ?? Math.min(LONGEST_PAUSE_SECONDS, 0.1 * 2 ** attempt) * (1 - Math.random() / 2)
-      if (attempt >= maxAttempts || Date.now() + seconds * 1000 > deadline) throw error
+      const seconds = error.retryAfter ?? Math.min(LONGEST_PAUSE_SECONDS, 0.1 * 2 ** attempt) / 2
+      const secondsLeft = (deadline - Date.now()) / 1000
+      if (attempt >= maxAttempts || seconds > secondsLeft) throw error
       await onRetry?.(error)
-      await pause(seconds, signal)
+      // Clients that failed together don't come back together.
+      await pause(seconds + Math.random() * Math.min(seconds, LONGEST_PAUSE_SECONDS, secondsLeft - seconds), signal)
     }
   }
 }

@@ -331,6 +331,21 @@ test("an upload is repeated with one key after a lost answer, a busy service and
   assert.equal(seen[3].authorization, "Bearer new")
 })
 
+test("refused clients return at different times, but never early", async (t) => {
+  for (const [asked, maxSeconds, longest] of [[1, 120, 2], [60, 120, 65], [60, 63, 63]]) {
+    const slept = []
+    t.mock.method(globalThis, "fetch", async () => new Response("", { status: 503, headers: { "Retry-After": asked } }))
+    t.mock.method(globalThis, "setTimeout", (end, milliseconds) => {
+      slept.push(milliseconds / 1000)
+      queueMicrotask(end)
+    })
+    await assert.rejects(new Client(SERVICE_URL, "token", { maxAttempts: 41, maxSeconds }).get("a"), { status: 503 })
+    t.mock.reset()
+    const [first, last] = [Math.min(...slept), Math.max(...slept)]
+    assert.ok(slept.length === 40 && asked <= first && first + 0.3 < last && last <= longest, String(slept))
+  }
+})
+
 test("waiting and repeating end at their limits", async (t) => {
   const url = await serving(t, ({ method }, response) => (method === "GET" ? response.end('{"status": "queued"}') : response.destroy()))
   const stuck = new Client(url, "token", { maxAttempts: 2 })

@@ -160,7 +160,7 @@ async def test_a_name_that_is_no_text_can_be_sent(client: Either, server: Server
     assert 'filename="\N{REPLACEMENT CHARACTER}%0A.jpg"'.encode() in server.requests[0].content
 
 
-@pytest.mark.parametrize(("status", "headers", "pause"), [(429, {"Retry-After": "7"}, 7), (503, {}, 0.2), (502, {}, 0.2)])
+@pytest.mark.parametrize(("status", "headers", "pause"), [(429, {"Retry-After": "5"}, 10), (503, {}, 0.2), (502, {}, 0.2)])
 async def test_a_busy_service_is_asked_again_when_it_says(
     client: Either, server: Server, status: int, headers: dict[str, str], pause: float
 ) -> None:
@@ -168,6 +168,17 @@ async def test_a_busy_service_is_asked_again_when_it_says(
 
     assert await client.get(ID) == {"id": ID}
     assert pause / 2 <= server.slept[0] <= pause
+
+
+@pytest.mark.parametrize(("asked", "max_seconds", "longest"), [(1, 120, 2), (60, 120, 65), (60, 63, 63)])
+async def test_refused_clients_return_at_different_times_but_never_early(connect, server, asked, max_seconds, longest):
+    client = connect(max_seconds=max_seconds)
+    for _ in range(40):
+        server.on("GET", IMAGE, problem(503, "unavailable", **{"Retry-After": str(asked)}), httpx.Response(200, json={}))
+        await client.get(ID)
+
+    assert asked <= min(server.slept) < max(server.slept) - 0.3
+    assert max(server.slept) <= longest
 
 
 async def test_it_gives_up_after_so_many_attempts_or_so_much_time(connect: Callable[..., Either], server: Server) -> None:
