@@ -16,6 +16,8 @@ from worker.jobs.capacity import MAX_POLL_SECONDS, POLL_SECONDS, Capacity, Claim
 
 # Deleted images leave their messages behind. A busy worker drops those beyond this number, which take 10 MB in the broker.
 ALLOWED_SURPLUS = 10_000
+# This share of the links' turns goes to the newest link, whose visitor is likely still there. The rest keeps old ones moving.
+NEWEST_LINK_SHARE = 0.95
 # Takes a message's place while the worker can't receive any. It names no job.
 NO_MESSAGE = JobMessage(job_id=UUID(int=0), request_id="", queue=Priority.NORMAL)
 
@@ -31,8 +33,7 @@ async def claim_job(store: JobStore, capacity: Capacity, message: JobMessage, le
 
 
 async def _claim(store: JobStore, capacity: Capacity, message: JobMessage, lease: timedelta) -> tuple[Job | None, bool]:
-    # Half of the links' turns go to the newest link, whose visitor is likely still there. The others keep old ones moving.
-    newest_link = bool(random.getrandbits(1))
+    newest_link = random.random() < NEWEST_LINK_SHARE  # noqa: S311 - not for security
     now = asyncio.get_running_loop().time
     while not capacity.is_stopping:
         # Claim the named job itself if it may crash workers, or if its message didn't come from a priority's queue.

@@ -1,6 +1,7 @@
 """How a worker's processes are shared, by a virtual clock. tests/contract/test_turns.py tests the order of the jobs."""
 
 import asyncio
+import random
 from collections import Counter, deque
 from contextlib import asynccontextmanager
 from unittest.mock import patch
@@ -11,6 +12,7 @@ from common.domain.cost import estimated_seconds
 from common.domain.forecast import needs_job
 from common.domain.image import Priority
 from common.domain.message import JobMessage
+from common.domain.rendition import AskedBy
 from tests.support.builders import image
 from tests.support.fake_stores import FakeStores
 from tests.support.image_stores import HOUR
@@ -19,6 +21,7 @@ from worker.jobs.capacity import Capacity
 from worker.jobs.claim_job import claim_job
 
 QUICK, SLOW = {"width": 640, "height": 480}, {"width": 6000, "height": 6000, "processing": "blur:50|blur:60|blur:70"}
+LINK = QUICK | {"priority": Priority.HIGH, "asked_by": AskedBy.LINK}
 several_sizes = pytest.mark.parametrize("processes", [1, 2])
 
 
@@ -154,3 +157,39 @@ async def test_a_backlog_of_quick_pictures_needs_no_search_for_other_accounts():
 )
 def test_the_jobs_ahead_cover_one_fetch(processes, slow_jobs, quick_seconds, fetch_seconds, expected):
     assert needs_job(processes, slow_jobs, quick_seconds, fetch_seconds) is expected
+
+
+@pytest.fixture
+def chance(monkeypatch):
+    monkeypatch.setattr("worker.jobs.claim_job.random", random.Random(1))
+    return random.Random(2)
+
+
+async def visits(worker, chance, rate, seconds):
+    """Asks for new links at random times. Returns a task for each, with the seconds until its picture was made."""
+    tasks = []
+    while (seconds := seconds - (pause := chance.expovariate(rate))) > 0:
+        await asyncio.sleep(pause)
+        tasks.append(asyncio.create_task(worker.send("alice", LINK)))
+    return tasks
+
+
+@in_virtual_time
+async def test_links_at_twice_the_capacity_are_made_for_visitors_who_still_wait(chance):
+    async with working(1, {}, alice=0.2) as worker:
+        early, late = await visits(worker, chance, 10, 25), await visits(worker, chance, 10, 25)
+        assert any(each.done() and each.result() > 20 for each in early), "old links don't move"
+        after = await visits(worker, chance, 2.5, 20)
+        await asyncio.wait_for(asyncio.gather(*early, *late, *after), 60)
+
+    assert sum(each.result() < 10 for each in late) * 0.2 / 25 > 0.9
+    assert sum(each.result() < 2 for each in after) / len(after) > 0.9
+
+
+@in_virtual_time
+async def test_a_burst_of_links_is_served_whole_beside_other_visitors(chance):
+    async with working(1, {}, alice=0.1) as worker:
+        burst = asyncio.gather(*(worker.send("alice", LINK) for _ in range(100)))
+        others = asyncio.gather(*await visits(worker, chance, 3, 30))
+
+        assert max(await burst + await others) < 20
