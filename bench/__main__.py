@@ -55,6 +55,7 @@ COMMANDS: tuple[Callable[..., None], ...] = (
     service.files,
     service.pipeline,
     service.fleet,
+    service.spike,
     service.size,
     service.simulate,
     rendering.costs,

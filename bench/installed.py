@@ -61,6 +61,7 @@ PLOT = Peer("plot", [_python("plot"), str(HERE / "plot.py")], _environment_with(
 LIBVIPS_ENCODER = replace(LIBVIPS, command=[_python("libvips"), str(HERE / "vips_encoder.py")])
 SSIMULACRA2 = Peer("ssimulacra2", [str(HOME / "ssimulacra2/source/target/release/peer")], _install_ssimulacra2, {})
 PLOT_BYTES = replace(PLOT, command=[_python("plot"), str(HERE / "plot_bytes.py")])
+PLOT_SPIKE = replace(PLOT, command=[_python("plot"), str(HERE / "plot_spike.py")])
 # A whole system, which bench/systems.py runs.
 CELERY = Peer(
     "celery",

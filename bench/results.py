@@ -14,7 +14,7 @@ from typing import Any
 from rich.console import Console
 from rich.table import Table
 
-from bench.installed import PLOT, run
+from bench.installed import PLOT, Peer, run
 
 # A place in a page: <!-- bench: NAME -->, what `fill` puts there, <!-- end -->.
 PLACE = re.compile(r"(?<=<!-- bench: )([a-z-]+) -->\n.*?<!-- end -->", re.DOTALL)
@@ -34,16 +34,16 @@ def show(console: Console, out: Path, name: str, findings: list[Table | str]) ->
     (out / f"{name}.md").write_text("\n\n".join(paragraphs) + "\n", encoding="utf-8")
 
 
-def write_results(out: Path, name: str, rows: list[dict[str, Any]], *, x: str, y: str, by: str) -> str:
+def write_results(out: Path, name: str, rows: list[dict[str, Any]], *, x: str, y: str, by: str, chart: Peer = PLOT) -> str:
     """`x`, `y` and `by` are columns: for each value of `by` one series. Returns a line that names the files."""
     out.mkdir(parents=True, exist_ok=True)
     path = out / f"{name}.json"
     about = {"benchmark": name, "at": datetime.now(UTC).isoformat(), "python": platform.python_version(), "machine": _machine()}
     path.write_text(json.dumps(about | {"rows": rows}, indent=1) + "\n", encoding="utf-8")
-    if not PLOT.is_installed:
+    if not chart.is_installed:
         return f"{path} (no plot: scripts/bench peers installs matplotlib)"
     plot = out / f"{name}.svg"
-    run(PLOT, path, plot, x, y, by)
+    run(chart, path, plot, x, y, by)
     return f"{path} and {plot}"
 
 

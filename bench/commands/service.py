@@ -16,6 +16,8 @@ from bench import server as one_server
 from bench import simulation as simulations
 from bench.commands import Out
 from bench.size import backlog, library, update
+from bench.spike import report as spikes
+from bench.spike.targets import Kind, System
 
 
 class Part(StrEnum):
@@ -118,6 +120,32 @@ def fleet(
 ) -> None:
     """How busy many workers stay, and their connections and queries. Renders sleep, so that few cores are enough."""
     many_workers.run(out, workers or list(many_workers.SIZES), seconds)
+
+
+def spike(
+    kind: Annotated[list[Kind] | None, typer.Option(help="only these requests; may be given again")] = None,
+    system: Annotated[list[System] | None, typer.Option(help="only this; may be given again")] = None,
+    times: Annotated[
+        list[float] | None, typer.Option(metavar="N", min=0.1, help="load ÷ capacity; may be given again; default 0.8, 2, 4")
+    ] = None,
+    seconds: Annotated[float, typer.Option(min=3, max=120, help="how long a spike lasts; below 30, a collapse may not show")] = 30,
+    out: Out = Path("bench-results"),
+) -> None:
+    """How many clients are served in time while more arrive than a system can serve, beside imgproxy.
+
+    `nginx` is the full stack behind our proxy. It gets only pictures by path, unless --kind names others."""
+    cases: list[tuple[System, Kind]] = []
+    for each in system or System:
+        kinds = kind or ([Kind.PATH] if each is System.NGINX else [*Kind])
+        if each.is_ours:
+            cases += [(each, one) for one in kinds]
+        elif Kind.PATH in kinds and shutil.which(installed.IMGPROXY):
+            cases.append((each, Kind.PATH))
+        elif system:
+            raise typer.BadParameter(f"{each} needs --kind path, and the program `imgproxy` on the PATH", param_hint="--system")
+        elif Kind.PATH in kinds:
+            typer.echo(f"{each}: left out, because it isn't on the PATH")
+    spikes.run(out, cases, times or [0.8, 2, 4], seconds)
 
 
 def size(

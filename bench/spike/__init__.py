@@ -1,0 +1,1 @@
+"""More requests than a system can serve, from clients who leave. bench/README.md has the method."""

@@ -1,0 +1,93 @@
+"""Clients that cost little CPU time. Each sends prepared bytes on a connection of its own, and leaves after a while."""
+
+import asyncio
+import random
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+
+import httptools
+
+PATIENCE_SECONDS = 10
+# In pieces, so that uploads share their picture's bytes.
+Request = tuple[bytes, ...]
+
+
+@dataclass(frozen=True)
+class Reply:
+    """`status`: HTTP's, or `left` if the client gave up, or `broken` if the connection ended without a whole response."""
+
+    status: str
+    began: float
+    ended: float
+
+    @property
+    def served(self) -> bool:
+        return self.status.startswith("2")
+
+    @property
+    def seconds(self) -> float:
+        return self.ended - self.began
+
+
+class _Connection(asyncio.Protocol):
+    def __init__(self) -> None:
+        self._parser = httptools.HttpResponseParser(self)
+        self.status: asyncio.Future[str] = asyncio.get_running_loop().create_future()
+
+    def data_received(self, data: bytes) -> None:
+        self._parser.feed_data(data)
+
+    def connection_lost(self, _: Exception | None) -> None:
+        with suppress(asyncio.InvalidStateError):
+            self.status.set_result("broken")
+
+    def on_message_complete(self) -> None:
+        """Called by the parser."""
+        with suppress(asyncio.InvalidStateError):
+            self.status.set_result(str(self._parser.get_status_code()))
+
+
+async def send(port: int, request: Request) -> Reply:
+    began = time.monotonic()
+    try:
+        async with asyncio.timeout(PATIENCE_SECONDS):
+            transport, connection = await asyncio.get_running_loop().create_connection(_Connection, "127.0.0.1", port)
+            try:
+                if not transport.is_closing():
+                    transport.writelines(request)
+                status = await connection.status
+            finally:
+                transport.abort()
+    except TimeoutError:
+        status = "left"
+    except ConnectionError:
+        status = "broken"
+    return Reply(status, began, time.monotonic())
+
+
+async def at_random(port: int, requests: Iterator[Request], rate: float, start: float, seconds: float) -> list[Reply]:
+    """Sends `rate` requests a second from `start` on, however long the responses take."""
+    dice, tasks = random.Random(rate), []  # noqa: S311 - guards nothing
+    for moment in sorted(start + dice.uniform(0, seconds) for _ in range(max(1, round(rate * seconds)))):
+        if (early := moment - time.monotonic()) > 0:
+            await asyncio.sleep(early)
+        tasks.append(asyncio.create_task(send(port, next(requests))))
+    return await asyncio.gather(*tasks)
+
+
+async def steady_rate(port: int, requests: Iterator[Request], clients: int, seconds: float) -> float:
+    """Returns the requests served in a second, if each client sends its next one when it has a response."""
+    began, replies = time.monotonic(), []
+
+    async def client() -> None:
+        while time.monotonic() < began + seconds:
+            replies.append(reply := await send(port, next(requests)))
+            if not reply.served:
+                await asyncio.sleep(min(1, began + seconds - time.monotonic()))
+
+    await asyncio.gather(*(client() for _ in range(clients)))
+    if not (ends := [reply.ended for reply in replies if reply.served]):
+        raise RuntimeError(f"none of {clients} clients was served: {sorted({reply.status for reply in replies})}")
+    return len(ends) / (max(ends) - began)
