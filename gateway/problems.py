@@ -5,6 +5,7 @@ Every error is `application/problem+json` (RFC 9457), with the headers that its 
 """
 
 import re
+import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -250,6 +251,16 @@ def _challenge(scope: Scope, **parameters: str) -> str:
     return f"Bearer {', '.join(quoted)}"
 
 
+def log_unavailable(request: Request, error: errors.Unavailable) -> None:
+    """Warns of a 503. An overload gets one warning a second, and its other reasons go into their requests' lines."""
+    if error.service in ("gateway", "workers"):
+        if time.monotonic() < getattr(request.app.state, "quiet_until", 0):
+            request.state.refusal = error.reason
+            return
+        request.app.state.quiet_until = time.monotonic() + 1
+    log.warning("answered as unavailable", service=error.service, reason=error.reason)
+
+
 def install_problems(app: FastAPI) -> None:
     """Makes the application turn expected errors into problems. The middleware handles all others, and logs their traceback."""
 
@@ -257,7 +268,7 @@ def install_problems(app: FastAPI) -> None:
         if kind_of(error) is INTERNAL:
             raise error
         if isinstance(error, errors.Unavailable):
-            log.warning("answered as unavailable", service=error.service, reason=error.reason)
+            log_unavailable(request, error)
         return problem_of(request.scope, error)
 
     def on_http_exception(request: Request, error: HTTPException) -> Response:

@@ -23,6 +23,7 @@ from gateway.cloudinary.manage_pictures import CloudPictures
 from gateway.cloudinary.transform_file import Transformer
 from gateway.cloudinary.upload_picture import CloudUploads
 from gateway.events.read_events import EventFeed
+from gateway.follow_workers import WorkerFollower
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.get_image import get_image
 from gateway.images.repair_results import ResultRepairs
@@ -52,7 +53,8 @@ class Gateway:
         self.settings = settings
         self.ports = ports
         self.stopping = stopping or asyncio.Event()
-        self.limits = GatewayLimits(settings, ports.renders.report_queued)
+        workers = WorkerFollower(ports, lambda count: self.limits.set_render_processes(count))
+        self.limits: GatewayLimits = GatewayLimits(settings, workers.report_demand)
         self.renditions = rendition_policy(settings)
         self.uploads = UploadPolicy(
             renditions=self.renditions, max_file_bytes=settings.max_file_bytes, max_form_bytes=settings.max_upload_bytes

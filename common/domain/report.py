@@ -5,6 +5,8 @@ from datetime import datetime, timedelta
 from uuid import UUID
 
 REPORT_EVERY = timedelta(seconds=5)
+# A worker that has missed three reports counts as killed.
+GONE_AFTER = 3.5 * REPORT_EVERY
 MINUTES_SHOWN = 60
 # Longer than they are shown, because a minute's figures are the difference from the report before.
 KEEP_REPORTS_FOR = timedelta(minutes=MINUTES_SHOWN + 5)

@@ -110,6 +110,7 @@ SOURCE_HANDOVERS = _counter(
 )
 RATE_LIMITED = Counter("image_processor_rate_limited_total", "Requests refused because they were over their account's rate")
 RATE_UNKNOWN = Counter("image_processor_rate_unknown_total", "Requests let through because the rate could not be looked up")
+RENDERS_SHED = Counter("image_processor_renders_shed_total", "New pictures that were refused or given up before a worker was free")
 UPLOADS_SHED = Counter("image_processor_uploads_shed_total", "Uploads refused because too many were under way")
 QUOTA_USED = Histogram(
     "image_processor_quota_used_ratio",

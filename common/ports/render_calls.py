@@ -140,7 +140,7 @@ class RenderCalls(Protocol):
         CallPace), and leaves further requests to other workers. `health` has no effect if there can be no other worker."""
 
     def report_queued(self, count: int) -> None:
-        """Says how many requests wait in this process until they may `call`. Returns at once, and raises nothing."""
+        """Says how many requests wait in this process until they may `call`, or were just shed. Raises nothing."""
 
     async def waiting(self) -> int:
         """Returns how many requests of all gateways have no reply yet. It includes the queued ones, as of a few seconds ago."""

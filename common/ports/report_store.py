@@ -60,6 +60,9 @@ class ReportStore(Protocol):
     async def save_report(self, report: Report) -> None:
         """Stores the report with one statement. A report that arrives twice, or after a later one, adds nothing."""
 
+    async def live_reports(self, within: timedelta) -> list[Report]:
+        """Returns each worker's last report, if it is this recent and the worker hasn't stopped."""
+
     async def has_healthy_peer(self, worker_id: UUID, within: timedelta) -> bool:
         """Returns whether another worker's last report is this recent, and shows neither a stop nor a lost object store."""
 

@@ -4,12 +4,13 @@ docs/operations/limits.md lists the limits.
 """
 
 from collections.abc import Callable
-from contextlib import AbstractAsyncContextManager
+from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol, Self, TypeVar
 
 from common.observability.timings import Timings
+from common.runtime.coalescer import TaskQueue
 
 T = TypeVar("T")
 
@@ -51,13 +52,17 @@ class ReceivedFile:
         return self.spool.content
 
 
-class Slots(Protocol):
+class Slots(TaskQueue, Protocol):
     """One limit, which accounts share fairly."""
 
-    def slot(self, account: str) -> AbstractAsyncContextManager[None]:
+    def slot(self, account: str, *, was_admitted: bool = False) -> AbstractAsyncContextManager[None]:
         """Waits for a slot, and holds it. Raises Unavailable if too many wait, or after too long.
 
+        `was_admitted`: an earlier stage of the request has waited here, so this one usually doesn't.
         Don't ask for a second slot of the same limit while you hold one: all holders could wait for each other."""
+
+    def working(self) -> AbstractContextManager[None]:
+        """Says that this task's slot, if it has one, keeps the service busy, and doesn't just wait for a client or an origin."""
 
 
 class WorkLimits(Protocol):

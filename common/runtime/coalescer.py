@@ -5,19 +5,31 @@ from collections import Counter
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, Protocol, TypeVar
 
 Key = TypeVar("Key")
 Value = TypeVar("Value")
 
 
+class TaskQueue(Protocol):
+    """A queue in which a shared task may wait before its work begins."""
+
+    def is_waiting(self, task: object) -> bool: ...
+
+    def renew(self, task: object) -> None:
+        """Treats a waiting task as if it had just arrived, where that helps it."""
+
+
 class Coalescer(Generic[Key, Value]):
     """Runs `work(key)` once for all callers that overlap. They get the same result or error, and the next caller starts a new task.
 
-    `cancel_abandoned`: cancel a task when its last caller leaves. Otherwise it runs to its end."""
+    `cancel_abandoned`: cancel a task when its last caller leaves. Otherwise it runs to its end, unless it still waits in
+    `queue`. There, it has the place of its latest caller."""
 
-    def __init__(self, work: Callable[[Key], Coroutine[Any, Any, Value]], *, cancel_abandoned: bool = False) -> None:
-        self._work, self._cancel_abandoned = work, cancel_abandoned
+    def __init__(
+        self, work: Callable[[Key], Coroutine[Any, Any, Value]], *, cancel_abandoned: bool = False, queue: TaskQueue | None = None
+    ) -> None:
+        self._work, self._cancel_abandoned, self._queue = work, cancel_abandoned, queue
         self._tasks: dict[Key, asyncio.Task[Value]] = {}
         self._callers: Counter[asyncio.Task[Value]] = Counter()
 
@@ -41,6 +53,8 @@ class Coalescer(Generic[Key, Value]):
         if task is None or task.done():
             task = self._tasks[key] = asyncio.create_task(self._work(key))
             task.add_done_callback(partial(self._remove, key))
+        elif self._queue:
+            self._queue.renew(task)
         self._callers[task] += 1
         try:
             yield task
@@ -48,7 +62,7 @@ class Coalescer(Generic[Key, Value]):
             self._callers[task] -= 1
             if not self._callers[task]:
                 del self._callers[task]
-                if self._cancel_abandoned:
+                if self._cancel_abandoned or (self._queue and self._queue.is_waiting(task)):
                     self._remove(key, task)
                     task.cancel()
 

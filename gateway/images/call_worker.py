@@ -51,7 +51,7 @@ class Bill(Protocol):
 class WorkerCall:
     """Who pays for a call, and what it may take. It takes the gateway's slots of `sender`, and the workers charge `account`.
 
-    `wait_seconds` includes the wait for a slot. Without it, only the port's own timeout applies.
+    `wait_seconds` includes the wait for a slot. Without it, only the port's own timeout applies. `was_admitted`: see `Slots`.
     `is_quick`, `cpu_seconds`, `leeway`: as for `Renderer.render`. A worker that lacks the `edition` renders a stand-in."""
 
     sender: str
@@ -62,6 +62,7 @@ class WorkerCall:
     leeway: Leeway = Leeway.NONE
     edition: int = 0
     bill: Bill | None = None
+    was_admitted: bool = False
 
 
 class Render(NamedTuple):
@@ -169,8 +170,9 @@ def _stand_in(call: WorkerCall, image: Upload, name: str) -> StandIn | None:
 @asynccontextmanager
 async def _in_slot(limits: WorkLimits, call: WorkerCall) -> AsyncIterator[None]:
     try:
-        async with asyncio.timeout(call.wait_seconds), limits.renders.slot(call.sender):
-            yield
+        async with asyncio.timeout(call.wait_seconds), limits.renders.slot(call.sender, was_admitted=call.was_admitted):
+            with limits.renders.working():
+                yield
     except TimeoutError:
         detail = "A worker must read this picture first, and none is free. Try again in a few seconds."
         raise Unavailable("workers", f"no reply to a render call in {call.wait_seconds} s", detail) from None

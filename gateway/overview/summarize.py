@@ -4,11 +4,9 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal
 
-from common.domain.report import REPORT_EVERY, Report
+from common.domain.report import GONE_AFTER, REPORT_EVERY, Report
 from common.ports.report_store import Figures
 
-# A worker that has missed three reports counts as killed.
-GONE_AFTER = 3.5 * REPORT_EVERY
 # Jobs are a backlog if one has waited so long, or if there are so many for each process.
 BACKLOG_SECONDS, BACKLOG_PER_PROCESS = 5, 10
 # `busy` needs two reports to show new work, so a shorter wait says nothing about idle workers.

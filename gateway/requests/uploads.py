@@ -8,6 +8,7 @@ from typing import Annotated
 
 from fastapi import Header, Request
 from pydantic import TypeAdapter, ValidationError
+from starlette.requests import ClientDisconnect
 
 from common.config.settings import Settings
 from common.domain.image import DEFAULT_NAME, NO_PROCESSING, Priority
@@ -16,7 +17,9 @@ from common.domain.principal import Principal
 from common.domain.processing import Processing
 from common.domain.upload_options import UploadOptions, check_name, checked_priority
 from common.errors import BadRequest, InvalidParameter, TooManyRenditions, readable_size
+from common.observability.telemetry import UPLOADS_SHED
 from gateway.http.multipart import MAX_PARTS, FormFields, ReceivedForm, receive_form
+from gateway.http.streaming import disconnected
 from gateway.requests.parameters import resolved
 from gateway.state import Gateway
 
@@ -59,7 +62,21 @@ async def received_form(
     with gateway.limits.spool(owner, length) as spool:
         async with body_in_time(request, gateway) as body:
             form = await receive_form(body, content_type, length, max_bytes, fields, spool)
+        await check_client_stayed(request, gateway)
         yield form
+
+
+async def check_client_stayed(request: Request, gateway: Gateway) -> None:
+    """Raises ClientDisconnect if the client left while its upload was queued. That shows only behind the body."""
+    if gateway.limits.uploads.has_waited():
+        gone = asyncio.create_task(disconnected(request.receive))
+        try:
+            for _ in range(3):  # each lets the server read its sockets, however late the event loop is
+                if (await asyncio.wait([gone], timeout=0.002))[0]:
+                    UPLOADS_SHED.inc()
+                    raise ClientDisconnect
+        finally:
+            gone.cancel()
 
 
 @asynccontextmanager

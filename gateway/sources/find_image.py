@@ -66,7 +66,8 @@ class PathImages:
         self._ports, self._limits, self._records, self._stopping = ports, limits, records, stopping
         self._timeout_seconds = fetch_seconds + LONGEST_WAIT_SECONDS
         self._resolver, self.fetcher = PathResolver(ports, limits, records), CopyFetcher(ports, limits, policy)
-        self._lookups, self._admissions, self._fetches = Coalescer(self._look_up), Coalescer(self._admit), Coalescer(self._fetch)
+        self._lookups, self._fetches = Coalescer(self._look_up), Coalescer(self._fetch)
+        self._admissions = Coalescer(self._admit, queue=limits.renders)
         # How far the database's clock is ahead of this one, at least.
         self._skew_seconds = 0.0
 
@@ -182,8 +183,10 @@ class PathImages:
         if shared.shown and not shared.version:
             return await self._fetches.run(shared)
         slot = nullcontext() if visitor.is_signed else self._limits.unsigned_fetches.slot(visitor.source.name)
+        # A first fetch leads to a render. It waits for the workers now, so that a request that is shed has stored nothing.
+        render_slot = nullcontext() if shared.shown else self._limits.renders.slot(visitor.account)
         try:
-            async with spending_on_fetch(self._ports, visitor), slot:
+            async with spending_on_fetch(self._ports, visitor), render_slot, slot:
                 return await self._fetches.run(shared)
         except RateLimited:
             if (shown := shared.shown) is None:

@@ -1,6 +1,6 @@
 """Finds a variant: in memory, in the store, or by one call to a render process. A new one is stored in the background.
 
-Concurrent requests share each step. A render runs to its end even if its clients leave, so the next request finds the picture.
+Concurrent requests share each step. A render that has begun ends even if its clients leave, so the next request finds the picture.
 """
 
 import asyncio
@@ -90,7 +90,7 @@ class Variants:
             CACHE_BYTES, CACHED_SECONDS, lambda each: OVERHEAD_BYTES + len(each.body or b"")
         )
         self._facts = facts
-        self._reads, self._renders = Coalescer(self._read), Coalescer(self._render)
+        self._reads, self._renders = Coalescer(self._read), Coalescer(self._render, queue=limits.renders)
         self._storing: set[asyncio.Task[None]] = set()
         self.storage = SourceStorage(ports, policy.max_renditions)
 
@@ -215,7 +215,13 @@ class Variants:
         seconds = render_seconds(steps, kind, (upload.width, upload.height), max(1, upload.frames))
         cpu_seconds = DRAWING_SECONDS + DRAWING_FACTOR * seconds if kind.is_drawn and not visitor.is_signed else None
         call = WorkerCall(
-            visitor.account, account, is_quick=True, cpu_seconds=cpu_seconds, leeway=request.leeway, edition=request.edition
+            visitor.account,
+            account,
+            is_quick=True,
+            cpu_seconds=cpu_seconds,
+            leeway=request.leeway,
+            edition=request.edition,
+            was_admitted=request.is_first,
         )
         if not (source.cloud and is_free(source.cloud, (upload.key or "").removeprefix(source.key_prefix), upload, steps)):
             call = replace(call, bill=VisitorBill(ports, visitor, seconds + upload.size_bytes / FETCHED_BYTES_PER_SECOND))

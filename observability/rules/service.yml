@@ -22,6 +22,15 @@ groups:
             {{ $value | humanize }} a second. The queue behind MAX_CONCURRENT_UPLOADS is full, or too slow. If the object
             store is slow (see SlowUploads), correct that first; otherwise start more gateways.
           runbook: docs/operations/runbook.md#requests-gateway
+      - alert: RendersShed
+        expr: sum(rate(image_processor_renders_shed_total[5m])) > 0.1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Visitors ask for more new pictures than the workers can make
+          description: >-
+            {{ $value | humanize }} a second get a 503, or leave before a worker is free. Add workers.
+          runbook: docs/operations/runbook.md#requests-gateway
       - alert: InternalErrors
         # A route's first error creates its time series. `rate` can't see that, so the second part does.
         expr: |

@@ -42,6 +42,24 @@ tests:
         eval_time: 15m
         exp_samples: []
 
+  - name: "RendersShed fires: one a second"
+    interval: 1m
+    input_series:
+      - { series: 'image_processor_renders_shed_total', values: '0+60x15' }
+    promql_expr_test:
+      - expr: ALERTS{alertname="RendersShed",alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="RendersShed",alertstate="firing",severity="warning"}', value: 1 }
+  - name: "RendersShed is silent: a burst that is over"
+    interval: 1m
+    input_series:
+      - { series: 'image_processor_renders_shed_total', values: '0 40x15' }
+    promql_expr_test:
+      - expr: ALERTS{alertname="RendersShed",alertstate="firing"}
+        eval_time: 15m
+        exp_samples: []
+
   - name: "InternalErrors fires: now and then on one route"
     interval: 1m
     input_series:

@@ -32,6 +32,9 @@ class FakeReportStore:
     async def save_report(self, report):
         self.saved.append(report)
 
+    async def live_reports(self, within):
+        return [each for each in {each.id: each for each in self.saved}.values() if not each.has_stopped]
+
     async def has_healthy_peer(self, worker_id, within):
         peers = {each.id: each for each in self.saved if each.id != worker_id}
         return any(not each.has_stopped and each.reaches_store is not False for each in peers.values())

@@ -8,13 +8,12 @@ from fastapi import APIRouter, Request, Response
 
 from common.domain.cloudinary import API_PREFIX, PREFIX
 from common.errors import BadRequest, ImageNotFound, ImageProcessorError, Unauthorized, Unavailable
-from common.observability.telemetry import log
 from gateway.cloudinary.fields import Fields
 from gateway.cloudinary.manage_pictures import CloudPictures
 from gateway.cloudinary.routes.bodies import body_of
 from gateway.cloudinary.routes.responses import Json, error_response, json_response, resource, upload_result
 from gateway.http_client import HttpClient
-from gateway.problems import INTERNAL, drop_traceback, kind_of
+from gateway.problems import INTERNAL, drop_traceback, kind_of, log_unavailable
 from gateway.requests.cursors import cursor_of, position_in
 from gateway.responses.reading import add_read
 from gateway.sources.routes.pictures import show_by_path
@@ -55,7 +54,7 @@ def _endpoint(action: Action) -> Callable[[Request], Awaitable[Response]]:
             if kind_of(error) is INTERNAL:
                 raise
             if isinstance(error, Unavailable):
-                log.warning("answered as unavailable", service=error.service, reason=error.reason)
+                log_unavailable(request, error)
             drop_traceback(error)
             return error_response(error)
 

@@ -22,7 +22,7 @@ from gateway.cloudinary.routes import data_uri
 from gateway.http.filenames import header_text, sent_filename
 from gateway.http.json_bodies import is_json
 from gateway.http.multipart import FORM_ALLOWANCE_BYTES, MAX_PARTS, boundary_of, with_min_rate
-from gateway.requests.uploads import upload_deadline
+from gateway.requests.uploads import check_client_stayed, upload_deadline
 from gateway.state import Gateway
 from gateway.uploads.accept_upload import receive_file
 
@@ -88,6 +88,7 @@ class CloudRequestBody:
             spool = self._stack.enter_context(self._gateway.limits.spool(account, length))
             async with upload_deadline(self._gateway):
                 await (self._receive_whole(spool) if self.events is None else self._receive_part(spool))
+            await check_client_stayed(self._request, self._gateway)
             yield
 
     async def file(self) -> ReceivedFile | str:

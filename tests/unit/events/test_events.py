@@ -17,8 +17,8 @@ from prometheus_client import REGISTRY
 from common.domain.cache_tags import key_tag
 from common.domain.event import Event, EventType
 from common.domain.ids import uuid7
+from gateway.admission import Limit
 from gateway.events.read_events import PAGE_EVENTS, SHORTEST_PAUSE_SECONDS
-from gateway.limits import Limit
 from tests.support.event_streams import EVENTS, stream
 from tests.support.gateway import ADMIN, ALICE, BOB, World, slug, unavailable
 from tests.support.virtual_time import in_virtual_time, now

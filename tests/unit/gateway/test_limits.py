@@ -7,7 +7,7 @@ from contextlib import AsyncExitStack
 import pytest
 
 from common.errors import Unavailable
-from gateway.limits import Limit
+from gateway.admission import Limit
 from tests.support.virtual_time import in_virtual_time
 
 

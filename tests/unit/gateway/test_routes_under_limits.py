@@ -11,8 +11,8 @@ from prometheus_client import REGISTRY
 from common.formats import Limits
 from common.formats.check_upload import inspect
 from common.formats.header import Header
+from gateway.admission import Limit
 from gateway.images.routes import image
-from gateway.limits import Limit
 from gateway.responses.pictures import AHEAD_AT_ONCE, AHEAD_BYTES
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, RESULT, World, running, slug
 from tests.support.polling import eventually
@@ -38,14 +38,17 @@ async def stalled(going_on):
 async def test_stalled_uploads_fill_only_their_own_share():
     async with running(max_concurrent_uploads=10) as world:
         going_on, shed = asyncio.Event(), REGISTRY.get_sample_value("image_processor_uploads_shed_total")
-        burst = asyncio.gather(*(world.http.post("/upload", headers=ALICE | FORM, content=stalled(going_on)) for _ in range(27)))
+        burst = [
+            asyncio.create_task(world.http.post("/upload", headers=ALICE | FORM, content=stalled(going_on))) for _ in range(27)
+        ]
         await until(lambda: world.app.state.gateway.limits.uploads.waiting == 18)
 
-        refused = await world.upload()
-        other = await world.http.post("/upload", headers=BOB, files=FILES)
+        newest = asyncio.create_task(world.upload())
+        [oldest], rest = await asyncio.wait(burst, return_when=asyncio.FIRST_COMPLETED)
+        refused, other = oldest.result(), await world.http.post("/upload", headers=BOB, files=FILES)
         going_on.set()
 
-        assert {response.status_code for response in await burst} == {other.status_code} == {202}
+        assert {response.status_code for response in await asyncio.gather(newest, *rest)} == {other.status_code} == {202}
     assert (slug(refused), refused.headers["Retry-After"]) == ((503, "unavailable"), "5")
     assert REGISTRY.get_sample_value("image_processor_uploads_shed_total") == shed + 1
 

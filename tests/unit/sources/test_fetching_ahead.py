@@ -10,7 +10,7 @@ from worker.renders import serve_call
 
 
 async def test_reads_from_a_far_store_overlap_up_to_a_bound(monkeypatch):
-    async with shop() as world:
+    async with shop({"worker_processes": 6}) as world:  # so that the gateway sends the whole page
         await shown(world)
         await flush(world)
         # The second size is fetched in 50 seconds, and rendered in one.

@@ -62,9 +62,10 @@ async def test_stalled_uploads_with_one_ticket_leave_room_for_the_owner_and_othe
 
 async def test_stalled_uploads_with_many_tickets_leave_room_for_the_owner(world):
     async with stalled(world, [await ticket(world) for _ in range(60)]) as tasks:
-        assert slug(tasks[-1].result()) == (503, "unavailable")
+        refused = next(task.result() for task in tasks if task.done())
+        assert slug(refused) == (503, "unavailable")
         assert (await world.upload()).status_code == 202
-        assert "of them yours" not in tasks[-1].result().text
+        assert "of them yours" not in refused.text
 
 
 @pytest.mark.slow

@@ -20,6 +20,7 @@ from common.domain.rendition import FailureCode, ImageStatus
 from common.errors import PictureRefused, RenderInterrupted, Unavailable
 from common.ports.render_calls import MeasureRequest
 from gateway.state import Gateway
+from tests.support.fake_reports import a_report
 from tests.support.world import STALE, World
 from worker.upkeep.measure_backlog import measure
 
@@ -79,22 +80,43 @@ async def test_an_old_count_makes_no_message_surplus(world, monkeypatch):
 
 async def test_requests_behind_a_gateways_render_slots_count_in_the_backlog(world):
     ports = replace(world.ports, renders=MemoryRenderCalls())  # no worker serves these
-    slots = Gateway(Settings(_env_file=None), ports).limits.renders
+    slots = Gateway(Settings(_env_file=None, worker_processes=3), ports).limits.renders
 
     async def visit():
         async with slots.slot("shop"):
-            await ports.renders.call(MeasureRequest(account=Account("shop"), original=b"%PDF-", page=1))
+            with slots.working():
+                await ports.renders.call(MeasureRequest(account=Account("shop"), original=b"%PDF-", page=1))
 
     visitors = [asyncio.create_task(visit()) for _ in range(110)]
     await asyncio.sleep(0)
     await measure(ports)
-    assert (slots.running, value("backlog", status="queued")) == (58, 110)
+    assert (slots.running, value("backlog", status="queued")) == (6, 110)
 
     for visitor in visitors:
         visitor.cancel()
     await asyncio.wait(visitors)
     await measure(ports)
-    assert value("backlog", status="queued") == 0
+    assert 90 < value("backlog", status="queued") <= 104  # those that were shed
+
+
+async def test_render_slots_follow_the_workers(world):
+    slots = Gateway(Settings(_env_file=None, worker_processes=1), world.ports).limits.renders
+    for changes in ({"processes": 60}, {"processes": 40}, {"has_stopped": True}):
+        await world.ports.reports.save_report(a_report(**changes))
+    ended = asyncio.Event()
+
+    async def visit():
+        async with slots.slot("shop"):
+            with slots.working():
+                await ended.wait()
+
+    visitors = asyncio.gather(*(visit() for _ in range(300)))
+    for _ in range(10):
+        await asyncio.sleep(0)
+
+    assert slots.running == 200
+    ended.set()
+    await visitors
 
 
 async def test_what_is_in_the_queues(world: World) -> None:

@@ -41,6 +41,10 @@ class SqlReportStore:
         is_later = new.excluded.number > _R.number
         return self._db.prepared(new.on_conflict_do_update(index_elements=[_R.id, _R.minute], set_=changes, where=is_later))
 
+    async def live_reports(self, within: timedelta) -> list[Report]:
+        live = _select_last_reports().where(_R.seen_at > self._db.after(-within), ~_R.has_stopped)
+        return [Report(**{name: row[name] for name in _FIELDS}) for row in (await self._db.execute(live)).mappings()]
+
     async def has_healthy_peer(self, worker_id: UUID, within: timedelta) -> bool:
         peers = _select_last_reports().where(_R.id != worker_id, _R.seen_at > self._db.after(-within), ~_R.has_stopped)
         return bool((await self._db.execute(peers.where(_R.reaches_store.is_not(False)).limit(1))).all())
