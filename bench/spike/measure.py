@@ -63,7 +63,7 @@ def _becomes_idle(target: Target, seconds: int) -> bool:
 
 async def _spike(target: Target, capacity: float, multiple: float, seconds: float) -> Row:
     """Only the last third counts, because a queue takes time to outgrow the clients' patience. Below the capacity none grows,
-    so that third is all that is sent. The second account's requests are part of the load, and of the goodput."""
+    so only a third is sent, and all of it counts. The second account is part of the load, and of the goodput."""
     third, memory, lines = seconds / 3, [0], _log_lines(target)
     length, calm = (seconds, third) if multiple >= 1 else (third, 0)
     rate = multiple * capacity - (BYSTANDERS_PER_SECOND if "second_account" in target.bystanders else 0)
@@ -79,7 +79,7 @@ async def _spike(target: Target, capacity: float, multiple: float, seconds: floa
     bystanders = dict(zip(target.bystanders, others, strict=True))
 
     def counted(replies: list[Reply]) -> list[Reply]:
-        return [each for each in replies if each.served and end - third <= each.ended < end]
+        return [each for each in replies if each.served and (multiple < 1 or end - third <= each.ended < end)]
 
     unserved = sum(not each.served for replies in (load, after, *others) for each in replies)
     slow = [each for each in after if not each.served or each.seconds > QUICK_SECONDS]
