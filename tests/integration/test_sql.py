@@ -92,16 +92,12 @@ async def test_a_pool_used_up_is_unavailable_within_the_limit(database: str) -> 
         assert [type(response) for response in responses] == [Unavailable] * 5
 
 
-async def test_statements_in_a_row_share_a_checkout_until_another_call_needs_the_pool(database):
+async def test_calls_of_all_kinds_share_a_checkout(database):
     async with opened(database, 1) as store:
         checkouts = []
         event.listen(store._engine.sync_engine, "checkout", lambda *_: checkouts.append(1))
-        for _ in range(3):
-            await store.get(image().id)
-        assert len(checkouts) == 1
-
-        await store.check()
         await asyncio.gather(store.get(image().id), store.check(), store.get(image().id))
+        assert len(checkouts) == 1
 
 
 async def test_connections_that_the_server_closed_cost_nothing(database: str) -> None:

@@ -139,6 +139,8 @@ def recorded(store: SqlStores) -> list[tuple[str, tuple[Any, ...]]]:
         if logged.query.startswith("SELECT images") and (logged.query, tuple(logged.args)) not in ran:
             ran.append((logged.query, tuple(logged.args)))
 
+    for session in calls._pool._all if store.database.is_postgres else ():
+        session.driver.add_query_logger(record_of_driver)
     return ran
 
 

@@ -24,7 +24,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 from common.adapters.sql.columns import Row, UtcDateTime, first_or_none
 from common.adapters.sql.connections.engine import REFRESH_SCHEMA, open_engine, translated
 from common.adapters.sql.connections.erasure_check import refuse_erased, select_erased
-from common.adapters.sql.connections.postgres_executor import PostgresExecutor
+from common.adapters.sql.connections.postgres_executor import PostgresExecutor, set_isolation
 from common.adapters.sql.connections.prepared import Parameters, PreparedStatement, Script, Statement
 from common.adapters.sql.connections.sqlite_executor import SqliteExecutor
 from common.adapters.sql.connections.sqlite_files import rewrite
@@ -155,7 +155,7 @@ class Database:
             # SQLite stays in autocommit. A call that is cancelled while it changes the level wouldn't change it back, and later
             # writes on that connection would be rolled back in silence.
             if self.is_postgres:
-                await connection.execution_options(isolation_level="READ COMMITTED")
+                set_isolation(connection, "READ COMMITTED")
             async with connection.begin():
                 if not self.is_postgres:
                     # Waits for the lock.

@@ -14,9 +14,8 @@ from typing import Any
 from weakref import WeakSet
 
 import asyncpg
-from sqlalchemy import URL, AsyncAdaptedQueuePool, event, exc
+from sqlalchemy import URL, NullPool, event, exc
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, create_async_engine
-from sqlalchemy.pool import ConnectionPoolEntry
 
 from common.adapters.sql.connections.postgres_connections import Connector
 from common.adapters.sql.connections.postgres_url import read_url
@@ -49,46 +48,14 @@ _NORMALIZE_TEXTS = """
 
 
 def open_engine(url: str, pool_size: int, time_limit_seconds: float, ca_file: Path | None = None) -> AsyncEngine:
-    """Returns an engine that hasn't connected yet.
+    """Returns an engine that hasn't connected yet. Only SQLite's has a pool: PostgreSQL's is in postgres_pool.py.
 
     `url` is `postgresql://…` with the query parameters of libpq (`sslmode`, `sslrootcert`, …), or `sqlite:///PATH`.
     `time_limit_seconds`: how long SQLite waits for a lock. `ca_file`: see common/runtime/connections.py."""
     if url.startswith("sqlite:"):
         return _sqlite(url.removeprefix("sqlite:///"), pool_size, time_limit_seconds)
-    return _postgres(url, pool_size, ca_file)
-
-
-class _OpenFirstPool(AsyncAdaptedQueuePool):
-    """Connects only if no idle connection is open. SQLAlchemy has no public way to skip a closed one."""
-
-    # Under this module's name, its log would follow LOG_LEVEL.
-    _sqla_logger_namespace = "sqlalchemy.pool.impl.AsyncAdaptedQueuePool"
-
-    def _do_get(self) -> ConnectionPoolEntry:
-        entry = super()._do_get()
-        while self.checkedin() and (entry.driver_connection is None or entry.driver_connection.is_closed()):
-            self._dec_overflow()
-            entry = super()._do_get()
-        return entry
-
-
-def _postgres(url: str, pool_size: int, ca_file: Path | None) -> AsyncEngine:
-    engine = create_async_engine(
-        "postgresql+asyncpg://",
-        poolclass=_OpenFirstPool,
-        pool_use_lifo=True,
-        isolation_level="AUTOCOMMIT",
-        pool_size=pool_size,
-        max_overflow=0,
-        hide_parameters=True,
-    )
+    engine = create_async_engine("postgresql+asyncpg://", poolclass=NullPool, isolation_level="AUTOCOMMIT", hide_parameters=True)
     event.listen(engine.sync_engine, "do_connect", Connector(read_url(url, ca_file)).connect)
-
-    @event.listens_for(engine.sync_engine, "checkout")
-    def replace_if_closed(connection: Any, _record: Any, _proxy: Any) -> None:
-        if connection.driver_connection.is_closed():
-            raise exc.DisconnectionError
-
     return engine
 
 

@@ -1,24 +1,24 @@
 """Executes calls on PostgreSQL's pool, and repeats on a new connection those that are safe to repeat.
 
-A connection is bad if it breaks, refuses a write as read-only, or is silent for a third of the time limit. Its fault has probably
-hit the others too, so all are dropped. A write whose outcome is unknown is never repeated.
+A connection is bad if it breaks, refuses a write as read-only, or is silent for a third of the time limit. A call that the server
+works on isn't silent. A fault has probably hit all connections, so all are dropped. A write of unknown outcome is never repeated.
 """
 
 import asyncio
 import random
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager, suppress
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import asynccontextmanager, suppress
 from typing import Any, TypeVar
 
 import asyncpg
-from sqlalchemy import CursorResult, Executable, PoolProxiedConnection
+from sqlalchemy import CursorResult, Executable
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 
 from common.adapters.sql.columns import Row
 from common.adapters.sql.connections.engine import cause_of
-from common.adapters.sql.connections.postgres_pool import PostgresPool, is_read_only
+from common.adapters.sql.connections.postgres_pool import PostgresPool, Session
 from common.adapters.sql.connections.prepared import Parameters, PreparedStatement, Script
-from common.adapters.sql.connections.standby import Standby
 from common.domain.confirmed_reads import reads_are_confirmed
 
 T = TypeVar("T")
@@ -30,6 +30,7 @@ _BEGIN = "BEGIN ISOLATION LEVEL READ COMMITTED"
 PING_AFTER_SECONDS = 5.0
 MAX_RETRIES, RETRIES_PER_SUCCESS, MAX_JITTER_SECONDS = 20.0, 0.1, 0.05
 _BROKEN = (asyncpg.PostgresConnectionError, asyncpg.AdminShutdownError, asyncpg.InternalClientError, OSError)
+_INTERRUPTED = (asyncio.CancelledError, TimeoutError, asyncpg.InterfaceError, RuntimeError)
 
 
 class _Attempt:
@@ -41,30 +42,115 @@ class _Attempt:
         self.is_safe, self.is_quick, self.had_bad_connection = is_safe, is_quick, False
 
 
+class _Watch:
+    """Drops the pool's connections if this one turns out bad. A generator with `asyncio.timeout` would cost each call more CPU."""
+
+    def __init__(self, pool: PostgresPool, session: Session, attempt: _Attempt, time_limit_seconds: float) -> None:
+        self._pool, self._session, self._attempt, self._patience = pool, session, attempt, time_limit_seconds / 3
+        self._task: Any = asyncio.current_task()
+
+    def __enter__(self) -> None:
+        self._session.active_at, self._cancels = time.monotonic(), self._task.cancelling()
+        self._timer = self._task.get_loop().call_later(self._patience / 2, self._check_silence)
+
+    def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
+        self._timer.cancel()
+        if self._attempt.had_bad_connection and self._task.uncancel() <= self._cancels:
+            raise TimeoutError from error
+        if isinstance(error, Exception):
+            refusal = cause_of(error, asyncpg.ReadOnlySQLTransactionError)
+            if (cause := refusal or cause_of(error, *_BROKEN)) or self._session.driver.is_closed():
+                self._attempt.had_bad_connection = True
+                self._attempt.is_safe |= refusal is not None
+                reason = "the server is read-only" if refusal else f"one broke: {type(cause or error).__name__}"
+                self._pool.drop_with(self._session, reason)
+
+    def _check_silence(self) -> None:
+        """Asks the server before the patience ends, so that waiting for a lost machine's answer adds no time."""
+        if (left := self._patience - self._session.quiet_seconds()) > 0:
+            if left < 0.6 * self._patience:
+                self._pool.ask_server(self._patience / 2)
+            self._timer = self._task.get_loop().call_later(min(left, self._patience / 4), self._check_silence)
+            return
+        self._pool.drop_with(self._session, f"one was silent for {self._patience:.1f} s")
+        if self._attempt.is_quick:
+            self._attempt.had_bad_connection = True
+            # The call cancels its own statement. Closing from here would cut that request short, which crashes PgBouncer 1.18.
+            self._task.cancel()
+            self._task.get_loop().call_later(min(CANCEL_SECONDS, 0.75 * self._patience), self._session.driver.terminate)
+
+
+class _Loan:
+    """The way of every call: take a connection, watch the call, confirm it, and give the connection back."""
+
+    def __init__(self, pool: PostgresPool, attempt: _Attempt, seconds: float, *, writes: bool) -> None:
+        self._pool, self._attempt, self._seconds, self._writes = pool, attempt, seconds, writes
+
+    async def __aenter__(self) -> Session:
+        self._session = await self._tested()
+        self._watch = _Watch(self._pool, self._session, self._attempt, self._seconds)
+        self._watch.__enter__()
+        return self._session
+
+    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        try:
+            self._watch.__exit__(kind, error, traceback)
+            if error is not None:
+                raise error
+            self._pool.standby.check_commit(self._session.driver)
+            if reads_are_confirmed():  # a failure here doesn't repeat the call, which may have written
+                with _Watch(self._pool, self._session, _Attempt(), self._seconds):
+                    await self._pool.standby.confirm(self._session.driver)
+        except BaseException as failure:
+            with suppress(Exception):
+                if isinstance(failure, _INTERRUPTED) or self._session.driver.is_in_transaction():
+                    async with asyncio.timeout(CLOSE_SECONDS):
+                        await self._session.driver.close()  # cancels the statement on the server, and rolls back
+            raise
+        finally:
+            del error  # its traceback holds this frame
+            self._pool.release(self._session)
+
+    async def _tested(self) -> Session:
+        """Acquires a connection, and skips an old one on which the attempt would probably fail."""
+        while True:
+            session = await self._pool.acquire()
+            is_good = session.is_new or self._attempt.is_quick
+            try:
+                if not is_good and not (self._writes and session.is_read_only()):
+                    is_good = session.quiet_seconds() < PING_AFTER_SECONDS or await self._ping(session)
+            finally:
+                if not is_good:
+                    session.driver.terminate()
+                    self._pool.release(session)
+            if is_good:
+                return session
+
+    async def _ping(self, session: Session) -> bool:
+        with suppress(Exception), _Watch(self._pool, session, _Attempt(is_quick=True), self._seconds):
+            await session.driver.execute("SELECT")
+            return True
+        return False
+
+
 class PostgresExecutor:
     def __init__(self, engine: AsyncEngine, pool_size: int, time_limit_seconds: Callable[[], float]) -> None:
-        self._engine = engine
         self._pool = PostgresPool(engine, pool_size)
         self._time_limit_seconds = time_limit_seconds
         self._retries = MAX_RETRIES
-        self._standby = Standby()
 
     async def close(self) -> None:
         self._pool.close()
 
     @asynccontextmanager
     async def connected(self, *, writes: bool, attempt: _Attempt | None = None) -> AsyncIterator[AsyncConnection]:
-        attempt = attempt or _Attempt()
-        pooled = await self._tested(attempt, writes=writes)
-        try:
-            pooled.close()  # SQLAlchemy takes the one that was returned last
-            async with self._engine.connect() as connection:
-                driver: Any = (await connection.get_raw_connection()).driver_connection
-                with self._watched(driver, attempt):
-                    yield connection
-                await self._confirm(driver)
-        finally:
-            self._pool.release(None)
+        async with _Loan(self._pool, attempt or _Attempt(), self._time_limit_seconds(), writes=writes) as session:
+            set_isolation(session.sql, "AUTOCOMMIT")
+            try:
+                yield session.sql
+            finally:
+                if not session.driver.is_closed():
+                    await session.sql.rollback()  # SQLAlchemy counts a transaction even in autocommit, where this sends nothing
 
     async def execute(self, statement: Executable, parameters: Parameters | None, *, is_scan: bool) -> CursorResult[Any]:
         async def call(attempt: _Attempt) -> CursorResult[Any]:
@@ -76,28 +162,31 @@ class PostgresExecutor:
 
     async def rows(self, statement: PreparedStatement, parameters: Parameters, *, durable: bool) -> Sequence[Row]:
         text, arguments = statement.form(parameters, durable=durable).bound(parameters)
-        rows: Sequence[Row] = await self._repeated(
-            lambda attempt: self._with_driver(lambda driver, _: driver.fetch(text, *arguments), attempt),
-            is_safe=text.startswith("SELECT"),  # WITH may hold a write
-        )
+
+        async def call(attempt: _Attempt) -> Any:
+            async with _Loan(self._pool, attempt, self._time_limit_seconds(), writes=not attempt.is_safe) as session:
+                return await session.driver.fetch(text, *arguments)
+
+        rows: Sequence[Row] = await self._repeated(call, is_safe=text.startswith("SELECT"))  # WITH may hold a write
         return rows if statement.returns_rows else []
 
     async def run(self, script: Script[T], *, durable: bool) -> T:
-        async def transaction(driver: Any, attempt: _Attempt) -> T:
-            await driver.execute(_BEGIN if durable else f"{_BEGIN}; {_NOT_DURABLE}")
-            attempt.is_quick = False  # it may wait for a lock
-            steps = script()
-            try:
-                statement, parameters = next(steps)
-                while True:
-                    statement, parameters = steps.send(await _fetch(driver, statement, parameters))
-            except StopIteration as end:
-                result: T = end.value
-            attempt.is_safe = False
-            await driver.execute("COMMIT")
-            return result
+        async def transaction(attempt: _Attempt) -> T:
+            async with _Loan(self._pool, attempt, self._time_limit_seconds(), writes=False) as session:
+                await session.driver.execute(_BEGIN if durable else f"{_BEGIN}; {_NOT_DURABLE}")
+                attempt.is_quick = False  # it may wait for a lock
+                steps = script()
+                try:
+                    statement, parameters = next(steps)
+                    while True:
+                        statement, parameters = steps.send(await _fetch(session.driver, statement, parameters))
+                except StopIteration as end:
+                    result: T = end.value
+                attempt.is_safe = False
+                await session.driver.execute("COMMIT")
+                return result
 
-        return await self._repeated(lambda attempt: self._with_driver(transaction, attempt), is_safe=True)
+        return await self._repeated(transaction, is_safe=True)
 
     async def _repeated(self, call: Callable[[_Attempt], Awaitable[T]], *, is_safe: bool) -> T:
         """Makes at most two attempts. Successes earn the retries, so that they don't add to an outage."""
@@ -114,89 +203,10 @@ class PostgresExecutor:
         self._retries = min(MAX_RETRIES, self._retries + RETRIES_PER_SUCCESS)
         return result
 
-    async def _with_driver(self, call: Callable[[Any, _Attempt], Awaitable[T]], attempt: _Attempt) -> T:
-        pooled = await self._tested(attempt, writes=not attempt.is_safe)
-        driver: Any = pooled.driver_connection
-        try:
-            with self._watched(driver, attempt):
-                result = await call(driver, attempt)
-        except BaseException as error:
-            await self._close_after(driver, error)
-            raise
-        else:
-            await self._confirm(driver)
-            return result
-        finally:
-            self._pool.release(pooled)
 
-    async def _confirm(self, driver: Any) -> None:
-        """Ends a call that has succeeded. A failure here doesn't repeat the call, which may have written."""
-        self._standby.check_commit(driver)
-        if reads_are_confirmed():
-            try:
-                with self._watched(driver, _Attempt()):
-                    await self._standby.confirm(driver)
-            except BaseException as error:
-                await self._close_after(driver, error)
-                raise
-
-    async def _close_after(self, driver: Any, error: BaseException) -> None:
-        """Closing first cancels the statement on the server, and rolls back. The pool replaces a closed connection."""
-        with self._pool.using(driver), suppress(Exception):
-            if not isinstance(error, asyncpg.PostgresError) or driver.is_in_transaction():
-                async with asyncio.timeout(CLOSE_SECONDS):
-                    await driver.close()
-
-    async def _tested(self, attempt: _Attempt, *, writes: bool) -> PoolProxiedConnection:
-        """Acquires a connection, and skips an old one on which the attempt would probably fail."""
-        while True:
-            pooled = await self._pool.acquire()
-            driver: Any = pooled.driver_connection
-            idle_seconds = self._pool.idle_seconds(driver)
-            if idle_seconds is None:
-                self._standby.watch(driver)
-            if idle_seconds is None or attempt.is_quick:
-                return pooled
-            is_good = False
-            try:
-                is_good = not (writes and is_read_only(driver)) and (idle_seconds < PING_AFTER_SECONDS or await self._ping(driver))
-            finally:
-                if not is_good:
-                    driver.terminate()
-                    self._pool.release(pooled)
-            if is_good:
-                return pooled
-
-    async def _ping(self, driver: Any) -> bool:
-        with suppress(Exception), self._watched(driver, attempt := _Attempt(is_quick=True)):
-            await driver.execute("SELECT")
-            return not attempt.had_bad_connection  # after a late answer, it is being closed
-        return False
-
-    @contextmanager
-    def _watched(self, driver: Any, attempt: _Attempt) -> Iterator[None]:
-        """Drops the pool's connections if this one turns out bad."""
-        timer = asyncio.get_running_loop().call_later(self._time_limit_seconds() / 3, self._on_silence, driver, attempt)
-        with self._pool.using(driver):
-            try:
-                yield
-            except Exception as error:
-                was_refused = cause_of(error, asyncpg.ReadOnlySQLTransactionError) is not None
-                if was_refused or driver.is_closed() or cause_of(error, *_BROKEN):
-                    attempt.had_bad_connection = True
-                    attempt.is_safe |= was_refused
-                    self._pool.drop_with(driver)
-                raise
-            finally:
-                timer.cancel()
-
-    def _on_silence(self, driver: Any, attempt: _Attempt) -> None:
-        self._pool.drop_with(driver)
-        if attempt.is_quick:
-            attempt.had_bad_connection = True
-            # Unlike `terminate`, this cancels the statement. Otherwise a session that waits for a lock would stay on the server.
-            closing = asyncio.create_task(driver.close(timeout=min(CANCEL_SECONDS, self._time_limit_seconds() / 4)))
-            closing.add_done_callback(lambda _: closing.cancelled() or closing.exception())
+def set_isolation(connection: Any, level: str) -> None:
+    """Unlike `execution_options`, this leaves no callback behind, of which a long-lived connection would collect millions."""
+    connection.dialect.set_isolation_level(connection.sync_connection.connection.dbapi_connection, level)
 
 
 async def _fetch(driver: Any, statement: PreparedStatement, parameters: Parameters | list[dict[str, Any]]) -> Sequence[Row]:

@@ -1,128 +1,146 @@
-"""Lends the connections of SQLAlchemy's pool, and closes those that are spare or suspect.
-
-A checkout and its return cost almost as much CPU time as a statement. So a connection stays checked out for the next call.
-"""
+"""Keeps PostgreSQL's connections, and closes those that are spare or suspect. SQLAlchemy opens them, and keeps none."""
 
 import asyncio
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import suppress
+from dataclasses import dataclass
 from typing import Any
 
 import asyncpg
-from sqlalchemy import PoolProxiedConnection, exc
 from sqlalchemy.ext.asyncio import AsyncEngine
 
 from common.adapters.sql.connections.engine import cause_of
 from common.adapters.sql.connections.postgres_slots import Slots
+from common.adapters.sql.connections.standby import Standby
+from common.observability.telemetry import log
 
 SWEEP_SECONDS = 5.0
 # Less than the time after which NATs and load balancers forget a connection.
 MAX_IDLE_SECONDS = 60.0
+# How many seconds ago each session last worked. Waiting for another machine isn't work, because that one may be lost.
+# A pooler invents the process id that it tells its client. Behind one, this returns no row.
+_ACTIVITY = """
+    SELECT NULLIF(pid, $1), CASE WHEN state = 'active' AND COALESCE(wait_event, '') NOT IN ('ClientRead', 'ClientWrite', 'SyncRep')
+        THEN 0 ELSE date_part('epoch', now() - state_change) END
+    FROM pg_stat_activity WHERE datname = current_database() AND pg_backend_pid() = $1"""
+
+
+@dataclass(eq=False, slots=True)
+class Session:
+    """One connection, as SQLAlchemy and asyncpg know it. `active_at`: when a call began or ended, or the server worked on it."""
+
+    sql: Any
+    driver: Any
+    active_at: float
+    is_new: bool = True
+    is_suspect: bool = False
+
+    def quiet_seconds(self) -> float:
+        return time.monotonic() - self.active_at
+
+    def is_read_only(self) -> bool:
+        """Returns whether the server has said that it takes no writes, as PostgreSQL 14 and later do unasked."""
+        settings = None if self.driver.is_closed() else self.driver.get_settings()
+        return any(getattr(settings, name, "") == "on" for name in ("in_hot_standby", "default_transaction_read_only"))
 
 
 class PostgresPool:
-    """A `driver` is a connection of asyncpg."""
-
     def __init__(self, engine: AsyncEngine, size: int) -> None:
-        self._engine = engine
-        self._slots = Slots(size)
-        self._cached: list[PoolProxiedConnection] = []
-        self._used_at: dict[Any, float] = {}
-        self._in_use: list[Any] = []
-        self._suspect: set[Any] = set()
+        self._engine, self._slots, self.standby = engine, Slots(size), Standby()
+        self._all: set[Session] = set()
+        self._idle: list[Session] = []
         self._next_sweep: asyncio.TimerHandle | None = None
-        self._is_closed = False
+        self._question: asyncio.Task[None] | None = None
+        self._is_closed = self._is_behind_pooler = False
 
-    async def acquire(self) -> PoolProxiedConnection:
+    async def acquire(self) -> Session:
         """Returns a connection. If the server has none left, this waits for one that the process has already."""
         while True:
             await self._slots.acquire()
             try:
-                return await self._check_out()
+                return await self._take()
             except BaseException as error:
-                has_others = self._slots.in_use > 1 or any(not each.is_closed() for each in self._used_at)
-                if waits := has_others and cause_of(error, asyncpg.TooManyConnectionsError):
+                if waits := (self._slots.in_use > 1 or self._all) and cause_of(error, asyncpg.TooManyConnectionsError):
                     self._slots.give_up_one()
                 self._slots.release()
                 if not waits:
                     raise
 
-    def release(self, pooled: PoolProxiedConnection | None) -> None:
-        """Ends an `acquire`. None means that SQLAlchemy has the connection back."""
-        if pooled is not None:
-            self._cached.append(pooled)
+    def release(self, session: Session) -> None:
         self._slots.release()
-        if self._is_closed:
-            self.close()
-        elif self._next_sweep is None:
-            self._next_sweep = asyncio.get_running_loop().call_later(SWEEP_SECONDS, self._sweep)
-        if self._suspect:
-            self._close_spare()
+        self._put_back(session)
 
-    @contextmanager
-    def using(self, driver: Any) -> Iterator[None]:
-        """Keeps the pool from closing this connection."""
-        self._in_use.append(driver)
-        self._used_at[driver] = time.monotonic()
-        try:
-            yield
-        finally:
-            self._in_use.remove(driver)
-            self._used_at[driver] = time.monotonic()
-
-    def idle_seconds(self, driver: Any) -> float | None:
-        """Returns the time since its last use, or None for a new connection."""
-        return time.monotonic() - self._used_at[driver] if driver in self._used_at else None
-
-    def drop_with(self, driver: Any) -> None:
+    def drop_with(self, bad: Session, reason: str) -> None:
         """Closes all connections because of a bad one, each as soon as it is idle. One fault does so only once."""
-        if driver not in self._suspect:
-            self._suspect.update(self._used_at)
+        if not bad.is_suspect:
+            log.warning("dropping the connections to the database", reason=reason, connections=len(self._all))
+            for each in self._all:
+                each.is_suspect = True
             self._close_spare()
+
+    def ask_server(self, seconds: float) -> None:
+        """Begins to update every `active_at`. The question takes no slot, because slow statements may have them all."""
+        if not (self._is_closed or self._is_behind_pooler) and (self._question is None or self._question.done()):
+            self._question = asyncio.create_task(self._ask(seconds))
 
     def close(self) -> None:
         self._is_closed = True
-        if self._next_sweep:
-            self._next_sweep.cancel()
-        # SQLAlchemy would wait for a silent connection without end.
-        self._suspect.update(self._used_at)
+        for pending in filter(None, (self._next_sweep, self._question)):
+            pending.cancel()
         self._close_spare()
-        while self._cached:
-            self._cached.pop().close()
 
-    async def _check_out(self) -> PoolProxiedConnection:
-        while self._cached:
-            pooled = self._cached.pop()
-            if pooled.driver_connection and not pooled.driver_connection.is_closed():
-                return pooled
-            pooled.close()
+    async def _ask(self, seconds: float) -> None:
+        with suppress(Exception):  # without an answer, the calls count as silent
+            async with asyncio.timeout(seconds):
+                asking, ago = await self._take(), {}
+                try:
+                    asked_at = time.monotonic()
+                    ago = dict(await asking.driver.fetch(_ACTIVITY, asking.driver.get_server_pid()))
+                finally:
+                    asking.is_suspect |= not ago or len(self._all) > self._slots.limit
+                    self._put_back(asking)
+            self._is_behind_pooler = not ago
+            for each in self._all:
+                if not each.driver.is_closed() and (quiet := ago.get(each.driver.get_server_pid())) is not None:
+                    each.active_at = max(each.active_at, asked_at - quiet)
+
+    async def _take(self) -> Session:
+        while self._idle:
+            if not (session := self._idle.pop()).driver.is_closed():
+                return session
+            self._end(session)
         self._slots.connecting += 1
         try:
-            return await self._engine.raw_connection()
-        except self._engine.dialect.loaded_dbapi.Error as error:  # wrapped, as `engine.connect` would
-            raise exc.DBAPIError.instance(None, None, error, self._engine.dialect.loaded_dbapi.Error) from error
+            sql = await self._engine.connect()
         finally:
             self._slots.connecting -= 1
+        self._all.add(session := Session(sql, (await sql.get_raw_connection()).driver_connection, time.monotonic()))
+        self.standby.watch(session.driver)
+        return session
+
+    def _put_back(self, session: Session) -> None:
+        if self._is_closed or session.is_suspect or session.driver.is_closed() or session.driver.is_in_transaction():
+            self._end(session)
+        else:
+            session.active_at, session.is_new = time.monotonic(), False
+            self._idle.append(session)
+            self._next_sweep = self._next_sweep or asyncio.get_running_loop().call_later(SWEEP_SECONDS, self._sweep)
+
+    def _end(self, session: Session) -> None:
+        self._all.remove(session)
+        session.sql.sync_connection.invalidate()  # the asynchronous method would wait for a server that may be silent
 
     def _sweep(self) -> None:
         self._slots.shrink(SWEEP_SECONDS)
         # After a failover, the same address may lead to the new primary.
-        self._suspect.update(filter(is_read_only, self._used_at))
+        for each in self._all:
+            each.is_suspect |= each.is_read_only()
         self._close_spare()
-        self._next_sweep = asyncio.get_running_loop().call_later(SWEEP_SECONDS, self._sweep) if self._used_at else None
+        self._next_sweep = asyncio.get_running_loop().call_later(SWEEP_SECONDS, self._sweep) if self._all else None
 
     def _close_spare(self) -> None:
-        for driver in sorted(self._used_at, key=lambda each: (not each.is_closed(), self._used_at[each])):
-            is_spare = len(self._used_at) > self._slots.limit or time.monotonic() - self._used_at[driver] > MAX_IDLE_SECONDS
-            if driver not in self._in_use and (is_spare or driver in self._suspect or driver.is_closed()):
-                if not driver.is_closed():
-                    driver.terminate()
-                del self._used_at[driver]
-                self._suspect.discard(driver)
-
-
-def is_read_only(driver: Any) -> bool:
-    """Returns whether the server has said that it takes no writes, as PostgreSQL 14 and later do unasked."""
-    settings = None if driver.is_closed() else driver.get_settings()
-    return any(getattr(settings, name, "") == "on" for name in ("in_hot_standby", "default_transaction_read_only"))
+        for each in list(self._idle):
+            is_spare = len(self._all) > self._slots.limit or each.quiet_seconds() > MAX_IDLE_SECONDS
+            if self._is_closed or is_spare or each.is_suspect or each.driver.is_closed():
+                self._idle.remove(each)
+                self._end(each)
