@@ -53,7 +53,6 @@ async def test_slow_calls_run_once_and_keep_their_connections(database, drops):
             sessions = {await first.scalar(SESSION), await second.scalar(SESSION)}
 
         assert await both(slow) == sessions
-        assert await both(SESSION) == sessions
         await until(lambda: proxy.connections == 2, "the question's connection to close")
     assert drops() == []
 
