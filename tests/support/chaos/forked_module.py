@@ -34,4 +34,4 @@ class ForkedModule(forked.ForkedProcess):
 
 def _run(module: str, arguments: list[str], environment: dict[str, str], log: Path) -> None:
     vars(forked)["start"] = partial(runpy.run_module, module, run_name="__main__")
-    forked._run(arguments, environment, log)
+    forked.run_program(arguments, environment, log)
