@@ -19,14 +19,14 @@ MAX_FETCHES = 64
 MAX_FILES, FILES_OF_A_CLIENT = 512, 64
 # While a render process works on one call, the next is on its way.
 CALLS_PER_PROCESS = 2
-MIN_WORKING_UPLOADS = 16
+MIN_WORKING_UPLOADS = 32
 MAX_STREAMS = 2000
 # For work that takes milliseconds, and little memory while it waits.
 LONG_QUEUE = 10_000
 # As many as a browser sends at once over HTTP/1.1.
 UPLOADS_OF_A_TICKET = 6
 # For all uploaded files that are kept in memory. Further ones go to temporary files.
-FILES_IN_MEMORY_BYTES = 8 * 1024 * 1024
+FILES_IN_MEMORY_BYTES = 32 * 1024 * 1024
 
 T = TypeVar("T")
 
@@ -37,7 +37,7 @@ class GatewayLimits:
     def __init__(self, settings: Settings, on_render_demand: Callable[[int], None] = lambda _: None) -> None:
         uploads = settings.max_concurrent_uploads
         # The client decides how long these take. A waiting upload has up to 0.8 MB of its body in buffers.
-        working = max(MIN_WORKING_UPLOADS, uploads // 10)
+        working = max(MIN_WORKING_UPLOADS, uploads // 5)
         self.uploads = Limit("uploads", uploads, 2 * uploads, on_refusal=UPLOADS_SHED.inc, sheds=True, min_work=working)
         # Each source is an account, so a slow origin takes nothing from uploads.
         self.fetches = Limit("fetches from origins", MAX_FETCHES, LONG_QUEUE, sheds=True)
