@@ -129,6 +129,11 @@ class Limit:
             yield
             if self._min_work:
                 self._count_success(request)
+        except Exception:
+            if self._min_work and request.has_slot and not request.has_worked:
+                # It was counted as working but led to no work, as with a missing file. The queue gets that time back.
+                self._raise_bound(min(_now() - request.granted_at, STARTING_SECONDS))
+            raise
         finally:
             self._of_task.pop(task, None)
             if outer and outer.has_slot:
@@ -226,12 +231,14 @@ class Limit:
 
     def _count_success(self, request: _Request) -> None:
         """Raises the bound on work for a while. After a slow body or origin that is longer, or the next would come too late."""
+        idle_seconds = _now() - request.granted_at - request.work_seconds - STARTING_SECONDS
+        self._raise_bound(AHEAD_SECONDS * request.has_worked + max(0, min(idle_seconds / 2, MAX_LEAD_SECONDS)))
 
+    def _raise_bound(self, seconds: float) -> None:
         def expire() -> None:
             self._just_ended -= 1
 
-        idle_seconds = _now() - request.granted_at - request.work_seconds - STARTING_SECONDS
-        if seconds := AHEAD_SECONDS * request.has_worked + max(0, min(idle_seconds / 2, MAX_LEAD_SECONDS)):
+        if seconds:
             self._just_ended += 1
             _call_later(seconds, expire)
 

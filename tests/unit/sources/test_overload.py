@@ -43,3 +43,15 @@ async def test_shed_requests_are_counted_and_cost_no_copy_and_one_warning():
         assert len(await images(world)) == statuses.count(200) >= 10
     assert REGISTRY.get_sample_value("image_processor_renders_shed_total") - before == statuses.count(503) >= 20
     assert len([line for line in lines if line["log_level"] == "warning"]) < 5
+
+
+@in_virtual_time
+async def test_missing_files_at_a_slow_origin_do_not_shed_a_page():
+    async with shop({"worker_processes": 1}) as world:
+        slow_down(world, 0.1)
+        world.origin.check = lambda: asyncio.sleep(0.5)
+        shown = asyncio.create_task(page(world, 100))
+        await asyncio.sleep(0.1)
+        missing = await asyncio.gather(*(status(world, f"/s/shop/gone{number}.jpg?w=32") for number in range(290)))
+
+        assert (set(await shown), set(missing)) == ({200}, {404})
