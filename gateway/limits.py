@@ -19,7 +19,7 @@ MAX_FETCHES = 64
 MAX_FILES, FILES_OF_A_CLIENT = 512, 64
 # While a render process works on one call, the next is on its way.
 CALLS_PER_PROCESS = 2
-MIN_WORKING_UPLOADS = 32
+MIN_WORKING_UPLOADS = 16
 MAX_STREAMS = 2000
 # For work that takes milliseconds, and little memory while it waits.
 LONG_QUEUE = 10_000
@@ -37,7 +37,7 @@ class GatewayLimits:
     def __init__(self, settings: Settings, on_render_demand: Callable[[int], None] = lambda _: None) -> None:
         uploads = settings.max_concurrent_uploads
         # The client decides how long these take. A waiting upload has up to 0.8 MB of its body in buffers.
-        working = max(MIN_WORKING_UPLOADS, uploads // 5)
+        working = max(MIN_WORKING_UPLOADS, uploads // 10)
         self.uploads = Limit("uploads", uploads, 2 * uploads, on_refusal=UPLOADS_SHED.inc, sheds=True, min_work=working)
         # Each source is an account, so a slow origin takes nothing from uploads.
         self.fetches = Limit("fetches from origins", MAX_FETCHES, LONG_QUEUE, sheds=True)
@@ -71,6 +71,7 @@ class GatewayLimits:
         self.transfers = Limit("calls to the object store", 32, LONG_QUEUE)
         self.reads = Limit("reads", 16, LONG_QUEUE)
         self.changes = Limit("changes", 6, 2000)
+        self.new_links = Limit("new pictures by link", 6, 2000, on_refusal=RENDERS_SHED.inc, sheds=True)
         self.searches = Limit("searches", 4, 1000)
         self.scrapes = Limit("requests for metrics", 1, 100)
 

@@ -67,7 +67,7 @@ class LinkedPictures:
     def __init__(self, ports: Ports, limits: WorkLimits, policy: RenditionPolicy, stopping: asyncio.Event) -> None:
         self._ports, self._limits, self._policy, self._stopping = ports, limits, policy, stopping
         self._cache: Cache[Key, LinkedPicture] = Cache(CACHE_BYTES, CACHED_SECONDS, LinkedPicture.size_bytes)
-        self._queries = Coalescer(self._load)
+        self._queries = Coalescer(self._load, queue=limits.new_links)
         self._waits = Coalescer(self._wait_until_final, cancel_abandoned=True)
 
     async def find(self, client: Client, link: Link) -> LinkedPicture:
@@ -150,7 +150,7 @@ class LinkedPictures:
         job = further_rendition(upload, steps, self._policy, Priority.HIGH, AskedBy.LINK)
         try:
             # This can take seconds while the broker is unavailable, so it must not hold a slot that stored pictures need.
-            async with self._limits.changes.slot(visitors_of(upload.owner)):
+            async with self._limits.new_links.slot(visitors_of(upload.owner)):
                 await keep_original(self._ports, upload)
                 return await add_rendition(self._ports, job, None, self._policy)
         except QuotaExceeded as error:

@@ -21,6 +21,8 @@ from worker.jobs.capacity import Capacity, Claim, NotBegun
 from worker.jobs.end_attempt import ProcessPolicy, age_seconds, ending_errors
 from worker.jobs.source_files import SourceFiles
 
+VISITORS_WAIT = timedelta(seconds=10)
+
 
 class ClaimedImage:
     def __init__(self, ports: Ports, policy: ProcessPolicy, capacity: Capacity, claim: Claim, marks: MarkFiles) -> None:
@@ -73,6 +75,8 @@ class ClaimedImage:
         if await self._claim_others():
             await self._announce(self._unbegun)
         has_turn = now() < max(self._turn_ends_at, self.files.kept_until)
+        if self._unbegun and self._is_abandoned(self._unbegun[0]):
+            has_turn &= self.files.kept_until > self._turn_ends_at  # only to save a slow decoding
         return self._unbegun.pop(0) if self._unbegun and (has_turn or await self._may_go_on(self._unbegun[0])) else None
 
     @asynccontextmanager
@@ -99,6 +103,10 @@ class ClaimedImage:
         self._storing.append(asyncio.create_task(finish(attempt.pop_all())))
         await asyncio.sleep(0)  # a task that is cancelled before it has begun wouldn't end the attempt
 
+    def _is_abandoned(self, job: Job) -> bool:
+        """Returns whether this link is so much older than the claimed job that its visitor has probably left."""
+        return job.asked_by is AskedBy.LINK and self._claim.job.created_at - job.created_at > VISITORS_WAIT
+
     async def _may_go_on(self, job: Job) -> bool:
         """A further rendition gives way to other accounts. One for a link also gives way to newer links."""
         waiting = await self._ports.jobs.next_accounts()
@@ -112,7 +120,7 @@ class ClaimedImage:
             log.warning("other renditions not claimed", service=error.service, reason=error.reason)
             return []
         self._lacks_others = False
-        self._unbegun += sorted(others, key=lambda each: each.asked_by is AskedBy.LINK)
+        self._unbegun += sorted(others, key=lambda each: (each.asked_by is AskedBy.LINK, self._is_abandoned(each)))
         return others
 
     async def _release(self) -> None:

@@ -345,6 +345,22 @@ async def test_an_images_links_give_way_to_a_newer_link(world, monkeypatch):
     assert (await world.images.claim_next(LEASE)).id == visited.id
 
 
+@pytest.mark.parametrize("others_wait", [False, True])
+@in_virtual_time
+async def test_a_new_link_takes_its_images_old_links_along_only_if_nothing_waits(world, others_wait):
+    upload = await world.process_it()
+    link = {"sha256": upload.sha256, "asked_by": AskedBy.LINK}
+    rows = [rendition_of(upload, f"resize:{age}", created_at=world.now - timedelta(seconds=age), **link) for age in (30, 3, 2)]
+    for row in rows:
+        await world.images.add_rendition(row, None, HOLD, 10)
+    if others_wait:
+        await world.submit(principal=BOB)
+
+    await world.process(rows[-1])
+
+    assert [world.images.rows[row.id].job.status.is_final for row in rows] == [not others_wait, True, True]
+
+
 async def test_an_owners_renditions_are_made_before_those_for_links(world: World) -> None:
     upload = await world.process_it()
     assert upload is not None

@@ -85,8 +85,9 @@ class PostgresPool:
 
     def close(self) -> None:
         self._is_closed = True
-        for pending in filter(None, (self._next_sweep, self._question)):
-            pending.cancel()
+        for pending in (self._next_sweep, self._question):
+            if pending:
+                pending.cancel()
         self._close_spare()
 
     async def _ask(self, seconds: float) -> None:

@@ -19,6 +19,8 @@ from common.domain.image import Usage
 from common.errors import QuotaExceeded, Unavailable
 from common.observability.telemetry import QUOTA_USED
 
+# SQLite commits single statements together, and so waits for the disk once.
+ROWS_PER_COMMIT = 8
 # For PostgreSQL's advisory locks: any number that nothing else in the database uses. `lock_usage` has it too.
 _QUOTA_LOCK = 7_240_114
 _LOCKING = select(func.pg_advisory_xact_lock(_QUOTA_LOCK, func.hashtext(bindparam("of_owner", type_=Text))))
@@ -28,17 +30,21 @@ class OwnerLimiter:
     def __init__(self, database: Database) -> None:
         # SQLite has one writer at a time.
         self._max_concurrent = max(1, database.pool_size // 2) if database.is_postgres else 1
-        self._time_limit_seconds = database.time_limit_seconds
-        self._semaphores: WeakValueDictionary[tuple[str, bool], asyncio.Semaphore] = WeakValueDictionary()
+        self._time_limit_seconds, self._is_postgres = database.time_limit_seconds, database.is_postgres
+        self._semaphores: WeakValueDictionary[tuple[str, bool, bool], asyncio.Semaphore] = WeakValueDictionary()
         self._failing: WeakSet[asyncio.Semaphore] = WeakSet()
 
     @asynccontextmanager
-    async def slot(self, owner: str, max_stored_bytes: int | None, *, for_copy: bool = False) -> AsyncIterator[None]:
+    async def slot(
+        self, owner: str, max_stored_bytes: int | None, *, for_copy: bool = False, is_one_row: bool = False
+    ) -> AsyncIterator[None]:
         """Lets an owner add a few rows at once, so that connections are left for others. A source's copies have their own limit.
 
         Under a quota they go one at a time. If a silent machine holds its lock, more would fill the pool while they wait."""
         at_once = 1 if max_stored_bytes is not None else self._max_concurrent
-        semaphore = self._semaphores.setdefault((owner, for_copy), asyncio.Semaphore(at_once))
+        if shares_commit := is_one_row and max_stored_bytes is None and not self._is_postgres:
+            at_once = ROWS_PER_COMMIT
+        semaphore = self._semaphores.setdefault((owner, for_copy, shares_commit), asyncio.Semaphore(at_once))
         deadline = time.monotonic() + self._time_limit_seconds
         async with semaphore:
             # Otherwise each call would wait for the timeouts of all before it. A database that is only slow refuses nobody.

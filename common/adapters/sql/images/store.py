@@ -60,7 +60,7 @@ class SqlImageStore:
     ) -> AddedImage:
         max_stored_bytes = None if image.copy else max_stored_bytes
         is_one_row = key is None and ticket_id is None and image.key is None and len(image.renditions) == 1
-        async with self._limiter.slot(image.owner, max_stored_bytes, for_copy=image.copy is not None):
+        async with self._limiter.slot(image.owner, max_stored_bytes, for_copy=image.copy is not None, is_one_row=is_one_row):
             if is_one_row and await self._add_in_one_statement(image, due_in, max_stored_bytes):
                 return AddedImage(image, [])
             return await self._add_in_transaction(image, due_in, key, max_stored_bytes, ticket_id)
