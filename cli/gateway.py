@@ -13,7 +13,6 @@ import uvicorn
 from starlette.types import ASGIApp, Receive, Scope, Send
 from uvicorn.supervisors import Multiprocess
 
-from cli.running import scratch_folder
 from common.config.settings import Settings
 from common.errors import NotMigrated, Unavailable
 from common.observability.log_output import configure_logging, log_loop_error
@@ -22,6 +21,7 @@ from common.observability.tracing import exporting
 from common.runtime.connections import is_loopback
 from common.runtime.http_server import allow_open_files, copies_of, listen, server_config, warn_of_platform_port, watching_process
 from common.runtime.plugins import load_plugins, plugin_names
+from common.runtime.scratch import scratch_folder
 from common.usecases.guard_database import MAKE_KEY, DatabaseGuard
 from common.wiring import open_ports
 
