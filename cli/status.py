@@ -54,7 +54,7 @@ def _lines(overview: Overview) -> Iterator[str]:
         yield from ("", f"{'WORKER':{width}}  BUSY  PROCESSES  VERSION  SANDBOX  STARTED")
         for each in overview.workers:
             sandbox, started = "yes" if each.is_sandboxed else "no", f"{each.started_at:%Y-%m-%d %H:%M} UTC"
-            fault = "  can't reach the object store" if each.reaches_store is False else ""
+            fault = f"  {each.fault}" if each.fault else ""
             yield f"{each.host:{width}}  {each.busy:4.0%}  {each.processes:9}  {each.version:7}  {sandbox:7}  {started}{fault}"
     if overview.failures:
         yield from ("", "Failures, which `image-processor failed list` shows:")

@@ -26,5 +26,6 @@ class WorkerFollower:
 
     async def _count(self) -> None:
         with suppress(Unavailable):
-            if processes := sum(each.processes for each in await self._ports.reports.live_reports(GONE_AFTER)):
+            live = await self._ports.reports.live_reports(GONE_AFTER)
+            if processes := sum(each.processes for each in [each for each in live if not each.why_unfit] or live):
                 self._on_processes(processes)

@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0047, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0048, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns, and common/domain/sentinels.py the values with a second meaning.
 
 CREATE TABLE api_keys (
@@ -327,6 +327,7 @@ CREATE TABLE render_calls (
     reply text,
     leased_until timestamp with time zone,
     expires_at timestamp with time zone NOT NULL,
+    tried_by text,
     CONSTRAINT render_calls_pkey PRIMARY KEY (id)
 );
 
@@ -428,6 +429,8 @@ CREATE TABLE worker_reports (
     variants bigint NOT NULL,
     waiting bigint NOT NULL,
     reaches_store boolean,
+    fault text,
+    abilities text,
     CONSTRAINT worker_reports_pkey PRIMARY KEY (id, minute)
 );
 

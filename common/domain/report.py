@@ -27,7 +27,8 @@ class Report:
     """A worker's state, with its `Tally`. The counts are totals, so a lost or repeated report changes no sum.
 
     `number` grows with each report. `busy` and `jobs_per_second` describe the last seconds.
-    `reaches_store` is None if the worker hasn't checked that."""
+    `reaches_store` is None if the worker hasn't checked that. `fault`: why it is unfit, as a phrase that follows its host's name.
+    `abilities`: see `Renderer.abilities`. Release 1.25.0 reports neither of these two."""
 
     id: UUID
     number: int
@@ -44,3 +45,9 @@ class Report:
     variants: int
     waiting: int
     reaches_store: bool | None = None
+    fault: str | None = None
+    abilities: str | None = None
+
+    @property
+    def why_unfit(self) -> str | None:
+        return self.fault or ("can't reach the object store" if self.reaches_store is False else None)

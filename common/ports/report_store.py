@@ -64,7 +64,7 @@ class ReportStore(Protocol):
         """Returns each worker's last report, if it is this recent and the worker hasn't stopped."""
 
     async def has_healthy_peer(self, worker_id: UUID, within: timedelta) -> bool:
-        """Returns whether another worker's last report is this recent, and shows neither a stop nor a lost object store."""
+        """Returns whether another worker's last report is this recent, and shows neither a stop nor a fault."""
 
     async def forget_reports(self) -> None:
         """Deletes the reports that are older than KEEP_REPORTS_FOR."""

@@ -21,7 +21,7 @@ CACHE_SECONDS = 5.0
 class WorkerResource(BaseModel):
     """A running worker. `busy` is the share of the last seconds that its processes spent rendering.
 
-    `reaches_store` is null if the worker hasn't checked the object store."""
+    `reaches_store` is null if the worker hasn't checked the object store. `fault` says why it is unfit, if it is."""
 
     id: UUID
     host: str
@@ -30,6 +30,7 @@ class WorkerResource(BaseModel):
     busy: float
     is_sandboxed: bool
     reaches_store: bool | None
+    fault: str | None
     started_at: datetime
     seen_at: datetime
 
@@ -49,7 +50,10 @@ async def read_overview(ports: Ports, *, is_one_process: bool) -> Overview:
     figures = await ports.reports.figures()
     return Overview(
         summary=summarize(figures, is_one_process=is_one_process),
-        workers=[WorkerResource(**asdict(report), seen_at=at) for report, at in running_workers(figures).items()],
+        workers=[
+            WorkerResource(**asdict(report) | {"fault": report.why_unfit}, seen_at=at)
+            for report, at in running_workers(figures).items()
+        ],
         jobs=figures.jobs,
         failures=figures.failures,
         minutes=figures.minutes,

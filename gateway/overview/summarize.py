@@ -40,14 +40,15 @@ def running_workers(figures: Figures) -> dict[Report, datetime]:
 
 
 def summarize(figures: Figures, *, is_one_process: bool) -> Summary:
-    """Says whether the workers keep up, and names those that can't reach the object store."""
+    """Says whether the workers keep up, and names those that are unfit."""
     summary = _summarize_jobs(figures, is_one_process=is_one_process)
-    hosts = [each.host for each in running_workers(figures) if each.reaches_store is False]
-    if not hosts:
+    unfit = [each for each in running_workers(figures) if each.why_unfit]
+    if not unfit:
         return summary
+    hosts = [each.host for each in unfit if each.why_unfit == unfit[0].why_unfit]
     named = hosts[0] if len(hosts) == 1 else f"{hosts[0]} and {len(hosts) - 1:,} more"
     advice = f"Run `image-processor doctor` on {hosts[0]}, and read its log."
-    return Summary(summary.state, f"{summary.text}; {named} can't reach the object store", advice)
+    return Summary(summary.state, f"{summary.text}; {named} {unfit[0].why_unfit}", advice)
 
 
 def _summarize_jobs(figures: Figures, *, is_one_process: bool) -> Summary:

@@ -7,7 +7,7 @@ import { plural } from "./words.js"
 import { drawHour } from "./workers-chart.js"
 
 /**
- * @typedef {{ id: string, host: string, version: string, processes: number, busy: number, is_sandboxed: boolean, reaches_store?: boolean | null }} Worker
+ * @typedef {{ id: string, host: string, version: string, processes: number, busy: number, is_sandboxed: boolean, fault?: string | null }} Worker
  * @typedef {{ code: string, jobs: number, images: number }} Failure
  * @typedef {{ state: string, text: string, advice: string | null }} Summary
  */
@@ -122,11 +122,12 @@ function showRows(list, items, fill) {
 }
 
 /** @type {(row: HTMLElement, worker: Worker) => void} */
-function showWorker(row, { host, version, processes, busy, is_sandboxed, reaches_store }) {
+function showWorker(row, { host, version, processes, busy, is_sandboxed, fault }) {
   write(row, { strong: host, small: `${processes} ${processes === 1 ? "process" : "processes"} · version ${version}`, ".busy": `${Math.round(busy * 100)} % busy` })
   part("progress", row).setAttribute("value", String(busy))
   part(".unsandboxed", row).hidden = is_sandboxed
-  part(".without-store", row).hidden = reaches_store !== false
+  part(".unfit", row).hidden = !fault
+  write(row, { ".unfit span": fault ? `It ${fault}.` : "" })
 }
 
 /** @type {(row: HTMLElement, failure: Failure) => void} */

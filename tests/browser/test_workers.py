@@ -59,7 +59,10 @@ def test_rows_and_the_focus_stay_through_changes_and_an_outage(page, stack):
     """Forty workers and a thousand failures are made up."""
     worker = {"host": MARKUP, "version": "1.12.0", "processes": 2, "busy": 0.5}
     overview = stack.http.get("/api/v1/overview", headers=stack.as_user("admin-user")).json() | {
-        "workers": [worker | {"id": str(number), "is_sandboxed": number > 0, "reaches_store": number > 1} for number in range(40)],
+        "workers": [
+            worker | {"id": str(number), "is_sandboxed": number > 0, "fault": None if number > 1 else MARKUP}
+            for number in range(40)
+        ],
         "failures": [{"code": "time-limit", "jobs": 1005, "images": 400}],
     }
     steps = {None: {"jobs": 1000, "next_cursor": "more"}, "more": {"jobs": 5, "next_cursor": None}}
@@ -69,7 +72,7 @@ def test_rows_and_the_focus_stay_through_changes_and_an_outage(page, stack):
     page.goto(f"{stack.url}/?view=workers")
     expect(page.locator("#worker-list strong")).to_have_text([MARKUP] * 40)
     expect(page.locator(".unsandboxed:visible")).to_have_count(1)
-    expect(page.locator(".without-store:visible")).to_have_count(2)
+    expect(page.locator(".unfit:visible")).to_have_text([f"It {MARKUP}."] * 2)
     retry = page.get_by_role("button", name="Retry")
     retry.press("Enter")
     expect(page.locator("#said")).to_have_text("1,005 renditions queued again.")

@@ -92,7 +92,7 @@ async def test_a_peer_is_healthy_by_its_last_report(images):
     own, peer = a_report(reaches_store=True), a_report()
     await images.save_report(own)
     states = [({}, True), ({"reaches_store": False}, False), ({"has_stopped": True}, False), ({"reaches_store": True}, True)]
-    for number, (state, is_healthy) in enumerate(states):
+    for number, (state, is_healthy) in enumerate([({"fault": "is full"}, False), *states]):
         await images.save_report(replace(peer, number=number, **state))
         await age_reports(images, 3)
         assert await images.has_healthy_peer(own.id, HOUR) is is_healthy

@@ -37,7 +37,7 @@ class FakeReportStore:
 
     async def has_healthy_peer(self, worker_id, within):
         peers = {each.id: each for each in self.saved if each.id != worker_id}
-        return any(not each.has_stopped and each.reaches_store is not False for each in peers.values())
+        return any(not each.has_stopped and not each.why_unfit for each in peers.values())
 
     async def forget_reports(self):
         pass

@@ -30,6 +30,7 @@ class Reporter:
         self.id, self._number, self._is_failing = uuid7(), 0, False
         self._started_at: datetime | None = None
         self.reaches_store: bool | None = None
+        self.fault: str | None = None
         # The clock, the busy seconds and the ended jobs at each of the last reports.
         self._samples: deque[tuple[float, float, int]] = deque(maxlen=3)
 
@@ -84,5 +85,6 @@ class Reporter:
             busy=min(1.0, round(busy_seconds / seconds / self._slots.count, 2)) if seconds else 0.0,
             jobs_per_second=jobs / seconds if seconds else 0.0,
             reaches_store=self.reaches_store,
+            fault=self.fault,
             **counts,
         )

@@ -5,7 +5,7 @@ import json
 
 from tests.support.commands import run_command
 from tests.support.databases import opened, sqlite_database
-from tests.support.fake_reports import a_report
+from tests.support.fake_reports import a_report, ago
 from tests.support.image_stores import failed
 
 
@@ -24,14 +24,16 @@ def test_status_shows_workers_and_failures(tmp_path):
     assert json.loads(run_command("status", "--data", str(tmp_path), "--json").stdout)["jobs"]["failed"] == 1
 
 
-def test_status_names_the_worker_that_cannot_reach_the_store(tmp_path):
+def test_status_names_unfit_workers(tmp_path):
     async def fill():
         async with opened(sqlite_database(tmp_path)) as store:
             for host, reaches_store in (("old", None), ("well", True), ("sick", False)):
                 await store.save_report(a_report(host=host, reaches_store=reaches_store))
+            await store.save_report(a_report(host="full", started_at=ago(1), fault="can't write its temporary folder"))
 
     asyncio.run(fill())
 
     summary, *lines = run_command("status", "--data", str(tmp_path)).stdout.splitlines()
     assert summary == "Keeping up; sick can't reach the object store"
     assert [line.split()[0] for line in lines if "can't reach" in line] == ["sick"]
+    assert lines[-1].endswith("UTC  can't write its temporary folder")

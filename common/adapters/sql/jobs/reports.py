@@ -46,8 +46,7 @@ class SqlReportStore:
         return [Report(**{name: row[name] for name in _FIELDS}) for row in (await self._db.execute(live)).mappings()]
 
     async def has_healthy_peer(self, worker_id: UUID, within: timedelta) -> bool:
-        peers = _select_last_reports().where(_R.id != worker_id, _R.seen_at > self._db.after(-within), ~_R.has_stopped)
-        return bool((await self._db.execute(peers.where(_R.reaches_store.is_not(False)).limit(1))).all())
+        return any(each.id != worker_id and not each.why_unfit for each in await self.live_reports(within))
 
     async def forget_reports(self) -> None:
         await self._db.execute(delete(WORKER_REPORTS).where(_R.seen_at < self._db.after(-KEEP_REPORTS_FOR)))

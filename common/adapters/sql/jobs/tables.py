@@ -28,6 +28,7 @@ class RenderCallRow(SQLModel, table=True):
     turn: int = Field(sa_type=BigInteger)
     request: str = Field(sa_type=Text)
     reply: str | None = Field(sa_type=Text)
+    tried_by: str | None = Field(sa_type=Text)
     leased_until: datetime | None = Field(sa_type=UtcDateTime)
     expires_at: datetime = Field(sa_type=UtcDateTime)
 
@@ -54,6 +55,8 @@ class WorkerReportRow(SQLModel, table=True):
     variants: int = Field(sa_type=BigInteger)
     waiting: int = Field(sa_type=BigInteger)
     reaches_store: bool | None = None
+    fault: str | None = Field(sa_type=Text)
+    abilities: str | None = Field(sa_type=Text)
 
 
 class BacklogCountRow(SQLModel, table=True):

@@ -1,0 +1,19 @@
+"""Why a worker is unfit, what it has installed, and who has passed a render call on. Earlier programs leave these null."""
+
+import sqlalchemy as sa
+from alembic import op
+
+revision = "0048"
+down_revision = "0047"
+
+COLUMNS = (("worker_reports", "fault"), ("worker_reports", "abilities"), ("render_calls", "tried_by"))
+
+
+def upgrade() -> None:
+    for table, name in COLUMNS:
+        op.add_column(table, sa.Column(name, sa.Text))
+
+
+def downgrade() -> None:
+    for table, name in COLUMNS:
+        op.drop_column(table, name)
