@@ -25,6 +25,7 @@ def test_random_faults_and_nothing_is_lost_stuck_or_wrong(servers: Servers, keyc
     assert report.exit_code == 0, output.getvalue()
     assert report.faults_failed == []
     assert report.faults.total() >= 6
+    assert report.faults["worker with a wrong password"] == 1
     assert report.accepted > 150
     assert report.leftovers["objects without a row"].startswith("0 after a sweep")
     assert {"200", "404"} <= report.by_path.responses.keys()

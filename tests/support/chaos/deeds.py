@@ -25,6 +25,7 @@ from tests.support.chaos.proxy import Proxy
 from tests.support.chaos.servers import Server
 from tests.support.chaos.system import Program, System
 from tests.support.polling import wait_until
+from tests.support.sockets import free_port
 
 End = Callable[[], None]
 Begin = Callable[[System, random.Random], End]
@@ -104,6 +105,24 @@ def kill_all_workers(system: System, dice: random.Random) -> End:
     def end() -> None:
         for program in system.workers:
             program.start_again()
+
+    return end
+
+
+def add_sick_worker(system: System, dice: random.Random) -> End:
+    """One more worker joins, whose password for the store is wrong. The fault's time counts from when it works."""
+    environment = system.workers[0].environment | {"MINIO_SECRET_KEY": "an old password", "WORKER_PORT": str(free_port())}
+    sick = Program("worker", environment, system.folder / "sick-worker.log")
+    try:
+        wait_until(sick.responds, "the sick worker to start", 90)
+    except AssertionError:
+        sick.kill()
+        raise
+
+    def end() -> None:
+        has_survived = sick.is_running()
+        sick.kill()
+        assert has_survived, "the sick worker ended by itself"
 
     return end
 

@@ -166,6 +166,7 @@ OF_REDIS_AS_BROKER = [
         ("Redis's answers lost", SHORT, responses_lost("redis")),
     ]
 ]
+SICK_WORKER = Fault(name="worker with a wrong password", part="sick worker", seconds=(12, 12), begin=deeds.add_sick_worker)
 # One process is the gateway and the worker.
 OF_SERVE = [
     Fault(name=name, part=part, seconds=seconds, begin=begin)
@@ -205,6 +206,12 @@ def make_schedule(seed: int, seconds: float, faults: list[Fault], stretch: float
         fault = deck.pop()
         yield Planned(at=at, seconds=dice.uniform(*fault.seconds), fault=fault, seed=dice.randrange(1 << 32))
         at += stretch * dice.uniform(*(PAIR_PAUSE if dice.random() < PAIRED else PAUSE))
+
+
+def sick_workers(seconds: float) -> Iterator[Planned]:
+    """One in every two minutes, so that even a short run has it."""
+    for at in range(40, int(seconds - CALM_SECONDS), 120):
+        yield Planned(at=at, seconds=SICK_WORKER.seconds[0], fault=SICK_WORKER, seed=0)
 
 
 def in_turn(seed: int, seconds: float, kills: list[Fault]) -> Iterator[Planned]:

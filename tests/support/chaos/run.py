@@ -19,7 +19,7 @@ import typer
 from rich.console import Console
 
 from common.observability.log_output import configure_logging
-from tests.support.chaos.faults import DISTANCE_SECONDS, faults_of_serve, faults_with, in_turn, make_schedule
+from tests.support.chaos.faults import DISTANCE_SECONDS, faults_of_serve, faults_with, in_turn, make_schedule, sick_workers
 from tests.support.chaos.injection import Injection
 from tests.support.chaos.ledger import FINAL, Row, judge
 from tests.support.chaos.leftovers import Leftovers
@@ -155,8 +155,9 @@ class Run:
         # No other server takes over while this one starts, so it needs time between faults to accept anything.
         schedule = make_schedule(self.options.seed, self.options.seconds, faults, stretch=2 if serve else 1)
         kills = in_turn(self.options.seed, self.options.seconds, [] if self.options.only_broker else self.newcomers.faults())
-        both = heapq.merge(schedule, kills, key=lambda planned: planned.at)
-        injecting = asyncio.create_task(asyncio.to_thread(self.injection.run, both))
+        sick = [] if serve or only_broker else sick_workers(self.options.seconds)
+        merged = heapq.merge(schedule, kills, sick, key=lambda planned: planned.at)
+        injecting = asyncio.create_task(asyncio.to_thread(self.injection.run, merged))
 
         async def run_clients() -> None:
             async with asyncio.TaskGroup() as group:
