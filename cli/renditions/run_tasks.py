@@ -13,7 +13,7 @@ from uuid import UUID
 from cli.renditions.add_to_all import OUT_OF_REACH
 from cli.renditions.report import Report
 from common.domain.image import Upload
-from common.domain.job import AttemptError, Job
+from common.domain.job import FILE_DENIED, AttemptError, Job
 from common.domain.processing import parse
 from common.domain.rendition import Rendition
 from common.errors import (
@@ -140,7 +140,10 @@ class TaskRunner:
         try:
             return await read_object(self._ports.blobs, Bucket.RAW, task.start)
         except RemakePending:
-            await self._read_files(task, await self._ports.catalog.all_jobs([task.image.id]))
+            jobs = await self._ports.catalog.all_jobs([task.image.id])
+            if any(job.remake and job.denied_since for job in jobs):
+                raise FileLost(FILE_DENIED) from None
+            await self._read_files(task, jobs)
             raise
 
     async def _poll(self) -> None:
@@ -182,6 +185,9 @@ class TaskRunner:
         processing = names.get(task.name) if task.name else task.processing
         job = next((job for job in jobs if job.processing == processing), None)
         if job and not job.state.has_outcome:
+            if job.denied_since:
+                self._report.fail(task.image, FILE_DENIED, FILE_DENIED)
+                return True
             if job.last_error:
                 self._errors.append(job.last_error)
             return False

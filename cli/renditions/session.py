@@ -121,6 +121,8 @@ class Session:
         self.warn_if_empty(report.selected)
         originals, results = found.damaged[Bucket.RAW], found.damaged[Bucket.PROCESSED]
         _say(f"{counted(found.checked, 'file')} checked. Damaged: {counted(originals, 'original')}, {counted(results, 'result')}.")
+        if (originals or results) and self._settings.storage_type == "s3":
+            _say("A degraded cluster may deny good files. Before you restore any, check that all its nodes are up and healed.")
         if results:
             _say(*report.totals("repaired") if repairs else ["Add --repair to make the results again."])
         if originals:

@@ -27,6 +27,9 @@ MANY_ATTEMPTS = 50
 # A remake raises its job's fence above this, which tells a deletion to look for several results. Stored rows depend on the value.
 REMADE_ABOVE_FENCE = 4
 LEASE_ENDED = "The worker died or lost its connection while it processed the image."
+# Stored errors are recognized by these texts, also those of other versions.
+OUTAGE_ENDINGS = (" was unavailable.", " was full.")
+FILE_DENIED = "The object store can't find the original or a watermark. Workers keep trying for a while. Check the store's nodes."
 # Shows that a replacement without renditions can be read: all of its frames are decoded, and nearly nothing is encoded.
 VALIDATION = "resize:32x32:down|format:webp"
 _RENDITION_FIELDS = tuple(each.name for each in fields(Rendition))
@@ -158,6 +161,11 @@ class Job(Rendition):
         return self.crashes >= CRASHES_BEFORE_QUARANTINE
 
     @property
+    def denied_since(self) -> datetime | None:
+        """When the store first denied having a file, if that is why the last attempts have ended."""
+        return self.last_error.at if self.last_error and self.last_error.detail == FILE_DENIED else None
+
+    @property
     def account(self) -> Account:
         return Account(self.owner, self.remake.is_for_link if self.remake else self.asked_by is AskedBy.LINK)
 
@@ -202,18 +210,27 @@ def image_of(jobs: Sequence[Job]) -> Image:
     return Image.of(first.upload, renditions, first.priority, first.created_at, deleted=first.deleted, kept_placeholder=placeholder)
 
 
+@dataclass(slots=True)
+class Recovery:
+    """When a worker was last fit, and until when it resumes the jobs of an outage, by its event loop's clock."""
+
+    fit_at: float | None = None
+    ends_at: float = 0
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RetryPolicy:
     """How often a job is tried, and how long it waits in between.
 
     A job fails after `max_attempts` attempts of its own, after `max_outages` that weren't its fault, or after `max_crashes`
-    workers in a row have crashed while they processed it."""
+    workers in a row have crashed while they processed it. `waits_for_files`: the store may deny files that it has."""
 
     max_attempts: int = 5
     max_outages: int = 2000
     max_crashes: int = 20
     first_delay: timedelta = timedelta(seconds=1)
     longest_delay: timedelta = timedelta(minutes=5)
+    waits_for_files: bool = False
 
     def gives_up(self, job: Job, *, outage: bool) -> bool:
         """Whether the attempt that has just ended was the last one. `outage`: that attempt wasn't the picture's fault."""

@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from common.domain.erasure import ErasingAccounts
+from common.domain.job import Recovery
 from common.domain.new_files import NewFiles
 from common.domain.report import Tally
 from common.domain.source import Source
@@ -85,6 +86,7 @@ class Ports(Stores):
     erasing: ErasingAccounts = field(default_factory=ErasingAccounts)  # only a gateway keeps it up to date
     new_files: NewFiles = field(default_factory=NewFiles)  # only a gateway has any
     tally: Tally = field(default_factory=Tally)  # only a worker counts
+    recovery: Recovery = field(default_factory=Recovery)  # only a worker keeps it up to date
     shares_blobs: bool = False  # another installation may need the objects, so `blobs.delete` leaves them
     check_free_space: Callable[[], None] | None = None  # on one server: raises Full if its disk is too full for new pictures
     gauge: QueueGauge | None = None

@@ -37,6 +37,10 @@ class DispatchStore(Protocol):
         """Makes jobs due whose message is stale, and whose image has no job with a turn, so that no worker would claim them.
         Looks at each owner's `limit` oldest jobs, and goes on while it finds some. A new turn would come after those anyway."""
 
+    async def end_outage_pauses(self, longer_than: timedelta, limit: int) -> int:
+        """Makes up to `limit` jobs due that would still pause for `longer_than`, and whose last error has one of OUTAGE_ENDINGS.
+        Returns how many. That attempt no longer counts, so a service that comes and goes makes no job fail sooner."""
+
     async def make_all_due(self) -> int:
         """Makes every unfinished job due now, except those that wait with a message, and returns how many. For the embedded
         mode, whose leases end with its process."""

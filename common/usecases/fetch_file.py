@@ -131,8 +131,8 @@ class MarkFiles:
 async def _fetch_mark(ports: Ports, mark: RawObject, new_path: NewPath) -> Path | bytes:
     try:
         return await fetch_file(ports, mark, new_path)
-    except BlobNotFound:
-        raise mark_is_gone(UUID(mark.key)) from None
+    except BlobNotFound as error:
+        raise mark_is_gone(UUID(mark.key)) from error  # the cause tells a missing file from a deleted watermark
     except (Unreadable, Archived) as error:
         error.detail = f"The watermark {mark.key} can't be used. {error.detail}"
         raise

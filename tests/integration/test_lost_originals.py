@@ -9,11 +9,14 @@ from datetime import timedelta
 from pathlib import Path
 
 import pytest
+import typer
 from structlog.testing import capture_logs
 
 from cli.doctor.examine import Grade, examine
 from cli.main import main
+from cli.renditions import session
 from common.adapters.files.store import FileBlobStore
+from common.config.settings import load
 from common.domain.change import Change
 from common.ports.blob_store import Bucket
 from common.usecases.check_dependencies import Dependencies
@@ -83,3 +86,18 @@ async def test_following_the_advice_restores_that_image(world, tmp_path, monkeyp
         await asyncio.to_thread(Path(re.search(rf"{image.sha256}\) to (.+)", said)[1]).write_bytes, b"first")
 
     assert (await asyncio.to_thread(verify))[0] == 0
+
+
+@pytest.mark.parametrize("storage_type", ["s3", "local"])
+async def test_verify_advises_to_check_a_cluster_first(world, tmp_path, monkeypatch, capsys, storage_type):
+    await world.ports.blobs.delete(Bucket.RAW, (await world.submit()).raw_key)
+    loop = asyncio.get_running_loop()
+    monkeypatch.setattr(session, "quiet_settings", lambda _: load(storage_type=storage_type, storage_path=tmp_path))
+    monkeypatch.setattr(
+        session.Session, "run", lambda _, work, **__: asyncio.run_coroutine_threadsafe(work(world.ports), loop).result()
+    )
+
+    with pytest.raises(typer.Exit):
+        await asyncio.to_thread(session.Session(*[None] * 7).verify, reads_data=False, repairs=False)
+
+    assert ("degraded cluster" in capsys.readouterr().out) == (storage_type == "s3")

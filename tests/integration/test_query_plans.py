@@ -578,6 +578,7 @@ async def test_an_image_is_found_without_reading_a_backlog_that_the_statistics_d
 
 OF_A_BACKLOG: dict[str, Call] = {
     "make_stranded_due": lambda store: store.make_stranded_due(10),
+    "end_outage_pauses": lambda store: store.end_outage_pauses(timedelta(seconds=4), 10),
     "take_waiting": lambda store: store.take_waiting(timedelta(0), timedelta(0), 10),
     "take_due": lambda store: store.take_due(10, HOUR),
     "take_due, of an owner": lambda store: store.take_due(10, HOUR, after_owner=""),
@@ -685,6 +686,7 @@ OTHERS: dict[str, Call] = {
     "take_due, deleted": lambda store: store.take_due(10, HOUR, deleted=True),
     "take_due, of an owner": lambda store: store.take_due(10, HOUR, after_owner="alice"),
     "make_stranded_due": lambda store: store.make_stranded_due(10),
+    "end_outage_pauses": lambda store: store.end_outage_pauses(timedelta(seconds=4), 10),
     "take_waiting": lambda store: store.take_waiting(HOUR, HOUR, 10),
     "due_work": lambda store: store.due_work(),
     "make_all_due": lambda store: store.make_all_due(),

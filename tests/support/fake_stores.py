@@ -17,7 +17,7 @@ from common.domain.fetch import Finding
 from common.domain.ids import uuid7
 from common.domain.image import HIDDEN_VALIDATOR, ONLY_IN_FIRST, IdempotencyKey, Image, Priority, Usage
 from common.domain.image_edit import ImageEdit, give_name
-from common.domain.job import LEASE_ENDED, AttemptError, Job, JobState, image_of, jobs_of
+from common.domain.job import LEASE_ENDED, OUTAGE_ENDINGS, AttemptError, Job, JobState, image_of, jobs_of
 from common.domain.labels import compared_name, compared_tag
 from common.domain.processing import parse
 from common.domain.rendition import AskedBy, Failure, ImageStatus, Rendition, Result
@@ -854,6 +854,16 @@ class FakeDispatchStore:
         for row in self._db.rows.values():
             if row.waits_with_message and row.due <= now and row.job.image_id not in with_turn:
                 row.due, row.queued_at = now, None
+
+    async def end_outage_pauses(self, longer_than, limit):
+        now = self._db.clock()
+        rows = [row for row in self._db.rows.values() if row.job.status is ImageStatus.QUEUED and not row.job.deleted]
+        rows = [row for row in rows if row.queued_at is None and row.due > now + longer_than and row.job.last_error]
+        rows = [row for row in rows if row.job.last_error.detail.endswith(OUTAGE_ENDINGS)][:limit]
+        for row in rows:
+            row.job = replace(row.job, attempts=row.job.attempts - 1, outages=row.job.outages - 1, version=row.job.version + 1)
+            row.due = now
+        return len(rows)
 
     async def make_all_due(self) -> int:
         unfinished = [row for row in self._db.rows.values() if row.due and not row.waits_with_message]

@@ -9,9 +9,9 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 
-from common.domain.job import Job, RetryPolicy
+from common.domain.job import FILE_DENIED, Job, RetryPolicy
 from common.domain.remake import changes_steps
-from common.domain.rendition import Failure, FailureCode, Result
+from common.domain.rendition import AskedBy, Failure, FailureCode, Result
 from common.domain.sentinels import empty_result_key, placeholder_mark
 from common.errors import (
     Archived,
@@ -39,6 +39,7 @@ from worker.jobs.end_remake import fail_remake
 DEAD_LETTER_GRACE = timedelta(seconds=10)
 # How long to wait before trying again to store how an attempt ended, while the database is unavailable.
 STORE_AGAIN_SECONDS = 1.0
+WAIT_FOR_FILE, ASK_FOR_FILE_EVERY = timedelta(minutes=15), timedelta(seconds=15)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -80,10 +81,12 @@ async def ending_errors(ports: Ports, policy: ProcessPolicy, job: Job, on_outage
     except NotBegun:
         raise
     except PictureRefused as error:
-        await _fail(ports, job, Failure(code=error.failure_code, detail=error.detail), error.detail)
+        if not (isinstance(error.__cause__, BlobNotFound) and await _wait_for_file(ports, job, policy.retry)):
+            await _fail(ports, job, Failure(code=error.failure_code, detail=error.detail), error.detail)
     except BlobNotFound:
         missing = Failure(code=FailureCode.SOURCE_MISSING, detail="The uploaded file is gone from the store. Upload it again.")
-        await _fail(ports, job, missing, missing.detail)
+        if not await _wait_for_file(ports, job, policy.retry):
+            await _fail(ports, job, missing, missing.detail)
     except RenderInterrupted as error:
         if not await give_up(ports, policy.retry, job, Failure(code=error.failure_code, detail=error.detail), error.detail):
             await _retry(ports, job, policy.retry.delay(job), error.detail, error.failure_code, outage=False)
@@ -182,6 +185,7 @@ async def _retry_after_outage(ports: Ports, policy: ProcessPolicy, job: Job, det
                 await _retry(ports, job, policy.retry.delay(job), error, reason, outage=True)
             return
         except Unavailable:
+            ports.recovery.fit_at = float("-inf")  # the check of fitness doesn't see the database's outages
             if now() + STORE_AGAIN_SECONDS > deadline:
                 raise
         await asyncio.sleep(STORE_AGAIN_SECONDS)
@@ -190,7 +194,23 @@ async def _retry_after_outage(ports: Ports, policy: ProcessPolicy, job: Job, det
 async def _postpone(ports: Ports, job: Job, retry: RetryPolicy, reason: str) -> None:
     """Postpones a job that needs something that this worker lacks. The delay grows each time, and the job never fails for this."""
     delay = retry.delay(replace(job, attempts=job.fence))  # these attempts aren't counted, but their claims are
-    queued = await ports.jobs.release([job], delay, reason)
+    await _release(ports, job, delay, reason)
+
+
+async def _wait_for_file(ports: Ports, job: Job, retry: RetryPolicy) -> bool:
+    """Postpones a job whose file a degraded cluster may only be denying. Returns False if the job should fail instead.
+
+    Links and repairs don't wait, because a later request starts them again."""
+    if not retry.waits_for_files or (job.denied_since and job.updated_at - job.denied_since >= WAIT_FOR_FILE):
+        return False
+    edit = await ports.remakes.edit(job.image_id, lambda _: None) if job.remake else None
+    if waits := changes_steps(edit, job) if edit else job.asked_by is not AskedBy.LINK:
+        await _release(ports, job, ASK_FOR_FILE_EVERY, FILE_DENIED, keeps_error=job.denied_since is not None)
+    return waits
+
+
+async def _release(ports: Ports, job: Job, delay: timedelta, reason: str, *, keeps_error: bool = False) -> None:
+    queued = await ports.jobs.release([job], delay, None if keeps_error else reason)
     PROCESSED.labels("retried" if queued else "fenced").inc()
     if queued:
         await announce(ports, *queued)

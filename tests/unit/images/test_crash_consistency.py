@@ -625,6 +625,8 @@ APART = {"jobs.renew", "dispatch.make_all_due", "dispatch.make_stranded_due", "b
 APART |= {"keys.discard_copy"}
 # A first request by path is swept in test_new_copies.py.
 APART |= {"images.add_copy"}
+# If this is lost, the pauses end by themselves.
+APART |= {"dispatch.end_outage_pauses"}
 # If this is lost, the caller gets no link.
 APART |= {"keys.mark_linked"}
 # This changes nothing that a killed process could lose, see test_keep_copy.py.

@@ -40,7 +40,7 @@ from common.adapters.sql.jobs.states import (
     queued_where,
     turn_or,
 )
-from common.domain.job import Job
+from common.domain.job import OUTAGE_ENDINGS, Job
 from common.domain.rendition import AskedBy, ImageStatus
 
 _C = IMAGES.c
@@ -109,6 +109,14 @@ class SqlDispatchStore:
             first = unfinished.where(_C.owner.between(owner, owner)).limit(limit)
             while has_more:
                 has_more = bool(await self._change(first, is_stranded, queued_at=None, due_at=now))
+
+    async def end_outage_pauses(self, longer_than: timedelta, limit: int) -> int:
+        is_paused = _IS_INDEXED & (_C.deleted == false()) & (self._db.after(longer_than) < _DISPATCH_AT)
+        is_paused &= (JOB_STATUS == ImageStatus.QUEUED) & _C.queued_at.is_(None) & or_(*map(_C.last_error.endswith, OUTAGE_ENDINGS))
+        is_paused &= _C.outages.between(1, _C.attempts)
+        first = select(_C.id).where(is_paused).order_by(_DISPATCH_AT).limit(limit)
+        uncounted = {"attempts": _C.attempts - 1, "outages": _C.outages - 1, "version": _C.version + 1}
+        return len(await self._change(first, is_paused, due_at=self._db.current_time(), **uncounted))
 
     async def _change(self, ids: Select[Any], condition: ColumnElement[bool], **values: object) -> list[Job]:
         """Updates those of the rows that meet the condition and aren't locked."""

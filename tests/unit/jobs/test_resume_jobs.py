@@ -1,0 +1,126 @@
+"""How long jobs pause during and after an outage, and while the store denies their files."""
+
+import asyncio
+from dataclasses import replace
+from datetime import timedelta
+from unittest.mock import Mock, patch
+
+import pytest
+
+from common.config.settings import load
+from common.domain.job import Recovery, RetryPolicy
+from common.domain.message import JobMessage
+from common.domain.rendition import FailureCode, ImageStatus
+from common.errors import Full, RenderInterrupted, Unavailable, Unreadable
+from common.ports.blob_store import Bucket
+from tests.support.virtual_time import in_virtual_time
+from tests.support.world import LEASE, STALE, World
+from worker.app import retry_policy
+from worker.jobs.end_attempt import ProcessPolicy
+from worker.jobs.process_job import process_job
+from worker.jobs.resume_jobs import resume_after_outage
+
+OUTAGE, RETRY = Unavailable("object store", "refused"), RetryPolicy(max_attempts=50, max_outages=12)
+
+
+@pytest.fixture
+def world(tmp_path, monkeypatch):
+    monkeypatch.setattr("random.random", lambda: 1)
+    return World(tmp_path)
+
+
+async def work(world, image, seconds, error=None, *, is_fit=True, retry=RETRY):
+    """Checks the worker every 5 s, and tries the job if it is due. Returns the job."""
+    world.renderer.error = error
+    for _ in range(seconds // 5):
+        await asyncio.sleep(5)
+        world.let_pass(timedelta(seconds=5))
+        if is_fit:
+            await resume_after_outage(world.ports)
+        await world.process(image, retry=retry)
+    return await world.images.job(image.id)
+
+
+@pytest.mark.parametrize(
+    ("error", "resumes"),
+    [
+        (OUTAGE, True),
+        (Full("disk of the worker", "no space"), True),
+        (KeyError("a bug"), False),
+        (Unreadable("bit rot"), False),
+        (RenderInterrupted(FailureCode.MEMORY_LIMIT, "It took too much."), False),
+    ],
+)
+@pytest.mark.parametrize("is_restarted", [False, True])
+@in_virtual_time
+async def test_only_an_outages_jobs_resume(world, error, resumes, is_restarted):
+    await resume_after_outage(world.ports)
+    await work(world, image := await world.submit(), 200, error, is_fit=False)
+    if is_restarted:
+        world.ports = replace(world.ports, recovery=Recovery())
+
+    assert (await work(world, image, 5)).status.is_final == resumes
+
+
+@in_virtual_time
+async def test_an_attempt_that_fails_just_after_the_outage_resumes_too(world):
+    await resume_after_outage(world.ports)
+    await work(world, image := await world.submit(), 200, OUTAGE, is_fit=False)
+    await work(world, image, 30, OUTAGE)
+
+    assert (await work(world, image, 5)).status is ImageStatus.COMPLETED
+
+
+@in_virtual_time
+async def test_jobs_resume_after_an_outage_of_the_database(world):
+    await resume_after_outage(world.ports)
+    image, world.renderer.error = await world.submit(), Unavailable("database", "refused")
+    policy = ProcessPolicy(lease=LEASE, retry=RetryPolicy(first_delay=STALE), stale_after=STALE, database_timeout=LEASE)
+    message, refusal = JobMessage(job_id=image.id, request_id=""), Mock(side_effect=world.renderer.error)
+    with patch.object(world.ports.jobs, "requeue", refusal), patch.object(world.ports.upkeep, "claim_chore", refusal):
+        attempt = asyncio.create_task(process_job(world.ports, world.renderer, policy, message, world.slots))
+        await asyncio.sleep(1.5)
+        await resume_after_outage(world.ports)
+    await attempt
+
+    assert (await work(world, image, 5)).status is ImageStatus.COMPLETED
+
+
+@in_virtual_time
+async def test_a_file_that_keeps_failing_keeps_its_growing_pauses(world):
+    await work(world, await world.submit(), 600, OUTAGE)
+
+    assert world.renderer.calls == 10
+
+
+@in_virtual_time
+async def test_a_store_that_comes_and_goes_fails_no_image_sooner(world):
+    image = await world.submit()
+    for is_fit in [True, False] * 30:
+        await work(world, image, 10, OUTAGE, is_fit=is_fit)
+
+    assert (await work(world, image, 5)).status is ImageStatus.COMPLETED
+
+
+@in_virtual_time
+async def test_forty_workers_share_one_search_and_then_ask_nothing(world):
+    ports = replace(world.ports, upkeep=Mock(wraps=world.ports.upkeep), dispatch=Mock(wraps=world.ports.dispatch))
+    workers, calls = [replace(ports, recovery=Recovery(fit_at=-100)) for _ in range(40)], []
+    for _ in range(20):
+        await asyncio.gather(*map(resume_after_outage, workers), asyncio.sleep(5))
+        calls.append((len(ports.upkeep.mock_calls), len(ports.dispatch.mock_calls)))
+
+    assert (calls[0], calls[13]) == ((40, 1), calls[-1])
+
+
+@pytest.mark.parametrize(("storage_type", "seconds"), [("s3", 900), ("local", 0)])
+@in_virtual_time
+async def test_a_missing_original_is_awaited_from_the_first_denial(world, storage_type, seconds):
+    retry = retry_policy(load(storage_type=storage_type, storage_path=world.folder))
+    await work(world, image := await world.submit(), 5, OUTAGE)
+    world.let_pass(timedelta(hours=1))
+    await world.blobs.delete(Bucket.RAW, image.raw_key)
+
+    waiting = await work(world, image, seconds, retry=retry)
+    assert (waiting.status, waiting.fence) == (ImageStatus.QUEUED, 1 + seconds // 15)
+    assert (await work(world, image, 5, retry=retry)).failure.code is FailureCode.SOURCE_MISSING
