@@ -56,6 +56,7 @@ def _lines(overview: Overview) -> Iterator[str]:
             sandbox, started = "yes" if each.is_sandboxed else "no", f"{each.started_at:%Y-%m-%d %H:%M} UTC"
             fault = f"  {each.fault}" if each.fault else ""
             yield f"{each.host:{width}}  {each.busy:4.0%}  {each.processes:9}  {each.version:7}  {sandbox:7}  {started}{fault}"
+            yield from (f"  has {ability}" for ability in each.differences)
     if overview.failures:
         yield from ("", "Failures, which `image-processor failed list` shows:")
         for failure in overview.failures:

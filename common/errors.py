@@ -342,6 +342,14 @@ class RemakePending(Unavailable):
         super().__init__("workers", "It waits for another rendition of the image.", detail)
 
 
+class PassedOn(Unavailable):
+    """Work that needs something which this worker lacks, and another may have. `tried_by`: the kinds of workers that have tried."""
+
+    def __init__(self, lacking: str, tried_by: str) -> None:
+        super().__init__("workers", f"A worker lacks {lacking}, and leaves the picture to others. Tried by: {tried_by}")
+        self.tried_by = tried_by
+
+
 class Full(Unavailable):
     """A service whose memory or disk is full."""
 

@@ -138,6 +138,7 @@ ERRORS: dict[type[ImageProcessorError], Kind] = {
     errors.Unreadable: UNAVAILABLE,
     errors.Archived: UNAVAILABLE,
     errors.ResultLost: UNAVAILABLE,
+    errors.PassedOn: UNAVAILABLE,
     errors.RemakePending: UNAVAILABLE,
     # A request can't cause these, so here they are bugs.
     errors.NoResponse: INTERNAL,

@@ -62,7 +62,14 @@ class MemoryRenderCalls:
         finally:
             self._calls -= 1
 
-    async def serve(self, handle: RenderHandler, processes: int, stop: asyncio.Event, health: WorkerHealth | None = None) -> None:
+    async def serve(
+        self,
+        handle: RenderHandler,
+        processes: int,
+        stop: asyncio.Event,
+        health: WorkerHealth | None = None,
+        kind: Callable[[], str] = str,
+    ) -> None:
         self._handle = handle
         self._is_served.set()
         try:

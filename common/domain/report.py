@@ -51,3 +51,8 @@ class Report:
     @property
     def why_unfit(self) -> str | None:
         return self.fault or ("can't reach the object store" if self.reaches_store is False else None)
+
+    def abilities_beyond(self, *others: str) -> dict[str, str]:
+        """Returns the lines of its abilities that one of the others lacks, by their names."""
+        lines = (self.abilities or "").splitlines()
+        return {line.partition(" (")[0]: line for line in lines if any(line not in each.splitlines() for each in others)}

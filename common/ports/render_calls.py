@@ -40,7 +40,7 @@ class RenderRequest:
 
     `processing`: its canonical text. `marks`: the file of each of its watermarks.
     `large_key`: where in the processed bucket the worker stores a picture that is too large for a reply.
-    `is_quick`, `cpu_seconds`, `leeway`: as for `Renderer.render`."""
+    `is_quick`, `cpu_seconds`, `leeway`: as for `Renderer.render`. `tried_by`: that of its last PassedOn."""
 
     account: Account
     original: bytes | Path | RawObject
@@ -51,6 +51,7 @@ class RenderRequest:
     cpu_seconds: float | None = None
     leeway: Leeway = Leeway.NONE
     stand_in: StandIn | None = None
+    tried_by: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -97,6 +98,7 @@ class MeasureRequest:
     account: Account
     original: bytes | Path | RawObject
     page: int = 1
+    tried_by: str = ""
 
 
 RenderReply = RenderedPicture | Failure
@@ -133,11 +135,19 @@ class RenderCalls(Protocol):
         The first reply counts. Accounts are served round-robin. A file must stay as it is until this returns. Raises Unavailable if
         the handler raises it, or if no worker replies in time."""
 
-    async def serve(self, handle: RenderHandler, processes: int, stop: asyncio.Event, health: WorkerHealth | None = None) -> None:
+    async def serve(
+        self,
+        handle: RenderHandler,
+        processes: int,
+        stop: asyncio.Event,
+        health: WorkerHealth | None = None,
+        kind: Callable[[], str] = str,
+    ) -> None:
         """Passes requests to `handle` until `stop` is set, and then finishes those that it has taken. Raises nothing.
 
         `processes`: how many pictures this worker renders at once. It takes ahead as much rendering as one fetch lasts (see
-        CallPace), and leaves further requests to other workers. `health` has no effect if there can be no other worker."""
+        CallPace), and leaves further requests to other workers. `health` has no effect if there can be no other worker.
+        If `handle` raises PassedOn, the request goes to a worker whose `kind` hasn't tried it."""
 
     def report_queued(self, count: int) -> None:
         """Says how many requests wait in this process until they may `call`, or were just shed. Raises nothing."""

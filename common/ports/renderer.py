@@ -30,6 +30,9 @@ class Renderer(Protocol):
 
     is_sandboxed: bool
 
+    def abilities(self) -> str:
+        """Returns what it has that another worker may lack. Each line is a name, which may be followed by a version in brackets."""
+
     async def render(
         self,
         source: Path | bytes,

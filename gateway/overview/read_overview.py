@@ -12,7 +12,7 @@ from common.ports import Ports
 from common.ports.report_store import FailureCount, JobCounts, Minute
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
-from gateway.overview.summarize import Summary, running_workers, summarize
+from gateway.overview.summarize import Summary, differences, summarize
 
 # At least the page's pause between two requests, so that more pages cause no more queries.
 CACHE_SECONDS = 5.0
@@ -21,7 +21,8 @@ CACHE_SECONDS = 5.0
 class WorkerResource(BaseModel):
     """A running worker. `busy` is the share of the last seconds that its processes spent rendering.
 
-    `reaches_store` is null if the worker hasn't checked the object store. `fault` says why it is unfit, if it is."""
+    `reaches_store` is null if the worker hasn't checked the object store. `fault` says why it is unfit, if it is.
+    `differences`: the fonts, extras, plugins and models that it has and another worker lacks. Their wording may change."""
 
     id: UUID
     host: str
@@ -31,6 +32,7 @@ class WorkerResource(BaseModel):
     is_sandboxed: bool
     reaches_store: bool | None
     fault: str | None
+    differences: list[str]
     started_at: datetime
     seen_at: datetime
 
@@ -51,8 +53,8 @@ async def read_overview(ports: Ports, *, is_one_process: bool) -> Overview:
     return Overview(
         summary=summarize(figures, is_one_process=is_one_process),
         workers=[
-            WorkerResource(**asdict(report) | {"fault": report.why_unfit}, seen_at=at)
-            for report, at in running_workers(figures).items()
+            WorkerResource(**asdict(each) | {"fault": each.why_unfit}, differences=[*own.values()], seen_at=figures.reports[each])
+            for each, own in differences(figures).items()
         ],
         jobs=figures.jobs,
         failures=figures.failures,

@@ -1,6 +1,6 @@
 """Decide which workers run, and say in one sentence whether they keep up."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Literal
 
@@ -39,9 +39,18 @@ def running_workers(figures: Figures) -> dict[Report, datetime]:
     return {each: at for each, at in figures.reports.items() if not each.has_stopped and abs(figures.now - at) < GONE_AFTER}
 
 
+def differences(figures: Figures) -> dict[Report, dict[str, str]]:
+    """Returns the abilities of each running worker that another lacks."""
+    workers = running_workers(figures)
+    kinds = {each.abilities for each in workers if each.abilities}
+    return {each: each.abilities_beyond(*kinds) for each in workers}
+
+
 def summarize(figures: Figures, *, is_one_process: bool) -> Summary:
-    """Says whether the workers keep up, and names those that are unfit."""
+    """Says whether the workers keep up, in what they differ, and which are unfit."""
     summary = _summarize_jobs(figures, is_one_process=is_one_process)
+    if names := sorted({name for each in differences(figures).values() for name in each}):
+        summary = replace(summary, text=f"{summary.text}; the workers differ in {', '.join(names)}")
     unfit = [each for each in running_workers(figures) if each.why_unfit]
     if not unfit:
         return summary

@@ -7,7 +7,7 @@ import { plural } from "./words.js"
 import { drawHour } from "./workers-chart.js"
 
 /**
- * @typedef {{ id: string, host: string, version: string, processes: number, busy: number, is_sandboxed: boolean, fault?: string | null }} Worker
+ * @typedef {{ id: string, host: string, version: string, processes: number, busy: number, is_sandboxed: boolean, fault?: string | null, differences?: string[] }} Worker
  * @typedef {{ code: string, jobs: number, images: number }} Failure
  * @typedef {{ state: string, text: string, advice: string | null }} Summary
  */
@@ -122,8 +122,9 @@ function showRows(list, items, fill) {
 }
 
 /** @type {(row: HTMLElement, worker: Worker) => void} */
-function showWorker(row, { host, version, processes, busy, is_sandboxed, fault }) {
-  write(row, { strong: host, small: `${processes} ${processes === 1 ? "process" : "processes"} · version ${version}`, ".busy": `${Math.round(busy * 100)} % busy` })
+function showWorker(row, { host, version, processes, busy, is_sandboxed, fault, differences = [] }) {
+  const has = differences.map((each) => ` · has ${each}`).join("")
+  write(row, { strong: host, small: `${processes} ${processes === 1 ? "process" : "processes"} · version ${version}${has}`, ".busy": `${Math.round(busy * 100)} % busy` })
   part("progress", row).setAttribute("value", String(busy))
   part(".unsandboxed", row).hidden = is_sandboxed
   part(".unfit", row).hidden = !fault

@@ -57,7 +57,7 @@ def test_the_demo_user_learns_how_to_see_it(page, stack):
 
 def test_rows_and_the_focus_stay_through_changes_and_an_outage(page, stack):
     """Forty workers and a thousand failures are made up."""
-    worker = {"host": MARKUP, "version": "1.12.0", "processes": 2, "busy": 0.5}
+    worker = {"host": MARKUP, "version": "1.12.0", "processes": 2, "busy": 0.5, "differences": ["the extra jxl"]}
     overview = stack.http.get("/api/v1/overview", headers=stack.as_user("admin-user")).json() | {
         "workers": [
             worker | {"id": str(number), "is_sandboxed": number > 0, "fault": None if number > 1 else MARKUP}
@@ -72,6 +72,7 @@ def test_rows_and_the_focus_stay_through_changes_and_an_outage(page, stack):
     page.goto(f"{stack.url}/?view=workers")
     expect(page.locator("#worker-list strong")).to_have_text([MARKUP] * 40)
     expect(page.locator(".unsandboxed:visible")).to_have_count(1)
+    expect(page.locator("#worker-list small").first).to_contain_text("has the extra jxl")
     expect(page.locator(".unfit:visible")).to_have_text([f"It {MARKUP}."] * 2)
     retry = page.get_by_role("button", name="Retry")
     retry.press("Enter")

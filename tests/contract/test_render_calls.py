@@ -30,7 +30,7 @@ from common.domain.job import Account
 from common.domain.leeway import Leeway
 from common.domain.rendition import Failure, FailureCode, Measured, Rendered
 from common.domain.variant import TRAILER_BYTES, Variant
-from common.errors import Unavailable
+from common.errors import PassedOn, Unavailable
 from common.ports.blob_store import Bucket
 from common.ports.render_calls import MeasureRequest, RenderedPicture, RenderRequest, StandIn
 from tests.support.brokers import running_valkey
@@ -468,5 +468,22 @@ async def test_a_worker_that_stands_aside_releases_a_call_that_hangs(stack):
     health.stands_aside = True
     stack.start_worker()
     assert await asyncio.wait_for(call, 20) == b"pixels"
+    stop.set()
+    await serving
+
+
+@between_processes
+async def test_a_call_that_is_passed_on_waits_for_another_kind_and_delays_no_other(stack):
+    stop, failure = asyncio.Event(), Failure(code=FailureCode.CORRUPT_IMAGE, detail="Cut.")
+    handle = AsyncMock(side_effect=[PassedOn("fonts", "kind-1 kind-2"), failure])
+    serving = asyncio.create_task(stack.open_calls().serve(handle, 1, stop, kind=lambda: "kind-2"))
+    passed = asyncio.create_task(stack.picture_of(request_for("a")))
+    await stack.until_waiting(1)
+    assert await asyncio.wait_for(stack.gateway.call(request_for("b")), 20) == failure
+
+    other = stack.start_worker()
+
+    assert await passed == b"pixels"
+    assert [each.tried_by for each in other.seen] == ["kind-1 kind-2"]
     stop.set()
     await serving

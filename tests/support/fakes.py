@@ -144,6 +144,9 @@ class FakeRenderer:
         self.content = content
         self.shared: list[list[str]] = []
 
+    def abilities(self):
+        return "fonts (few)"
+
     async def render(self, source, target, processing, owner, marks=(), shared=None, **how) -> Rendered:
         if self._errors:
             raise self._errors.pop(0)

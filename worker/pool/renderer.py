@@ -34,8 +34,10 @@ from common.ports.renderer import FACE_MODELS, INSTALL_MODELS, ResultBuffer
 from common.runtime.cgroups import usable_bytes
 from common.runtime.cpu_meter import metered
 from common.runtime.face_models import are_installed
+from common.runtime.plugins import plugin_names
 from worker.pool.files import Files
 from worker.pool.idle_processes import IdleProcesses, default_idle_bytes
+from worker.pool.installed import fonts_and_packages
 from worker.pool.process_handles import ForkServer, RenderProcess
 from worker.pool.render_process import DiskFull, Outcome, PluginFault, RenderFunction
 from worker.pool.responses import crashed, take_result
@@ -81,6 +83,7 @@ class RenderPool:
         self._is_closed = False
         self.is_sandboxed = True
         self.has_face_models = False
+        self._installed: list[str] = []
 
     async def __aenter__(self) -> Self:
         self._server = await self._start_server()
@@ -91,6 +94,10 @@ class RenderPool:
         self._idle.end_all()
         async with self._restarting:
             await self._server.stop()
+
+    def abilities(self) -> str:
+        has_models = self.has_face_models or are_installed(self._settings.models_dir)
+        return "\n".join(self._installed + ["the face models"] * has_models)
 
     def end_idle_processes(self) -> None:
         self._idle.end_all()
@@ -247,6 +254,7 @@ class RenderPool:
 
     async def _start_server(self) -> ForkServer:
         settings = self._settings
+        self._installed = fonts_and_packages(settings.fonts_dir) + [f"the plugin {name}" for name in plugin_names()]
         self.has_face_models = are_installed(settings.models_dir)
         models_dir = settings.models_dir if self.has_face_models else None
         return await ForkServer.start(self._render.partition(":")[0], settings.fonts_dir, models_dir)

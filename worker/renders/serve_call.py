@@ -19,6 +19,7 @@ from common.ports.render_calls import MEASURE_SECONDS, AnyReply, AnyRequest, Cal
 from common.ports.renderer import Measured, Renderer, ResultBuffer
 from common.runtime.cpu_meter import cpu_meter
 from common.usecases.fetch_file import MarkFiles, NewPath, fetch_file, full_disk_is_an_outage, temporary_paths
+from worker.renders.pass_on import kind_of, passing_on
 from worker.renders.render_slots import RenderSlots
 
 # Most pictures have one of a few processings.
@@ -34,6 +35,9 @@ class RequestRenderer:
         self._started = RenderSlots(2 * slots.count)
         self._pace = CallPace()
 
+    def kind(self) -> str:
+        return kind_of(self._renderer.abilities())
+
     async def render(self, request: AnyRequest) -> AnyReply:
         """Returns the picture, the file's measurements, or the reason for a failure, each with what it cost.
 
@@ -44,7 +48,10 @@ class RequestRenderer:
 
     async def _reply(self, request: AnyRequest) -> AnyReply:
         try:
-            async with self._started.slot(request.account):
+            async with (
+                passing_on(self._ports, self._renderer, request.tried_by, can_wait=False),
+                self._started.slot(request.account),
+            ):
                 with IN_PROGRESS.track_inprogress(), full_disk_is_an_outage(), temporary_paths() as new_path:
                     try:
                         picture = await self._attempt(request, new_path)

@@ -86,5 +86,6 @@ class Reporter:
             jobs_per_second=jobs / seconds if seconds else 0.0,
             reaches_store=self.reaches_store,
             fault=self.fault,
+            abilities=self._renderer.abilities(),
             **counts,
         )

@@ -60,7 +60,9 @@ elseif operation == 'take' then
         running[each.account] = (running[each.account] or 0) + (each.taken and not each.worker and 1 or 0)
     end
     for _, each in ipairs(calls) do
-        if not each.taken and not skipped[each.account] and (not best or running[each.account] < running[best.account]) then
+        local is_skipped = skipped[each.account]
+        for kind in string.gmatch(each.tried_by or '', '%S+') do is_skipped = is_skipped or skipped[kind] end
+        if not each.taken and not is_skipped and (not best or running[each.account] < running[best.account]) then
             best = each
         end
     end
@@ -76,9 +78,9 @@ elseif operation == 'take' then
         end
     end
     save(1)
-    return {{best.id, best.account, read(best.id)}}
+    return {{best.id, best.account, read(best.id), best.tried_by or ''}}
 elseif operation == 'release' then
-    if call and not call.worker then call.taken = nil save(1) publish('call') end
+    if call and not call.worker then call.taken, call.tried_by = nil, ARGV[3] save(1) publish('call') end
 elseif operation == 'reply' then
     if not call then return 1 end
     local used = ARGV[5] + 0
@@ -172,18 +174,18 @@ class RedisCallQueue:
         await self._arrival.wait()
         self._arrival.clear()
 
-    async def take(self, skipped_accounts: Collection[str]) -> Taken | None:
-        found = await self._run("take", "", *skipped_accounts)
+    async def take(self, skipped: Collection[str]) -> Taken | None:
+        found = await self._run("take", "", *skipped)
         try:
-            return Taken(UUID(found[0].decode()), found[1].decode(), found[2]) if found else None
+            return Taken(UUID(found[0].decode()), found[1].decode(), found[2], found[3].decode()) if found else None
         except ValueError:
             raise Unavailable(SERVICE, "the queue of render calls is unreadable") from None
 
     async def renew(self, call_id: UUID) -> None:
         await self._run("renew", call_id)
 
-    async def release(self, call_id: UUID) -> None:
-        await self._run("release", call_id)
+    async def release(self, call_id: UUID, tried_by: str) -> None:
+        await self._run("release", call_id, tried_by)
 
     async def reply(self, call_id: UUID, message: bytes) -> bool:
         return bool(await self._run("reply", call_id, self._name, message, len(message) - message.index(b"\n") - 1))

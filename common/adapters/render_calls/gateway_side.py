@@ -6,7 +6,7 @@ removes what a crash leaves.
 
 import asyncio
 import hashlib
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from contextvars import Context
 from dataclasses import replace
@@ -117,9 +117,16 @@ class RemoteRenderCalls:
             raise Unavailable(reply.service, reply.reason)
         return reply
 
-    async def serve(self, handle: RenderHandler, processes: int, stop: asyncio.Event, health: WorkerHealth | None = None) -> None:
+    async def serve(
+        self,
+        handle: RenderHandler,
+        processes: int,
+        stop: asyncio.Event,
+        health: WorkerHealth | None = None,
+        kind: Callable[[], str] = str,
+    ) -> None:
         queues = (self._redis, self._table)
-        await asyncio.gather(*(serve_queue(queue, self._blobs, handle, processes, stop, health) for queue in queues))
+        await asyncio.gather(*(serve_queue(queue, self._blobs, handle, processes, stop, health, kind) for queue in queues))
 
     def report_queued(self, count: int) -> None:
         self._queued = count

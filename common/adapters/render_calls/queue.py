@@ -32,6 +32,7 @@ class Taken(NamedTuple):
     call_id: UUID
     account: str
     message: bytes
+    tried_by: str = ""
 
 
 class CallQueue(Protocol):
@@ -53,12 +54,14 @@ class CallQueue(Protocol):
     async def wait(self) -> None:
         """Waits until it is time for a worker to try `take` again."""
 
-    async def take(self, skipped_accounts: Collection[str]) -> Taken | None:
-        """Leases a call of the account with the fewest running calls. Ties are served round-robin."""
+    async def take(self, skipped: Collection[str]) -> Taken | None:
+        """Leases a call of the account with the fewest running calls. Ties are served round-robin.
+
+        It leaves calls whose account, or a word of whose `tried_by`, is among the `skipped`."""
 
     async def renew(self, call_id: UUID) -> None: ...
 
-    async def release(self, call_id: UUID) -> None:
+    async def release(self, call_id: UUID, tried_by: str) -> None:
         """Ends the lease, so that the call can be taken again. No other call is taken twice."""
 
     async def reply(self, call_id: UUID, message: bytes) -> bool:

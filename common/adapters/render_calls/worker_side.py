@@ -2,6 +2,7 @@
 
 import asyncio
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from contextvars import copy_context
 from typing import NamedTuple
@@ -25,7 +26,7 @@ from common.adapters.render_calls.queue import (
 from common.domain.editions import LATEST_EDITION
 from common.domain.leeway import Leeway
 from common.domain.variant import Variant
-from common.errors import Unavailable
+from common.errors import PassedOn, Unavailable
 from common.observability.telemetry import log
 from common.observability.tracing import span
 from common.ports.blob_store import BlobStore, Bucket
@@ -63,6 +64,7 @@ async def serve_queue(
     processes: int,
     stop: asyncio.Event,
     health: WorkerHealth | None = None,
+    kind: Callable[[], str] = str,
 ) -> None:
     """Passes the calls of one queue to `handle` until `stop` is set. See `RenderCalls.serve`."""
     calls: dict[asyncio.Task[None], _Call] = {}
@@ -86,7 +88,7 @@ async def serve_queue(
             skipped = {call.account for call in calls.values()} if is_busy else set()
             # Calls that were taken ahead don't use up other accounts' spare calls.
             has_room = len(calls) < processes + SPARE_CALLS or len(skipped) <= SPARE_CALLS
-            if has_room and not (health and health.stands_aside) and (taken := await _take(queue, skipped)):
+            if has_room and not (health and health.stands_aside) and (taken := await _take(queue, {*skipped, kind()})):
                 has_file = taken.message.find(b"\n") < len(taken.message) - 1
                 serving = asyncio.create_task(_serve_call(queue, blobs, handle_and_record, taken, health))
                 calls[serving] = _Call(taken.account, has_file, time.monotonic())
@@ -100,9 +102,9 @@ async def serve_queue(
         await asyncio.wait([stopping, arrival, *calls])
 
 
-async def _take(queue: CallQueue, skipped_accounts: set[str]) -> Taken | None:
+async def _take(queue: CallQueue, skipped: set[str]) -> Taken | None:
     try:
-        return await queue.take(skipped_accounts)
+        return await queue.take(skipped)
     except Unavailable as error:
         log.debug("no render call taken", reason=error.reason)
         return None
@@ -115,7 +117,7 @@ async def _serve_call(queue: CallQueue, blobs: BlobStore, handle: RenderHandler,
         await asyncio.wait([renewing, replying], return_when=asyncio.FIRST_COMPLETED)
         # A silent store would hold the call for longer than its visitor waits.
         if replying.cancel():
-            await queue.release(taken.call_id)
+            await queue.release(taken.call_id, taken.tried_by)
         else:
             replying.result()
     except Unavailable as error:
@@ -137,7 +139,7 @@ async def _render_and_reply(
         await queue.reply(taken.call_id, encode(Outage(service="workers", reason="a render call has an unreadable request")))
         return
     bind_contextvars(request_id=message.request_id)
-    request = _request_in(message, file)
+    request = _request_in(message, file, taken.tried_by)
     with span("render call", "consumer", message.traceparent):
         try:
             result = await handle(request)
@@ -157,17 +159,20 @@ async def _render_and_reply(
                         return
                     whole = content + Variant.of(request.large_key, result.rendered, result.made_at).trailer
                     await blobs.put(Bucket.PROCESSED, request.large_key, whole, result.rendered.content_type, durable=False)
+        except PassedOn as error:
+            await queue.release(taken.call_id, error.tried_by)
+            return
         except Unavailable as error:
             if health and await health.should_release(error):
-                await queue.release(taken.call_id)
+                await queue.release(taken.call_id, taken.tried_by)
                 return
             reply = Outage(service=error.service, reason=error.reason)
         await queue.reply(taken.call_id, encode(reply))
 
 
-def _request_in(message: RenderMessage | MeasureMessage, file: bytes) -> AnyRequest:
+def _request_in(message: RenderMessage | MeasureMessage, file: bytes, tried_by: str) -> AnyRequest:
     if isinstance(message, MeasureMessage):
-        return MeasureRequest(account=message.account, original=message.original or file, page=message.page)
+        return MeasureRequest(account=message.account, original=message.original or file, page=message.page, tried_by=tried_by)
     own = message.for_edition if message.for_edition and message.for_edition.edition <= LATEST_EDITION else message
     return RenderRequest(
         account=message.account,
@@ -178,6 +183,7 @@ def _request_in(message: RenderMessage | MeasureMessage, file: bytes) -> AnyRequ
         is_quick=message.is_quick,
         cpu_seconds=message.cpu_seconds,
         leeway=Leeway(own.leeway),
+        tried_by=tried_by,
     )
 
 

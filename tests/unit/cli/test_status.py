@@ -37,3 +37,16 @@ def test_status_names_unfit_workers(tmp_path):
     assert summary == "Keeping up; sick can't reach the object store"
     assert [line.split()[0] for line in lines if "can't reach" in line] == ["sick"]
     assert lines[-1].endswith("UTC  can't write its temporary folder")
+
+
+def test_status_says_in_what_workers_differ(tmp_path):
+    async def fill():
+        async with opened(sqlite_database(tmp_path)) as store:
+            for abilities in (None, "fonts (3)\nthe extra raw", "fonts (4)\nthe extra raw\nthe extra jxl"):
+                await store.save_report(a_report(abilities=abilities))
+
+    asyncio.run(fill())
+
+    summary, *lines = run_command("status", "--data", str(tmp_path)).stdout.splitlines()
+    assert summary == "Keeping up; the workers differ in fonts, the extra jxl"
+    assert sorted(line for line in lines if " has " in line) == ["  has fonts (3)", "  has fonts (4)", "  has the extra jxl"]

@@ -17,21 +17,13 @@ from typing import Any
 
 import uharfbuzz as hb
 
+from worker.pool.installed import SYSTEM_FOLDERS, font_paths
+
 FAMILY = "Source Sans Pro"
 # All fonts are scaled to this many units an em.
 EM = 1000
 
 _STYLES = ("Regular", "Bold", "It", "BoldIt")
-_SUFFIXES = (".ttf", ".otf", ".ttc", ".otc")
-_SYSTEM_FOLDERS = (
-    "/usr/share/fonts",
-    "/usr/local/share/fonts",
-    "~/.local/share/fonts",
-    "~/.fonts",
-    "/System/Library/Fonts",
-    "/Library/Fonts",
-    "~/Library/Fonts",
-)
 # Linux allows a process 65,530 mappings.
 _MAX_FILES = 20_000
 _MAX_FACES_A_FILE = 64
@@ -77,9 +69,9 @@ class FontFile:
 _found: list[FontFile] = []
 
 
-def load(folder: str | None, system_folders: Iterable[str] = _SYSTEM_FOLDERS) -> None:
+def load(folder: str | None, system_folders: Iterable[str] = SYSTEM_FOLDERS) -> None:
     """Maps the font files in the folders and below them. It skips files that can't be read."""
-    own, systems = _paths([folder] if folder else []), _paths(system_folders)
+    own, systems = font_paths([folder] if folder else []), font_paths(system_folders)
     _found[:] = _bundled()
     for path, is_systems in islice(chain(((path, False) for path in own), ((path, True) for path in systems)), _MAX_FILES):
         with suppress(hb.HarfBuzzError, UnicodeError):
@@ -143,13 +135,6 @@ def file_named(postscript_name: str) -> FontFile | None:
 def script_of(character: str) -> str:
     """Returns the first word of the character's name in lower case. For a letter that is its script, such as `arabic`."""
     return unicodedata.name(character, "unknown").partition(" ")[0].lower()
-
-
-def _paths(folders: Iterable[str]) -> Iterator[str]:
-    for folder in folders:
-        for parent, _, names in sorted(os.walk(os.path.expanduser(folder))):  # noqa: PTH111  # Path raises without a home
-            paths = (f"{parent}/{name}" for name in sorted(names) if name.lower().endswith(_SUFFIXES))
-            yield from filter(os.path.isfile, paths)
 
 
 @cache

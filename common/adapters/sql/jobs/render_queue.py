@@ -43,9 +43,11 @@ class SqlCallQueue:
         current = select(func.min(other.turn)).where(other.leased_until.is_(None), other.expires_at > func.now()).scalar_subquery()
         turn = func.greatest(after_last, current, 0)
         running = select(func.count()).where(other.account == _C.account, other.reply.is_(None), other.leased_until > func.now())
+        skipped = bindparam("skipped", type_=ARRAY(Text))
+        is_tried = func.string_to_array(_C.tried_by, " ").bool_op("&&")(skipped)
         best = (
             select(_C.id)
-            .where(is_open, _C.leased_until.is_(None), _C.account != all_(bindparam("skipped", type_=ARRAY(Text))))
+            .where(is_open, _C.leased_until.is_(None), _C.account != all_(skipped), is_tried.is_not(True))
             .order_by(running.scalar_subquery(), _C.turn, _C.expires_at)
             .limit(1)
             .with_for_update(skip_locked=True)
@@ -62,9 +64,9 @@ class SqlCallQueue:
         newer = {"request": report.excluded.request, "expires_at": report.excluded.expires_at}
         self._report = prepared(report.on_conflict_do_update(index_elements=[_C.id], set_=newer))
         taken = update(RENDER_CALLS).where(_C.id == best.scalar_subquery()).values(lease)
-        self._take = prepared(taken.returning(_C.id, _C.account, _C.request))
+        self._take = prepared(taken.returning(_C.id, _C.account, _C.request, _C.tried_by))
         self._renew = prepared(update(RENDER_CALLS).where(is_it, _C.leased_until.is_not(None)).values(lease))
-        self._release = prepared(update(RENDER_CALLS).where(is_it).values(leased_until=null()))
+        self._release = prepared(update(RENDER_CALLS).where(is_it).values(leased_until=null(), tried_by=bindparam("kinds")))
         self._reply = prepared(update(RENDER_CALLS).where(is_it).values(reply=bindparam("message")))
 
     async def add(self, call_id: UUID, account: str, message: bytes, seconds: float) -> None:
@@ -95,21 +97,21 @@ class SqlCallQueue:
     async def wait(self) -> None:
         await asyncio.sleep(POLL_SECONDS if time.monotonic() < self._in_use_until else IDLE_POLL_SECONDS)
 
-    async def take(self, skipped_accounts: Collection[str]) -> Taken | None:
+    async def take(self, skipped: Collection[str]) -> Taken | None:
         if time.monotonic() >= self._tidy_at:
             self._tidy_at = time.monotonic() + TIDY_SECONDS
             await self._database.rows(self._tidy, {}, durable=False)
-        row = first_or_none(await self._database.rows(self._take, {"skipped": list(skipped_accounts)}, durable=False))
+        row = first_or_none(await self._database.rows(self._take, {"skipped": list(skipped)}, durable=False))
         if row is None:
             return None
         self._in_use_until = time.monotonic() + IN_USE_SECONDS
-        return Taken(row["id"], row["account"], row["request"].encode())
+        return Taken(row["id"], row["account"], row["request"].encode(), row["tried_by"] or "")
 
     async def renew(self, call_id: UUID) -> None:
         await self._database.rows(self._renew, {"call_id": call_id}, durable=False)
 
-    async def release(self, call_id: UUID) -> None:
-        await self._database.rows(self._release, {"call_id": call_id}, durable=False)
+    async def release(self, call_id: UUID, tried_by: str) -> None:
+        await self._database.rows(self._release, {"call_id": call_id, "kinds": tried_by}, durable=False)
 
     async def reply(self, call_id: UUID, message: bytes) -> bool:
         await self._database.rows(self._reply, {"call_id": call_id, "message": message.decode()}, durable=False)
