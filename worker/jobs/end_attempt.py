@@ -18,6 +18,7 @@ from common.errors import (
     BlobNotFound,
     Full,
     InvalidProcessing,
+    PassedOn,
     PictureRefused,
     RemakePending,
     RenderInterrupted,
@@ -90,6 +91,9 @@ async def ending_errors(ports: Ports, policy: ProcessPolicy, job: Job, on_outage
     except RenderInterrupted as error:
         if not await give_up(ports, policy.retry, job, Failure(code=error.failure_code, detail=error.detail), error.detail):
             await _retry(ports, job, policy.retry.delay(job), error.detail, error.failure_code, outage=False)
+    except PassedOn as error:  # any worker may claim it next, so it may need many turns, and their pauses grow slowly
+        longest = min(policy.retry.longest_delay, policy.retry.first_delay * job.fence / 4)
+        await _postpone(ports, job, replace(policy.retry, longest_delay=longest), error.reason)
     except InvalidProcessing as error:
         await _postpone(ports, job, policy.retry, f"A worker lacks a plugin, or is too old for {error.detail.partition(';')[0]}.")
     except (Unreadable, Archived) as error:

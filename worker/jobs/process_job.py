@@ -27,6 +27,7 @@ from worker.jobs.claimed_image import ClaimedImage
 from worker.jobs.end_attempt import ProcessPolicy, complete_job
 from worker.jobs.end_remake import complete_remake
 from worker.jobs.source_files import SourceFiles
+from worker.renders.pass_on import passing_on
 from worker.renders.serve_call import parse_cached
 
 
@@ -56,6 +57,7 @@ async def process_job(
                     # An error in this block fails or requeues the job, and the loop goes on with the next.
                     async with AsyncExitStack() as attempt:
                         new_path = await attempt.enter_async_context(image.attempt(job))
+                        await attempt.enter_async_context(passing_on(ports, renderer, str(job.last_error), can_wait=True))
                         inputs = await _fetch(image.files, job, new_path)
                         with stage("render"):
                             async with capacity.process(claim, job):
