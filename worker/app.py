@@ -105,7 +105,7 @@ async def _work(settings: Settings, ports: Ports, renderer: Renderer, stop: asyn
     health = StoreWatcher(ports, reporter)
     async with reporter.reporting(), asyncio.TaskGroup() as tasks:
         requests = RequestRenderer(ports, renderer, capacity.renders, marks)
-        tasks.create_task(ports.renders.serve(requests.render, settings.worker_processes, stop, health))
+        tasks.create_task(ports.renders.serve(requests.render, settings.worker_processes, stop, health, requests.kind))
         if not settings.is_one_process:
             watching = tasks.create_task(health.run())
             tasks.create_task(stop.wait()).add_done_callback(lambda _: watching.cancel())
