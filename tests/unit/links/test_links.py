@@ -1,7 +1,7 @@
 """Links: pictures for anybody who has one, made on the first request, and nothing at all without a good signature."""
 
 import asyncio
-from contextlib import nullcontext
+from contextlib import AsyncExitStack, nullcontext
 from datetime import UTC, datetime
 from io import BytesIO
 from typing import Any
@@ -560,3 +560,20 @@ async def test_waiting_client_gets_picture_after_eviction(monkeypatch: pytest.Mo
 
         # then
         assert (await waiting).content == SMALL
+
+
+async def test_a_new_link_whose_visitor_leaves_the_queue_becomes_no_job(world):
+    image_id, limit = await world.completed(), world.app.state.gateway.limits.new_links
+
+    async def has_waiting(count):
+        return limit.waiting == count
+
+    async with AsyncExitStack() as held:
+        for account in "abcdef":
+            await held.enter_async_context(limit.slot(account))
+        visit = asyncio.create_task(world.http.get(signed(image_id, "flip")))
+        await eventually(lambda: has_waiting(1), "the link to wait")
+        visit.cancel()
+        await eventually(lambda: has_waiting(0), "the link to leave the queue", 5)
+
+    assert list(world.images.rows) == [image_id]
