@@ -42,7 +42,7 @@ from worker.upkeep.find_stranded_jobs import find_stranded_jobs
 from worker.upkeep.measure_backlog import measure
 from worker.upkeep.send_reports import Reporter
 from worker.upkeep.watch_due_work import DueWatcher
-from worker.upkeep.watch_store import StoreWatcher
+from worker.upkeep.watch_fitness import FitnessWatcher
 from worker.webhooks.deliver_webhooks import Deliveries, DeliveryPolicy
 
 # The longest pause between two checks of whether the periodic upkeep is due.
@@ -68,10 +68,10 @@ async def open_renderer(settings: Settings) -> AsyncIterator[Renderer]:
         yield renderer
 
 
-def create_health_app(ports: Ports) -> Starlette:
+def create_health_app(ports: Ports, fault: Callable[[], str | None] = lambda: None) -> Starlette:
     """Serves the probes and Prometheus. In /health/ready, `consumer` says whether messages reach this worker."""
     app = Starlette(routes=[Route(path, endpoint) for path, endpoint in PROBES.items()])
-    app.state.dependencies = Dependencies(ports, consumes=True)
+    app.state.dependencies = Dependencies(ports, consumes=True, fault=fault)
     return app
 
 
@@ -81,34 +81,35 @@ async def run_worker(
     """Works until `stop` is set, and then finishes the running jobs. First waits until the database is available and migrated.
 
     `with_health=False` if a gateway in the same process serves the health checks."""
-    drained = asyncio.Event()
+    drained, capacity = asyncio.Event(), Capacity(settings.worker_processes)
+    reporter = Reporter(ports, renderer, capacity.renders)
     async with asyncio.TaskGroup() as tasks:
         if with_health:
             warn_of_platform_port(settings.worker_port, "WORKER_PORT")
             listener = listen(settings.worker_host, settings.worker_port, "WORKER_PORT")
-            tasks.create_task(serve(create_health_app(ports), listener, drained, 1))
+            tasks.create_task(serve(create_health_app(ports, lambda: reporter.fault), listener, drained, 1))
         try:
             # Health checks are served meanwhile, so that nobody restarts a worker that only waits.
             await wait_for_database(ports, stop)
             if not stop.is_set():
-                await _work(settings, ports, renderer, stop)
+                await _work(settings, ports, renderer, capacity, reporter, stop)
         finally:
             drained.set()
     log.info("worker stopped")
 
 
-async def _work(settings: Settings, ports: Ports, renderer: Renderer, stop: asyncio.Event) -> None:
-    capacity, marks = Capacity(settings.worker_processes), MarkFiles()
-    watcher = DueWatcher(ports.upkeep)
+async def _work(
+    settings: Settings, ports: Ports, renderer: Renderer, capacity: Capacity, reporter: Reporter, stop: asyncio.Event
+) -> None:
+    watcher, marks = DueWatcher(ports.upkeep), MarkFiles()
     outage = BrokerOutage(ports.messages, watcher.wakeups(DueWork.WAITING))
-    reporter = Reporter(ports, renderer, capacity.renders)
-    health = StoreWatcher(ports, reporter)
+    health = FitnessWatcher(ports, reporter, capacity, is_alone=settings.is_one_process)
     async with reporter.reporting(), asyncio.TaskGroup() as tasks:
+        watching = tasks.create_task(health.run())
+        await health.has_decided.wait()
+        tasks.create_task(stop.wait()).add_done_callback(lambda _: watching.cancel())
         requests = RequestRenderer(ports, renderer, capacity.renders, marks)
         tasks.create_task(ports.renders.serve(requests.render, settings.worker_processes, stop, health, requests.kind))
-        if not settings.is_one_process:
-            watching = tasks.create_task(health.run())
-            tasks.create_task(stop.wait()).add_done_callback(lambda _: watching.cancel())
 
         async def measure_surplus() -> None:
             capacity.surplus_messages = await measure(ports)
@@ -192,7 +193,7 @@ async def _consume(
         await process_job(ports, renderer, policy, message, capacity, marks, on_claim)
 
     log.info("worker started", processes=settings.worker_processes, capacity=capacity.prefetch)
-    await consume(ports.messages, handle, capacity.prefetch, stop, settings.shutdown_seconds, outage)
+    await consume(ports.messages, handle, capacity.prefetch, stop, settings.shutdown_seconds, outage, capacity)
 
 
 async def _repeat(stop: asyncio.Event, seconds: float, work: Callable[[], Awaitable[None]]) -> None:

@@ -4,6 +4,7 @@ A message only wakes the worker. While none can arrive, the poll for due work wa
 """
 
 import asyncio
+import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import aclosing, suppress
 from enum import StrEnum
@@ -15,12 +16,12 @@ from common.errors import Unavailable, UnreadableMessage
 from common.observability.telemetry import DELIVERIES, log
 from common.observability.tracing import span
 from common.ports.broker import Delivery, JobSource
-from worker.jobs.capacity import FOR_NEXT_CLAIMS, NotBegun
+from worker.jobs.capacity import FOR_NEXT_CLAIMS, Capacity, NotBegun
 from worker.jobs.claim_job import NO_MESSAGE
 
 # Gets the message, and a function to call once it has claimed a job for it.
 Handle = Callable[[JobMessage, Callable[[], None]], Awaitable[None]]
-# After an outage the next message would most likely meet the same outage.
+# After an outage of the database, the next message would most likely meet it too.
 PAUSE_SECONDS = 1.0
 # A worker that has just started gets this long to connect to the broker.
 CONNECT_SECONDS = 5.0
@@ -39,7 +40,10 @@ class BrokerOutage:
 
     def __init__(self, source: JobSource, polls: AsyncIterator[None]) -> None:
         self._source, self.polls = source, polls
-        self._not_before = asyncio.get_running_loop().time() + CONNECT_SECONDS
+        self.expect_messages_in(CONNECT_SECONDS)
+
+    def expect_messages_in(self, seconds: float) -> None:
+        self._not_before = asyncio.get_running_loop().time() + seconds
 
     def is_ongoing(self) -> bool:
         return not self._source.is_receiving and asyncio.get_running_loop().time() >= self._not_before
@@ -52,28 +56,39 @@ async def consume(
     stop: asyncio.Event,
     shutdown_seconds: float,
     outage: BrokerOutage | None = None,
+    capacity: Capacity | None = None,
 ) -> None:
-    """Handles messages, of which up to `prefetch` are unacknowledged, until `stop` is set.
+    """Handles messages, of which up to `prefetch` are unacknowledged, until `stop` is set. Receives none while it stands aside.
 
-    Then receives no more messages, lets the running jobs finish for `shutdown_seconds`, and cancels and requeues the rest."""
+    At the stop, it lets the running jobs finish for `shutdown_seconds`, and cancels and requeues the rest."""
     messages = _Messages(handle, prefetch)
     running = messages.running
-    receiving = asyncio.create_task(messages.receive(source))
-    tasks: list[asyncio.Task[object]] = [receiving, asyncio.create_task(stop.wait())]
-    if outage:
-        tasks.append(asyncio.create_task(messages.claim_during(outage)))
     try:
-        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        if outage and capacity:
+            await _race(messages.receive_unless_aside(source, outage, capacity), messages.claim_during(outage), stop.wait())
+        else:
+            await _race(messages.receive(source), stop.wait())
     finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.wait(tasks)
         if running:
             log.info("stopping: waiting for running jobs", jobs=len(running), limit_seconds=shutdown_seconds)
             await asyncio.wait(running, timeout=shutdown_seconds)
         for task in running:
             task.cancel()
         await asyncio.gather(*running, return_exceptions=True)
+
+
+async def _race(*works: Coroutine[None, None, object]) -> None:
+    """Runs all until one ends, and raises its error. Cancels the others once, and waits for them even if it is cancelled."""
+    tasks = [asyncio.create_task(work) for work in works]
+    try:
+        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for task in tasks:
+            task.cancel()
+        try:
+            await asyncio.wait(tasks)
+        finally:
+            await asyncio.wait(tasks)
     for task in tasks:
         if not task.cancelled():
             task.result()
@@ -93,10 +108,24 @@ class _Messages:
 
     async def receive(self, source: JobSource) -> None:
         async with aclosing(source.deliveries(self._prefetch)) as deliveries:
-            await self._free.acquire()
+            await self._wait_for_room()
             async for delivery in deliveries:
-                self._start(self._run(delivery))
                 await self._free.acquire()
+                self._start(self._run(delivery))
+                await self._wait_for_room()
+
+    async def _wait_for_room(self) -> None:
+        """Reserves nothing, because receiving may be cancelled before the next message."""
+        await self._free.acquire()
+        self._free.release()
+
+    async def receive_unless_aside(self, source: JobSource, outage: BrokerOutage, capacity: Capacity) -> None:
+        """A worker that stands aside closes its deliveries, or the broker would keep a share of the messages for it."""
+        while True:
+            capacity.standing_changed.clear()
+            # Standing aside is no outage: the dispatcher must still send messages, for the other workers.
+            outage.expect_messages_in(math.inf if capacity.stands_aside else CONNECT_SECONDS)
+            await _race(capacity.standing_changed.wait(), *([] if capacity.stands_aside else [self.receive(source)]))
 
     async def claim_during(self, outage: BrokerOutage) -> None:
         """Claims one job after another without a message, until none waits. Each claim waits for capacity, as a message's does."""

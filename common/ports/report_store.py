@@ -3,7 +3,6 @@
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Protocol
-from uuid import UUID
 
 from common.domain.report import Report
 
@@ -62,9 +61,6 @@ class ReportStore(Protocol):
 
     async def live_reports(self, within: timedelta) -> list[Report]:
         """Returns each worker's last report, if it is this recent and the worker hasn't stopped."""
-
-    async def has_healthy_peer(self, worker_id: UUID, within: timedelta) -> bool:
-        """Returns whether another worker's last report is this recent, and shows neither a stop nor a fault."""
 
     async def forget_reports(self) -> None:
         """Deletes the reports that are older than KEEP_REPORTS_FOR."""

@@ -23,7 +23,7 @@ FRESH_SECONDS = 1.0
 
 @dataclass(frozen=True, slots=True)
 class Readiness:
-    """`checks`: for each dependency "ok", or another word that `_word_for` returns."""
+    """`checks`: for each dependency "ok", or another word that `_word_for` returns. For `fitness`, the fault."""
 
     checks: dict[str, str]
 
@@ -41,10 +41,16 @@ class Readiness:
 
 class Dependencies:
     """The services that a program needs. `judges_tokens`: it checks access tokens, as the gateway does. `consumes`: it receives
-    jobs, as a worker does. `guard`: judges the database."""
+    jobs, as a worker does. `guard`: judges the database. `fault`: says why a worker is unfit."""
 
     def __init__(
-        self, ports: Ports, *, judges_tokens: bool = False, consumes: bool = False, guard: DatabaseGuard | None = None
+        self,
+        ports: Ports,
+        *,
+        judges_tokens: bool = False,
+        consumes: bool = False,
+        guard: DatabaseGuard | None = None,
+        fault: Callable[[], str | None] = lambda: None,
     ) -> None:
         self._checks: dict[str, Callable[[], Awaitable[None]]] = {
             "database": guard.check if guard else lambda: ports.images.check(),
@@ -56,7 +62,7 @@ class Dependencies:
             self._checks["identity_provider"] = lambda: ports.tokens.check()
         if consumes:
             self._checks["consumer"] = partial(_check_receiving, ports.messages)
-        self._asked_at = -math.inf
+        self._asked_at, self._fault = -math.inf, fault
         self._tasks: dict[str, asyncio.Task[str]] = {}
         self._last: dict[str, str] = {}
 
@@ -72,7 +78,8 @@ class Dependencies:
         # A copy, because another request may begin the next checks meanwhile.
         tasks = dict(self._tasks)
         await asyncio.wait(tasks.values(), timeout=time_limit_seconds)
-        return Readiness({name: task.result() if task.done() else "unavailable" for name, task in tasks.items()})
+        fitness = {"fitness": fault} if (fault := self._fault()) else {}
+        return Readiness({name: task.result() if task.done() else "unavailable" for name, task in tasks.items()} | fitness)
 
     async def _run_check(self, name: str, check: Callable[[], Awaitable[None]], time_limit_seconds: float) -> str:
         """Returns "ok", or what is wrong, and logs it if that has changed."""

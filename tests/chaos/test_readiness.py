@@ -55,6 +55,12 @@ def test_services_that_have_gone_silent(system: System) -> None:
             assert {each["checks"][name] for each in crowd} == {"unavailable"}
             assert said["http"] == (503 if status == "unavailable" else 200)
             assert said["checks"][name] == "unavailable"
+            if name == "object_store":  # a worker's own check may have noticed it too
+                assert said["checks"].pop("fitness", None) in (
+                    None,
+                    "can't reach the object store",
+                    "can't write to the object store",
+                )
             assert {other for other, word in said["checks"].items() if word != "ok"} <= {name, "consumer"}
             assert system.http.get(f"{program.url}/health").status_code == 200
         # and when it speaks again

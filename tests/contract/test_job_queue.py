@@ -3,6 +3,7 @@
 import asyncio
 from contextlib import aclosing
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 from prometheus_client import REGISTRY
@@ -15,7 +16,10 @@ from common.errors import Unavailable
 from tests.support.brokers import BROKERS, own_queues, running_valkey
 from tests.support.builders import failed_image
 from tests.support.deliveries import a_job, consuming, job_of, send, take, until, until_depths, until_one_gets_through
-from worker.consume import consume
+from worker.consume import BrokerOutage, consume
+from worker.jobs.capacity import Capacity
+from worker.jobs.claim_job import claim_job
+from worker.upkeep.watch_due_work import DueWatcher
 
 TRACEPARENT = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 REAL = [*BROKERS, pytest.param("valkey", marks=pytest.mark.slow)]
@@ -108,6 +112,31 @@ async def test_a_worker_sets_aside_what_another_program_sent_and_goes_on(queues,
         stop.set()
 
     assert set(await queues.set_aside()) == {b"not JSON", b""}
+
+
+@on(*BROKERS)
+async def test_a_worker_that_stands_aside_holds_no_message_back_and_returns(queues, no_borrowing):
+    queue, stop, capacity, handled = queues.open(), asyncio.Event(), Capacity(1), []
+    outage = BrokerOutage(queue, DueWatcher(None).wakeups(None))
+
+    async def handle(message, _):
+        handled.append(message.job_id)
+        async with claim_job(AsyncMock(**{"claim_next.return_value": None}), capacity, message, None):
+            pass
+
+    async with asyncio.TaskGroup() as tasks:
+        async with capacity.claiming:
+            jobs = await send(queue, count=10)
+            tasks.create_task(consume(queue, handle, 3, stop, 5, outage, capacity))
+            await until(lambda: len(handled) == 3, "the worker to hold messages")
+            capacity.stand_aside(True)
+        async with consuming(queues.open()) as arrived:
+            await until(lambda: set(arrived) == set(jobs), "the other worker to get every message", 20)
+
+        capacity.stand_aside(False)
+        [job] = await send(queue)
+        await until(lambda: job.job_id in handled, "the worker to receive again")
+        stop.set()
 
 
 async def test_the_depths_are_of_what_waits(queues, no_borrowing):

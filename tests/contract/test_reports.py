@@ -88,12 +88,11 @@ async def test_failures_are_counted_by_their_code(images):
     assert figures.jobs.failed == len(await images.failures(owner=None, before=None, limit=10))
 
 
-async def test_a_peer_is_healthy_by_its_last_report(images):
-    own, peer = a_report(reaches_store=True), a_report()
-    await images.save_report(own)
-    states = [({}, True), ({"reaches_store": False}, False), ({"has_stopped": True}, False), ({"reaches_store": True}, True)]
-    for number, (state, is_healthy) in enumerate([({"fault": "is full"}, False), *states]):
-        await images.save_report(replace(peer, number=number, **state))
+async def test_a_worker_is_live_by_its_last_report(images):
+    peer = a_report()
+    states = [({}, True), ({"reaches_store": False}, True), ({"has_stopped": True}, False), ({"reaches_store": True}, True)]
+    for number, (state, is_live) in enumerate([({"fault": "is full"}, True), *states]):
+        await images.save_report(report := replace(peer, number=number, **state))
         await age_reports(images, 3)
-        assert await images.has_healthy_peer(own.id, HOUR) is is_healthy
-    assert not await images.has_healthy_peer(own.id, timedelta(minutes=1))
+        assert await images.live_reports(HOUR) == [report] * is_live
+    assert not await images.live_reports(timedelta(minutes=1))

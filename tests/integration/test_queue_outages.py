@@ -255,6 +255,21 @@ async def test_receiving_goes_on_after_its_connection_was_closed(broker: Broker,
         await later.ack()
 
 
+async def test_closed_deliveries_keep_their_connections_only_until_the_last_response(broker, queue):
+    async def has_connections(count):
+        return len(await broker.connections("consumer")) == count
+
+    await queue.publish(a_job(), Priority.NORMAL)
+    async with aclosing(queue.deliveries(1)) as deliveries:
+        held = await take(deliveries)
+        await eventually(lambda: has_connections(len(Priority)), "the connections to be listed")
+    await asyncio.sleep(0.2)  # time to close them too early
+    await held.ack()
+
+    await eventually(lambda: has_connections(0), "the connections to be closed")
+    assert await broker.read("images.normal") == []
+
+
 async def test_a_late_ack_on_a_lost_connection_does_not_disturb_the_next_one(broker: Broker, queue: RabbitMqQueue) -> None:
     # given
     await queue.publish(a_job(), Priority.NORMAL)

@@ -35,10 +35,6 @@ class FakeReportStore:
     async def live_reports(self, within):
         return [each for each in {each.id: each for each in self.saved}.values() if not each.has_stopped]
 
-    async def has_healthy_peer(self, worker_id, within):
-        peers = {each.id: each for each in self.saved if each.id != worker_id}
-        return any(not each.has_stopped and not each.why_unfit for each in peers.values())
-
     async def forget_reports(self):
         pass
 

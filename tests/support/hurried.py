@@ -29,7 +29,6 @@ INTERVALS = {
     "common.usecases.check_dependencies.FRESH_SECONDS": 0,
     "gateway.overview.read_overview.CACHE_SECONDS": 0,
     "worker.upkeep.do_chores.EXPIRE_EVERY": timedelta(0),
-    "worker.upkeep.watch_store.CHECK_EVERY_SECONDS": 0,
 }
 PACKAGES = ("cli.", "common.", "gateway.", "worker.")
 

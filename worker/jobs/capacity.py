@@ -29,7 +29,7 @@ FETCH_MARGIN, MAX_AHEAD_SECONDS = 1.5, 0.18
 MAX_WAIT_SECONDS, DISTRUST_SECONDS = 0.25, 2.0
 # For each process: the files and results that may wait, and their bytes. Each process can always have one, however large.
 MAX_FILES, MAX_BYTES = 32, 32 << 20
-MAX_PAUSE_SECONDS = 5.0
+UNFIT_PAUSE_SECONDS, MAX_PAUSE_SECONDS = 1.0, 5.0
 # A worker needs an unacknowledged message for each process, and this many for its next claims.
 FOR_NEXT_CLAIMS = 2
 # How often a busy worker asks for a job for its spare process. That job's message may be behind a whole backlog.
@@ -39,7 +39,7 @@ _WITHOUT_NUMBERS = str.maketrans("", "", digits)
 
 
 class NotBegun(Exception):
-    """The worker leaves a job or a message to others, because it is stopping or has claimed too much."""
+    """The worker leaves a job or a message to others, because it is stopping, stands aside, or has claimed too much."""
 
 
 @dataclass(eq=False, slots=True)
@@ -69,8 +69,8 @@ class Capacity:
         self.claiming, self.poll_seconds, self.poll_at = asyncio.Lock(), POLL_SECONDS, -math.inf
         self._entrance, self._admitted = asyncio.Lock(), 0
         self.unrendered: list[Claim] = []
-        self.is_stopping = False
-        self.changed = asyncio.Event()
+        self.is_stopping = self.is_unfit = self.stands_aside = False
+        self.changed, self.standing_changed, self.met_outage = asyncio.Event(), asyncio.Event(), asyncio.Event()
         self._count = 0
         self._result_sizes: list[int] = []
         self._waits: set[asyncio.Timeout] = set()
@@ -99,7 +99,7 @@ class Capacity:
     @property
     def lacks_messages(self) -> bool:
         """Whether a process is idle, and no message waits for it."""
-        return len(self.unrendered) < self._processes and not self.claiming.locked()
+        return len(self.unrendered) < self._processes and not self.claiming.locked() and not self.stands_aside
 
     @asynccontextmanager
     async def admitted(self, *, is_quarantined: bool) -> AsyncIterator[None]:
@@ -175,7 +175,15 @@ class Capacity:
 
     def pause_after_outage(self, claim: Claim) -> None:
         """Delays the next claim. Failing is quicker than rendering, so a backlog would flood a service that is recovering."""
-        self._paused_until = max(self._paused_until, _now() + min(claim.expected_seconds / self._processes, MAX_PAUSE_SECONDS))
+        seconds = UNFIT_PAUSE_SECONDS if self.is_unfit else min(claim.expected_seconds / self._processes, MAX_PAUSE_SECONDS)
+        self._paused_until = max(self._paused_until, _now() + seconds)
+        self.met_outage.set()
+
+    def stand_aside(self, stands_aside: bool) -> None:
+        """While a worker stands aside, it receives no messages and claims no jobs. It finishes those that it has."""
+        if stands_aside != self.stands_aside:
+            self.stands_aside = stands_aside
+            self.standing_changed.set()
 
     def stop(self) -> None:
         """Releases the jobs that wait for a process, now or later."""

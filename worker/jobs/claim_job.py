@@ -24,7 +24,7 @@ NO_MESSAGE = JobMessage(job_id=UUID(int=0), request_id="", queue=Priority.NORMAL
 
 @asynccontextmanager
 async def claim_job(store: JobStore, capacity: Capacity, message: JobMessage, lease: timedelta) -> AsyncIterator[Claim | None]:
-    """Waits for capacity, and claims a job. Yields None if none waits, or if the message is surplus. Raises NotBegun at a stop."""
+    """Waits for capacity, and claims a job. Yields None if none waits, or if the message is surplus. Raises NotBegun."""
     async with capacity.admitted(is_quarantined=message.is_quarantined):
         async with capacity.claiming:
             job, is_for_spare = await _claim(store, capacity, message, lease)
@@ -35,7 +35,7 @@ async def claim_job(store: JobStore, capacity: Capacity, message: JobMessage, le
 async def _claim(store: JobStore, capacity: Capacity, message: JobMessage, lease: timedelta) -> tuple[Job | None, bool]:
     newest_link = random.random() < NEWEST_LINK_SHARE  # noqa: S311 - not for security
     now = asyncio.get_running_loop().time
-    while not capacity.is_stopping:
+    while not (capacity.is_stopping or capacity.stands_aside):
         # Claim the named job itself if it may crash workers, or if its message didn't come from a priority's queue.
         if message.is_quarantined or message.queue is None:
             return await store.claim(message.job_id, lease), False

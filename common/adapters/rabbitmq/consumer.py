@@ -39,6 +39,7 @@ class RabbitMqDelivery:
         self.priority = priority
         self._channel = message.channel
         self._tag = message.delivery_tag or 0
+        self.responded = asyncio.Event()
         self._limit = time_limit_seconds
 
     async def ack(self) -> None:
@@ -59,13 +60,16 @@ class RabbitMqDelivery:
                     await sending
         except Unavailable as error:
             log.debug("delivery not answered", reason=error.reason)
+        finally:
+            self.responded.set()
 
 
 class Consumer:
     def __init__(self, broker: BrokerAddress, time_limit_seconds: float) -> None:
         self._broker = broker
         self._limit = time_limit_seconds
-        self._sessions: set[Session] = set()
+        self._sessions: dict[Session, object] = {}  # each with the task that has opened it
+        self._closing: set[asyncio.Task[None]] = set()
         self._receiving: set[Priority] = set()
 
     @property
@@ -75,6 +79,7 @@ class Consumer:
     async def deliveries(self, capacity: int) -> AsyncGenerator[RabbitMqDelivery, None]:
         """Yields the messages of all queues, those of each priority in turn. Raises WrongConfiguration."""
         arrived: PriorityBuffer[RabbitMqDelivery] = PriorityBuffer()
+        held: list[RabbitMqDelivery] = []
         changed = asyncio.Event()
 
         def put(delivery: RabbitMqDelivery) -> None:
@@ -87,6 +92,7 @@ class Consumer:
         try:
             while True:
                 while (delivery := arrived.take()) is not None:
+                    held = [each for each in (*held, delivery) if not each.responded.is_set()]
                     yield delivery
                 for receiver in receivers:
                     if receiver.done():
@@ -102,8 +108,20 @@ class Consumer:
                 _, ending = await asyncio.wait(ending, timeout=CANCEL_SECONDS)
             for delivery in arrived.drain():
                 await delivery.requeue()
+            sessions = [session for session, receiver in self._sessions.items() if receiver in receivers]
+            self._closing.add(closing := asyncio.create_task(self._close_after(held, sessions)))
+            closing.add_done_callback(self._closing.discard)
+
+    async def _close_after(self, held: list[RabbitMqDelivery], sessions: list[Session]) -> None:
+        for delivery in held:
+            await delivery.responded.wait()
+        for session in sessions:
+            await session.close()
+            del self._sessions[session]
 
     async def close(self) -> None:
+        for closing in self._closing:
+            closing.cancel()
         await asyncio.gather(*(session.close() for session in self._sessions))
         self._sessions.clear()
 
@@ -112,11 +130,11 @@ class Consumer:
         while True:
             try:
                 session = await open_session(self._broker, "image-processor consumer", self._limit)
-                self._sessions.add(session)
+                self._sessions[session] = asyncio.current_task()
                 try:
                     await self._consume(session, priority, capacity, put)
                 except Unavailable:
-                    self._sessions.discard(session)
+                    self._sessions.pop(session, None)
                     await session.close()
                     raise
             except Unavailable as error:

@@ -158,3 +158,11 @@ async def test_a_worker_says_whether_messages_reach_it(world: World) -> None:
         {"status": "ok", "checks": dict.fromkeys(waiting.json()["checks"], "ok")},
     )
     assert "identity_provider" not in consuming.json()["checks"]
+
+
+async def test_a_worker_says_why_it_is_unfit(world):
+    transport = httpx.ASGITransport(create_health_app(world.ports, lambda: "can't write its temporary folder"))
+    async with httpx.AsyncClient(transport=transport, base_url="http://worker") as http:
+        response = await http.get("/health/ready")
+
+    assert (response.status_code, response.json()["checks"]["fitness"]) == (200, "can't write its temporary folder")

@@ -5,7 +5,6 @@ from dataclasses import asdict, fields
 from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from typing import Any
-from uuid import UUID
 
 from sqlalchemy import ColumnElement, Row, Select, case, delete, func, select, text, type_coerce
 
@@ -44,9 +43,6 @@ class SqlReportStore:
     async def live_reports(self, within: timedelta) -> list[Report]:
         live = _select_last_reports().where(_R.seen_at > self._db.after(-within), ~_R.has_stopped)
         return [Report(**{name: row[name] for name in _FIELDS}) for row in (await self._db.execute(live)).mappings()]
-
-    async def has_healthy_peer(self, worker_id: UUID, within: timedelta) -> bool:
-        return any(each.id != worker_id and not each.why_unfit for each in await self.live_reports(within))
 
     async def forget_reports(self) -> None:
         await self._db.execute(delete(WORKER_REPORTS).where(_R.seen_at < self._db.after(-KEEP_REPORTS_FOR)))

@@ -1,0 +1,113 @@
+"""Check that this worker can use the object store and its temporary folder. If not, leave jobs and calls to workers that can."""
+
+import asyncio
+import shutil
+import tempfile
+from contextlib import suppress
+from uuid import UUID
+
+from common.domain.report import REPORT_EVERY
+from common.errors import BlobNotFound, Full, Unavailable
+from common.observability.telemetry import log
+from common.ports import Ports
+from common.ports.blob_store import Bucket
+from common.runtime.coalescer import Coalescer
+from common.runtime.scratch import restore_scratch_folder
+from common.usecases.guard_database import sleep_or_stop
+from worker.jobs.capacity import Capacity
+from worker.jobs.resume_jobs import resume_after_outage
+from worker.upkeep.send_reports import TIMEOUT_SECONDS, Reporter
+
+CHECK_SECONDS = CHECK_EVERY_SECONDS = 5.0
+# Calls may have no worker until one that stands aside sees that its last peer has failed too.
+TICK_SECONDS = 1.0
+# No image has this key. `BlobStore.check` wouldn't do: it uses other connections than transfers, and can't be cancelled.
+PROBE_KEY = str(UUID(int=0))
+# Space for a large photo and its result.
+MIN_FREE_BYTES = 32 << 20
+NO_STORE, NO_FOLDER, NO_WRITES = (
+    "can't reach the object store",
+    "can't write its temporary folder",
+    "can't write to the object store",
+)
+
+
+class FitnessWatcher:
+    """A WorkerHealth. Without a fit peer, the worker goes on: the verdict may be wrong, and not all work needs what it lacks.
+
+    `is_alone`: there are no peers, so any other report is of an earlier run."""
+
+    def __init__(self, ports: Ports, reporter: Reporter, capacity: Capacity, *, is_alone: bool) -> None:
+        self._ports, self._reporter, self._capacity, self._is_alone = ports, reporter, capacity, is_alone
+        self._probes = Coalescer(self._probe, cancel_abandoned=True)
+        self.stands_aside, self.has_decided = False, asyncio.Event()
+
+    async def run(self) -> None:
+        """Checks until it is cancelled. An idle worker checks too, because its peers rely on its reports."""
+        while True:
+            with self._probes.join(PROBE_KEY) as probe:
+                while not probe.done():
+                    await asyncio.wait([probe], timeout=TICK_SECONDS)
+                    await self._decide()
+            if not self._reporter.fault:
+                await resume_after_outage(self._ports)
+            await asyncio.sleep(TICK_SECONDS)
+            if not self.stands_aside:
+                await sleep_or_stop(self._capacity.met_outage, CHECK_EVERY_SECONDS - TICK_SECONDS)
+
+    async def should_release(self, error: Unavailable) -> bool:
+        # The fault may be one object's. Such a call would pass from worker to worker.
+        self._capacity.met_outage.set()
+        if not self._reporter.fault and await self._has_fit_peer():
+            await self._probes.run(PROBE_KEY)
+        await self._decide()
+        return self.stands_aside
+
+    async def _probe(self, key: str) -> None:
+        reporter, before = self._reporter, self._reporter.fault
+        fault, reason = await self._find_fault(key)
+        reporter.fault, reporter.reaches_store, self._capacity.is_unfit = fault, fault != NO_STORE, fault is not None
+        if fault != before:
+            (log.warning if fault else log.info)(f"this worker {fault or 'is fit again'}", reason=reason)
+            # Before it reads its peers' reports, so that two workers don't stand aside for each other.
+            await reporter.send(has_stopped=False)
+
+    async def _find_fault(self, key: str) -> tuple[str | None, str]:
+        """Returns the fault, if any, and its reason for the log."""
+        blobs, fault = self._ports.blobs, NO_STORE
+        try:
+            with suppress(BlobNotFound):
+                await asyncio.wait_for(blobs.head(Bucket.RAW, key, 1), CHECK_SECONDS)
+            fault = NO_FOLDER
+            await asyncio.to_thread(_try_folder)
+            # Only after a failure, because stores charge for writes, and may keep every version.
+            if self._capacity.met_outage.is_set() or self._reporter.fault == NO_WRITES:
+                self._capacity.met_outage.clear()
+                fault, key = NO_WRITES, f"{self._reporter.id}/1"  # like a result's key, so the sweep removes a leftover
+                await asyncio.wait_for(blobs.put(Bucket.PROCESSED, key, b"probe", "text/plain"), CHECK_SECONDS)
+                with suppress(Unavailable):
+                    await blobs.delete(Bucket.PROCESSED, key)
+        except Exception as error:  # noqa: BLE001 - no probe is worth stopping a worker
+            return fault, getattr(error, "reason", repr(error))
+        return None, ""
+
+    async def _decide(self) -> None:
+        self.stands_aside = self._reporter.fault is not None and await self._has_fit_peer()
+        self._capacity.stand_aside(self.stands_aside)
+        self.has_decided.set()
+
+    async def _has_fit_peer(self) -> bool:
+        with suppress(Unavailable, TimeoutError):
+            async with asyncio.timeout(TIMEOUT_SECONDS):
+                live = [] if self._is_alone else await self._ports.reports.live_reports(1.6 * REPORT_EVERY)
+                return any(each.id != self._reporter.id and not each.fault and each.reaches_store is not False for each in live)
+        return False
+
+
+def _try_folder() -> None:
+    restore_scratch_folder()
+    with tempfile.TemporaryFile() as file:
+        file.write(b"probe")
+    usage = shutil.disk_usage(folder := tempfile.gettempdir())
+    if usage.total and usage.free < MIN_FREE_BYTES:  # some file systems report no size at all
+        raise Full("disk of the worker", f"{folder} has {usage.free >> 20} MiB free, and needs {MIN_FREE_BYTES >> 20} MiB")
