@@ -7,7 +7,9 @@ import multiprocessing
 import os
 import signal
 import sys
+import tempfile
 import threading
+from contextlib import suppress
 
 import uvicorn
 from starlette.types import ASGIApp, Receive, Scope, Send
@@ -21,7 +23,7 @@ from common.observability.tracing import exporting
 from common.runtime.connections import is_loopback
 from common.runtime.http_server import allow_open_files, copies_of, listen, server_config, warn_of_platform_port, watching_process
 from common.runtime.plugins import load_plugins, plugin_names
-from common.runtime.scratch import scratch_folder
+from common.runtime.scratch import restore_scratch_folder, scratch_folder
 from common.usecases.guard_database import MAKE_KEY, DatabaseGuard
 from common.wiring import open_ports
 
@@ -77,6 +79,16 @@ async def _verify_database(settings: Settings) -> bool:
 
 
 class _Supervisor(Multiprocess):
+    def keep_subprocess_alive(self) -> None:
+        """Also replaces the processes if a cleaner has removed their files of metrics, which they can't open again."""
+        with suppress(OSError):
+            restore_scratch_folder()
+        if os.environ["PROMETHEUS_MULTIPROC_DIR"] != tempfile.gettempdir() and not self.should_exit.is_set():
+            log.warning("the temporary folder was emptied, so the gateway's processes are replaced one by one")
+            os.environ["PROMETHEUS_MULTIPROC_DIR"] = tempfile.gettempdir()
+            self.restart_all()
+        super().keep_subprocess_alive()
+
     def terminate_all(self) -> None:
         """Also stops listening: clients that connect from now on are refused instead of waiting for nothing."""
         for listener in self.sockets:

@@ -16,6 +16,7 @@ from common.domain.rendition import FailureCode, Rendition
 from common.errors import DISK_FULL, Archived, BlobNotFound, Full, PictureRefused, RenderInterrupted, Unreadable
 from common.ports import Ports
 from common.ports.blob_store import IN_MEMORY_BYTES, Bucket
+from common.runtime.scratch import restore_scratch_folder
 from common.usecases.read_object import read_object
 
 # A worker keeps this many files of marks in its memory, and this many bytes. The latest one stays whatever its size.
@@ -28,9 +29,16 @@ NewPath = Callable[[], Path]
 @contextmanager
 def temporary_paths() -> Iterator[NewPath]:
     """Yields a function that names a new temporary file. The files are removed at the end of the block."""
-    with ExitStack() as closing:
+
+    @cache
+    def folder() -> str:
+        restore_scratch_folder()
         # A cancelled copy may still write for a moment. Such a file goes with the process's other temporary files.
-        folder = cache(lambda: closing.enter_context(tempfile.TemporaryDirectory(prefix="image-", ignore_cleanup_errors=True)))
+        return closing.enter_context(tempfile.TemporaryDirectory(prefix="image-", ignore_cleanup_errors=True))
+
+    with suppress(OSError):  # for a render's unnamed files, which need no folder if they are small
+        restore_scratch_folder()
+    with ExitStack() as closing:
         yield lambda: Path(folder(), uuid4().hex)
 
 

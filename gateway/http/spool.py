@@ -11,6 +11,7 @@ from typing import IO, Self
 
 from common.errors import Unavailable
 from common.ports.blob_store import IN_MEMORY_BYTES
+from common.runtime.scratch import restore_scratch_folder
 
 # How much is collected for one write to the disk.
 BATCH_BYTES = 256 * 1024
@@ -96,6 +97,7 @@ class BudgetedSpool:
 
     async def _flush(self) -> None:
         try:
+            restore_scratch_folder()
             # Created on the event loop: a thread could do that after the request was cancelled, and leave the file behind.
             file = self._file = self._file or tempfile.NamedTemporaryFile(prefix="upload-")  # noqa: SIM115 - `clear` closes it
             chunks, digest = self._chunks, self._hash

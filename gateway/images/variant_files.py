@@ -23,6 +23,7 @@ from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.blob_store import CHUNK_BYTES
 from common.ports.work_limits import WorkLimits
+from common.runtime.scratch import restore_scratch_folder
 from gateway.images.fetch_content import PART_BYTES, Content, damaged_variant, opened
 
 # For one process. One account may use half of it.
@@ -73,6 +74,7 @@ class VariantFiles:
     def _add(self, account: str, content: Content) -> _File | None:
         name, size_bytes, free_bytes = (content.key, content.sha256), content.size_bytes, 0
         with suppress(OSError):
+            restore_scratch_folder()
             free_bytes = shutil.disk_usage(tempfile.gettempdir()).free
         # Uploads need that disk too.
         max_bytes = min(MAX_BYTES, free_bytes // 2)

@@ -1,6 +1,7 @@
 """A gateway of two processes: one port, one set of numbers, and uploads that survive a stop."""
 
 import os
+import shutil
 import signal
 import socket
 import ssl
@@ -115,6 +116,17 @@ def test_every_process_reports_for_all(two: Two) -> None:
 
     # whichever of them is asked
     assert {two.refused() - before for _ in range(20)} == {asked}
+
+
+def test_metrics_return_after_a_cleaner(two: Two) -> None:
+    starts, old = two.starts(), two.children()
+
+    for folder in list(two.folder.glob("image-processor-*")):
+        shutil.rmtree(folder)
+
+    two.wait_for_starts(starts + 2)
+    wait_until(lambda: not old & two.children(), "the old processes to end")
+    assert two.ask_until_all_have_responded() == two.refused()
 
 
 def test_a_killed_process_is_replaced_and_no_number_goes_back(two: Two) -> None:

@@ -10,11 +10,14 @@ from typing import TextIO
 
 import pytest
 
-from cli.running import scratch_folder
+from common.runtime.scratch import restore_scratch_folder, scratch_folder
+from common.usecases.fetch_file import temporary_paths
+from gateway.http.spool import BudgetedSpool, MemoryBudget
+from worker.pool.unnamed_files import unnamed_file
 
 DIES_INSIDE = """
 import os, signal, tempfile
-from cli.running import scratch_folder
+from common.runtime.scratch import scratch_folder
 
 with scratch_folder():
     tempfile.mkstemp()
@@ -64,3 +67,39 @@ def test_a_folder_that_another_start_took_for_a_dead_ones_is_made_again(monkeypa
     with scratch_folder() as folder:
         assert folder not in removed
         assert (folder / "lock").exists()
+
+
+async def test_an_upload_is_spooled_after_a_cleaner(temporary_folder):
+    with scratch_folder(), BudgetedSpool(MemoryBudget(0)) as spool:
+        shutil.rmtree(temporary_folder)
+        spool.write(b"picture")
+        await spool.finish()
+        assert spool.content.read_bytes() == b"picture"
+    assert list(temporary_folder.iterdir()) == []
+
+
+def test_a_job_has_its_files_after_a_cleaner(temporary_folder):
+    with scratch_folder() as folder:
+        shutil.rmtree(folder)
+        with temporary_paths() as new_path, unnamed_file(1 << 30):
+            shutil.rmtree(tempfile.gettempdir())
+            assert new_path().is_relative_to(temporary_folder)
+
+
+def test_only_a_lost_folder_is_replaced_and_its_name_is_not_trusted(temporary_folder):
+    restore_scratch_folder()
+    assert list(temporary_folder.iterdir()) == []
+    with scratch_folder() as folder:
+        restore_scratch_folder()
+        assert list(temporary_folder.iterdir()) == [folder]
+        shutil.rmtree(folder)
+        folder.mkdir()
+        (folder / "lock").touch()
+
+        restore_scratch_folder()
+
+        new = Path(tempfile.gettempdir())
+        assert new != folder
+        assert new.stat().st_mode & 0o777 == 0o700
+        with (new / "lock").open() as lock, pytest.raises(BlockingIOError):
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)

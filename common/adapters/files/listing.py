@@ -6,6 +6,8 @@ import tempfile
 from collections.abc import Generator, Iterator
 from itertools import islice
 
+from common.runtime.scratch import restore_scratch_folder
+
 # Sorting holds the interpreter's lock, so a million names at once would stall every request.
 SORTED_AT_ONCE = 10_000
 READ_BYTES = 4096
@@ -20,6 +22,7 @@ def sorted_files(folder: str) -> Generator[str, None, None]:
     if len(run) < SORTED_AT_ONCE:
         yield from map(os.fsdecode, run)
         return
+    restore_scratch_folder()
     with tempfile.TemporaryFile() as file:
         runs = []
         while run:
