@@ -14,6 +14,7 @@ K = TypeVar("K")
 T = TypeVar("T")
 
 HEAD_START_SECONDS = 0.25
+MAX_DEMOTED = 16
 
 
 class Address(NamedTuple):
@@ -35,12 +36,27 @@ class Address(NamedTuple):
         return opened
 
 
+class AddressOrder:
+    """Sorts the IP address that worked last to the front, and those that timed out to the end."""
+
+    def __init__(self) -> None:
+        self.first, self._demoted = "", list[str]()
+
+    def rank(self, ip: str) -> tuple[bool, list[bool]]:
+        return ip != self.first, [ip == each for each in self._demoted]
+
+    def demote(self, ip: str) -> None:
+        self._demoted = list(dict.fromkeys([ip, *self._demoted]))[:MAX_DEMOTED]
+        if self.first == ip:
+            self.first = ""
+
+
 class Addresses:
     """The hosts and ports of one service. Keep the instance, because it begins with the address that worked last."""
 
     def __init__(self, hosts: Sequence[tuple[str, int]], head_start_seconds: float = HEAD_START_SECONDS) -> None:
         self._hosts, self._seconds = hosts, head_start_seconds
-        self._last = Address("", 0, "")
+        self._last, self.order = Address("", 0, ""), AddressOrder()
 
     async def connect(self, attempt: Callable[[Address], Coroutine[Any, Any, T]], discard: Callable[[T], object]) -> T:
         """Looks the names up, and returns the first connection that `attempt` makes. See `race`."""
@@ -49,11 +65,12 @@ class Addresses:
             return address, await attempt(address)
 
         async def try_host(host: tuple[str, int]) -> tuple[Address, T]:
-            addresses = sorted([Address(*host, ip) for ip in await look_up(*host)], key=lambda each: each != self._last)
+            addresses = [Address(*host, ip) for ip in sorted(await look_up(*host), key=self.order.rank)]
             return await race(addresses, try_address, lambda late: discard(late[1]), self._seconds)
 
         hosts = sorted(self._hosts, key=lambda each: each != self._last[:2])
         self._last, connection = await race(hosts, try_host, lambda late: discard(late[1]), self._seconds)
+        self.order.first = self._last.ip
         return connection
 
 

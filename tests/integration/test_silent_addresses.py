@@ -2,6 +2,7 @@
 
 import asyncio
 import socket
+from contextlib import suppress
 from unittest.mock import AsyncMock
 from urllib.parse import urlsplit
 
@@ -144,6 +145,23 @@ async def test_transfers_begin_with_the_address_that_worked(monkeypatch):
         for first in (OTHER, "127.0.0.1"):
             await store.delete(Bucket.RAW, "any")
             assert start.call_args.kwargs["addr_infos"][0][4][0] == first
+
+
+@pytest.mark.parametrize("scheme", ["http", "https"])
+@pytest.mark.parametrize("call", [MinioBlobStore.check, lambda store: store.delete(Bucket.RAW, "any")], ids=["sdk", "transfer"])
+async def test_a_store_address_that_accepts_but_never_responds_goes_last(scheme, call):
+    async def serve(reader, writer):
+        reached.append(await reader.read(4096))
+        writer.write(b"HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n")
+        await writer.drain()
+
+    reached = []
+    async with Server(serve) as server, store_at(f"{scheme}://{NAME}:{port_of(server)}", seconds=1) as store:
+        with socket.create_server((OTHER, port_of(server))):
+            for _ in range(4):
+                with suppress(Unavailable):  # the working address has no TLS
+                    await call(store)
+    assert reached
 
 
 async def test_the_issuers_keys_are_fetched():

@@ -10,6 +10,7 @@ import socket
 import sys
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
 from contextlib import aclosing, suppress
+from contextvars import ContextVar
 from functools import cached_property, partial
 from http import HTTPStatus
 from ssl import SSLContext
@@ -22,6 +23,7 @@ from aiohttp.http import StreamWriter
 from minio.credentials.credentials import Credentials
 from yarl import URL
 
+from common.adapters.addresses import AddressOrder
 from common.adapters.http_retries import HttpRetries
 from common.adapters.minio import retries
 from common.adapters.minio.response import S3Response
@@ -37,6 +39,8 @@ _SUCCESSES = (HTTPStatus.OK, HTTPStatus.NO_CONTENT, HTTPStatus.PARTIAL_CONTENT)
 # Where Linux's `struct tcp_info` has `tcpi_bytes_acked`.
 _BYTES_ACKED = slice(120, 128)
 COPY_SOURCE = "X-Amz-Copy-Source"
+# The IP address of this task's request. aiohttp doesn't name it after a timeout.
+_peer = ContextVar("peer", default="")
 
 
 class ObjectBody(NamedTuple):
@@ -69,7 +73,7 @@ class S3Client:
         self._credentials = credentials
         self._timeout_seconds = timeout_seconds
         self._tls = tls
-        self._proxy = proxy
+        self._proxy, self._order = proxy, AddressOrder()
         self._session: ClientSession | None = None
         self._is_closed = False
 
@@ -123,8 +127,13 @@ class S3Client:
         # Without `encoded`, yarl would change the path that was signed.
         target = URL(url.geturl(), encoded=True)
         payload = _WatchedPayload(body, self.uplink) if body else None
-        async with silence_timeout(seconds, payload.progress) if payload else asyncio.timeout(seconds):
-            sent = await self._open_session().request(method, target, headers=signed, data=payload, allow_redirects=False)
+        try:
+            async with silence_timeout(seconds, payload.progress) if payload else asyncio.timeout(seconds):
+                sent = await self._open_session().request(method, target, headers=signed, data=payload, allow_redirects=False)
+        except TimeoutError:
+            self._order.demote(_peer.get())
+            raise
+        self._order.first = _peer.get()
         # Here only the body says whether to try again. S3 may respond with 200 before it has copied, and then fail.
         if sent.status == HTTPStatus.BAD_REQUEST or (COPY_SOURCE in headers and sent.status in _SUCCESSES):
             document = await self.document(S3Response(sent, self._timeout_seconds))
@@ -141,7 +150,7 @@ class S3Client:
         if self._session is None:
             self._session = ClientSession(
                 # Without a cache of addresses, a store that has moved is found at once.
-                connector=_LastAddressFirst(limit=0, ssl=self._tls or True, use_dns_cache=False),
+                connector=_OrderedConnector(self._order, limit=0, ssl=self._tls or True, use_dns_cache=False),
                 timeout=ClientTimeout(total=None),
                 headers={"Accept-Encoding": "identity"},
                 auto_decompress=False,
@@ -152,16 +161,23 @@ class S3Client:
         return self._session
 
 
-class _LastAddressFirst(TCPConnector):
-    """aiohttp overlaps its attempts at a name's addresses, but has no public way to begin with the one that worked last."""
+class _OrderedConnector(TCPConnector):
+    """aiohttp overlaps its attempts at a name's addresses, but has no public way to choose their order."""
 
-    _last: object = None
+    def __init__(self, order: AddressOrder, **options: Any) -> None:
+        super().__init__(**options)
+        self._order = order
+
+    async def connect(self, *arguments: Any, **named: Any) -> Any:
+        connection = await super().connect(*arguments, **named)
+        if connection.transport and (address := connection.transport.get_extra_info("peername")):
+            _peer.set(address[0])
+        return connection
 
     async def _wrap_create_connection(self, *arguments: Any, addr_infos: list[Any], **named: Any) -> Any:
-        addr_infos.sort(key=lambda each: each[4] != self._last)  # in place, because aiohttp drops the first after a failure
-        transport, protocol = await super()._wrap_create_connection(*arguments, addr_infos=addr_infos, **named)
-        self._last = transport.get_extra_info("peername")
-        return transport, protocol
+        addr_infos.sort(key=lambda each: self._order.rank(each[4][0]))  # in place, because aiohttp drops the first after a failure
+        _peer.set(addr_infos[0][4][0])  # the likely one, if the TLS handshake times out
+        return await super()._wrap_create_connection(*arguments, addr_infos=addr_infos, **named)
 
 
 class _WatchedPayload(Payload):

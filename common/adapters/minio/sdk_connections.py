@@ -22,13 +22,26 @@ class SdkConnections(PoolManager):
     def _new_pool(self, scheme: str, host: str, port: int, request_context: dict[str, Any] | None = None) -> HTTPConnectionPool:
         pool = super()._new_pool(scheme, host, port, request_context)
         addresses = self._addresses.setdefault((host, port), Addresses([(pool.host, port)]))
-        pool.ConnectionCls = type("Connection", (pool.ConnectionCls,), {"_new_conn": partialmethod(_open_socket, addresses)})
+
+        def watch(connection: Any, method: Any) -> Any:
+            try:
+                return method(connection)
+            except TimeoutError:
+                addresses.order.demote(connection.ip)
+                self.clear()  # the idle connections probably lead there too
+                raise
+
+        watched = {name: partialmethod(watch, getattr(pool.ConnectionCls, name)) for name in ("connect", "getresponse")}
+        pool.ConnectionCls = type(
+            "Connection", (pool.ConnectionCls,), dict(watched, _new_conn=partialmethod(_open_socket, addresses))
+        )
         return pool
 
 
 def _open_socket(connection: Any, addresses: Addresses) -> socket.socket:
     try:
         opened = asyncio.run(asyncio.wait_for(addresses.connect(Address.open_socket, socket.socket.close), connection.timeout))
+        connection.ip = addresses.order.first
     except TimeoutError as error:
         raise ConnectTimeoutError(f"connecting to {connection.host} timed out after {connection.timeout} s") from error
     except (OSError, UnicodeError) as error:
