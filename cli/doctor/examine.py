@@ -182,11 +182,13 @@ async def _database(ports: Ports) -> Finding:
         if allowed - used < max(FEW_CONNECTIONS, allowed / 10):
             detail = f"responds, but {used} of its {allowed} connections are in use"
             return Finding(level=Grade.WARNING, detail=detail, advice=CONNECTIONS_ADVICE)
-    if (old := await ports.images.oldest_snapshot()) and old.age_transactions >= OLD_SNAPSHOT_TRANSACTIONS:
+    if (old := await ports.images.oldest_snapshot()) and (old.delays_events or old.age_transactions >= OLD_SNAPSHOT_TRANSACTIONS):
+        harm = f"kept a snapshot open for {old.age_transactions:,} transactions, which slows uploads and workers"
+        if old.delays_events:
+            harm = "an open transaction, which has held events back for over a minute"
         return Finding(
             level=Grade.WARNING,
-            detail=f"responds, but session {old.pid} ({old.application or 'unnamed'}, role {old.role}) has kept a snapshot open "
-            f"for {old.age_transactions:,} transactions, which slows uploads and workers",
+            detail=f"responds, but session {old.pid} ({old.application or 'unnamed'}, role {old.role}) has {harm}",
             advice="Let a backup finish. For a replica, end its long query. "
             f"Otherwise, end the session as PostgreSQL's administrator: SELECT pg_terminate_backend({old.pid})",
         )

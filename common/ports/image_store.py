@@ -38,6 +38,7 @@ class OpenSnapshot:
     role: str
     application: str
     age_transactions: int
+    delays_events: bool  # an event has waited a minute for its transaction to end
 
 
 class ImageStore(Protocol):
@@ -113,4 +114,4 @@ class ImageStore(Protocol):
     async def check(self) -> None: ...
 
     async def oldest_snapshot(self) -> OpenSnapshot | None:
-        """Returns the session that holds the oldest row versions. None if there is no such session, or no server."""
+        """Returns the session that delays events, or else holds the oldest row versions. None if there is none, or no server."""

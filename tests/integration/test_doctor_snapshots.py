@@ -14,7 +14,7 @@ from tests.support.polling import eventually
 @pytest.fixture
 async def restricted(database):
     role, parts = f"test_{uuid4().hex}", urlsplit(database)
-    await execute(database, f"CREATE ROLE {role} LOGIN PASSWORD 'secret'; GRANT SELECT ON alembic_version TO {role}")
+    await execute(database, f"CREATE ROLE {role} LOGIN PASSWORD 'secret'; GRANT SELECT ON alembic_version, events TO {role}")
     async with opened(parts._replace(netloc=f"{role}:secret@{parts.netloc.rpartition('@')[2]}").geturl()) as store:
         yield SimpleNamespace(**store.ports, queue=SimpleNamespace(advice=""))
     await execute(database, f"DROP OWNED BY {role}; DROP ROLE {role}")
@@ -40,3 +40,21 @@ async def test_a_restricted_role_names_another_roles_old_snapshot(database, rest
 
         await session.execute("ROLLBACK")
         assert not await naming_it()
+
+
+async def test_a_write_that_has_held_events_back_for_a_minute_is_named(database, restricted):
+    async def naming_it():
+        found = await examine(restricted, 30, without={*ADVICE, "queue"} - {"database"})
+        return [each for each in found if f"session {writer.get_server_pid()} (" in each.detail]
+
+    async with transaction(database) as backup, transaction(database) as writer, opened(database) as store:
+        await backup.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+        await execute(database, "SELECT txid_current()")
+        await writer.execute("SELECT txid_current()")
+        await store.add_invalidation("alice", None, ["key"])
+        assert not await naming_it()
+
+        await execute(database, "UPDATE events SET created_at = now() - interval '61 s'")
+
+        [found] = await eventually(naming_it, "the warning")
+        assert (found.level, "held events back" in found.detail) == (Grade.WARNING, True)

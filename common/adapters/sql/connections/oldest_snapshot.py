@@ -1,4 +1,4 @@
-"""Finds the session that keeps PostgreSQL from removing old row versions, which every claim then has to skip."""
+"""Finds the session that holds events back, or keeps PostgreSQL from removing old row versions, which claims have to skip."""
 
 from sqlalchemy import text
 
@@ -10,11 +10,15 @@ from common.ports.image_store import OpenSnapshot
 # A snapshot counts in this database, or in none, as a replica's does. A vacuum's doesn't count.
 # An open write counts in any database. It makes all later snapshots look as old as itself, so it goes first.
 _OLDEST = text("""
-    SELECT pid, usename AS role, coalesce(application_name, '') AS application, age(held) AS age_transactions
+    SELECT pid, usename AS role, coalesce(application_name, '') AS application, age(held) AS age_transactions,
+        is_write AND held = pg_snapshot_xmin(pg_current_snapshot())::xid AND (
+            SELECT created_at < now() - interval '1 minute' FROM events
+            WHERE position >= pg_snapshot_xmin(pg_current_snapshot())::text::bigint ORDER BY position LIMIT 1
+        ) IS TRUE AS delays_events
     FROM pg_stat_activity, LATERAL (VALUES (backend_xid, true), (backend_xmin, false)) AS holds (held, is_write)
     WHERE held IS NOT NULL AND (is_write OR datname IS NULL OR datname = current_database())
         AND usename IS NOT NULL AND pid <> pg_backend_pid() AND pid NOT IN (SELECT pid FROM pg_stat_progress_vacuum)
-    ORDER BY age_transactions DESC, is_write DESC LIMIT 1
+    ORDER BY delays_events DESC, age_transactions DESC, is_write DESC LIMIT 1
 """)
 
 
