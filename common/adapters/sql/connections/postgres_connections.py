@@ -28,6 +28,26 @@ _KEEPALIVES = """
     WHERE name IN ('tcp_keepalives_idle', 'tcp_keepalives_interval', 'tcp_user_timeout')
         AND pg_backend_pid() = {pid:d} AND 'tcp_keepalives_idle' IN (SELECT name FROM unset)"""
 PROBE_SECONDS = 5
+# These end with the transaction, and stricter ones stay. Statements end first, or a frozen program's waiting transactions would
+# each inherit its lock. A session isn't idle between preparing a statement and executing it: that needs PostgreSQL 17's timeout.
+_TIMEOUTS = """
+    SELECT set_config(name, value, true) FROM (VALUES ('statement_timeout', '{0:.0f}ms'),
+        ('idle_in_transaction_session_timeout', '{1:.0f}ms'), ('transaction_timeout', '{1:.0f}ms')) AS timeouts (name, value)
+    WHERE current_setting(name, true)::interval NOT BETWEEN '1ms' AND value::interval"""
+
+
+class _LimitedConnection(asyncpg.Connection):
+    """Sends timeouts in the same message as BEGIN, so that the server frees the locks of a frozen program.
+
+    Only the pool's calls set `time_limit_seconds`. A running program gives such a call up before the server does."""
+
+    time_limit_seconds = 0.0
+
+    async def execute(self, query: str, *arguments: Any, **named: Any) -> str:
+        if self.time_limit_seconds and query.startswith("BEGIN"):
+            milliseconds = min(1000 * self.time_limit_seconds, 2**30)  # the settings have 31 bits
+            query += ";" + _TIMEOUTS.format(1.25 * milliseconds, 1.75 * milliseconds)
+        return await super().execute(query, *arguments, **named)
 
 
 class _PoolerFound(Exception):
@@ -71,7 +91,7 @@ class Connector:
     async def _open(self, **arguments: Any) -> Any:
         url = self._url
         try:
-            connection = await self._hosts.connect(url.connect_seconds, **arguments)
+            connection = await self._hosts.connect(url.connect_seconds, connection_class=_LimitedConnection, **arguments)
         except TimeoutError as error:
             raise Unavailable("database", f"no connection in {url.connect_seconds} s") from error
         except asyncpg.PostgresError as error:

@@ -88,6 +88,7 @@ class _Loan:
 
     async def __aenter__(self) -> Session:
         self._session = await self._tested()
+        self._session.driver.time_limit_seconds = self._seconds
         self._watch = _Watch(self._pool, self._session, self._attempt, self._seconds)
         self._watch.__enter__()
         return self._session
