@@ -15,7 +15,7 @@ pytestmark = pytest.mark.slow
 @pytest.fixture
 def primary():
     with replicated_database() as (server, _):
-        server.ask("CREATE ROLE app LOGIN; GRANT SELECT, INSERT, DELETE ON alembic_version, chores TO app")
+        server.ask("CREATE ROLE app LOGIN; GRANT SELECT, INSERT, DELETE ON alembic_version, chores, events TO app")
         yield server
 
 
