@@ -11,6 +11,7 @@ import asyncpg
 import pytest
 from sqlalchemy import event, exc
 
+from common.adapters.sql.images.owner_limits import ROWS_PER_COMMIT
 from common.domain.image import IdempotencyKey
 from common.errors import IdempotencyMismatch, QuotaExceeded, Unavailable
 from tests.support.builders import image
@@ -236,7 +237,8 @@ async def test_a_crowd_of_uploads_does_not_go_before_another_owner(url: str) -> 
         await store.check()
         await asyncio.gather(*(add(store, owner) for owner in ["alice"] * 20 + ["bob"]))
 
-    assert added.index("bob") <= 2
+    # On SQLite, he shares the commit of her first uploads.
+    assert added.index("bob") <= (ROWS_PER_COMMIT if url.startswith("sqlite") else 2)
 
 
 @pytest.mark.parametrize("is_unavailable", [False, True])
@@ -254,7 +256,7 @@ async def test_uploads_wait_for_each_other_unless_the_database_is_unavailable(
 
     async with opened(sqlite_url, 1, 0.05) as store:
         monkeypatch.setattr(store.database, "rows", slow)
-        ends = await asyncio.gather(*(store.add(image(), HOUR) for _ in range(10)), return_exceptions=True)
+        ends = await asyncio.gather(*(store.add(image(), HOUR) for _ in range(10 * ROWS_PER_COMMIT)), return_exceptions=True)
 
     assert {isinstance(end, Unavailable) for end in ends} == {is_unavailable}
-    assert (tried < 10) is is_unavailable
+    assert (tried < len(ends)) is is_unavailable
