@@ -31,6 +31,8 @@ INTERVALS = {
     "worker.upkeep.do_chores.EXPIRE_EVERY": timedelta(0),
 }
 PACKAGES = ("cli.", "common.", "gateway.", "worker.")
+# It sleeps only while jobs wait, so an idle program would never use up its skips.
+ON_DEMAND = "worker.jobs.dispatch_due"
 
 
 class _Loops:
@@ -48,7 +50,8 @@ class _Loops:
             setattr(import_module(module), name, value)
 
     def sleep(self, seconds, result=None):
-        if seconds < MIN_PAUSE_SECONDS or not sys._getframe(1).f_globals["__name__"].startswith(PACKAGES):
+        caller = sys._getframe(1).f_globals["__name__"]
+        if seconds < MIN_PAUSE_SECONDS or caller == ON_DEMAND or not caller.startswith(PACKAGES):
             return self._sleep(seconds, result)
         return self._pause(asyncio.Event(), seconds)
 
