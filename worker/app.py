@@ -42,7 +42,7 @@ from worker.upkeep.find_stranded_jobs import find_stranded_jobs
 from worker.upkeep.measure_backlog import measure
 from worker.upkeep.send_reports import Reporter
 from worker.upkeep.watch_due_work import DueWatcher
-from worker.upkeep.watch_fitness import FitnessWatcher
+from worker.watch_fitness import FitnessWatcher
 from worker.webhooks.deliver_webhooks import Deliveries, DeliveryPolicy
 
 # The longest pause between two checks of whether the periodic upkeep is due.

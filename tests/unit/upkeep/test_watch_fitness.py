@@ -141,7 +141,7 @@ async def test_without_a_fit_peer_jobs_that_succeed_run_at_full_speed(tmp_path, 
 
 @in_virtual_time
 async def test_refused_writes_slow_a_lone_worker_and_jobs_resume_only_after_them(tmp_path, monkeypatch):
-    monkeypatch.setattr("worker.upkeep.watch_fitness.resume_after_outage", resume := AsyncMock())
+    monkeypatch.setattr("worker.watch_fitness.resume_after_outage", resume := AsyncMock())
     world = World(tmp_path)
     for _ in range(100):
         await world.submit()
