@@ -60,14 +60,18 @@ class _Loops:
         await self._sleep(0)
         while not (self._skips.setdefault(task, 0) or stop.is_set()) and time.monotonic() < end:
             await self._sleep(STEP_SECONDS)
-        self._skips[task] = max(0, self._skips[task] - 1)
+        if self._skips[task]:
+            self._skips[task] -= 1
+            self._skipped_at = time.monotonic()
 
     def skip(self, pauses):
+        self._skipped_at = time.monotonic()
         self._skips.update(dict.fromkeys(self._skips, pauses))
         return len(self._skips)
 
     def hurrying(self):
-        return sum(1 for task, skips in self._skips.items() if skips and not task.done())
+        """A task that has paused only once, as before a reconnection, never uses up its skips."""
+        return time.monotonic() < self._skipped_at + 15 and any(skips and not task.done() for task, skips in self._skips.items())
 
 
 def _run_hurried(arguments, environment, log):
