@@ -19,6 +19,7 @@ from cli.copying import command as copying
 from cli.failed import command
 from cli.help import Commands
 from cli.installation import DATA, configure_logging, quiet_settings, settings_for
+from cli.jobs import command as jobs
 from cli.keys import command as keys
 from cli.messages import FORESEEN, last_words
 from cli.renditions import command as renditions
@@ -34,6 +35,7 @@ app = Commands(
 app.add_typer(client_commands.app)
 app.add_typer(copying.app)
 app.add_typer(command.app, name="failed")
+app.add_typer(jobs.app, name="jobs")
 app.add_typer(keys.app, name="keys")
 app.add_typer(accounts.app, name="accounts")
 app.add_typer(face_models.app, name="models")

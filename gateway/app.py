@@ -29,6 +29,7 @@ from gateway.images.routes.image import images_router
 from gateway.images.routes.listing import listing_router
 from gateway.images.routes.renditions import renditions_router
 from gateway.images.routes.retries import retries_router
+from gateway.jobs.routes import jobs_router
 from gateway.links.routes import links_router, show_picture, shown_router
 from gateway.middleware import RequestRecord, middleware
 from gateway.overview.routes import overview_router
@@ -71,6 +72,7 @@ ROUTERS = (
     retries_router,
     accounts_router,
     overview_router,
+    jobs_router,
     sources_router,
     purges_router,
     cloudinary_router,

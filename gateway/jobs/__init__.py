@@ -1,0 +1,1 @@
+"""The jobs of all accounts, for admins."""
