@@ -8,7 +8,7 @@ from uuid import UUID
 from pydantic import BaseModel, ConfigDict, Field, computed_field
 
 from common.domain.image import Image, Priority, Retention
-from common.domain.rendition import FailureCode, ImageStatus, Rendition
+from common.domain.rendition import Delay, FailureCode, ImageStatus, Rendition
 
 IMAGES = "/api/v1/images"
 WEBHOOKS = "/api/v1/webhooks"
@@ -95,6 +95,7 @@ class ImageState(BaseModel):
     status: ImageStatus
     attempts: int
     error: ImageFailure | None = Field(validation_alias="failure")
+    delay: Delay | None = Field(description="set while one of its jobs pauses before a retry")
     updated_at: datetime
 
 

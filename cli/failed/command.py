@@ -87,7 +87,7 @@ def show(
 ) -> None:
     """Show all that the database knows about an image.
 
-    It works for any status, and prints JSON with the errors and attempts."""
+    It works for any status, and prints JSON with the errors and attempts. `delay.until` is the next attempt's time."""
     from cli.failed.retry_failed import find_jobs
 
     jobs = run_with_ports(quiet_settings(data), lambda ports: find_jobs(ports, image_id), only_reads=True)
@@ -155,7 +155,7 @@ def to_json(job: Job, *further: Job, indent: int | None = None) -> str:
     shown = _flat(job)
     if further:
         image = asdict(image_of([job, *further]), dict_factory=_stored_fields)
-        shown |= {name: image[name] for name in ("status", "failure", "completed_at", "updated_at", "version")}
+        shown |= {name: image[name] for name in ("status", "failure", "delay", "completed_at", "updated_at", "version")}
         shown["rows"] = [_flat(each) for each in (job, *further)]
     return json.dumps(shown, default=lambda value: value.isoformat() if isinstance(value, datetime) else str(value), indent=indent)
 

@@ -14,6 +14,7 @@ from image_processor_client.login import ApiKey, ClientCredentials, Password
 from image_processor_client.resources import (
     Account,
     Archive,
+    Delay,
     Delivery,
     DirectUpload,
     Event,
@@ -42,6 +43,7 @@ __all__ = [
     "AsyncClient",
     "Client",
     "ClientCredentials",
+    "Delay",
     "Delivery",
     "DirectUpload",
     "Event",

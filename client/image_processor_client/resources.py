@@ -14,6 +14,13 @@ class Failure(TypedDict):
     detail: str
 
 
+class Delay(TypedDict):
+    """Why an image pauses before a retry, and until when. Older services don't send it."""
+
+    reason: str
+    until: str
+
+
 class Result(TypedDict):
     """`url` shows the picture to everybody, for ever. Sizes are in pixels and bytes."""
 
@@ -67,6 +74,7 @@ class Image(TypedDict):
     processing: str
     attempts: int
     error: Failure | None
+    delay: NotRequired[Delay | None]
     tags: list[str]
     metadata: dict[str, Any]
     key: str | None

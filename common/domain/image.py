@@ -8,7 +8,7 @@ from typing import Any, NamedTuple, Self
 from uuid import UUID
 
 from common.domain.ids import uuid7
-from common.domain.rendition import AskedBy, Failure, ImageStatus, Rendition, Result
+from common.domain.rendition import AskedBy, Delay, Failure, ImageStatus, Rendition, Result
 from common.domain.rendition import Priority as Priority
 
 # The name of a rendition that was asked for without one.
@@ -153,6 +153,7 @@ class Image(Upload):
     deleted: bool
     is_abridged: bool = False
     kept_placeholder: tuple[str, str] | None = None
+    delay: Delay | None = field(default=None, compare=False)
 
     @classmethod
     def new(cls, upload: Upload, expected_bytes: Mapping[str, int], priority: Priority, now: datetime) -> Self:
@@ -187,6 +188,7 @@ class Image(Upload):
         status = ImageStatus.of_all(each.status for each in asked)
         failures = (each.failure for each in asked if each.failure)
         completions = (each.completed_at for each in asked if each.completed_at)
+        delays = (each.delay for each in renditions if each.delay and not (each.remake or each).status.is_final)
         return cls(
             **{name: getattr(upload, name) for name in UPLOAD_FIELDS},
             priority=priority,
@@ -199,6 +201,7 @@ class Image(Upload):
             version=sum(each.version for each in renditions),
             deleted=deleted,
             kept_placeholder=kept_placeholder,
+            delay=min(delays, key=lambda delay: delay.until, default=None),
         )
 
     @property

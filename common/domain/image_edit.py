@@ -79,7 +79,7 @@ class ImageEdit:
 
     def queue(self, job: Job, **changes: Any) -> None:
         """The new fence stops a worker that has the job. It also tells a deletion that the job may have several objects."""
-        fresh = {"attempts": 0, "outages": 0, "crashes": 0, "remake_failure": None}
+        fresh = {"attempts": 0, "outages": 0, "crashes": 0, "remake_failure": None, "delay": None}
         self.queued = self.change(job, fence=max(job.fence, REMADE_ABOVE_FENCE) + 1, **fresh, **changes)
 
     def drop(self, job: Job, *, may_free: bool = True) -> None:

@@ -37,10 +37,15 @@ _RENDITION_FIELDS = tuple(each.name for each in fields(Rendition))
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AttemptError:
-    """Why an attempt failed, for operators, and when it ended (UTC)."""
+    """Why an attempt failed, and when it ended (UTC). The image's owner can read it, so it names no host, path or secret."""
 
     detail: str
     at: datetime
+
+    @property
+    def reason(self) -> str:
+        """The text without the note that workers leave for each other (see PassedOn)."""
+        return self.detail.partition(" Tried by: ")[0]
 
 
 class JobState(Enum):

@@ -89,6 +89,14 @@ class Failure:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Delay:
+    """Why a job pauses before a retry, in words for its owner, and when the pause ends (UTC)."""
+
+    reason: str
+    until: datetime
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Rendered:
     """A processed picture: its size in bytes, its SHA-256 in hex, and its width and height in pixels.
 
@@ -135,7 +143,7 @@ class Rendition:
     `is_legacy`: a release added it whose `format:auto` neither translated qualities nor avoided rare formats.
     `by_source`: an earlier release stored it for a source (see gateway/images/legacy_variants.py).
     `remake`: one that hasn't ended. `remake_failure`: why the last one has failed. `remade_at`: when one made the result.
-    `version` grows with each change that readers can see. Times are UTC."""
+    `version` grows with each change that readers can see, except the end of a `delay`. Times are UTC."""
 
     id: UUID
     image_id: UUID
@@ -156,6 +164,7 @@ class Rendition:
     remake: Remake | None = None
     remake_failure: Failure | None = None
     remade_at: datetime | None = None
+    delay: Delay | None = field(default=None, compare=False)
 
     @property
     def made_at(self) -> datetime | None:

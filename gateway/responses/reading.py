@@ -77,7 +77,10 @@ def entity_tag(image: Image, *, has_link: bool) -> str:
 
     The entity tag is weak: for the same version, the meaning is the same, but not every byte. With a presigned link in the resource
     (`has_link`), the tag changes every few minutes, so that no client keeps a link that has expired."""
-    return f'W/"{image.version}-{int(time.time()) // LINK_WINDOW_SECONDS}"' if has_link else f'W/"{image.version}"'
+    suffix = str(int(time.time()) // LINK_WINDOW_SECONDS) if has_link else ""
+    if image.delay:  # it ends without a new version
+        suffix += f"{image.delay.until:%H%M%S%f}"
+    return f'W/"{image.version}-{suffix}"' if suffix else f'W/"{image.version}"'
 
 
 def versions_matched(request: Request) -> frozenset[int] | None:

@@ -64,7 +64,7 @@ async def test_the_status_is_part_of_the_resource(world: World) -> None:
 
     for path in RESOURCES[1:]:
         status = await world.get(path, image_id)
-        assert status.json() == {key: image[key] for key in ("id", "status", "attempts", "error", "updated_at")}
+        assert status.json() == {key: image[key] for key in ("id", "status", "attempts", "error", "delay", "updated_at")}
 
 
 @pytest.mark.parametrize("path", RESOURCES)

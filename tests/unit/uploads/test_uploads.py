@@ -76,6 +76,7 @@ async def test_an_accepted_upload(world: World) -> None:
         "trashed_at": None,
         "trashed_key": None,
         "purge_at": None,
+        "delay": None,
         "focus": None,
         "is_copy": False,
         "rendition": "default",

@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Mapping
-from dataclasses import fields
+from dataclasses import fields, replace
 from decimal import Decimal
 from typing import Any
 
@@ -10,9 +10,9 @@ from common.adapters.sql.columns import Row
 from common.adapters.sql.images.tables import IMAGES
 from common.domain import sentinels
 from common.domain.image import NO_PROCESSING, UPLOAD_FIELDS, OriginCopy, Priority, Upload
-from common.domain.job import AttemptError, Job
+from common.domain.job import AttemptError, Job, JobState
 from common.domain.labels import compact
-from common.domain.rendition import AskedBy, Failure, FailureCode, ImageStatus, Remake, Result
+from common.domain.rendition import AskedBy, Delay, Failure, FailureCode, ImageStatus, Remake, Result
 from common.domain.sentinels import read_copy, stored_check_time
 from common.formats import MEASURED, Format
 
@@ -125,4 +125,7 @@ def to_job(row: Row) -> Job:
     if row["remake_failure_code"] is not None:
         values["remake_failure"] = Failure(code=FailureCode(row["remake_failure_code"]), detail=row["remake_failure_detail"])
     upload = to_upload(row)
-    return Job(**values, upload=upload, image_id=upload.id, has_others=row["has_more"] or row["upload_id"] is not None)
+    job = Job(**values, upload=upload, image_id=upload.id, has_others=row["has_more"] or row["upload_id"] is not None)
+    if job.last_error and job.state is JobState.DELAYED and not job.is_finished:
+        return replace(job, delay=Delay(reason=job.last_error.reason, until=row["due_at"]))
+    return job
