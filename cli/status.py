@@ -50,13 +50,16 @@ def _lines(overview: Overview) -> Iterator[str]:
     hour = (f"{sum(getattr(each, name) for each in overview.minutes):,} {name}" for name in ("completed", "failed", "variants"))
     yield f"Last hour: {', '.join(hour)}"
     if overview.workers:
-        width = max(len("WORKER"), *(len(each.host) for each in overview.workers))
+        width = max(len("WORKER"), *(len(each.name) for each in overview.workers))
         yield from ("", f"{'WORKER':{width}}  BUSY  PROCESSES  VERSION  SANDBOX  STARTED")
         for each in overview.workers:
             sandbox, started = "yes" if each.is_sandboxed else "no", f"{each.started_at:%Y-%m-%d %H:%M} UTC"
             fault = f"  {each.fault}" if each.fault else ""
-            yield f"{each.host:{width}}  {each.busy:4.0%}  {each.processes:9}  {each.version:7}  {sandbox:7}  {started}{fault}"
+            yield f"{each.name:{width}}  {each.busy:4.0%}  {each.processes:9}  {each.version:7}  {sandbox:7}  {started}{fault}"
             yield from (f"  has {ability}" for ability in each.differences)
+    if overview.accounts:
+        yield from ("", "Accounts with the most waiting jobs:")
+        yield from (f"  {each.account}: {each.waiting:,}" for each in overview.accounts)
     if overview.failures:
         yield from ("", "Failures, which `image-processor failed list` shows:")
         for failure in overview.failures:

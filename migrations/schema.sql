@@ -431,6 +431,8 @@ CREATE TABLE worker_reports (
     reaches_store boolean,
     fault text,
     abilities text,
+    claims text,
+    pid integer,
     CONSTRAINT worker_reports_pkey PRIMARY KEY (id, minute)
 );
 

@@ -82,7 +82,7 @@ async def run_worker(
 
     `with_health=False` if a gateway in the same process serves the health checks."""
     drained, capacity = asyncio.Event(), Capacity(settings.worker_processes)
-    reporter = Reporter(ports, renderer, capacity.renders)
+    reporter = Reporter(ports, renderer, capacity.renders, capacity.claim_ids)
     async with asyncio.TaskGroup() as tasks:
         if with_health:
             warn_of_platform_port(settings.worker_port, "WORKER_PORT")

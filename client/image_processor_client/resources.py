@@ -233,5 +233,6 @@ class Overview(TypedDict):
     summary: dict[str, Any]
     workers: list[dict[str, Any]]
     jobs: dict[str, Any]
+    accounts: list[dict[str, Any]]
     failures: list[dict[str, Any]]
     minutes: list[dict[str, Any]]

@@ -287,8 +287,9 @@ export class Client {
 /** A job is one rendition. `busy` is from 0 to 1. `minutes` has the last 60, the oldest first. */
 export interface Overview {
   summary: { state: "keeping-up" | "busy" | "stalled" | "no-workers"; text: string; advice: string | null }
-  workers: { id: string; host: string; version: string; processes: number; busy: number; is_sandboxed: boolean; reaches_store: boolean | null; fault: string | null; differences: string[]; started_at: string; seen_at: string }[]
+  workers: { id: string; name: string; host: string; version: string; processes: number; busy: number; is_sandboxed: boolean; reaches_store: boolean | null; fault: string | null; differences: string[]; started_at: string; seen_at: string }[]
   jobs: { waiting: number; running: number; delayed: number; failed: number; oldest_wait_seconds: number }
+  accounts: { account: string; waiting: number }[]
   failures: { code: string; jobs: number; images: number }[]
   minutes: { at: string; completed: number; failed: number; variants: number; waiting: number }[]
 }

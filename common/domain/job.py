@@ -181,6 +181,10 @@ class Job(Rendition):
         return self.image_id, self.asked_by is AskedBy.LINK
 
     @property
+    def claim_id(self) -> str:
+        return f"{self.id}/{self.fence}"
+
+    @property
     def result_key(self) -> str:
         """Of a job as its claim returned it: the key of that attempt's result, which no other attempt uses.
 

@@ -1,15 +1,26 @@
 """What a worker reports about itself, for the overview."""
 
+from collections import Counter
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from enum import StrEnum
 from uuid import UUID
 
 REPORT_EVERY = timedelta(seconds=5)
 # A worker that has missed three reports counts as killed.
 GONE_AFTER = 3.5 * REPORT_EVERY
 MINUTES_SHOWN = 60
+ACCOUNTS_SHOWN = 10
 # Longer than they are shown, because a minute's figures are the difference from the report before.
 KEEP_REPORTS_FOR = timedelta(minutes=MINUTES_SHOWN + 5)
+
+
+class ListedState(StrEnum):
+    WAITING = "waiting"
+    RUNNING = "running"
+    DELAYED = "delayed"
+    FAILED = "failed"
 
 
 @dataclass(slots=True)
@@ -28,7 +39,8 @@ class Report:
 
     `number` grows with each report. `busy` and `jobs_per_second` describe the last seconds.
     `reaches_store` is None if the worker hasn't checked that. `fault`: why it is unfit, as a phrase that follows its host's name.
-    `abilities`: see `Renderer.abilities`. Release 1.25.0 reports neither of these two."""
+    `abilities`: see `Renderer.abilities`. `claims`: each of its jobs' `claim_id`, with spaces between them.
+    Release 1.25.0 reports nothing from `fault` on."""
 
     id: UUID
     number: int
@@ -47,6 +59,8 @@ class Report:
     reaches_store: bool | None = None
     fault: str | None = None
     abilities: str | None = None
+    pid: int | None = None
+    claims: str | None = None
 
     @property
     def why_unfit(self) -> str | None:
@@ -56,3 +70,10 @@ class Report:
         """Returns the lines of its abilities that one of the others lacks, by their names."""
         lines = (self.abilities or "").splitlines()
         return {line.partition(" (")[0]: line for line in lines if any(line not in each.splitlines() for each in others)}
+
+
+def worker_names(reports: Iterable[Report]) -> dict[Report, str]:
+    """Names each worker `host:pid`. Containers can share both, and then their names end with a part of their ids."""
+    names = {each: f"{each.host}:{each.pid}" if each.pid else each.host for each in reports}
+    uses = Counter(names.values())
+    return {each: name if uses[name] == 1 else f"{name}-{each.id.hex[-6:]}" for each, name in names.items()}

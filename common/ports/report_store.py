@@ -1,10 +1,19 @@
 """The port for workers' reports, and for the other figures of the overview."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Protocol
+from typing import NamedTuple, Protocol
+from uuid import UUID
 
-from common.domain.report import Report
+from common.domain.job import Job
+from common.domain.report import ListedState, Report
+
+
+class JobPosition(NamedTuple):
+    """A job's place in a list. Only lists in the order of `due_at` have that. A delayed job's is its next attempt."""
+
+    due_at: datetime | None
+    id: UUID
 
 
 # The fields of these three are part of the API's contract.
@@ -43,7 +52,8 @@ class Minute:
 class Figures:
     """The state of the work at `now`. `reports`: each worker's last report, with the time when it arrived.
 
-    `delayed_since`: the earliest error of a delayed job."""
+    `delayed_since`: the earliest error of a delayed job. `delay_reason`: that job's last error.
+    `accounts`: the owners with the most waiting jobs, and how many, the highest first."""
 
     now: datetime
     reports: dict[Report, datetime]
@@ -51,6 +61,8 @@ class Figures:
     failures: list[FailureCount]
     minutes: list[Minute]
     delayed_since: datetime | None = None
+    delay_reason: str | None = None
+    accounts: dict[str, int] = field(default_factory=dict)
 
 
 class ReportStore(Protocol):
@@ -64,6 +76,11 @@ class ReportStore(Protocol):
 
     async def forget_reports(self) -> None:
         """Deletes the reports that are older than KEEP_REPORTS_FOR."""
+
+    async def list_jobs(
+        self, state: ListedState, owner: str | None, start: JobPosition | None, limit: int
+    ) -> dict[JobPosition, Job]:
+        """Returns the jobs that `figures` counts in this state, in order, from `start` on. Failed ones begin with the newest."""
 
     async def figures(self) -> Figures:
         """Reads the figures, also on a replica. Its time grows with the failed jobs, not with completed ones.

@@ -7,24 +7,26 @@ from uuid import UUID
 from pydantic import BaseModel
 
 from common.domain.principal import Principal
+from common.domain.report import worker_names
 from common.errors import Forbidden
 from common.ports import Ports
 from common.ports.report_store import FailureCount, JobCounts, Minute
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
-from gateway.overview.summarize import Summary, differences, summarize
+from gateway.overview.summarize import Summary, differences, running_workers, summarize
 
 # At least the page's pause between two requests, so that more pages cause no more queries.
 CACHE_SECONDS = 5.0
 
 
 class WorkerResource(BaseModel):
-    """A running worker. `busy` is the share of the last seconds that its processes spent rendering.
+    """A running worker, with a unique `name`. `busy` is the share of the last seconds that its processes spent rendering.
 
     `reaches_store` is null if the worker hasn't checked the object store. `fault` says why it is unfit, if it is.
     `differences`: the fonts, extras, plugins and models that it has and another worker lacks. Their wording may change."""
 
     id: UUID
+    name: str
     host: str
     version: str
     processes: int
@@ -37,12 +39,18 @@ class WorkerResource(BaseModel):
     seen_at: datetime
 
 
+class WaitingAccount(BaseModel):
+    account: str
+    waiting: int
+
+
 class Overview(BaseModel):
     """The workers and their jobs. A job is one rendition. `minutes` has the last 60, and ends with the running one."""
 
     summary: Summary
     workers: list[WorkerResource]
     jobs: JobCounts
+    accounts: list[WaitingAccount]
     failures: list[FailureCount]
     minutes: list[Minute]
 
@@ -50,13 +58,20 @@ class Overview(BaseModel):
 async def read_overview(ports: Ports, *, is_one_process: bool) -> Overview:
     """Reads the overview from the database. Raises Unavailable."""
     figures = await ports.reports.figures()
+    names = worker_names(running_workers(figures))
     return Overview(
         summary=summarize(figures, is_one_process=is_one_process),
         workers=[
-            WorkerResource(**asdict(each) | {"fault": each.why_unfit}, differences=[*own.values()], seen_at=figures.reports[each])
+            WorkerResource(
+                **asdict(each) | {"fault": each.why_unfit},
+                name=names[each],
+                differences=[*own.values()],
+                seen_at=figures.reports[each],
+            )
             for each, own in differences(figures).items()
         ],
         jobs=figures.jobs,
+        accounts=[WaitingAccount(account=name, waiting=jobs) for name, jobs in figures.accounts.items()],
         failures=figures.failures,
         minutes=figures.minutes,
     )

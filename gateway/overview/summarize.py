@@ -1,7 +1,7 @@
 """Decide which workers run, and say in one sentence whether they keep up."""
 
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Literal
 
 from common.domain.report import GONE_AFTER, REPORT_EVERY, Report
@@ -12,8 +12,10 @@ BACKLOG_SECONDS, BACKLOG_PER_PROCESS = 5, 10
 # `busy` needs two reports to show new work, so a shorter wait says nothing about idle workers.
 STALLED_AFTER = 4 * REPORT_EVERY
 IDLE_BELOW = 0.3
+LONG_DELAY = timedelta(minutes=1)
 
 _DOCTOR = "Check the services with `image-processor doctor`, and read the log."
+_DELAYED = f"`image-processor jobs list --state delayed` shows the jobs. {_DOCTOR}"
 # By whether everything runs in one process.
 _START = {
     False: "Start one, as with `docker compose up -d worker`. If one runs, read its log.",
@@ -49,6 +51,8 @@ def differences(figures: Figures) -> dict[Report, dict[str, str]]:
 def summarize(figures: Figures, *, is_one_process: bool) -> Summary:
     """Says whether the workers keep up, in what they differ, and which are unfit."""
     summary = _summarize_jobs(figures, is_one_process=is_one_process)
+    if (delay := _delay(figures, LONG_DELAY)) and delay not in summary.text:
+        summary = replace(summary, text=f"{summary.text}; {delay}")
     if names := sorted({name for each in differences(figures).values() for name in each}):
         summary = replace(summary, text=f"{summary.text}; the workers differ in {', '.join(names)}")
     unfit = [each for each in running_workers(figures) if each.why_unfit]
@@ -71,15 +75,24 @@ def _summarize_jobs(figures: Figures, *, is_one_process: bool) -> Summary:
     if is_idle and jobs.oldest_wait_seconds >= STALLED_AFTER.total_seconds():
         return Summary("stalled", f"{jobs.waiting:,} waiting, although the workers are mostly idle", _DOCTOR)
     rate = sum(each.jobs_per_second for each in workers)
-    if is_idle and not rate and figures.delayed_since and figures.now - figures.delayed_since >= STALLED_AFTER:
-        return Summary("stalled", f"{jobs.delayed:,} delayed by errors, and the workers are idle", _DOCTOR)
+    if is_idle and not rate and (delay := _delay(figures, STALLED_AFTER)):
+        return Summary("stalled", f"{delay}, and the workers are idle", _DELAYED)
     if jobs.oldest_wait_seconds < BACKLOG_SECONDS and jobs.waiting <= BACKLOG_PER_PROCESS * processes:
-        return Summary("keeping-up", "Keeping up", None)
+        delay = _delay(figures, LONG_DELAY)
+        return Summary("stalled", delay, _DELAYED) if delay else Summary("keeping-up", "Keeping up", None)
     if not is_busy:
         return Summary("busy", f"{jobs.waiting:,} waiting", None)
     rate = rate or figures.minutes[-2].completed / 60  # slow jobs don't end every few seconds
     forecast = f", done in {_roughly(jobs.waiting / rate)}" if rate else ""
     return Summary("busy", f"{jobs.waiting:,} waiting{forecast}", _ADD[is_one_process].format(2 * len(workers)))
+
+
+def _delay(figures: Figures, at_least: timedelta) -> str | None:
+    """Describes the delayed jobs, if one has been delayed for so long."""
+    if not figures.delayed_since or figures.now - figures.delayed_since < at_least:
+        return None
+    reason = f"({figures.delay_reason.removesuffix('.')})" if figures.delay_reason else "by errors"
+    return f"{figures.jobs.delayed:,} delayed {reason}"
 
 
 def _roughly(seconds: float) -> str:

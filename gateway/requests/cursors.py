@@ -8,14 +8,17 @@ import hashlib
 import json
 from collections.abc import Callable
 from contextlib import suppress
+from datetime import UTC, datetime
 from typing import TypeVar
 from uuid import UUID
 
 from common.domain.labels import checked_key, checked_tags
 from common.domain.principal import is_subject
 from common.errors import InvalidParameter
+from common.ports.report_store import JobPosition
 
 T = TypeVar("T")
+_TIME = "%Y%m%dT%H%M%S%f"
 
 
 def cursor_of(position: UUID | str, *query: str | None) -> str:
@@ -53,6 +56,20 @@ def cursor_of_folder(folder: str, key_prefix: str, *query: str | None) -> str:
 def folder_in(cursor: str, key_prefix: str, *query: str | None) -> str | None:
     """Returns the folder in a cursor. Raises InvalidParameter."""
     return checked_key(key_prefix + _read(cursor, _from_hex, (*query, key_prefix)), "cursor")
+
+
+def cursor_of_job(position: JobPosition, *query: str | None) -> str:
+    return cursor_of(f"{position.id}_{position.due_at:{_TIME}}" if position.due_at else position.id, *query)
+
+
+def job_in(cursor: str, *query: str | None) -> JobPosition:
+    """Returns the position in a cursor of jobs. Raises InvalidParameter."""
+    return _read(cursor, _job_position, query)
+
+
+def _job_position(text: str) -> JobPosition:
+    job_id, _, time = text.partition("_")
+    return JobPosition(datetime.strptime(time, _TIME).replace(tzinfo=UTC) if time else None, UUID(job_id))
 
 
 def _from_hex(text: str) -> str:

@@ -38,6 +38,9 @@ class FakeReportStore:
     async def forget_reports(self):
         pass
 
+    async def list_jobs(self, state, owner, start, limit):
+        return {}
+
     async def figures(self):
         self.reads += 1
         return figures_of()

@@ -53,6 +53,7 @@ class Claim:
     fetched_at: float = math.inf
     has_begun: bool = False
     render_seconds: float = 0.0
+    others: tuple[Job, ...] = ()
 
     @property
     def is_slow(self) -> bool:
@@ -71,7 +72,7 @@ class Capacity:
         self.unrendered: list[Claim] = []
         self.is_stopping = self.is_unfit = self.stands_aside = False
         self.changed, self.standing_changed, self.met_outage = asyncio.Event(), asyncio.Event(), asyncio.Event()
-        self._count = 0
+        self._claims: set[Claim] = set()
         self._result_sizes: list[int] = []
         self._waits: set[asyncio.Timeout] = set()
         self._fetch_seconds, self._distrust_until, self._paused_until = 0.0, -math.inf, -math.inf
@@ -85,6 +86,9 @@ class Capacity:
         quick = [each.expected_seconds for each in self.unrendered if not each.is_slow]
         fetch_seconds = min(FETCH_MARGIN * self._fetch_seconds, MAX_AHEAD_SECONDS) if _now() >= self._distrust_until else 0
         return forecast.needs_job(self._processes, len(self.unrendered) - len(quick), quick, fetch_seconds)
+
+    def claim_ids(self) -> list[str]:
+        return [job.claim_id for each in self._claims for job in (each.job, *each.others)]
 
     @property
     def owners(self) -> set[str]:
@@ -121,20 +125,20 @@ class Capacity:
     def _is_full(self, spare: int = 0) -> bool:
         """Whether the files and results that wait have reached a limit. `spare`: 1 for a job of the spare process."""
         size_bytes = sum(each.job.upload.size_bytes for each in self.unrendered) + sum(self._result_sizes)
-        return self._count > self._processes + spare and self._exceeds_limits(self._count, size_bytes)
+        return len(self._claims) > self._processes + spare and self._exceeds_limits(len(self._claims), size_bytes)
 
     @contextmanager
     def holding(self, job: Job, *, is_for_spare: bool) -> Iterator[Claim]:
         """Counts the job until it has ended."""
         claim = Claim(job, _now(), estimated_seconds(job) * (self._factors.get(_kind_of(job)) or 1), is_for_spare)
         self.unrendered.append(claim)
-        self._count += 1
+        self._claims.add(claim)
         if job.crashes:  # it may kill this worker too, so it gets few neighbours
             self._distrust_until = _now() + DISTRUST_SECONDS
         try:
             yield claim
         finally:
-            self._count -= 1
+            self._claims.remove(claim)
             self.end_rendering(claim)
 
     @asynccontextmanager

@@ -120,6 +120,7 @@ class ClaimedImage:
             log.warning("other renditions not claimed", service=error.service, reason=error.reason)
             return []
         self._lacks_others = False
+        self._claim.others += tuple(others)
         self._unbegun += sorted(others, key=lambda each: (each.asked_by is AskedBy.LINK, self._is_abandoned(each)))
         return others
 

@@ -1,9 +1,10 @@
 """Report this worker's state every few seconds, for the overview. The worker goes on whether or not a report arrives."""
 
 import asyncio
+import os
 import socket
 from collections import deque
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from dataclasses import asdict
 from datetime import datetime
@@ -25,8 +26,8 @@ LAST_REPORT_SECONDS = 1.0
 class Reporter:
     """Sends one worker's reports."""
 
-    def __init__(self, ports: Ports, renderer: Renderer, slots: RenderSlots) -> None:
-        self._ports, self._renderer, self._slots = ports, renderer, slots
+    def __init__(self, ports: Ports, renderer: Renderer, slots: RenderSlots, claim_ids: Callable[[], list[str]]) -> None:
+        self._ports, self._renderer, self._slots, self._claim_ids = ports, renderer, slots, claim_ids
         self.id, self._number, self._is_failing = uuid7(), 0, False
         self._started_at: datetime | None = None
         self.reaches_store: bool | None = None
@@ -87,5 +88,7 @@ class Reporter:
             reaches_store=self.reaches_store,
             fault=self.fault,
             abilities=self._renderer.abilities(),
+            pid=os.getpid(),
+            claims=" ".join(self._claim_ids()),
             **counts,
         )

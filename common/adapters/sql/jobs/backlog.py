@@ -4,22 +4,23 @@ Each caller counts a small backlog itself. A large one is counted by one caller,
 The larger the backlog, the longer its count is used, so counting takes a constant share of the database's time.
 """
 
+from collections import Counter
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Any, Literal
 from uuid import UUID
 
 from pydantic import TypeAdapter
-from sqlalchemy import BigInteger, ColumnElement, Select, case, cast, extract, func, select, text, tuple_, type_coerce, update
+from sqlalchemy import JSON, BigInteger, ColumnElement, Select, case, cast, extract, func, select, text, tuple_, type_coerce, update
 
 from common.adapters.sql.columns import UtcDateTime
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.tables import IMAGES, NOT_COMPLETED
-from common.adapters.sql.jobs.states import JOB_STATUS, may_be_claimed
+from common.adapters.sql.jobs.states import unfinished_state
 from common.adapters.sql.jobs.tables import BACKLOG_COUNTS
 from common.domain.rendition import ImageStatus
-from common.domain.report import KEEP_REPORTS_FOR
+from common.domain.report import ACCOUNTS_SHOWN, KEEP_REPORTS_FOR
 from common.errors import Unavailable
 
 SMALL_BACKLOG = 1000
@@ -42,7 +43,8 @@ _FIRST_UNFINISHED: _Position = (ImageStatus.PROCESSING.value, UUID(int=0))
 class JobGroup:
     """Jobs whose state began in one `minute`, from `earliest` to `latest`. Minutes that the overview doesn't show count as 0.
 
-    `created_at` and `first_error_at` are the group's earliest. Groups are stored, so a new field needs a default."""
+    `created_at` and `first_error_at` are the group's earliest. `reason`: the last error of delayed jobs.
+    `owners`: how many of the jobs each has. Groups are stored, so a new field needs a default."""
 
     status: str
     state: Literal["waiting", "running", "delayed", "deleted"]
@@ -52,6 +54,8 @@ class JobGroup:
     latest: datetime  # release 1.19.0 needs it in a stored group
     created_at: datetime
     first_error_at: datetime | None
+    reason: str | None = None
+    owners: dict[str, int] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,6 +128,9 @@ async def _recount(db: Database) -> Counted:
         following = (await db.scan(_select_from(start).offset(PAGE_SIZE).limit(1))).first()
         start = (following.status, following.id) if following else None
     groups = [each for page in pages for each in page]
+    # The stored count must stay small, however many accounts wait.
+    busiest = busiest_accounts(groups)
+    groups = [replace(each, owners={name: jobs for name, jobs in each.owners.items() if name in busiest}) for each in groups]
     values = {"job_groups": _GROUPS.dump_json(groups).decode(), "counted_at": db.current_time(), "is_claimed": False}
     # The caller needs the count even if the disk is full.
     with suppress(Unavailable):
@@ -136,20 +143,34 @@ async def _recount(db: Database) -> Counted:
 
 async def _count_page(db: Database, jobs: Select[Any], limit: int) -> list[JobGroup]:
     # Deleted jobs form groups too. A filter would let the statement read more than `limit` rows.
-    state = case(
-        (_C.deleted, "deleted"), (may_be_claimed(db), "waiting"), (JOB_STATUS == ImageStatus.PROCESSING, "running"), else_="delayed"
-    )
+    state = unfinished_state(db)
     minute = case((_C.updated_at > db.after(-KEEP_REPORTS_FOR), minute_of(db, _C.updated_at)), else_=0)
-    page = jobs.add_columns(state.label("state"), minute.label("minute"))
+    page = jobs.add_columns(state.label("state"), minute.label("minute"), case((state == "delayed", _C.last_error)).label("reason"))
     created_at = case((_C.remake_status.is_(None), _C.created_at), else_=_C.updated_at).label("created_at")
-    rows = page.add_columns(_C.updated_at, created_at, _C.first_error_at).limit(limit).subquery().c
-    groups = (
-        select(rows.status, rows.state, rows.minute, func.count().label("jobs"))
+    rows = page.add_columns(_C.owner, _C.updated_at, created_at, _C.first_error_at).limit(limit).subquery().c
+    keys = "status", "state", "minute", "reason"
+    by_owner = (
+        select(*rows[keys], rows.owner, func.count().label("jobs"))
         .add_columns(func.min(rows.updated_at).label("earliest"), func.max(rows.updated_at).label("latest"))
         .add_columns(func.min(rows.created_at).label("created_at"), func.min(rows.first_error_at).label("first_error_at"))
-        .group_by(rows.status, rows.state, rows.minute)
+        .group_by(*rows[keys], rows.owner)
+    )
+    rows, as_object = by_owner.subquery().c, func.json_object_agg if db.is_postgres else func.json_group_object
+    groups = (
+        select(*rows[keys], cast(func.sum(rows.jobs), BigInteger).label("jobs"), func.max(rows.latest).label("latest"))
+        .add_columns(*(func.min(rows[name]).label(name) for name in ("earliest", "created_at", "first_error_at")))
+        .add_columns(as_object(rows.owner, rows.jobs, type_=JSON).label("owners"))
+        .group_by(*rows[keys])
     )
     return [JobGroup(**row) for row in (await db.scan(groups)).mappings()]
+
+
+def busiest_accounts(groups: list[JobGroup]) -> dict[str, int]:
+    waiting: Counter[str] = Counter()
+    for each in groups:
+        if each.state == "waiting":
+            waiting.update(each.owners)
+    return dict(sorted(waiting.items(), key=lambda each: (-each[1], each[0]))[:ACCOUNTS_SHOWN])
 
 
 def _select_from(start: _Position) -> Select[Any]:

@@ -46,19 +46,19 @@ from common.domain.rendition import AskedBy, ImageStatus
 _C = IMAGES.c
 # `due_at`, but null for a job that waits with a message. It is the text of the indexes in
 # migrations/versions/0041_remakes.py. A mere condition would let the planner walk the backlog in `images_owner_due`.
-_DISPATCH_AT = literal_column(
+DISPATCH_AT = literal_column(
     "(CASE WHEN coalesce(remake_status, status) = 'queued' AND queued_at < due_at AND deaths < 2 AND NOT deleted "
     "THEN NULL ELSE due_at END)",
     UtcDateTime(),
 )
-_IS_INDEXED = _DISPATCH_AT.is_not(None)
+_IS_INDEXED = DISPATCH_AT.is_not(None)
 
 
 def earliest_due(*, deleted: bool) -> ColumnElement[datetime]:
     """Returns the time from which `take_due` finds a job."""
     # Unlike EXISTS, the first in an index's order is read from that index, whatever the statistics say.
     times = select(_C.due_at).where(_IS_INDEXED, _C.deleted == (true() if deleted else false()))
-    return times.order_by(_DISPATCH_AT).limit(scheduler.ONE).scalar_subquery()
+    return times.order_by(DISPATCH_AT).limit(scheduler.ONE).scalar_subquery()
 
 
 class SqlDispatchStore:
@@ -111,10 +111,10 @@ class SqlDispatchStore:
                 has_more = bool(await self._change(first, is_stranded, queued_at=None, due_at=now))
 
     async def end_outage_pauses(self, longer_than: timedelta, limit: int) -> int:
-        is_paused = _IS_INDEXED & (_C.deleted == false()) & (self._db.after(longer_than) < _DISPATCH_AT)
+        is_paused = _IS_INDEXED & (_C.deleted == false()) & (self._db.after(longer_than) < DISPATCH_AT)
         is_paused &= (JOB_STATUS == ImageStatus.QUEUED) & _C.queued_at.is_(None) & or_(*map(_C.last_error.endswith, OUTAGE_ENDINGS))
         is_paused &= _C.outages.between(1, _C.attempts)
-        first = select(_C.id).where(is_paused).order_by(_DISPATCH_AT).limit(limit)
+        first = select(_C.id).where(is_paused).order_by(DISPATCH_AT).limit(limit)
         uncounted = {"attempts": _C.attempts - 1, "outages": _C.outages - 1, "version": _C.version + 1}
         return len(await self._change(first, is_paused, due_at=self._db.current_time(), **uncounted))
 
@@ -158,11 +158,11 @@ class SqlDispatchStore:
     @cached_property
     def _taking_oldest(self) -> PreparedStatement:
         is_due = self._is_due() & (_C.deleted == bindparam("of_deleted", type_=Boolean))
-        return self._taking_due(select(_C.id).where(is_due).order_by(_DISPATCH_AT, _C.id))
+        return self._taking_due(select(_C.id).where(is_due).order_by(DISPATCH_AT, _C.id))
 
     @cached_property
     def _taking_of_next_owner(self) -> PreparedStatement:
-        order = _C.owner, _DISPATCH_AT, _C.id
+        order = _C.owner, DISPATCH_AT, _C.id
         # With `=`, SQLite would sort all that is due in `images_dispatch_at`.
         is_due = self._is_due() & (_C.deleted != bindparam("skipped", type_=Boolean))
         later = select(_C.owner).where(is_due, _C.owner > bindparam("after_owner", type_=Text))
@@ -171,7 +171,7 @@ class SqlDispatchStore:
         return self._taking_due(select(_C.id).where(is_due, _C.owner.between(owner, owner)).order_by(*order))
 
     def _is_due(self) -> ColumnElement[bool]:
-        return _IS_INDEXED & (self._db.current_time() >= _DISPATCH_AT)
+        return _IS_INDEXED & (self._db.current_time() >= DISPATCH_AT)
 
     def _taking_due(self, ids: Select[Any]) -> PreparedStatement:
         # A CTE, because PostgreSQL may execute a subquery more than once, and lock other rows each time.

@@ -12,12 +12,14 @@ from common.adapters.sql.columns import UtcDateTime
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import PreparedStatement
 from common.adapters.sql.images.tables import IMAGES, NOT_COMPLETED
-from common.adapters.sql.jobs.backlog import JobGroup, count_backlog, minute_of
+from common.adapters.sql.jobs.backlog import JobGroup, busiest_accounts, count_backlog, minute_of
+from common.adapters.sql.jobs.listing import list_jobs
 from common.adapters.sql.jobs.states import lacks_font
 from common.adapters.sql.jobs.tables import WORKER_REPORTS
+from common.domain.job import Job
 from common.domain.rendition import FailureCode
-from common.domain.report import KEEP_REPORTS_FOR, MINUTES_SHOWN, Report
-from common.ports.report_store import FailureCount, Figures, JobCounts, Minute
+from common.domain.report import KEEP_REPORTS_FOR, MINUTES_SHOWN, ListedState, Report
+from common.ports.report_store import FailureCount, Figures, JobCounts, JobPosition, Minute
 
 _C, _R = IMAGES.c, WORKER_REPORTS.c
 _FIELDS = [each.name for each in fields(Report)]
@@ -47,6 +49,11 @@ class SqlReportStore:
     async def forget_reports(self) -> None:
         await self._db.execute(delete(WORKER_REPORTS).where(_R.seen_at < self._db.after(-KEEP_REPORTS_FOR)))
 
+    async def list_jobs(
+        self, state: ListedState, owner: str | None, start: JobPosition | None, limit: int
+    ) -> dict[JobPosition, Job]:
+        return await list_jobs(self._db, state, owner, start, limit)
+
     async def figures(self) -> Figures:
         scan = self._db.scan
         # Workers recount after one lifetime, so a request waits for a long count only if none runs.
@@ -55,6 +62,7 @@ class SqlReportStore:
         now = (await scan(select(type_coerce(self._db.current_time(), UtcDateTime())))).scalar_one()
         reports = (await scan(_select_last_reports())).mappings()
         waiting, running, delayed = ([row for row in groups if row.state == state] for state in ("waiting", "running", "delayed"))
+        longest = min(delayed, key=lambda row: row.first_error_at or row.earliest, default=None)
         return Figures(
             now=now,
             reports={Report(**{name: row[name] for name in _FIELDS}): row["seen_at"] for row in reports},
@@ -67,7 +75,9 @@ class SqlReportStore:
             ),
             failures=failures,
             minutes=_minutes(now, (await scan(self._select_minutes())).all(), waiting + delayed),
-            delayed_since=min((row.first_error_at or row.earliest for row in delayed), default=None),
+            delayed_since=(longest.first_error_at or longest.earliest) if longest else None,
+            delay_reason=longest.reason if longest else None,
+            accounts=busiest_accounts(groups),
         )
 
     def _select_minutes(self) -> Select[Any]:

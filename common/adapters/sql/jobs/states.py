@@ -56,6 +56,13 @@ def may_be_claimed(db: Database) -> ColumnElement[bool]:
     return or_(_IS_UPLOADED, _C.queued_at.is_not(None), _C.due_at <= db.current_time())
 
 
+def unfinished_state(db: Database) -> ColumnElement[str]:
+    """Returns the state in which the overview counts a job that isn't final."""
+    return case(
+        (_C.deleted, "deleted"), (may_be_claimed(db), "waiting"), (JOB_STATUS == ImageStatus.PROCESSING, "running"), else_="delayed"
+    )
+
+
 def lock_claimable(db: Database, *conditions: ColumnElement[bool]) -> CTE:
     """Locks the upload's renditions that a worker may claim together.
 

@@ -57,6 +57,8 @@ class WorkerReportRow(SQLModel, table=True):
     reaches_store: bool | None = None
     fault: str | None = Field(sa_type=Text)
     abilities: str | None = Field(sa_type=Text)
+    claims: str | None = Field(sa_type=Text)
+    pid: int | None = None
 
 
 class BacklogCountRow(SQLModel, table=True):
