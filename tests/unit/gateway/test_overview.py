@@ -38,6 +38,20 @@ def test_busy_workers_get_a_forecast_and_advice(is_one_process, advice):
     assert advice in summary.advice
 
 
+@pytest.mark.parametrize(
+    ("workers", "waiting", "seconds", "text"),
+    [
+        (BUSY, 0, 59, "Keeping up"),
+        (BUSY, 0, 60, "2 delayed (The disk was full)"),
+        (IDLE, 0, 60, "2 delayed (The disk was full), and the workers are idle"),
+        (BUSY, 412, 60, "412 waiting, done in about 2 minutes; 2 delayed (The disk was full)"),
+    ],
+)
+def test_a_long_delay_is_named_with_its_reason(workers, waiting, seconds, text):
+    figures = figures_of(workers, waiting, delayed=2, delayed_since=ago(seconds), delay_reason="The disk was full.")
+    assert summarize(figures, is_one_process=False).text == text
+
+
 async def test_admins_share_one_read_and_others_are_refused(monkeypatch):
     monkeypatch.setattr("gateway.overview.read_overview.CACHE_SECONDS", 3600)
     async with running() as world:
@@ -45,7 +59,7 @@ async def test_admins_share_one_read_and_others_are_refused(monkeypatch):
             responses = await asyncio.gather(*(world.http.get("/api/v1/overview", headers=headers) for _ in range(5)))
             assert {each.status_code for each in responses} == {status}
 
-        assert set(responses[0].json()) == {"summary", "workers", "jobs", "failures", "minutes"}
+        assert set(responses[0].json()) == {"summary", "workers", "jobs", "accounts", "failures", "minutes"}
         assert world.ports.reports.reads == 1
 
         await world.http.post("/api/v1/retries", json={}, headers=ADMIN)

@@ -50,6 +50,7 @@ OPERATIONS = {
     ("post", "/api/v1/images/{id}/retry"),
     ("post", "/api/v1/retries"),
     ("get", "/api/v1/overview"),
+    ("get", "/api/v1/jobs"),
     ("get", "/api/v1/usage"),
     ("get", "/api/v1/accounts"),
     ("get", "/api/v1/accounts/{account}"),
