@@ -291,3 +291,19 @@ async def test_a_move_that_overwrites_makes_the_holder_an_earlier_version(images
 
     assert (await images.by_key("alice", OTHER)).id == image.id
     assert [(each.id, each.key, each.former_key) for each in changed.affected] == [(earlier.id, None, OTHER)]
+
+
+@on_sql
+@pytest.mark.parametrize("is_restored", [False, True])
+async def test_a_trashed_images_jobs_wait_behind_later_ones(images, is_restored):
+    image = await add(images, "a", *TWO)
+    await images.add_rendition(rendition_of(image, "resize:30", asked_by=AskedBy.NAME), "own", HOUR, 10)
+    await change(images, image, TRASH)
+    later = (await images.add(replace(new("b", *TWO), key=None), HOUR)).image
+    if is_restored:
+        await change(images, image, RESTORE)
+
+    claimed = [(await images.claim_next(HOUR)).image_id for _ in range(3)]
+
+    assert claimed == ([image.id, image.id, later.id] if is_restored else [later.id, image.id, image.id])
+    assert (await images.get(image.id)).priority is image.priority

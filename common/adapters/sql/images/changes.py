@@ -6,7 +6,7 @@ The locks follow the order in image_keys.py: the keys, the image's first row, th
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import ColumnElement, delete, select, type_coerce, update
+from sqlalchemy import ColumnElement, delete, or_, select, type_coerce, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.columns import UtcDateTime
@@ -21,7 +21,8 @@ from common.adapters.sql.sources.findings import this_moment
 from common.adapters.sql.sources.pins import is_pinned
 from common.domain import image_keys
 from common.domain.change import Change
-from common.domain.image import Image
+from common.domain.image import Image, Priority
+from common.domain.rendition import AskedBy, ImageStatus
 from common.ports.image_store import ChangedImage
 
 _C = IMAGES.c
@@ -72,6 +73,8 @@ async def _apply(db: Database, connection: AsyncConnection, image: Image, change
         affected += await _move_versions(db, connection, image, image_keys.own_key(changed))
     if changed.is_trashed and not image.is_trashed:
         await connection.execute(delete(KEYS).where(KEYS.c.image_id == image.id))
+    if changed.is_trashed != image.is_trashed:
+        await _override_priority(connection, image.id, Priority.LOW if changed.is_trashed else None)
     if changed.filename != image.filename:
         await lock_further_rows(connection, image.id)
         await connection.execute(update(IMAGES).where(_C.upload_id == image.id).values(filename=changed.filename))
@@ -81,6 +84,13 @@ async def _apply(db: Database, connection: AsyncConnection, image: Image, change
     # A move wins over a replacement that was accepted before it. A restored image doesn't.
     values |= label_columns(changed) | ({"accepted_at": this_moment(db)} if is_move else {})
     return ChangedImage((await _set(db, connection, {image.id}, values))[0], affected)
+
+
+async def _override_priority(connection: AsyncConnection, image_id: UUID, priority: Priority | None) -> None:
+    """Sets `remake_priority` in jobs that have no result yet. The scheduler prefers it, and `priority` stays for a restore."""
+    await lock_further_rows(connection, image_id)
+    jobs = update(IMAGES).where(or_(_C.id == image_id, _C.upload_id == image_id), _C.asked_by != AskedBy.LINK)
+    await connection.execute(jobs.where(_C.status != ImageStatus.COMPLETED).values(remake_priority=priority))
 
 
 async def _move_versions(db: Database, connection: AsyncConnection, image: Image, key: str | None) -> list[Image]:
