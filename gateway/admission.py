@@ -5,13 +5,13 @@ account's queue doesn't drain, its newest request goes first, because that clien
 """
 
 import asyncio
-import hashlib
 from collections import Counter, OrderedDict
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from contextvars import Context
 from dataclasses import dataclass, field
 
+from common.domain.principal import pseudonym
 from common.errors import Unavailable
 
 DEADLINE_SECONDS = 30.0
@@ -265,7 +265,7 @@ class Limit:
     def _refusal(self, account: str, why: str) -> Unavailable:
         own = self._running.held[account] + self._queued.held[account]
         busiest = "".join(
-            f"; account {_pseudonym(name)} has {count} of {self.running} slots in use"
+            f"; account {pseudonym(name)} has {count} of {self.running} slots in use"
             for name, count in self._running.held.most_common(1)
         )
         advice = f"Too many {self._what} are under way, {own} of them yours; try again soon."
@@ -279,8 +279,3 @@ def _now() -> float:
 def _call_later(seconds: float, function: Callable[..., None], *arguments: object) -> asyncio.TimerHandle:
     """Sets a timer that keeps no request's context."""
     return asyncio.get_running_loop().call_later(seconds, function, *arguments, context=Context())
-
-
-def _pseudonym(account: str) -> str:
-    """The log never has a token's subject, which may be a mail address."""
-    return hashlib.sha256(account.encode()).hexdigest()[:12]

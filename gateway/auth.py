@@ -39,7 +39,7 @@ async def caller_of(request: Request) -> Principal:
     gateway = await gateway_of(request)
     try:
         with confirmed_reads(enabled=False):  # no success rests on the list of API keys
-            principal = await gateway.ports.tokens.verify(bearer_of(request))
+            request.state.caller = principal = await gateway.ports.tokens.verify(bearer_of(request))
         principal = admitted(principal, gateway.settings.oidc_admin_role, gateway.settings.oidc_required_role)
     except (Unauthorized, Forbidden) as refusal:
         request.state.refusal = refusal.detail  # for the request's log line

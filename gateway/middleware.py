@@ -29,6 +29,7 @@ from common.domain.cloudinary import API_PREFIX
 from common.domain.confirmed_reads import confirmed_reads
 from common.domain.erasure import WRITER, Writer
 from common.domain.ids import uuid7
+from common.domain.principal import pseudonym
 from common.domain.ticket import TICKET_PREFIX
 from common.errors import HeadersTooLarge, ImageNotFound, ImageProcessorError, OriginFailed, Unavailable
 from common.observability.probes import METRICS, PROBES
@@ -171,6 +172,8 @@ def _record(scope: Scope, path: str, traced: Span, status: int | None, seconds: 
     if traced.is_recording():
         _describe(traced, method, route, path, status)
     more = _by_path(timings) if (timings := scope["state"].get("timings")) else {}
+    if caller := scope["state"].get("caller"):
+        more |= {"account": pseudonym(caller.subject)} | ({"key_name": caller.key_name} if caller.key_name else {})
     if reason := scope["state"].get("refusal"):
         more["reason"] = reason
     level("request", method=method, route=route, path=path, status=status, milliseconds=round(seconds * 1000, 1), **more)

@@ -12,6 +12,7 @@ from cli.messages import RequestFailed, counted, printable
 from cli.running import finishes, run
 from cli.session import EXIT_STOPPED, logged_in
 from common.config.settings import load
+from common.domain.principal import pseudonym
 from common.domain.webhook import EVERYBODY
 from common.errors import readable_size
 from image_processor_client import AsyncClient, ImageProcessorError, Refused
@@ -42,13 +43,15 @@ def call_service(work: Callable[[AsyncClient], Awaitable[None]], url: str | None
 
 async def print_accounts(client: AsyncClient) -> None:
     accounts = [each async for each in client.accounts()]
-    typer.echo(f"{'IMAGES':>9}  {'STORED':>12}  {'CACHED':>12}  ACCOUNT")
+    typer.echo(f"{'IMAGES':>9}  {'STORED':>12}  {'CACHED':>12}  {'HASH':<12}  ACCOUNT")
     for each in sorted(accounts, key=lambda each: -each["stored_bytes"] - each.get("cached_bytes", 0)):
         cached = readable_size(each["cached_bytes"]) if "cached_bytes" in each else "-"
         name = printable(each["account"]) + ("  (erasing)" if each.get("erasing") else "")
         if quota := each.get("max_stored_bytes"):
             name += f"  (quota {readable_size(quota)})"
-        typer.echo(f"{each['images']:>9}  {readable_size(each['stored_bytes']):>12}  {cached:>12}  {name}")
+        typer.echo(
+            f"{each['images']:>9}  {readable_size(each['stored_bytes']):>12}  {cached:>12}  {pseudonym(each['account'])}  {name}"
+        )
 
 
 async def set_quota(client: AsyncClient, name: str, max_stored_bytes: int | None) -> None:

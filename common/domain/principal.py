@@ -1,5 +1,6 @@
 """A principal is the caller of a request."""
 
+import hashlib
 import math
 import re
 from dataclasses import dataclass, field, replace
@@ -8,9 +9,10 @@ from uuid import UUID, uuid5
 
 from common.errors import Forbidden
 
+_ON_BEHALF = "(?:visitors of|unsigned visitors of|ticket holders of|fetches for) "
 # `*` stands for everybody, and `source:NAME` owns the copies of a source that names no owner. The limits charge the others for
 # the requests of visitors.
-_RESERVED = re.compile(r"\*|source:.*|(visitors of|unsigned visitors of|ticket holders of|fetches for) .*|ticket [0-9a-f-]{36}")
+_RESERVED = re.compile(rf"\*|source:.*|{_ON_BEHALF}.*|ticket [0-9a-f-]{{36}}")
 
 
 class Role(StrEnum):
@@ -70,6 +72,12 @@ def is_subject(text: str) -> bool:
 def is_account(text: str) -> bool:
     """Whether a key or a token may name this account."""
     return is_subject(text) and not _RESERVED.fullmatch(text)
+
+
+def pseudonym(account: str) -> str:
+    """Returns the log's name for an account, as in `visitors of 2bd806c97f0e`. A token's subject may be a mail address."""
+    owner = re.sub(f"^{_ON_BEHALF}", "", account)
+    return account if owner == "*" else account.removesuffix(owner) + hashlib.sha256(owner.encode()).hexdigest()[:12]
 
 
 # The embedded mode's accounts. Its issuer makes their tokens, and a source may name one as its owner.
