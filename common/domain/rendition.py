@@ -74,6 +74,7 @@ class FailureCode(StrEnum):
     ATTEMPTS_EXHAUSTED = "attempts-exhausted"
     SOURCE_MISSING = "source-missing"
     MISSING_FONT = "missing-font"
+    CANCELLED = "cancelled"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -94,6 +95,9 @@ class Delay:
 
     reason: str
     until: datetime
+
+
+CANCELLATION = Failure(code=FailureCode.CANCELLED, detail="An admin has cancelled this job. Retry the image to process it.")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

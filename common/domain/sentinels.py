@@ -7,7 +7,8 @@ from common.domain.ids import uuid7
 from common.domain.image import OriginCopy, Upload
 from common.domain.rendition import Failure, FailureCode
 
-_MISSING_FONT = f"{FailureCode.MISSING_FONT}: "
+# The codes that earlier releases can't read. See `stored_failure`.
+DETAIL_PREFIXES = {code: f"{code}: " for code in (FailureCode.MISSING_FONT, FailureCode.CANCELLED)}
 _CENTURY = timedelta(days=36_525)
 
 
@@ -59,14 +60,15 @@ def is_retried(failure_code: str | None, failure_detail: str | None) -> bool:
 def stored_failure(failure: Failure) -> tuple[FailureCode, str]:
     """Returns the `failure_code` and the `failure_detail` of a row.
 
-    For `missing-font`, the row has `limit-exceeded`, and its detail begins with the true code."""
-    if failure.code is FailureCode.MISSING_FONT:
-        return FailureCode.LIMIT_EXCEEDED, _MISSING_FONT + failure.detail
+    For `missing-font` and `cancelled`, the row has `limit-exceeded`, and its detail begins with the true code."""
+    if prefix := DETAIL_PREFIXES.get(failure.code):
+        return FailureCode.LIMIT_EXCEEDED, prefix + failure.detail
     return failure.code, failure.detail
 
 
 def read_failure(failure_code: str, failure_detail: str) -> Failure:
     """Returns the failure that `stored_failure` was given."""
-    if failure_code == FailureCode.LIMIT_EXCEEDED and failure_detail.startswith(_MISSING_FONT):
-        return Failure(code=FailureCode.MISSING_FONT, detail=failure_detail.removeprefix(_MISSING_FONT))
+    for code, prefix in DETAIL_PREFIXES.items():
+        if failure_code == FailureCode.LIMIT_EXCEEDED and failure_detail.startswith(prefix):
+            return Failure(code=code, detail=failure_detail.removeprefix(prefix))
     return Failure(code=FailureCode(failure_code), detail=failure_detail)

@@ -7,7 +7,8 @@ from uuid import UUID
 
 from common.domain.image import Image, Usage
 from common.domain.job import Job
-from common.domain.rendition import FailureCode, ImageStatus
+from common.domain.job_selection import JobSelection
+from common.domain.rendition import ImageStatus
 
 # See `Catalog.page`.
 PAGE_ROWS = 500
@@ -58,8 +59,8 @@ class Catalog(Protocol):
     async def images_by_id(self, image_ids: Sequence[UUID]) -> Sequence[Image]:
         """Returns each of these images that exists, in any order. Give it a hundred ids at most."""
 
-    async def failed_ids(self, *, code: FailureCode | None, before: UUID | None, limit: int) -> Sequence[UUID]:
-        """Returns the ids of up to `limit` failed jobs before that one, newest first."""
+    async def job_ids(self, selection: JobSelection, *, before: UUID | None, limit: int) -> tuple[list[UUID], UUID | None]:
+        """Returns up to `limit` ids before that one, newest first, and the next `before`. More may follow even an empty page."""
 
     async def failures(self, *, owner: str | None, before: UUID | None, limit: int, of_id: UUID | None = None) -> Sequence[Job]:
         """Returns up to `limit` failed jobs before that one, newest first. `of_id`: only this job, or this image's."""

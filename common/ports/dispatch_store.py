@@ -41,6 +41,9 @@ class DispatchStore(Protocol):
         """Makes up to `limit` jobs due that would still pause for `longer_than`, and whose last error has one of OUTAGE_ENDINGS.
         Returns how many. That attempt no longer counts, so a service that comes and goes makes no job fail sooner."""
 
+    async def end_pauses(self, *job_ids: UUID) -> list[Job]:
+        """Makes jobs that pause before a retry due now, and returns them. Leaves out those that another call is changing."""
+
     async def make_all_due(self) -> int:
         """Makes every unfinished job due now, except those that wait with a message, and returns how many. For the embedded
         mode, whose leases end with its process."""

@@ -24,7 +24,7 @@ class EndedJob:
 
 
 class JobStore(Protocol):
-    """Each method is one transaction, except `claim_next`.
+    """Each method is one transaction, except `claim_next` and `cancel`.
 
     A job *waits* from `add`, `add_rendition` or `mark_queued` until it is claimed, unless it is quarantined. It then has a
     *turn*: the larger of the lowest waiting turn and its account's last one, plus its cost (see common/domain/cost.py). Of a
@@ -87,6 +87,10 @@ class JobStore(Protocol):
 
     async def finish(self, job_id: UUID, fence: int) -> None:
         """Records that a final job needs nothing more: it is never due again. Does nothing if the job was retried meanwhile."""
+
+    async def cancel(self, *job_ids: UUID) -> list[Job]:
+        """Fails waiting and delayed jobs with CANCELLATION, and returns them. They are never due, so they get no dead letter.
+        Leaves out links' jobs, remakes and sources' copies. Give it a hundred ids at most."""
 
     async def retry_failed(self, *job_ids: UUID) -> list[Job]:
         """Sets failed jobs back to `queued`, due now, with 0 attempts, the next fence and `is_retried`. Returns them in any

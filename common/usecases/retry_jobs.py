@@ -1,18 +1,40 @@
-"""Queue failed jobs again, for an operator."""
+"""Queue failed or delayed jobs again, for an operator."""
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from uuid import UUID
 
 from common.domain.job import Job, image_of
+from common.domain.job_selection import JobSelection
 from common.domain.rendition import AskedBy
-from common.errors import Unavailable
+from common.errors import InvalidParameter, Unavailable
 from common.observability.telemetry import CACHE_LOST_INVALIDATIONS, about, log
 from common.ports import Ports
 from common.usecases.announce import cache_image
 
 # Other writers wait for one batch at most.
 BATCH = 100
+MAX_JOBS = 1000
+
+
+async def retry_page(ports: Ports, selection: JobSelection, before: UUID | None) -> tuple[int, UUID | None]:
+    """Retries up to MAX_JOBS jobs. Returns their number, and the next call's `before` if more may follow.
+
+    A pass goes from the newest id to the oldest, so it ends, and never meets a job twice. Raises InvalidParameter."""
+    if selection.state == "delayed" and (selection.code or selection.failed_since):
+        raise InvalidParameter("state", "a delayed job hasn't failed, so leave out the code and the time of the failure")
+    ids, last = await ports.catalog.job_ids(selection, before=before, limit=MAX_JOBS)
+    return await end_pauses(ports, ids) if selection.state == "delayed" else len([_ async for _ in retry_jobs(ports, ids)]), last
+
+
+async def end_pauses(ports: Ports, job_ids: Sequence[UUID]) -> int:
+    """Makes delayed jobs due now, and returns their number. They keep their count of attempts."""
+    ended = 0
+    for start in range(0, len(job_ids), BATCH):
+        jobs = await ports.dispatch.end_pauses(*job_ids[start : start + BATCH])
+        await update_cache(ports, jobs)
+        ended += len(jobs)
+    return ended
 
 
 async def retry_jobs(ports: Ports, job_ids: Sequence[UUID]) -> AsyncIterator[Job]:
@@ -21,15 +43,16 @@ async def retry_jobs(ports: Ports, job_ids: Sequence[UUID]) -> AsyncIterator[Job
     Safe to repeat: leaves out jobs that aren't failed any more. No quota applies. Raises Unavailable."""
     for start in range(0, len(job_ids), BATCH):
         jobs = await ports.jobs.retry_failed(*job_ids[start : start + BATCH])
-        await _update_cache(ports, [job for job in jobs if job.asked_by is not AskedBy.LINK])
+        await update_cache(ports, jobs)
         for job in jobs:
             with about(job):
                 log.info("failed image queued again")
             yield job
 
 
-async def _update_cache(ports: Ports, jobs: list[Job]) -> None:
-    """Does what `announce` does for each job, with a fixed number of round trips."""
+async def update_cache(ports: Ports, jobs: list[Job]) -> None:
+    """Updates the cache as `announce` does for each job, with a fixed number of round trips."""
+    jobs = [job for job in jobs if job.asked_by is not AskedBy.LINK]
     images = [image_of([job]) for job in jobs if not job.has_others]
     if unread := list({job.image_id for job in jobs if job.has_others}):
         try:

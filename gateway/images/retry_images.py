@@ -1,32 +1,35 @@
-"""Queue failed renditions again: those of one image, or for an admin, those of all accounts."""
+"""Queue failed or delayed renditions again: those of one image, or for an admin, those of all accounts."""
 
 from datetime import UTC, datetime
 from uuid import UUID
 
 from common.domain.image import Image
+from common.domain.job import JobState
+from common.domain.job_selection import JobSelection
 from common.domain.principal import Principal
 from common.domain.processing import parse
-from common.domain.rendition import FailureCode, ImageStatus
+from common.domain.rendition import ImageStatus
 from common.errors import Forbidden, ImageTrashed, InvalidProcessing
 from common.ports import Ports
 from common.usecases.publish_job import publish
-from common.usecases.retry_jobs import retry_jobs
+from common.usecases.retry_jobs import end_pauses, retry_page
 from gateway.images.add_rendition import RenditionPolicy, check_models, expected_bytes_of
 from gateway.images.check_watermarks import check_marks, keep_marks, sizes_of
 from gateway.images.copy_files import keep_original
 from gateway.images.get_image import get_image
 
-MAX_JOBS = 1000
-
 
 async def retry_image(ports: Ports, caller: Principal, image_id: UUID, policy: RenditionPolicy) -> tuple[Image, bool]:
-    """Queues the image's failed renditions again. Returns the image, and whether any was queued.
+    """Queues the image's failed renditions again, and ends its pauses. Returns the image, and whether a failed one was queued.
 
     Leaves out those that can't be made any more, as without their watermark. Raises what `add_named_rendition` does if that
     leaves none, or if the others exceed the quota."""
     image = await _uncached(ports, caller, image_id)
     if image.is_trashed:
         raise ImageTrashed
+    delayed = [job for job in await ports.catalog.all_jobs([image.id]) if job.state is JobState.DELAYED]
+    if await end_pauses(ports, [job.id for job in delayed if not job.is_throttled(datetime.now(UTC))]):
+        image = await _uncached(ports, caller, image_id)
     failed = {each.id: parse(each.processing) for each in image.renditions if each.status is ImageStatus.FAILED}
     expected_bytes: dict[UUID, int] = {}
     for job_id, steps in list(failed.items()):
@@ -53,16 +56,11 @@ async def retry_image(ports: Ports, caller: Principal, image_id: UUID, policy: R
     return image, bool(jobs)
 
 
-async def retry_all(ports: Ports, caller: Principal, code: FailureCode | None, before: UUID | None) -> tuple[int, UUID | None]:
-    """Queues up to MAX_JOBS failed jobs again. Returns their number, and the next call's `before` if more follow.
-
-    A pass goes from the newest id to the oldest, so it ends, and never meets a job twice.
-    Raises Forbidden unless the caller is an admin."""
+async def retry_all(ports: Ports, caller: Principal, selection: JobSelection, before: UUID | None) -> tuple[int, UUID | None]:
+    """Does what `retry_page` does. Raises Forbidden unless the caller is an admin."""
     if not caller.is_admin:
         raise Forbidden("Only the role admin may retry for all accounts. `POST /api/v1/images/{id}/retry` retries one image.")
-    ids = await ports.catalog.failed_ids(code=code, before=before, limit=MAX_JOBS + 1)
-    retried = [job.id async for job in retry_jobs(ports, ids[:MAX_JOBS])]
-    return len(retried), ids[MAX_JOBS - 1] if len(ids) > MAX_JOBS else None
+    return await retry_page(ports, selection, before)
 
 
 async def _uncached(ports: Ports, caller: Principal, image_id: UUID) -> Image:

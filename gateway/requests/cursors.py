@@ -12,6 +12,8 @@ from datetime import UTC, datetime
 from typing import TypeVar
 from uuid import UUID
 
+from pydantic import TypeAdapter
+
 from common.domain.labels import checked_key, checked_tags
 from common.domain.principal import is_subject
 from common.errors import InvalidParameter
@@ -70,6 +72,11 @@ def job_in(cursor: str, *query: str | None) -> JobPosition:
 def _job_position(text: str) -> JobPosition:
     job_id, _, time = text.partition("_")
     return JobPosition(datetime.strptime(time, _TIME).replace(tzinfo=UTC) if time else None, UUID(job_id))
+
+
+def json_in(cursor: str, shape: TypeAdapter[T], *query: str | None) -> T:
+    """Returns the value whose JSON `cursor_of_text` was given. Raises InvalidParameter."""
+    return _read(cursor, lambda text: shape.validate_json(_from_hex(text)), query)
 
 
 def _from_hex(text: str) -> str:

@@ -16,8 +16,7 @@ from common.usecases.announce import notify
 from common.usecases.fetch_file import matches_checksum
 from common.usecases.finish_deletion import is_deleted
 from common.usecases.publish_job import publish
-from common.usecases.retry_jobs import retry_jobs
-from gateway.images.retry_images import MAX_JOBS
+from common.usecases.retry_jobs import MAX_JOBS, retry_jobs
 
 NewSlot = Callable[[], AbstractAsyncContextManager[None]]
 

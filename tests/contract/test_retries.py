@@ -8,6 +8,7 @@ from uuid import uuid4
 import pytest
 
 from cli.failed.retry_failed import FailedFilter, find_failed
+from common.domain.job_selection import JobSelection
 from common.domain.rendition import AskedBy, Failure, FailureCode
 from common.errors import QuotaExceeded
 from gateway.overview import read_overview
@@ -100,7 +101,7 @@ async def test_retried_renditions_count_for_the_quota_together(images):
 
 
 async def test_a_pass_tries_each_job_once_although_it_fails_again(world, images, monkeypatch):
-    monkeypatch.setattr("gateway.images.retry_images.MAX_JOBS", 2)
+    monkeypatch.setattr("common.usecases.retry_jobs.MAX_JOBS", 2)
     other = await ended(images, "corrupt-image")
     found = [await ended(images, "time-limit", owner=owner) for owner in "abcd"]
 
@@ -139,11 +140,11 @@ async def test_the_command_finds_a_links_failure_by_either_id(world, images):
 
 
 async def test_codes_that_are_stored_alike_are_told_apart(images):
-    codes = FailureCode.MISSING_FONT, FailureCode.LIMIT_EXCEEDED
+    codes = FailureCode.MISSING_FONT, FailureCode.LIMIT_EXCEEDED, FailureCode.CANCELLED
     image = await ended(images, *codes)
 
     for code, rendition in zip(codes, image.renditions, strict=True):
-        assert await images.failed_ids(code=code, before=None, limit=5) == [rendition.id]
+        assert await images.job_ids(JobSelection(state="failed", code=code), before=None, limit=5) == ([rendition.id], None)
 
 
 @pytest.mark.parametrize(
@@ -152,6 +153,8 @@ async def test_codes_that_are_stored_alike_are_told_apart(images):
         (ALICE, {}, 403, "admin"),
         (ADMIN, {"code": "bad-luck"}, 422, "attempts-exhausted"),
         (ADMIN, {"cursor": "x"}, 422, "without a cursor"),
+        (ADMIN, {"state": "delayed", "code": "time-limit"}, 422, "leave out the code"),
+        (ADMIN, {"owner": ""}, 422, "owner"),
         (ADMIN, {"codes": []}, 422, "codes"),
     ],
 )

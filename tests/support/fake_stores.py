@@ -20,7 +20,7 @@ from common.domain.image_edit import ImageEdit, give_name
 from common.domain.job import LEASE_ENDED, OUTAGE_ENDINGS, AttemptError, Job, JobState, image_of, jobs_of
 from common.domain.labels import compared_name, compared_tag
 from common.domain.processing import parse
-from common.domain.rendition import AskedBy, Failure, ImageStatus, Rendition, Result
+from common.domain.rendition import CANCELLATION, AskedBy, Failure, ImageStatus, Rendition, Result
 from common.domain.search_text import searched_form, searched_words
 from common.domain.ticket import LATE_UPLOADS, TicketUsage
 from common.domain.variant import MAX_DAYS_AHEAD, VariantId, least_used, shows_whole_picture
@@ -631,12 +631,34 @@ class FakeCatalog:
     async def first_jobs(self, image_ids):
         return [row.job for row in map(self._db.seen, image_ids) if row and row.job.is_first]
 
+    async def all_jobs(self, image_ids):
+        return [row.job for row in self._db.rows.values() if row.job.image_id in image_ids and not row.job.deleted]
+
     async def images_by_id(self, image_ids):
         return [self._db.whole(job) for job in await self.first_jobs(image_ids)]
 
-    async def failed_ids(self, *, code, before, limit):
-        jobs = await self.failures(owner=None, before=before, limit=len(self._db.rows))
-        return [job.id for job in jobs if code in (None, job.failure.code)][:limit]
+    async def job_ids(self, selection, *, before, limit):
+        ids = [row.job.id for row in self._db.rows.values() if self._is_selected(row, selection)]
+        ids = sorted((each for each in ids if before is None or each < before), reverse=True)
+        return ids[:limit], ids[limit - 1] if len(ids) > limit else None
+
+    def _is_selected(self, row, wanted):
+        job = row.job
+        if job.deleted or wanted.owner not in (None, job.owner):
+            return False
+        if wanted.state == "delayed":
+            return _is_pausing(row, self._db.clock())
+        if wanted.state == "failed":
+            has_code = job.failure and (job.failure.code == wanted.code if wanted.code else job.failure.code != "cancelled")
+            return has_code and job.updated_at >= (wanted.failed_since or job.updated_at)
+        first = self._db.rows[job.image_id].job
+        return (
+            _is_cancellable(row, self._db.clock())
+            and (not wanted.tag or compared_tag(wanted.tag) in map(compared_tag, first.upload.tags))
+            and (not wanted.since or first.created_at >= wanted.since)
+            and (not wanted.until or first.created_at < wanted.until)
+            and (not wanted.existing_at or job.created_at < wanted.existing_at)
+        )
 
     async def failures(self, *, owner: str | None, before: UUID | None, limit: int, of_id: UUID | None = None) -> Sequence[Job]:
         seen = [row.job for row in self._db.rows.values() if row.job.status is ImageStatus.FAILED and not row.job.deleted]
@@ -798,8 +820,22 @@ class FakeJobStore:
         if row and row.job.status.is_final and row.job.fence == fence:
             row.due = None
 
+    async def cancel(self, *job_ids):
+        rows = [row for row in map(self._db.seen, job_ids) if row and _is_cancellable(row, self._db.clock())]
+        return [self._db.update(row, None, status=ImageStatus.FAILED, failure=CANCELLATION, is_retried=False) for row in rows]
+
     async def retry_failed(self, *job_ids: UUID) -> list[Job]:
         return [job for job_id in job_ids if (job := self._db.retry(job_id))]
+
+
+def _is_pausing(row, now):
+    return row.job.status is ImageStatus.QUEUED and row.queued_at is None and row.due > now
+
+
+def _is_cancellable(row, now):
+    job = row.job
+    is_owners = job.asked_by is AskedBy.NAME or (job.asked_by is AskedBy.UPLOAD and not job.upload.copy)
+    return is_owners and not job.status.is_final and (job.status is not ImageStatus.PROCESSING or row.due <= now)
 
 
 class FakeDispatchStore:
@@ -864,6 +900,12 @@ class FakeDispatchStore:
             row.job = replace(row.job, attempts=row.job.attempts - 1, outages=row.job.outages - 1, version=row.job.version + 1)
             row.due = now
         return len(rows)
+
+    async def end_pauses(self, *job_ids):
+        rows = [row for row in map(self._db.seen, job_ids) if row and _is_pausing(row, self._db.clock())]
+        for row in rows:
+            row.job, row.due = replace(row.job, version=row.job.version + 1), self._db.clock()
+        return [row.job for row in rows]
 
     async def make_all_due(self) -> int:
         unfinished = [row for row in self._db.rows.values() if row.due and not row.waits_with_message]

@@ -1,12 +1,14 @@
 """Routes that queue failed renditions again."""
 
 from contextlib import suppress
-from typing import Annotated
+from datetime import UTC, datetime
+from typing import Annotated, Literal
 from uuid import UUID
 
 from fastapi import APIRouter, Request, Response
-from pydantic import BaseModel, ConfigDict, Field, WithJsonSchema
+from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, WithJsonSchema
 
+from common.domain.job_selection import JobSelection
 from common.domain.rendition import FailureCode
 from common.errors import InvalidParameter
 from common.resources import ImageResource
@@ -15,20 +17,29 @@ from gateway.http.json_bodies import describes_json, has_body, json_body
 from gateway.images.retry_images import retry_all, retry_image
 from gateway.problems import DOCUMENTED
 from gateway.requests.cursors import cursor_of, position_in
-from gateway.requests.parameters import ImageId
+from gateway.requests.parameters import PRINTABLE, ImageId
 from gateway.responses.reading import IMAGE, NOT_CACHED, image_resource, json_response
 from gateway.state import InGateway
 
 RETRIES = "/api/v1/retries"
 # Written out, because `describes_json` can't refer to another schema.
 Code = Annotated[FailureCode, WithJsonSchema({"type": "string", "enum": [code.value for code in FailureCode]})]
+# The lower bound refuses "2027", which pydantic reads as seconds since 1970.
+Time = Annotated[
+    AwareDatetime,
+    Field(ge=datetime(2000, 1, 1, tzinfo=UTC), lt=datetime(9999, 1, 1, tzinfo=UTC)),
+    WithJsonSchema({"type": "string", "format": "date-time"}),
+]
 
 
 class RetriesRequest(BaseModel):
     model_config = ConfigDict(extra="forbid")
 
-    code: Code | None = Field(None, description="only jobs that failed with this error")
-    cursor: str | None = Field(None, description="the `next_cursor` of the last call; it keeps that call's `code`")
+    state: Literal["failed", "delayed"] = Field("failed", description="`delayed` ends the pauses before retries")
+    owner: Annotated[str, PRINTABLE] | None = Field(None, description="only this account's jobs")
+    code: Code | None = Field(None, description="only jobs that failed with this error; default: any but `cancelled`")
+    failed_since: Time | None = Field(None, description="only jobs that failed at this time or later")
+    cursor: str | None = Field(None, description="the `next_cursor` of the last call; repeat that call's other fields")
 
 
 class RetriesResource(BaseModel):
@@ -52,25 +63,28 @@ def retries_router() -> APIRouter:
 
 
 async def retry_one_image(caller: Caller, gateway: InGateway, image_id: ImageId) -> Response:
-    """Queue the image's failed renditions again."""
+    """Queue the image's failed renditions again, and end its pauses before retries."""
     async with gateway.limits.changes.slot(caller.subject):
         image, is_queued = await retry_image(gateway.ports, caller, image_id, gateway.renditions)
         return json_response(await image_resource(gateway, image), NOT_CACHED, 202 if is_queued else 200)
 
 
 async def retry_failed_jobs(caller: Caller, gateway: InGateway, request: Request) -> Response:
-    """Queue up to 1,000 failed renditions of all accounts again. Send `cursor` to go on. For admins."""
+    """Queue up to 1,000 failed or delayed renditions of all accounts again. Send `cursor` to go on. For admins."""
     body = await json_body(request, RetriesRequest) if has_body(request) else RetriesRequest.model_validate({})
-    code, before = (body.code, None) if body.cursor is None else _continued(body.cursor, body.code)
+    # Without the defaults, so that earlier releases make the same cursor.
+    query = [f"{name}={value}" for name, value in body.model_dump(exclude={"code", "cursor"}, exclude_defaults=True).items()]
+    code, before = (body.code, None) if body.cursor is None else _continued(body.cursor, body.code, query)
+    selection = JobSelection(state=body.state, owner=body.owner, code=code, failed_since=body.failed_since)
     async with gateway.limits.searches.slot(caller.subject):
-        jobs, last = await retry_all(gateway.ports, caller, code, before)
+        jobs, last = await retry_all(gateway.ports, caller, selection, before)
     gateway.overview.invalidate()
-    return json_response(RetriesResource(jobs=jobs, next_cursor=cursor_of(last, RETRIES, code) if last else None), status=202)
+    return json_response(RetriesResource(jobs=jobs, next_cursor=last and cursor_of(last, RETRIES, code, *query)), status=202)
 
 
-def _continued(cursor: str, code: FailureCode | None) -> tuple[FailureCode | None, UUID]:
+def _continued(cursor: str, code: FailureCode | None, query: list[str]) -> tuple[FailureCode | None, UUID]:
     """Returns the code that the cursor was made for, and its position. Raises InvalidParameter."""
     for each in [code] if code else [None, *FailureCode]:
         with suppress(InvalidParameter):
-            return each, position_in(cursor, RETRIES, each)
-    raise InvalidParameter("cursor", "must be the next_cursor of a call with the same code; begin again without a cursor")
+            return each, position_in(cursor, RETRIES, each, *query)
+    raise InvalidParameter("cursor", "must be the next_cursor of a call with the same fields; begin again without a cursor")

@@ -49,6 +49,7 @@ OPERATIONS = {
     ("get", "/image/{id}"),
     ("post", "/api/v1/images/{id}/retry"),
     ("post", "/api/v1/retries"),
+    ("post", "/api/v1/cancellations"),
     ("get", "/api/v1/overview"),
     ("get", "/api/v1/jobs"),
     ("get", "/api/v1/usage"),

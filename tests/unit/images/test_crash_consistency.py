@@ -606,7 +606,7 @@ READ_ONLY = {
         "catalog.tag_counts",
         "catalog.folders",
         "catalog.first_jobs",
-        "catalog.failed_ids",
+        "catalog.job_ids",
         "catalog.images_by_id",
         "jobs.next_accounts",
         "keys.by_key",
@@ -626,7 +626,9 @@ APART |= {"keys.discard_copy"}
 # A first request by path is swept in test_new_copies.py.
 APART |= {"images.add_copy"}
 # If this is lost, the pauses end by themselves.
-APART |= {"dispatch.end_outage_pauses"}
+APART |= {"dispatch.end_outage_pauses", "dispatch.end_pauses"}
+# This touches no file and leaves nothing to do, see test_cancellations.py.
+APART |= {"jobs.cancel"}
 # If this is lost, the caller gets no link.
 APART |= {"keys.mark_linked"}
 # This changes nothing that a killed process could lose, see test_keep_copy.py.

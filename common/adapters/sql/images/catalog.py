@@ -22,10 +22,11 @@ from common.adapters.sql.images.tables import IMAGES, NOT_COMPLETED, TAGS
 from common.adapters.sql.images.tags import is_any_rarer, stored_variants, tagged
 from common.adapters.sql.images.trash_and_versions import IS_EARLIER, counted_tags, trash_page
 from common.adapters.sql.jobs.mark_queued import PublishedBatch
-from common.adapters.sql.jobs.states import lacks_font
+from common.adapters.sql.jobs.selection import select_ids
 from common.domain.image import Image, Usage
 from common.domain.job import Job, image_of
-from common.domain.rendition import AskedBy, FailureCode, ImageStatus
+from common.domain.job_selection import JobSelection
+from common.domain.rendition import AskedBy, ImageStatus
 from common.ports.catalog import PAGE_ROWS, ListFilter
 
 _C = IMAGES.c
@@ -144,9 +145,8 @@ class SqlCatalog:
         async with self._db.scanning() as connection:
             return await whole_images(connection, firsts)
 
-    async def failed_ids(self, *, code: FailureCode | None, before: UUID | None, limit: int) -> Sequence[UUID]:
-        ids = _failures(before, limit).with_only_columns(_C.id)
-        return (await self._db.scan(ids if code is None else ids.where(_failed_with(code)))).scalars().all()
+    async def job_ids(self, selection: JobSelection, *, before: UUID | None, limit: int) -> tuple[list[UUID], UUID | None]:
+        return await select_ids(self._db, selection, before, limit)
 
     async def failures(self, *, owner: str | None, before: UUID | None, limit: int, of_id: UUID | None = None) -> Sequence[Job]:
         rows = _failures(before, limit, of_id)
@@ -168,10 +168,6 @@ def _failures(before: UUID | None, limit: int, of_id: UUID | None = None) -> Sel
     indexed = NOT_COMPLETED if of_id is None else or_(_C.id == of_id, _C.upload_id == of_id)
     rows = select(IMAGES).where(~_C.deleted, _C.status == ImageStatus.FAILED, indexed).order_by(_C.id.desc()).limit(limit)
     return rows if before is None else rows.where(_C.id < before)
-
-
-def _failed_with(code: FailureCode) -> ColumnElement[bool]:
-    return lacks_font() if code is FailureCode.MISSING_FONT else (_C.failure_code == code) & ~lacks_font()
 
 
 async def _whole(connection: AsyncConnection, found: list[Job]) -> list[Image]:

@@ -35,6 +35,7 @@ from common.adapters.sql.jobs.states import (
     JOB_STATUS,
     crash_columns,
     fenced,
+    is_pausing,
     lock_claimable,
     queued_columns,
     queued_where,
@@ -117,6 +118,10 @@ class SqlDispatchStore:
         first = select(_C.id).where(is_paused).order_by(DISPATCH_AT).limit(limit)
         uncounted = {"attempts": _C.attempts - 1, "outages": _C.outages - 1, "version": _C.version + 1}
         return len(await self._change(first, is_paused, due_at=self._db.current_time(), **uncounted))
+
+    async def end_pauses(self, *job_ids: UUID) -> list[Job]:
+        ids = select(_C.id).where(_C.id.in_(job_ids))
+        return await self._change(ids, is_pausing(self._db), due_at=self._db.current_time(), version=_C.version + 1)
 
     async def _change(self, ids: Select[Any], condition: ColumnElement[bool], **values: object) -> list[Job]:
         """Updates those of the rows that meet the condition and aren't locked."""

@@ -14,10 +14,9 @@ from common.adapters.sql.connections.prepared import PreparedStatement
 from common.adapters.sql.images.tables import IMAGES, NOT_COMPLETED
 from common.adapters.sql.jobs.backlog import JobGroup, busiest_accounts, count_backlog, minute_of
 from common.adapters.sql.jobs.listing import list_jobs
-from common.adapters.sql.jobs.states import lacks_font
+from common.adapters.sql.jobs.states import FAILURE_CODE
 from common.adapters.sql.jobs.tables import WORKER_REPORTS
 from common.domain.job import Job
-from common.domain.rendition import FailureCode
 from common.domain.report import KEEP_REPORTS_FOR, MINUTES_SHOWN, ListedState, Report
 from common.ports.report_store import FailureCount, Figures, JobCounts, JobPosition, Minute
 
@@ -111,10 +110,9 @@ def _select_last_reports() -> Select[Any]:
 
 
 def _select_failures() -> Select[Any]:
-    code = case((lacks_font(), FailureCode.MISSING_FONT.value), else_=_C.failure_code)
     images = func.count(func.coalesce(_C.upload_id, _C.id).distinct())
     return (
-        select(code.label("code"), func.count().label("jobs"), images.label("images"))
+        select(FAILURE_CODE.label("code"), func.count().label("jobs"), images.label("images"))
         .where(text("status = 'failed'"), NOT_COMPLETED, ~_C.deleted)
         .group_by(text("1"))
         .order_by(text("jobs DESC, code"))

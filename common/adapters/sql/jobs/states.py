@@ -25,7 +25,7 @@ from common.adapters.sql.images.tables import IMAGES, UPLOAD_FIRST
 from common.adapters.sql.jobs import scheduler
 from common.domain import sentinels
 from common.domain.job import CRASHES_BEFORE_QUARANTINE, LEASE_ENDED
-from common.domain.rendition import FINAL, Failure, FailureCode, ImageStatus
+from common.domain.rendition import FINAL, AskedBy, Failure, FailureCode, ImageStatus
 
 _C = IMAGES.c
 # Where a job is on its way through the workers. During a remake, its `status` stays `completed` for readers.
@@ -36,6 +36,12 @@ JOB_ID, FENCE = bindparam("job_id", type_=_C.id.type), bindparam("of_fence", typ
 _IS_UPLOADED = _C.status == literal_column("'uploaded'")
 NOT_QUARANTINED = _C.deaths < literal_column(str(CRASHES_BEFORE_QUARANTINE))
 _UPLOAD = bindparam("image_id", type_=_C.id.type)
+# Some codes are stored under another one: see common/domain/sentinels.py.
+FAILURE_CODE = case(
+    (_C.failure_code.is_distinct_from(FailureCode.LIMIT_EXCEEDED), _C.failure_code),
+    *((_C.failure_detail.startswith(prefix), code.value) for code, prefix in sentinels.DETAIL_PREFIXES.items()),
+    else_=_C.failure_code,
+)
 
 
 def fenced(job_id: UUID | BindParameter[UUID], fence: int | BindParameter[int]) -> Update:
@@ -46,10 +52,13 @@ def is_final() -> ColumnElement[bool]:
     return JOB_STATUS.in_([literal(status, _C.status.type) for status in FINAL])
 
 
-def lacks_font() -> ColumnElement[bool]:
-    """Matches the failure `missing-font`, which is stored under another code (see common/domain/sentinels.py)."""
-    stored_code, prefix = sentinels.stored_failure(Failure(code=FailureCode.MISSING_FONT, detail=""))
-    return (_C.failure_code == stored_code) & _C.failure_detail.startswith(prefix)
+def is_pausing(db: Database) -> ColumnElement[bool]:
+    return (JOB_STATUS == ImageStatus.QUEUED) & ~may_be_claimed(db) & ~_C.deleted
+
+
+def is_cancellable(db: Database) -> ColumnElement[bool]:
+    is_owners = (_C.asked_by == AskedBy.NAME) | ((_C.asked_by == AskedBy.UPLOAD) & ~_C.by_source & _C.copy_checked_at.is_(None))
+    return is_owners & _C.status.not_in(FINAL) & ((_C.status == ImageStatus.QUEUED) | may_be_claimed(db)) & ~_C.deleted
 
 
 def may_be_claimed(db: Database) -> ColumnElement[bool]:
@@ -119,16 +128,17 @@ def completing(db: Database) -> Update:
 
 
 def failing(db: Database, job_id: UUID, fence: int, failure: Failure, due_in: timedelta, error: str | None) -> Update:
-    code, detail = sentinels.stored_failure(failure)
     return fenced(job_id, fence).values(
-        **now_in(db, ImageStatus.FAILED),
+        **failed_columns(db, failure),
         **(error_where(db, true(), error) if error is not None else {}),
         due_at=db.after(due_in),
-        # What was expected when it was uploaded.
-        result_size_bytes=None,
-        failure_code=code,
-        failure_detail=detail,
     )
+
+
+def failed_columns(db: Database, failure: Failure) -> dict[str, Any]:
+    code, detail = sentinels.stored_failure(failure)
+    # Until now, `result_size_bytes` has reserved the expected size.
+    return now_in(db, ImageStatus.FAILED) | {"result_size_bytes": None, "failure_code": code, "failure_detail": detail}
 
 
 def retrying(db: Database, chosen: ColumnElement[bool]) -> Update:

@@ -20,6 +20,7 @@ from common.adapters.sql.images.image_keys import IS_PLAIN, end_replacement_job
 from common.adapters.sql.images.placeholders import PLACEHOLDER_STATE, PlaceholderLender
 from common.adapters.sql.images.tables import IMAGES, UPLOAD_FIRST
 from common.adapters.sql.jobs import scheduler
+from common.adapters.sql.jobs.cancel import cancel
 from common.adapters.sql.jobs.claim import claiming, claiming_next, claiming_others, trading_turns
 from common.adapters.sql.jobs.states import JOB_STATUS, completing, error_where, failing, fenced, moved_to, queued_where, retrying
 from common.domain.job import Account, Job
@@ -111,6 +112,9 @@ class SqlJobStore:
     async def finish(self, job_id: UUID, fence: int) -> None:
         final = (_C.id == job_id) & (_C.fence == fence) & JOB_STATUS.in_(FINAL) & ~_C.deleted
         await self._db.execute(update(IMAGES).where(final).values(due_at=None))
+
+    async def cancel(self, *job_ids: UUID) -> list[Job]:
+        return await cancel(self._db, job_ids)
 
     async def retry_failed(self, *job_ids: UUID) -> list[Job]:
         # Locked in the same order as in lock_claimable.

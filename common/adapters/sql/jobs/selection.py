@@ -1,0 +1,59 @@
+"""Finds the jobs of a JobSelection, a page at a time."""
+
+from collections.abc import Iterator
+from typing import Any
+from uuid import UUID
+
+from sqlalchemy import ColumnElement, Select, and_, case, func, select
+
+from common.adapters.sql.connections.database import Database
+from common.adapters.sql.images.paging import written_out
+from common.adapters.sql.images.tables import IMAGES, NOT_COMPLETED, TAGS
+from common.adapters.sql.images.tags import stored_variants
+from common.adapters.sql.jobs.states import FAILURE_CODE, is_cancellable, is_pausing
+from common.domain.job_selection import JobSelection
+from common.domain.rendition import FailureCode
+
+# A page looks at this many jobs of each status at most, however few of them match.
+MAX_READ = 20_000
+
+_C, _FIRST = IMAGES.c, IMAGES.alias().c
+# Parts of the indexes `images_status` and `images_remakes`. `queued` is read last, because other jobs may get there meanwhile.
+_INDEXED = {
+    "failed": [(_C.status, "failed")],
+    "delayed": [(_C.status, "queued"), (_C.remake_status, "queued")],
+    "cancellable": [(_C.status, "uploaded"), (_C.status, "processing"), (_C.status, "queued")],
+}
+
+
+async def select_ids(db: Database, selection: JobSelection, before: UUID | None, limit: int) -> tuple[list[UUID], UUID | None]:
+    parts = [_newest_first(column, status, before) for column, status in _INDEXED[selection.state]]
+    async with db.scanning() as connection:
+        ends = [await connection.scalar(each.offset(written_out(MAX_READ - 1)).limit(written_out(1))) for each in parts]
+        end = max(filter(None, ends), default=None)
+        tags = await stored_variants(connection, selection.tag, selection.owner) if selection.tag else []
+        # CASE keeps the planner from other indexes. With `<> 0` it expects many matches, and so reads in order instead of sorting.
+        matches = case((and_(*_conditions(db, selection, tags)), 1), else_=0) != 0
+        pages = [each.where(matches, _C.id >= (end or UUID(int=0))).limit(written_out(limit + 1)) for each in parts]
+        ids = sorted({job_id for each in pages for job_id in await connection.scalars(each)}, reverse=True)
+    return ids[:limit], ids[limit - 1] if len(ids) > limit else end
+
+
+def _newest_first(column: ColumnElement[str], status: str, before: UUID | None) -> Select[Any]:
+    # The status stands twice, because for a single value PostgreSQL may walk the primary key, past all completed jobs.
+    ids = select(_C.id).where(column.in_([status, status]), NOT_COMPLETED if column is _C.status else column.is_not(None))
+    return (ids.where(_C.id < before) if before else ids).order_by(column.desc(), _C.id.desc())
+
+
+def _conditions(db: Database, selection: JobSelection, tags: list[str]) -> Iterator[ColumnElement[bool]]:
+    image_id = func.coalesce(_C.upload_id, _C.id)
+    uploaded_at = func.coalesce(select(_FIRST.created_at).where(_FIRST.id == _C.upload_id).scalar_subquery(), _C.created_at)
+    if selection.owner is not None:
+        yield _C.owner == selection.owner
+    has_code = FAILURE_CODE.in_([selection.code]) if selection.code else FAILURE_CODE != FailureCode.CANCELLED
+    yield {"failed": has_code & ~_C.deleted, "delayed": is_pausing(db), "cancellable": is_cancellable(db)}[selection.state]
+    yield from (at >= time for at, time in ((_C.updated_at, selection.failed_since), (uploaded_at, selection.since)) if time)
+    yield from (at < time for at, time in ((_C.created_at, selection.existing_at), (uploaded_at, selection.until)) if time)
+    if tags:
+        # Not EXISTS, for which PostgreSQL may read all images of the tag.
+        yield select(func.count()).where(TAGS.c.tag.in_(tags), TAGS.c.image_id == image_id).scalar_subquery() > 0

@@ -1,0 +1,21 @@
+"""Which jobs an operator retries or cancels."""
+
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Literal
+
+from common.domain.rendition import FailureCode
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JobSelection:
+    """The jobs that match every field that isn't None. `JobStore.cancel` says which jobs are `cancellable`."""
+
+    state: Literal["failed", "delayed", "cancellable"]
+    owner: str | None = None
+    code: FailureCode | None = None  # without it, `failed` leaves out cancelled jobs
+    failed_since: datetime | None = None
+    tag: str | None = None
+    since: datetime | None = None  # the image was uploaded then or later
+    until: datetime | None = None  # the image was uploaded earlier
+    existing_at: datetime | None = None
