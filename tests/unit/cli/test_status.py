@@ -1,4 +1,4 @@
-"""`image-processor status`, on a data folder."""
+"""`image-processor status` and `jobs list`, on a data folder."""
 
 import asyncio
 import json
@@ -6,7 +6,7 @@ import json
 from tests.support.commands import run_command
 from tests.support.databases import opened, sqlite_database
 from tests.support.fake_reports import a_report, ago
-from tests.support.image_stores import failed
+from tests.support.image_stores import failed, queued
 
 
 def test_status_shows_workers_and_failures(tmp_path):
@@ -50,3 +50,30 @@ def test_status_says_in_what_workers_differ(tmp_path):
     summary, *lines = run_command("status", "--data", str(tmp_path)).stdout.splitlines()
     assert summary == "Keeping up; the workers differ in fonts, the extra jxl"
     assert sorted(line for line in lines if " has " in line) == ["  has fonts (3)", "  has fonts (4)", "  has the extra jxl"]
+
+
+def test_workers_on_one_host_have_different_names(tmp_path):
+    async def fill():
+        async with opened(sqlite_database(tmp_path)) as store:
+            for pid in (None, None, 1, 1, 42):
+                await store.save_report(a_report(pid=pid))
+
+    asyncio.run(fill())
+
+    names = {word for word in run_command("status", "--data", str(tmp_path)).stdout.split() if word.startswith("worker-1")}
+    assert len(names) == 5
+    assert "worker-1:42" in names
+
+
+def test_an_operator_finds_whose_jobs_wait(tmp_path):
+    async def fill():
+        async with opened(sqlite_database(tmp_path)) as store:
+            for owner in ("blog", "shop", "shop"):
+                await queued(store, owner=owner)
+
+    asyncio.run(fill())
+
+    assert "  shop: 2\n  blog: 1\n" in run_command("status", "--data", str(tmp_path)).stdout
+    listed = run_command("jobs", "list", "--owner", "shop", "--limit", "1", "--data", str(tmp_path))
+    assert json.loads(listed.stdout)["owner"] == "shop"
+    assert "ends after 1 job" in listed.stderr

@@ -1,6 +1,7 @@
 """What a worker reports, and that it doesn't depend on its reports."""
 
 import asyncio
+from dataclasses import replace
 from unittest.mock import AsyncMock
 
 import pytest
@@ -59,3 +60,18 @@ async def test_a_variant_counts_once_and_not_as_a_job():
             await shown(world, f"{CAT}?w={width}")
 
         assert (world.ports.tally.variants, world.ports.tally.completed) == (2, 0)
+
+
+@in_virtual_time
+async def test_a_worker_reports_its_jobs_until_they_end(tmp_path):
+    world, stop = World(tmp_path), asyncio.Event()
+    world.renderer.meanwhile = lambda: asyncio.sleep(8)
+    image = await world.submit(replace(world.upload, further=("flip",)))
+    working = asyncio.create_task(run_worker(load(worker_processes=1), world.ports, world.renderer, stop, with_health=False))
+    await asyncio.sleep(30)
+    stop.set()
+    await working
+
+    reports = world.ports.reports.saved
+    assert sorted(reports[1].claims.split()) == sorted(f"{each.id}/1" for each in image.renditions)
+    assert reports[-1].claims == ""
