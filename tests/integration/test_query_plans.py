@@ -26,11 +26,13 @@ from common.domain.ids import uuid7
 from common.domain.image import IdempotencyKey
 from common.domain.job import Account
 from common.domain.rendition import Failure, FailureCode, ImageStatus, Result
+from common.domain.report import ListedState
 from common.domain.variant import VariantId
 from common.domain.webhook import Webhook
 from common.ports.catalog import ListFilter
 from common.ports.event_log import BEGINNING
 from common.ports.job_store import NEXT_TURNS
+from common.ports.report_store import JobPosition
 from common.ports.variant_store import VariantUse
 from tests.support.builders import image, job, several
 from tests.support.databases import execute, opened, postgres_database, recorded
@@ -479,6 +481,24 @@ async def test_a_large_backlog_is_read_once_for_all_programs(empty: str, monkeyp
     for name in ("backlog", "figures"):
         found = await explained(empty, methodcaller(name))
         assert sum(each.rows_read for each in found) <= 200, [each.plan for each in found]
+
+
+async def test_jobs_are_listed_without_reading_a_backlog(empty: str, sqlite_url: str) -> None:
+    of_one_owner = _MANY_ROWS.replace("100000", "8000").replace("n % 200", "0")
+    await execute(empty, of_one_owner.replace("n % 1000 = 7", "n > 3001").replace("n - 50000", "n"))
+    await execute(empty, "ANALYZE images")
+
+    async def list_all(store: SqlStores) -> None:
+        middle = JobPosition(datetime.now(UTC) + 1.5 * HOUR, id_of(5400))
+        for page in product(ListedState, (None, "owner-0", "other"), (None, middle)):
+            await store.list_jobs(*page, 10)
+
+    assert [each.plan for each in await explained(empty, list_all) if each.rows_read > 20] == []
+    async with opened(sqlite_url, 1) as store:
+        ran = recorded(store)
+        await list_all(store)
+        steps = {step for asked in list(ran) for step in await _steps(store, *asked)}
+    assert all(step.startswith("SEARCH") and "images_sizes" not in step for step in steps), steps
 
 
 async def test_deletions_that_are_due_read_the_partial_index(large: str) -> None:
