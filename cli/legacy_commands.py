@@ -72,7 +72,8 @@ class DeadFilter:
     async def find(self, ports: "Ports", *, newest_first: bool) -> list[Job]:
         from cli.failed.retry_failed import FailedFilter, find_failed
 
-        now, failed = await ports.upkeep.now(), find_failed(ports, FailedFilter(ids=frozenset(self.images or ())))
+        criteria = FailedFilter(ids=frozenset(self.images or ()), skips_cancelled=not self.reasons)
+        now, failed = await ports.upkeep.now(), find_failed(ports, criteria)
         found = [row async for row in failed if self.includes(row.image_id, _reason(row), now - row.updated_at)]
         return found if newest_first else sorted(found, key=lambda row: row.updated_at)
 

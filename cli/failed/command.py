@@ -5,7 +5,7 @@ import re
 import sys
 from collections import Counter
 from contextlib import aclosing
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Annotated, Any
 from uuid import UUID
@@ -102,7 +102,7 @@ def retry(
     code: CODES = None,
     owner: OWNER = None,
     newer_than: NEWER = None,
-    every: Annotated[bool, typer.Option("--all", help="retry every failed image")] = False,
+    every: Annotated[bool, typer.Option("--all", help="retry every failed image that wasn't cancelled")] = False,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="only say which images would be retried")] = False,
     yes: Annotated[bool, typer.Option("--yes", "-y", help="do not ask for confirmation")] = False,
     data: DATA = None,
@@ -122,7 +122,7 @@ def retry(
     settings = quiet_settings(data)
 
     async def find(ports: "Ports") -> dict[UUID, tuple[UUID, str]]:
-        async with aclosing(find_failed(ports, criteria)) as jobs:
+        async with aclosing(find_failed(ports, replace(criteria, skips_cancelled=True))) as jobs:
             return {job.id: (job.image_id, job.failure.code) async for job in jobs if job.failure is not None}
 
     found = run_with_ports(settings, find)

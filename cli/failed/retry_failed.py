@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from uuid import UUID
 
 from common.domain.job import Job
+from common.domain.rendition import FailureCode
 from common.ports import Ports
 from common.usecases.retry_jobs import retry_jobs
 
@@ -16,17 +17,20 @@ PAGE = 100
 class FailedFilter:
     """Which failed images an operator means: those that match every field. An empty field matches all.
 
-    `newer_than`: the time since the failure, by the database's clock."""
+    `newer_than`: the time since the failure, by the database's clock.
+    `skips_cancelled`: leaves out cancelled jobs, unless `ids` or `codes` name them."""
 
     ids: frozenset[UUID] = frozenset()
     codes: frozenset[str] = frozenset()
     owner: str | None = None
     newer_than: timedelta | None = None
+    skips_cancelled: bool = False
 
     def matches(self, job: Job, now: datetime) -> bool:
         return (
             job.failure is not None
             and (not self.codes or job.failure.code in self.codes)
+            and bool(job.failure.code is not FailureCode.CANCELLED or not self.skips_cancelled or self.ids or self.codes)
             and (self.owner is None or job.owner == self.owner)
             and (self.newer_than is None or now - job.updated_at < self.newer_than)
         )

@@ -8,8 +8,8 @@ import typer
 
 from cli.help import Commands
 from cli.installation import DATA, quiet_settings, run_with_ports
-from cli.messages import WrongUsage, counted, printable
-from common.domain.principal import is_subject
+from cli.jobs.changes import OWNER, cancel, retry
+from cli.messages import counted, printable
 from common.domain.report import ListedState
 
 app = Commands("List, retry and cancel jobs.")
@@ -18,7 +18,7 @@ app = Commands("List, retry and cancel jobs.")
 @app.command("list")
 def list_(
     state: Annotated[ListedState, typer.Option(help="which jobs")] = ListedState.WAITING,
-    owner: Annotated[str | None, typer.Option(metavar="ACCOUNT", help="only this account's jobs")] = None,
+    owner: Annotated[str | None, OWNER] = None,
     limit: Annotated[int, typer.Option(min=1, max=10_000, metavar="N", help="list at most this many")] = 100,
     as_json: Annotated[bool, typer.Option("--json", help="print JSON lines on a terminal, too")] = False,
     data: DATA = None,
@@ -28,8 +28,6 @@ def list_(
     Prints a table on a terminal, and otherwise one JSON object a line."""
     from gateway.jobs.list_jobs import list_jobs
 
-    if owner is not None and not is_subject(owner):
-        raise WrongUsage("--owner must name an account. `image-processor status` shows those with the most waiting jobs.")
     jobs, more = run_with_ports(quiet_settings(data), lambda ports: list_jobs(ports, state, owner, None, limit), only_reads=True)
     if is_table := sys.stdout.isatty() and not as_json:
         typer.echo(f"{'IMAGE':36}  {'SINCE':20}  ATTEMPTS  {'OWNER':36}  FILE" if jobs else f"No {state} jobs.")
@@ -40,3 +38,7 @@ def list_(
         typer.echo(f"{printable(row)}\n    {printable(notes)}" if is_table else json.dumps(job.model_dump(mode="json")))
     if more:
         typer.echo(f"The list ends after {counted(limit, 'job')}. Use --limit or --owner to see others.", err=True)
+
+
+app.command()(retry)
+app.command()(cancel)

@@ -25,6 +25,7 @@ from common.domain.change import Change
 from common.domain.ids import uuid7
 from common.domain.image import IdempotencyKey
 from common.domain.job import Account
+from common.domain.job_selection import JobSelection
 from common.domain.rendition import Failure, FailureCode, ImageStatus, Result
 from common.domain.report import ListedState
 from common.domain.variant import VariantId
@@ -199,12 +200,29 @@ async def test_a_retry_reads_only_its_page_of_30000_failed_jobs(empty: str) -> N
     await execute(empty, _MANY_ROWS.replace("100000", "30000").replace("n IN (1000, 2000, 3001)", "true"))
     await execute(empty, "ANALYZE images")
 
-    [page] = await explained(empty, lambda store: store.failed_ids(code=FAILURE.code, before=id_of(15_000), limit=1001))
+    failed = JobSelection(state="failed", code=FAILURE.code)
+    _, page = await explained(empty, lambda store: store.job_ids(failed, before=id_of(15_000), limit=1000))
     [retry] = await explained(empty, lambda store: store.retry_failed(*map(id_of, range(1, 101))))
 
     assert page.rows_read <= 1001, page.plan
     # Each is locked, read from the locked ones, and changed.
     assert retry.rows_read <= 300, retry.plan
+
+
+async def test_a_page_of_a_cancellation_reads_a_bounded_part_of_the_backlog(empty: str, monkeypatch) -> None:
+    monkeypatch.setattr("common.adapters.sql.jobs.selection.MAX_READ", 500)
+    await execute(empty, _MANY_ROWS.replace("100000", "10000").replace("n % 1000 = 7", "n > 3500"))
+    await execute(empty, "ANALYZE images")
+    rare = JobSelection(state="cancellable", owner="owner-1", tag="rare")
+
+    async def cancel(store):
+        # The second page ends where the completed jobs begin.
+        for before in (None, id_of(3600)):
+            await store.job_ids(rare, before=before, limit=100)
+        await store.cancel(*map(id_of, range(5000, 5010)))
+
+    for found in await explained(empty, cancel):
+        assert found.rows_read <= 510, found.plan
 
 
 async def test_an_idempotency_key_is_looked_up_by_its_owner_and_text(large: str) -> None:

@@ -10,7 +10,7 @@ from image_processor_client.errors import NotFinished, ProcessingFailed, Refused
 from image_processor_client.resources import Image
 
 ABOUT_THE_FILE = ("too-large", "unsupported-media-type", "quota-exceeded")
-ABOUT_THE_SERVICE = ("attempts-exhausted", "source-missing")
+ABOUT_THE_SERVICE = ("attempts-exhausted", "source-missing", "cancelled")
 UNAVAILABLE = "The picture can't be checked now, because the image service is unavailable. Try again in a moment."
 # Django's own validation also leaves its findings on the uploaded file.
 CACHE = "_image_processor_trial"

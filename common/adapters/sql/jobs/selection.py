@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import ColumnElement, Select, and_, case, func, select
+from sqlalchemy import ColumnElement, Select, and_, case, func, select, true, tuple_
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.paging import written_out
@@ -34,8 +34,12 @@ async def select_ids(db: Database, selection: JobSelection, before: UUID | None,
         tags = await stored_variants(connection, selection.tag, selection.owner) if selection.tag else []
         # CASE keeps the planner from other indexes. With `<> 0` it expects many matches, and so reads in order instead of sorting.
         matches = case((and_(*_conditions(db, selection, tags)), 1), else_=0) != 0
-        pages = [each.where(matches, _C.id >= (end or UUID(int=0))).limit(written_out(limit + 1)) for each in parts]
-        ids = sorted({job_id for each in pages for job_id in await connection.scalars(each)}, reverse=True)
+        found: set[UUID] = set()
+        for part, (column, status) in zip(parts, _INDEXED[selection.state], strict=True):
+            # PostgreSQL takes a range of ids to be short, and would read it from the primary key.
+            is_near = true() if end is None else tuple_(column, _C.id) >= (status, end) if db.is_postgres else _C.id >= end
+            found.update(await connection.scalars(part.where(matches, is_near).limit(written_out(limit + 1))))
+    ids = sorted(found, reverse=True)
     return ids[:limit], ids[limit - 1] if len(ids) > limit else end
 
 

@@ -36,6 +36,8 @@ JOB_ID, FENCE = bindparam("job_id", type_=_C.id.type), bindparam("of_fence", typ
 _IS_UPLOADED = _C.status == literal_column("'uploaded'")
 NOT_QUARANTINED = _C.deaths < literal_column(str(CRASHES_BEFORE_QUARANTINE))
 _UPLOAD = bindparam("image_id", type_=_C.id.type)
+# `lower` only keeps PostgreSQL from `images_status`. With old statistics, it would read all of that for one image.
+HAS_FAILED = ~_C.deleted & (func.lower(_C.status, type_=_C.status.type) == ImageStatus.FAILED)
 # Some codes are stored under another one: see common/domain/sentinels.py.
 FAILURE_CODE = case(
     (_C.failure_code.is_distinct_from(FailureCode.LIMIT_EXCEEDED), _C.failure_code),
@@ -144,8 +146,7 @@ def failed_columns(db: Database, failure: Failure) -> dict[str, Any]:
 def retrying(db: Database, chosen: ColumnElement[bool]) -> Update:
     return (
         update(IMAGES)
-        # `lower` only keeps PostgreSQL from `images_status`. With old statistics, it would read all of that for one image.
-        .where(chosen, ~_C.deleted, func.lower(_C.status, type_=_C.status.type) == ImageStatus.FAILED)
+        .where(chosen, HAS_FAILED)
         .values(
             **now_in(db, ImageStatus.QUEUED),
             due_at=db.current_time(),

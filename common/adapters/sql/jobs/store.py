@@ -22,7 +22,17 @@ from common.adapters.sql.images.tables import IMAGES, UPLOAD_FIRST
 from common.adapters.sql.jobs import scheduler
 from common.adapters.sql.jobs.cancel import cancel
 from common.adapters.sql.jobs.claim import claiming, claiming_next, claiming_others, trading_turns
-from common.adapters.sql.jobs.states import JOB_STATUS, completing, error_where, failing, fenced, moved_to, queued_where, retrying
+from common.adapters.sql.jobs.states import (
+    HAS_FAILED,
+    JOB_STATUS,
+    completing,
+    error_where,
+    failing,
+    fenced,
+    moved_to,
+    queued_where,
+    retrying,
+)
 from common.domain.job import Account, Job
 from common.domain.rendition import FINAL, Failure, ImageStatus, Result
 from common.errors import Unavailable
@@ -118,7 +128,7 @@ class SqlJobStore:
 
     async def retry_failed(self, *job_ids: UUID) -> list[Job]:
         # Locked in the same order as in lock_claimable.
-        locked = select(_C.id).where(_C.id.in_(job_ids)).order_by(*UPLOAD_FIRST).with_for_update().cte("chosen")
+        locked = select(_C.id).where(_C.id.in_(job_ids), HAS_FAILED).order_by(*UPLOAD_FIRST).with_for_update().cte("chosen")
         changed = await self._db.execute(retrying(self._db, _C.id.in_(select(locked.c.id))).returning(IMAGES))
         return [to_job(row) for row in changed.mappings()]
 

@@ -1,0 +1,96 @@
+"""`image-processor jobs retry` and `jobs cancel`."""
+
+import shlex
+import sys
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from datetime import UTC, datetime
+from enum import Enum
+from functools import partial
+from typing import TYPE_CHECKING, Annotated
+from uuid import UUID
+
+import typer
+
+from cli.installation import DATA, quiet_settings, run_with_ports
+from cli.messages import WrongUsage, counted
+from common.domain.job_selection import JobSelection
+from common.domain.principal import is_subject
+from common.domain.rendition import FailureCode
+
+if TYPE_CHECKING:
+    from common.ports import Ports
+
+Page = Callable[["Ports", JobSelection, UUID | None], Awaitable[tuple[int, UUID | None]]]
+
+
+class State(Enum):
+    FAILED = "failed"
+    DELAYED = "delayed"
+
+
+def parse_account(text: str) -> str:
+    if not is_subject(text):
+        raise typer.BadParameter("must name an account. `image-processor status` shows those with the most waiting jobs.")
+    return text
+
+
+def parse_time(text: str) -> datetime:
+    with suppress(ValueError, OverflowError):
+        if (time := datetime.fromisoformat(text)).tzinfo:
+            return time.astimezone(UTC)
+    raise typer.BadParameter("must be a time with its zone, such as 2027-01-31T14:00Z or 2027-01-31T15:00+01:00")
+
+
+OWNER = typer.Option(parser=parse_account, metavar="ACCOUNT", help="only this account's jobs")
+time_option = partial(typer.Option, parser=parse_time, metavar="TIME")
+
+
+def retry(
+    state: Annotated[State, typer.Option(help="which jobs")] = State.FAILED,
+    owner: Annotated[str | None, OWNER] = None,
+    code: Annotated[
+        FailureCode | None, typer.Option("--code", metavar="CODE", help="only this error; default: any but cancelled")
+    ] = None,
+    failed_since: Annotated[datetime | None, time_option(help="only failures since then, such as 2027-01-31T14:00Z")] = None,
+    data: DATA = None,
+) -> None:
+    """Retry failed or delayed jobs now."""
+    from common.usecases.retry_jobs import retry_page
+
+    selection = JobSelection(state=state.value, owner=owner, code=code, failed_since=failed_since)
+    jobs = run_with_ports(quiet_settings(data), partial(_all_pages, retry_page, selection))
+    typer.echo(f"{counted(jobs, f'{state.value} job')} queued again.")
+
+
+def cancel(
+    owner: Annotated[str, OWNER],
+    tag: Annotated[str | None, typer.Option("--tag", metavar="TAG", help="only images with this tag")] = None,
+    since: Annotated[datetime | None, time_option(help="only uploads since then, such as 2027-01-31T14:00Z")] = None,
+    until: Annotated[datetime | None, time_option(help="only uploads before then")] = None,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="only count the jobs")] = False,
+    yes: Annotated[bool, typer.Option("--yes", "-y", help="do not ask for confirmation")] = False,
+    data: DATA = None,
+) -> None:
+    """Cancel an account's waiting and delayed jobs. No file is deleted."""
+    from gateway.jobs.cancel_jobs import cancel_page, jobs_to_cancel
+
+    if not (yes or dry_run or sys.stdin.isatty()):
+        raise WrongUsage("There is no terminal to ask on: add --yes, or --dry-run to count the jobs.")
+    settings = quiet_settings(data)
+    selection = jobs_to_cancel(owner, tag, since, until, run_with_ports(settings, lambda ports: ports.upkeep.now()))
+    jobs = run_with_ports(settings, partial(_all_pages, partial(cancel_page, dry_run=True), selection))
+    typer.echo(f"{counted(jobs, 'job')} to cancel.")
+    if jobs and not dry_run and (yes or typer.confirm("Cancel them?")):
+        undo = ["--code=cancelled", f"--owner={owner}", f"--failed-since={selection.existing_at:%Y-%m-%dT%H:%M:%S.%f%z}"]
+        # Printed first, so that an interrupted run can be undone too.
+        typer.echo(f"To undo this: image-processor jobs retry {shlex.join([*undo, f'--data={data}'] if data else undo)}")
+        typer.echo(f"{counted(run_with_ports(settings, partial(_all_pages, cancel_page, selection)), 'job')} cancelled.")
+
+
+async def _all_pages(page: Page, selection: JobSelection, ports: "Ports") -> int:
+    total, before = await page(ports, selection, None)
+    while before:
+        jobs, before = await page(ports, selection, before)
+        total += jobs
+    return total

@@ -1,0 +1,44 @@
+"""`jobs cancel` and `jobs retry`, on a data folder."""
+
+import shlex
+from unittest.mock import Mock
+
+import pytest
+from typer.testing import CliRunner
+
+from cli.main import app
+from tests.support.data_folders import DataFolder
+from tests.support.image_stores import added
+
+
+@pytest.fixture
+def run(tmp_path):
+    folder = DataFolder(tmp_path / "data")
+    for tag in ("early", "late", "late"):
+        folder.run(lambda _, ports, tag=tag: added(ports.images, owner="my shop", tags=(tag,)))
+    return lambda line, typed=None: CliRunner().invoke(app, [*shlex.split(line), "--data", str(folder.path)], input=typed)
+
+
+def test_the_printed_command_undoes_only_its_own_batch(run, monkeypatch):
+    monkeypatch.setattr("gateway.jobs.cancel_jobs.MAX_JOBS", 1)
+    assert "1 job cancelled." in run("jobs cancel --owner 'my shop' --tag Early --yes").stdout
+
+    count, undo, done = run("jobs cancel --owner 'my shop' --yes").stdout.splitlines()
+
+    assert (count, done) == ("2 jobs to cancel.", "2 jobs cancelled.")
+    for retry_all in ("jobs retry", "failed retry --all --yes", "dead redrive --all --yes"):
+        assert run(retry_all).exit_code == 0
+    assert len(run("failed list").stdout.splitlines()) == 3
+    assert run(undo.partition("image-processor ")[2]).stdout == "2 failed jobs queued again.\n"
+    assert "1 image queued again." in run("failed retry --code cancelled --yes").stdout
+
+
+def test_nothing_is_cancelled_without_consent_or_with_a_bad_filter(run, monkeypatch):
+    assert "--yes" in str(run("jobs cancel --owner 'my shop'").exception)
+    assert "zone" in run("jobs cancel --owner 'my shop' --yes --since 2027-01-01").output
+    assert "tag" in str(run("jobs cancel --owner 'my shop' --yes --tag ''").exception)
+    assert run("jobs cancel --owner 'my shop' --dry-run --yes").stdout == "3 jobs to cancel.\n"
+    monkeypatch.setattr("cli.jobs.changes.sys", Mock())  # a terminal
+    assert "Cancel them?" in run("jobs cancel --owner 'my shop'", "n\n").stdout
+
+    assert "3 jobs cancelled." in run("jobs cancel --owner 'my shop'", "y\n").stdout
