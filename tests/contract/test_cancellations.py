@@ -169,7 +169,7 @@ async def test_a_locked_job_is_waited_for_without_holding_the_others(images):
 
 @on_postgres
 async def test_a_retry_locks_only_failed_jobs_so_it_cannot_deadlock_with_a_replacement(images):
-    lost, ending = await failed(images), await claimed(images)
+    ending, lost = await claimed(images), await failed(images)
     async with images.transaction() as connection:
         await connection.execute(select(IMAGES).where(IMAGES.c.id == ending.id).with_for_update())
 

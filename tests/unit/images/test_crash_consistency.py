@@ -483,7 +483,7 @@ DEEDS = {
     "retry an image": Deed(
         one_that_failed,
         retry_one,
-        f"cache.get {SHOWN} renditions.retry_renditions cache.get {SHOWN} queue.publish dispatch.mark_queued",
+        f"cache.get {SHOWN} catalog.all_jobs renditions.retry_renditions cache.get {SHOWN} queue.publish dispatch.mark_queued",
     ),
     "sweep": Deed(litter, clean, f"upkeep.scan upkeep.scan_variants {WALKED} upkeep.forget_expired_keys {REMOVED} {REMOVED}"),
     "expire": Deed(
@@ -596,7 +596,7 @@ PORTS: dict[str, type] = {
     "notifier": StatusNotifier,
 }
 READ_ONLY = {
-    *("upkeep.due_work", "upkeep.estimated_rows", "catalog.all_jobs", "upkeep.connection_usage", "images.oldest_snapshot"),
+    *("upkeep.due_work", "upkeep.estimated_rows", "upkeep.connection_usage", "images.oldest_snapshot"),
     "upkeep.has_search_index",
     *("images.check", "blobs.check", "queue.check", "cache.check", "cache.version"),
     *("upkeep.backlog", "catalog.usage", "catalog.page", "blobs.link", "notifier.subscribe", "upkeep.probe_standby"),
