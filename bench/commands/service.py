@@ -15,7 +15,7 @@ from bench import pipeline as pipelines
 from bench import server as one_server
 from bench import simulation as simulations
 from bench.commands import Out
-from bench.size import backlog, library, update
+from bench.size import backlog, job_lists, library, update
 from bench.spike import report as spikes
 from bench.spike.targets import Kind, System
 
@@ -32,11 +32,12 @@ class PipelinePart(StrEnum):
 
 class Subject(StrEnum):
     BACKLOG = "backlog"
+    JOBS = "jobs"
     LIBRARY = "library"
     UPDATE = "update"
 
 
-SUBJECTS = {Subject.BACKLOG: backlog.run, Subject.LIBRARY: library.run, Subject.UPDATE: update.run}
+SUBJECTS = {Subject.BACKLOG: backlog.run, Subject.JOBS: job_lists.run, Subject.LIBRARY: library.run, Subject.UPDATE: update.run}
 
 
 def pipeline(
@@ -154,7 +155,7 @@ def size(
     quick: Annotated[bool, typer.Option("--quick", help="few rows: whether it works, not how fast")] = False,
     out: Out = Path("bench-results"),
 ) -> None:
-    """What gets slower: `backlog` has up to a million waiting jobs, `library` as many images, and `update` changes a size."""
+    """What gets slower: `backlog` and `jobs` have a million waiting jobs, `library` as many images, and `update` changes a size."""
     for subject in only or Subject:
         SUBJECTS[subject](out, rows, quick=quick)
 
