@@ -173,7 +173,9 @@ def _record(scope: Scope, path: str, traced: Span, status: int | None, seconds: 
         _describe(traced, method, route, path, status)
     more = _by_path(timings) if (timings := scope["state"].get("timings")) else {}
     if caller := scope["state"].get("caller"):
-        more |= {"account": pseudonym(caller.subject)} | ({"key_name": caller.key_name} if caller.key_name else {})
+        more["account"] = pseudonym(caller.subject)
+        if caller.key_name:
+            more["key_name"] = more["account"] if caller.key_name == caller.subject else caller.key_name
     if reason := scope["state"].get("refusal"):
         more["reason"] = reason
     level("request", method=method, route=route, path=path, status=status, milliseconds=round(seconds * 1000, 1), **more)

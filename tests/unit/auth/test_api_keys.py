@@ -199,8 +199,8 @@ async def test_without_an_issuer_the_description_offers_only_a_key():
 async def test_the_log_line_has_the_accounts_hash_and_the_keys_name():
     async with with_keys() as world:
         with capture_logs() as logs:
-            for headers in (await key(world), ALICE, {}):
+            for headers in (await key(world), await key(world, name="alice"), ALICE, {}):
                 await world.http.get(USAGE, headers=headers)
 
     callers = [(line.get("account"), line.get("key_name")) for line in logs if line["event"] == "request"]
-    assert callers == [("2bd806c97f0e", "backend"), ("2bd806c97f0e", None), (None, None)]
+    assert callers == [("2bd806c97f0e", "backend"), ("2bd806c97f0e",) * 2, ("2bd806c97f0e", None), (None, None)]
