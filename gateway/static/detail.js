@@ -16,7 +16,7 @@ import { neighbour, rowOf, update } from "./list.js"
 import { user } from "./session.js"
 import { moveToTrash, sayTrashed } from "./trash.js"
 import { isEarlier } from "./versions.js"
-import { bytes, extent, format, isFinal, mayRetry, when } from "./words.js"
+import { afterRetry, bytes, extent, format, isFinal, isPausing, mayRetry, nextAttempt, when } from "./words.js"
 
 const STEPS = { ArrowLeft: -1, ArrowRight: 1 }
 
@@ -137,21 +137,24 @@ onShow(({ filename, content_type, size_bytes, trashed }) => {
 })
 
 function showState() {
-  const { id, error } = image
+  const { id, error, delay } = image
   const advice = isDamaged(image) && !whyNotReplaced(image) && "You can do that here, with Replace."
-  const waiting = !isFinal(image) && `Its sizes are being made.${user().isReader ? "" : " You can describe it meanwhile."}`
+  const delayed = delay && `Delayed. ${delay.reason} ${nextAttempt(delay)}`
+  const waiting = !delay && !isFinal(image) && `Its sizes are being made.${user().isReader ? "" : " You can describe it meanwhile."}`
   const earlier = isEarlier(image) && "This picture was replaced. Its links work until you delete it."
-  const text = [error?.detail, advice, waiting, earlier, whyNotReplaced(image)].filter(Boolean).join(" ")
+  const text = [error?.detail, advice, delayed, waiting, earlier, whyNotReplaced(image)].filter(Boolean).join(" ")
   const box = find("detail-state")
   if (box.dataset.shown === id + text) return
   box.dataset.shown = id + text
   box.classList.toggle("bad", Boolean(error))
-  const retry = error && mayRetry(error) && button("Try again", () => tryAgain(image).catch(sayError))
+  const isRetryable = isPausing(delay) ? !user().isReader : error && mayRetry(error)
+  const retry = isRetryable && button(delay ? "Retry now" : "Try again", () => tryAgain(image).catch(sayError))
   box.replaceChildren(...[text && make("p", {}, text), retry, restoreButton(image), refreshButton(image)].filter(Boolean))
 }
 
-async function tryAgain({ id }) {
-  await service.retry(id)
+async function tryAgain({ id, delay }) {
+  const retried = await service.retry(id)
+  if (delay) say(afterRetry(retried))
   await refresh(id)
 }
 

@@ -1,20 +1,26 @@
-// The stream only tells of ends. So while pictures are unfinished, this asks which are being processed, and how many wait.
+// The stream only tells of ends. So while pictures are unfinished, this asks which are being processed, and which are delayed.
 
 import { IMAGES, service, sleep } from "./api.js"
 import { awaited } from "./batch.js"
+import { image as opened, refresh } from "./detail-state.js"
 import { unfinishedRows } from "./list.js"
 import { isFinal } from "./words.js"
 
 const PAUSE_MILLISECONDS = 1500
+// Delays are rare and last long, so only every third round asks for them.
+const ROUNDS_FOR_DELAYS = 3
 
 // `tell` gets an event for each end that the stream hasn't brought. Never returns.
 export async function watchProgress(tell) {
-  while (true) {
+  for (let round = 1; ; round++) {
     await sleep(PAUSE_MILLISECONDS)
     if (document.hidden) continue
     try {
       await findEnds(tell)
-      await showQueue()
+      await showStatus("processing")
+      if (round % ROUNDS_FOR_DELAYS) continue
+      await showStatus("queued")
+      if (opened && (opened.delay || ![opened, ...Object.values(opened.renditions)].every(isFinal))) await refresh(opened.id)
     } catch {
       // The corner says that the service is unavailable.
     }
@@ -33,13 +39,9 @@ async function findEnds(tell) {
   }
 }
 
-async function showQueue() {
+async function showStatus(status) {
   if (!unfinishedRows().length) return
-  const { items } = await service.read(IMAGES, { query: { status: "processing", limit: 100 } })
-  const begun = new Map(items.map((image) => [image.id, image]))
-  let before = 0
-  for (const row of unfinishedRows().sort((a, b) => (a.image.id < b.image.id ? -1 : 1))) {
-    row.show(begun.get(row.image.id) ?? row.image, before)
-    if (!begun.has(row.image.id)) before += 1
-  }
+  const { items } = await service.read(IMAGES, { query: { status, limit: 100 } })
+  const found = new Map(items.map((image) => [image.id, image]))
+  for (const row of unfinishedRows()) if (found.has(row.image.id)) row.show(found.get(row.image.id))
 }

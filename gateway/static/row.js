@@ -60,8 +60,7 @@ export class Row {
     this.show(this.image)
   }
 
-  // `before`: how many of the user's pictures wait in front of it.
-  show(image, before = 0) {
+  show(image) {
     const old = this.image
     // Answers can overtake each other.
     if (old && isFinal(old) && !isFinal(image) && image.updated_at <= old.updated_at) return
@@ -87,7 +86,7 @@ export class Row {
       const retry = mayRetry(image.error) && ["Try again", () => this.does.retry(this)]
       this.#tell("failed", image.error.detail + (image.replaces && !image.key ? " Nothing was replaced." : ""), [retry, remove])
     } else {
-      this.#tell(image.status === "processing" ? "processing" : "waiting", progress(image.status, before), [remove])
+      this.#tell(image.status === "processing" ? "processing" : "waiting", progress(image.status, image.delay), [remove])
     }
   }
 

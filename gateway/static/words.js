@@ -3,6 +3,7 @@
 import { user } from "./session.js"
 
 const KB = 1024
+const CLOCK_SKEW_MILLISECONDS = 2000
 const number = new Intl.NumberFormat("en", { maximumFractionDigits: 1 })
 
 export function bytes(count) {
@@ -39,11 +40,19 @@ const times = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyl
 
 export const when = ({ created_at }) => times.format(new Date(created_at))
 
-// `before`: how many of the user's pictures wait in front of this one.
-export function progress(status, before = 0) {
-  if (status === "processing") return "Processing …"
-  return before < 5 ? "Waiting …" : `Waiting, ${number.format(before)} ahead`
+export function progress(status, delay) {
+  if (delay) return `Delayed. ${delay.reason}`
+  return status === "processing" ? "Processing …" : "Waiting …"
 }
 
+// An image keeps its `delay` after the pause, until a worker queues the job.
+export const isPausing = (delay) => Date.parse(delay?.until) > Date.now() + CLOCK_SKEW_MILLISECONDS
+
+export const nextAttempt = (delay) => `The next attempt is ${isPausing(delay) ? `at ${new Date(delay.until).toLocaleTimeString()}` : "due now"}.`
+
+// The service throttles retries, so a pause may go on.
+/** @param {import("./client/index.js").Image} image */
+export const afterRetry = ({ filename, delay }) => `${filename} ${isPausing(delay) ? "was tried a moment ago, and is still delayed. Try again in a minute." : "is queued again."}`
+
 // After these, the same can succeed without a change. An admin may also have raised a limit.
-export const mayRetry = ({ code }) => (code === "attempts-exhausted" && !user().isReader) || (user().isAdmin && code !== "corrupt-image")
+export const mayRetry = ({ code }) => (["attempts-exhausted", "cancelled"].includes(code) && !user().isReader) || (user().isAdmin && code !== "corrupt-image")

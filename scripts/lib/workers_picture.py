@@ -1,4 +1,4 @@
-"""Takes a picture of the view Workers of a running service. See scripts/page_picture."""
+"""Takes a picture of the view Workers of a busy service, with its running jobs. See scripts/page_picture."""
 
 import io
 import json
@@ -27,6 +27,8 @@ with sync_playwright() as playwright:
     page.add_init_script(f"for (const entry of Object.entries({json.dumps(session)})) sessionStorage.setItem(...entry)")
     page.goto(f"{address}/?view=workers")
     expect(page.locator("#workers.loaded")).to_be_visible(timeout=60_000)
+    page.locator("#jobs-running").click()
+    expect(page.locator("#job-list li").first).to_be_visible(timeout=60_000)
     taken = Image.open(io.BytesIO(page.screenshot(full_page=True))).convert("RGB")
     browser.close()
 taken.save(PICTURE, optimize=True)

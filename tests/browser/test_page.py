@@ -134,21 +134,6 @@ def test_failures_say_why_and_pictures_are_found_by_name_and_state(opened: Page)
     expect(opened.get_by_text("No picture matches.")).to_be_visible()
 
 
-def test_a_long_queue_says_how_many_are_in_front(page: Page, stack: Stack) -> None:
-    made = stack.final(stack.as_user(), stack.upload(stack.as_user(), PHOTO, "queued.jpg").json()["id"])
-    waiting = [made | {"id": f"{number}{made['id'][1:]}", "status": "queued"} for number in range(9, 0, -1)]
-
-    def queued(route: Route) -> None:
-        is_list = "status=" not in route.request.url
-        route.fulfill(body=json.dumps({"items": waiting if is_list else waiting[-2:], "next_cursor": None}))
-
-    page.route("**/api/v1/images?*", queued)
-    page.route(f"**/images/{waiting[-1]['id']}", lambda route: route.fulfill(json=waiting[-1]))
-    page.goto(stack.url)
-
-    expect(page.locator(".row").first).to_contain_text("Waiting, 6 ahead")
-
-
 def test_what_others_send_appears_by_itself(opened: Page, stack: Stack) -> None:
     expect(opened.locator("#connection")).to_be_empty()
 

@@ -1,0 +1,210 @@
+"""The jobs in the view Workers. No worker runs, so each job stays as the test leaves it."""
+
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from datetime import timedelta
+from uuid import UUID
+
+import pytest
+from playwright.sync_api import expect
+
+from cli.installation import run_with_ports
+from cli.keys.add_api_key import add_api_key
+from common.config.settings import load
+from common.domain.principal import Role
+from common.usecases.announce import announce
+from tests.browser.accessibility import assert_accessible
+from tests.browser.actions import PHOTO, row
+from tests.browser.services import emptied, migrated_services
+from tests.support.forked import ForkedStack
+
+pytestmark = pytest.mark.xdist_group("browser.jobs")
+
+MARKUP = "<img src=x>" + "long" * 20
+REASON = "The object store was unavailable."
+HOUR = timedelta(hours=1)
+
+
+class Gateway(ForkedStack):
+    def with_ports(self, work):
+        settings = load(**{name.lower(): value for name, value in self.environment.items() if name.endswith("_URL")})
+        with ThreadPoolExecutor(1) as thread:  # Playwright's event loop runs in this one
+            return thread.submit(run_with_ports, settings, work).result()
+
+    def add_keys(self, **roles):
+        async def add(ports):
+            return {name: await add_api_key(ports.api_keys, name, name, Role(role)) for name, role in roles.items()}
+
+        self.keys = self.with_ports(add)
+
+    def token(self, user="user"):
+        return self.keys[user.removesuffix("-user")]
+
+    def add(self, owner, name):
+        return self.upload(self.as_user(owner), PHOTO, name, processing="resize:100").raise_for_status().json()["id"]
+
+    def claim(self, *image_ids, delayed_by=None):
+        async def claim(ports):
+            for image_id in image_ids:
+                job = await ports.jobs.claim(UUID(image_id), HOUR)
+                if delayed_by:
+                    job = await ports.jobs.requeue(job.id, job.fence, HOUR, delayed_by, outage=True)
+                await announce(ports, job)
+
+        self.with_ports(claim)
+
+    def names(self, state):
+        response = self.http.get("/api/v1/jobs", params={"state": state}, headers=self.as_user("admin"))
+        return {job["filename"] for job in response.raise_for_status().json()["items"]}
+
+
+@pytest.fixture(scope="module")
+def shared_gateway(settings, tmp_path_factory):
+    folder, own = tmp_path_factory.mktemp("jobs"), {"RATE_LIMIT": "off"}
+    with migrated_services(settings) as environment, closing(Gateway(folder, environment | own, settings.issuer)) as gateway:
+        gateway.start(workers=0)
+        gateway.add_keys(admin="admin", shop="user", blog="user")
+        yield gateway
+
+
+@pytest.fixture
+def gateway(shared_gateway, page):
+    page.add_init_script(f"sessionStorage.setItem('key', '{shared_gateway.token('admin')}')")
+    return emptied(shared_gateway)
+
+
+def button(page, name):
+    return page.get_by_role("button", name=name)
+
+
+def assert_usable(page):
+    page.evaluate("scrollTo(0, 0)")  # axe takes a button that is half under the header for a small one
+    assert page.evaluate("[...document.querySelectorAll('html, #workers ul')].every((it) => it.scrollWidth <= it.clientWidth)")
+    assert_accessible(page)
+
+
+def test_a_batch_is_cancelled_and_undone_by_keyboard_at_a_phones_width(page, gateway):
+    gateway.add("shop", "earlier.jpg")
+    gateway.http.post("/api/v1/cancellations", json={"owner": "shop"}, headers=gateway.as_user("admin")).raise_for_status()
+    for owner, name in ("shop", "a.jpg"), ("shop", "b.jpg"), ("blog", "other.jpg"):
+        gateway.add(owner, name)
+    page.set_viewport_size({"width": 320, "height": 660})
+    page.goto(f"{gateway.url}/?view=workers&jobs=failed")
+    expect(page.locator("#account-list p")).to_have_text(["shop2 waiting", "blog1 waiting"])
+
+    button(page, "Cancel waiting jobs: shop").press("Enter")
+    expect(button(page, "Keep them")).to_be_focused()
+    page.keyboard.press("Enter")
+    expect(button(page, "Cancel waiting jobs: shop")).to_be_enabled()
+    assert gateway.names("failed") == {"earlier.jpg"}
+    page.keyboard.press("Enter")
+    expect(page.get_by_role("dialog")).to_contain_text("Cancel 2 waiting or delayed jobs of shop?")
+    page.keyboard.press("Tab")
+    page.keyboard.press("Enter")
+
+    expect(page.get_by_text("shop: 2 jobs cancelled.")).to_be_in_viewport()
+    expect(page.locator("#job-list li")).to_have_count(3)
+    assert gateway.names("waiting") == {"other.jpg"}
+    assert_usable(page)
+    page.keyboard.press("Tab")
+    page.keyboard.press("Enter")
+    expect(page.get_by_text("shop: 2 jobs queued again.")).to_be_focused()
+    expect(page.locator("#job-list a")).to_have_text(["earlier.jpg"])
+    expect(button(page, "Undo")).to_be_hidden()
+    button(page, "Retry: Cancelled").press("Enter")
+    expect(page.get_by_role("dialog")).to_contain_text("of all accounts?")
+
+
+def test_a_delayed_job_gives_its_reason_leads_to_its_picture_and_is_retried(page, gateway):
+    owners = {"a.jpg": "shop", "b.jpg": "shop", "c.jpg": "shop", "other.jpg": "blog"}
+    gateway.claim(*(gateway.add(owner, name) for name, owner in owners.items()), delayed_by=REASON)
+    page.goto(f"{gateway.url}/?view=workers")
+    expect(page.locator("#workers.loaded")).to_be_visible()
+
+    button(page, "Delayed").click()
+    job = page.locator("#job-list li", has_text="a.jpg")
+    for text in "resize:100", REASON, "Next attempt at":
+        expect(job).to_contain_text(text)
+    button(job, "shop").click()
+    job.get_by_role("link").click()
+    expect(page.locator("#detail-state")).to_contain_text(REASON)
+    button(page, "Retry now").click()
+    expect(page.locator("#detail-state")).to_contain_text("The next attempt is due now.")
+    page.go_back()
+
+    button(page, "Retry now: b.jpg").click()
+    expect(page.locator("#said")).to_have_text("b.jpg is queued again.")
+    expect(page.locator("#job-list a")).to_have_text(["c.jpg"])
+    button(page, "Retry all now").click()
+    expect(page.get_by_text("There are no delayed jobs.")).to_be_visible()
+    assert gateway.names("delayed") == {"other.jpg"}
+
+
+def test_a_tile_and_the_opened_picture_learn_of_a_delay(page, gateway):
+    opened, other = gateway.add("shop", "a.jpg"), gateway.add("shop", "b.jpg")
+    page.goto(f"{gateway.url}/#{opened}")
+    expect(page.locator(".row .state")).to_have_text(["Waiting …"] * 2)
+
+    gateway.claim(opened, other, delayed_by=REASON)
+
+    expect(page.locator("#detail-state")).to_contain_text(REASON)
+    page.keyboard.press("Escape")
+    expect(row(page, "b.jpg")).to_contain_text(f"Delayed. {REASON}")
+
+
+def test_a_list_has_pages_and_shows_any_text(page, gateway):
+    def with_markup(route):
+        listed = route.fetch().json()
+        listed["items"][0] |= dict.fromkeys(["filename", "owner", "processing", "last_error", "worker"], MARKUP)
+        route.fulfill(json=listed)
+
+    ids = [gateway.add("shop", f"{number}.jpg") for number in range(27)]
+    gateway.claim(ids[0])
+    page.route("**/jobs?state=running*", with_markup)
+    page.set_viewport_size({"width": 320, "height": 660})
+    page.goto(f"{gateway.url}/?view=workers&jobs=waiting")
+    for name, rows in ("Next page", 1), ("Previous page", 25):
+        button(page, name).click()
+        expect(page.locator("#job-list li")).to_have_count(rows)
+
+    button(page, "Running").press("Enter")
+    expect(page.get_by_text(MARKUP)).to_have_count(5)
+    assert_usable(page)
+    page.keyboard.press("Escape")
+    expect(page.locator("#jobs")).to_be_hidden()
+    expect(button(page, "Running")).to_be_focused()
+
+
+def test_a_long_cancellation_shows_progress_and_survives_an_error_and_a_reload(page, gateway):
+    """The 1,250 jobs are made up."""
+    held, started_at = [], "2026-01-01T10:00:00.123456Z"
+
+    def respond(route):
+        body = route.request.post_data_json
+        if not body.get("cursor"):
+            route.fulfill(json={"jobs": 1000, "next_cursor": "more", "started_at": started_at})
+        elif body.get("dry_run") or held:
+            route.fulfill(json={"jobs": 250, "next_cursor": None, "started_at": started_at})
+        else:
+            held.append(route)
+
+    page.route("**/cancellations", respond)
+    page.route("**/retries", respond)
+    page.goto(f"{gateway.url}/?view=workers&jobs=waiting&owner=shop")
+    page.locator("#cancel-listed").click()
+    with page.expect_request(lambda request: request.post_data_json == {"owner": "shop", "cursor": "more"}):
+        button(page, "Cancel 1,250 jobs").click()
+    expect(page.get_by_role("progressbar")).to_have_attribute("value", "0.8")
+    held[0].fulfill(status=403, json={"detail": "Not now."})
+    expect(page.locator("#cancellations")).to_contain_text("Stopped after 1,000 jobs. Not now.")
+
+    page.reload()
+    button(page, "Continue: shop").click()
+    expect(page.locator("#cancellations")).to_contain_text("1,250 jobs cancelled.")
+    with page.expect_request("**/retries") as undone:
+        button(page, "Undo").click()
+
+    assert undone.value.post_data_json == {"owner": "shop", "code": "cancelled", "failed_since": started_at}
+    expect(page.locator("#cancellations")).to_contain_text("1,250 jobs queued again.")
+    button(page, "Dismiss").click()
+    expect(page.locator("#cancellations")).to_be_hidden()
