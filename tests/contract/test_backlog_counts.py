@@ -68,3 +68,16 @@ async def test_pages_count_each_job_once(images, monkeypatch, page_size):
     await images.mark_deleted((await queued(images)).id, None, PAST)
     found = await images.backlog()
     assert (found.images, found.is_exact) == ({"uploaded": 2, "queued": 4, "processing": 1}, False)
+
+
+@pytest.mark.parametrize("account", ["alice", 'Zoë "100%"'])
+async def test_an_erasure_removes_a_count_that_names_the_account(images, account):
+    for _ in range(4):
+        await added(images, owner=account)
+    await images.backlog()
+
+    for erased, counts in (("bob", 1), (account, 0)):
+        await images.begin_erasure(erased)
+        while await images.remove_records(erased, 10):
+            pass
+        assert len((await images.database.execute(BACKLOG_COUNTS.select())).all()) == counts

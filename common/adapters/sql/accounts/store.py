@@ -1,5 +1,6 @@
 """Lists accounts, and removes their rows. See AccountStore in common/ports/account_store.py."""
 
+import json
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 
@@ -13,6 +14,7 @@ from common.adapters.sql.connections.erasure_check import name_digest
 from common.adapters.sql.events.tables import DELIVERIES, EVENTS, WEBHOOKS
 from common.adapters.sql.images.rows import mark_many_deleted
 from common.adapters.sql.images.tables import IMAGES, KEYS
+from common.adapters.sql.jobs.tables import BACKLOG_COUNTS
 from common.domain.event import EventType
 from common.domain.job import Job
 from common.domain.ticket import Ticket
@@ -137,4 +139,5 @@ def _records_of(account: str) -> dict[Table, ColumnElement[bool]]:
         WEBHOOKS: (_W.owner == account) | (_W.created_by == account),
         DELIVERIES: (_D.owner == account) & ~(is_for_others & has_only_ids),
         EVENTS: (EVENTS.c.owner == account) & (EVENTS.c.type != EventType.IMAGE_DELETED),
+        BACKLOG_COUNTS: BACKLOG_COUNTS.c.job_groups.contains(json.dumps(account, ensure_ascii=False), autoescape=True),
     }
