@@ -68,9 +68,17 @@ def write(address: str) -> None:
 
 def read_secrets() -> dict[str, str]:
     lines = (line.strip().partition("=") for line in sys.stdin)
-    return {
-        name: json.loads(value.replace("$$", "$")) if value[:1] == '"' else value for name, _, value in lines if name in SECRETS
-    }
+    return {name: secret_in(text.lstrip(), name) for name, _, text in lines if name in SECRETS}
+
+
+def secret_in(text: str, name: str) -> str:
+    """Returns a value without its quotes and its comment."""
+    try:
+        if text.startswith('"'):
+            return str(json.JSONDecoder().raw_decode(text.replace("$$", "$"))[0])
+        return text[1 : text.index("'", 1)] if text.startswith("'") else text.partition(" #")[0].rstrip()
+    except ValueError:
+        sys.exit(f"{name} in workers.env can't be read. {AGAIN}")
 
 
 def store() -> None:

@@ -9,22 +9,49 @@ die() {
     exit 1
 }
 
+# read_env FILE names | value NAME | without NAME: splits the file as Compose does, where a quoted value may span lines
+read_env() {
+    [ ! -f "$1" ] || LC_ALL=C awk -v action="$2" -v wanted="${3:-}" -v blank='([ \t\v\f\r]|\302\240)' '
+        function take(pattern, part) {
+            if (match(text, "^(" pattern ")")) { part = substr(text, 1, RLENGTH); text = substr(text, RLENGTH + 1) }
+            entry = entry part
+            return part
+        }
+        { sub(/^\357\273\277/, ""); text = text "\n" $0 }
+        END {
+            for (; text != ""; entry = "") {
+                take("\n?" blank "*(export" blank "+)?")
+                name = take("[^#=: \t\r\n]+")
+                if (take(blank "*[=:]" blank "*") == "") { take("[^\n]*"); others = others entry; continue }
+                value = take("\"([^\"\\\\]|\\\\.)*\"|\047([^\047\\\\]|\\\\.)*\047")
+                if (value != "") value = substr(value, 2, length(value) - 2)
+                else { value = take("[^\n]*"); sub(blank "*( #.*)?$", "", value) }
+                if (action == "names") print name
+                if (name == wanted) found = value; else others = others entry
+                if (name == wanted && text ~ /^[^\n]/) text = "\n" text
+            }
+            if (action != "names") print (action == "value" ? found : substr(others, 2))
+        }' < "$1"
+}
+
+# value_in FILE NAME: prints the file's value. Compose itself resolves references and escapes, as the name of an image.
+value_in() {
+    local value
+    value=$(read_env "$1" value "$2")
+    [[ $value == *[\$\\]* ]] && env -u "$2" docker compose --env-file "$1" -p value -f - config --images \
+        <<< "services: {value: {image: '=\${$2}'}}" 2> /dev/null | sed '1s/^=//' | grep '' || printf '%s\n' "$value"
+}
+
 compose() {
     local options=(--progress quiet)
     if [ -f "$env_file" ]; then options+=(--env-file "$env_file"); fi
-    if [ -z "${COMPOSE_FILE:-}" ] && ! grep -qsE '^(export )? *COMPOSE_FILE *=' "$env_file"; then
-        options+=(-f docker-compose.prod.yml)
-    fi
+    [ -n "${COMPOSE_FILE:-$(value_in "$env_file" COMPOSE_FILE)}" ] || options+=(-f docker-compose.prod.yml)
     docker compose "${options[@]}" "$@"
 }
 
 # Prints a variable of the stack as Compose finds it: in the shell, or else in the file.
 stack_variable() {
-    if [ -n "${!1+set}" ]; then
-        echo "${!1}"
-    elif [ -f "$env_file" ]; then
-        tr -d '\r' < "$env_file" | sed -nE "s/^ *(export +)?$1 *[=:] *[\"']?([^\"' ]*).*/\2/p" | tail -n 1
-    fi
+    printf '%s\n' "${!1-$(value_in "$env_file" "$1")}"
 }
 
 # Prints the address at which the stack publishes Keycloak. At another, some other program could get its password.

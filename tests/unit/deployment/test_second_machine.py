@@ -27,6 +27,20 @@ def test_kafka_is_refused(monkeypatch):
         workers_env.write("10.8.0.1")
 
 
+@pytest.mark.parametrize("text", ['"a#$$1"', '"a#$$1" # "new"', "'a#$1' # it's new", "a#$1  # new"])
+def test_a_secret_may_have_a_comment(monkeypatch, text):
+    monkeypatch.setattr("sys.stdin", [f"LINK_KEYS={text}\r\n"])
+
+    assert workers_env.read_secrets() == {"LINK_KEYS": "a#$1"}
+
+
+def test_an_unreadable_secret_is_named(monkeypatch):
+    monkeypatch.setattr("sys.stdin", ['LINK_KEYS="cut'])
+
+    with pytest.raises(SystemExit, match=r"LINK_KEYS in workers\.env can't be read"):
+        workers_env.read_secrets()
+
+
 def test_workers_are_confined_as_on_the_first_machine():
     first, second = (dict(composed(file))["worker"] for file in ("docker-compose.prod.yml", "compose/workers.yml"))
 
