@@ -248,7 +248,9 @@ def parse(text: str | None, *, keeps_unknown: bool = False) -> Processing:
         try:
             found = _with_step(found, part, parts[: number - 1], keeps_unknown=keeps_unknown)
         except InvalidProcessing as error:
-            raise InvalidProcessing(f"{printable(readable(part).strip(), 100) or f'step {number}'}: {error.detail}") from None
+            is_joined = any(name in STEPS or name in OUTPUT for name in re.findall(r"[,;&/] *(\w+)", part.lower()))
+            detail = error.detail + (" Put | between steps, as in resize:400|format:webp." if is_joined else "")
+            raise InvalidProcessing(f"{printable(readable(part).strip(), 100) or f'step {number}'}: {detail}") from None
     if found.format is Format.SVG and found != Processing(format=Format.SVG):
         raise InvalidProcessing("format:svg: gives the cleaned file, and takes no other step. Leave them out, or use format:png.")
     if len(marks := found.marks) > MAX_MARKS:

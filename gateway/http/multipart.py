@@ -17,6 +17,7 @@ from multipart import (  # type: ignore[import-untyped] # it ships no types
     PushMultipartParser,
     parse_options_header,
 )
+from pydantic import TypeAdapter, ValidationError
 
 from common.errors import SEND_SMALLER, BadMultipart, BadRequest, InvalidParameter, TooLarge, UnsupportedMedia, too_large
 from common.ports.work_limits import ReceivedFile
@@ -38,6 +39,7 @@ LEAST_BYTES_PER_SECOND = 8 * 1024
 QUICK_HEADER_BYTES = 2048
 # The first alternative skips quoted text, which may look like a parameter.
 _UNQUOTED_BOUNDARY = re.compile(r""""(?:\\.|[^"\\])*"?|; *boundary=([^\s;,"]+)""", re.IGNORECASE)
+_LIST = TypeAdapter(list[str])
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -148,7 +150,7 @@ class _FormReader:
         # For `takes_any_file`: the part whose content comes next, the rank of the file's part, and whether another has it too.
         self._candidate: MultipartSegment | None = None
         self._best_rank, self._is_tied = 0, False
-        self._texts: defaultdict[str, list[bytearray]] = defaultdict(list)
+        self._texts: defaultdict[str, list[tuple[str | None, bytearray]]] = defaultdict(list)
         self._unknown: str | None = None
         self._is_dropped = False
         # The text field that is being read; None while it is the file.
@@ -184,7 +186,7 @@ class _FormReader:
             filename=sent_filename(self._file_part.header("Content-Disposition", ""), self._file_part.filename),
             size_bytes=self._spool.size_bytes,
             sha256=sha256,
-            texts={name: [_decoded(name, content) for content in contents] for name, contents in self._texts.items()},
+            texts={name: _values(name, parts, self._fields.texts[name]) for name, parts in self._texts.items()},
         )
 
     def _begin(self, segment: MultipartSegment) -> None:
@@ -207,8 +209,8 @@ class _FormReader:
                 name, "may be given once" if maximum == 1 else f"may be given {maximum} times; add more after the upload"
             )
         else:
-            self._texts[name].append(bytearray())
-            self._text = name, self._texts[name][-1]
+            self._text = name, bytearray()
+            self._texts[name].append((segment.content_type, self._text[1]))
 
     def _choose(self, segment: MultipartSegment, beginning: bytes) -> None:
         """Makes this part the file if it ranks above all before it."""
@@ -246,6 +248,22 @@ def _rank(segment: MultipartSegment, beginning: bytes, fields: FormFields) -> in
     if beginning and (segment.filename is not None or b"\0" in beginning):
         return 3 if is_usual else 2
     return 1 if is_usual or segment.filename else 0
+
+
+def _values(name: str, parts: list[tuple[str | None, bytearray]], maximum: int) -> list[str]:
+    """`parts`: media types and contents. Generated Java clients send a list whole, as JSON, and repeat it for each item."""
+    values = []
+    for index, (media_type, content) in enumerate(parts):
+        if maximum == 1 or media_type != "application/json" or not content.lstrip().startswith(b"["):
+            values.append(_decoded(name, content))
+        elif parts[index] not in parts[:index]:
+            try:
+                values += _LIST.validate_json(content)
+            except ValidationError:
+                raise InvalidParameter(name, 'as application/json, must be a list of strings, such as ["a", "b"]') from None
+        if len(values) > maximum:
+            raise InvalidParameter(name, f"has {len(values)} items, which is too many; send fewer")
+    return values
 
 
 def _decoded(name: str, content: bytearray) -> str:

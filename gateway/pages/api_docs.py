@@ -30,7 +30,11 @@ _PLUGINS = b"""plugins: [({ fn: { resolveSubtree } }) => ({ fn: {
         const components = name === "securitySchemes" ? { [name]: spec.components[name] } : spec.components
         return resolveSubtree({ ...spec, paths, components }, part, options)
     },
-} })],"""
+} }), () => ({ statePlugins: { spec: { wrapActions: { updateJsonSpec: (update) => (spec) => {
+    for (const operation of Object.values(spec.paths ?? {}).flatMap(Object.values))
+        if (operation["x-docs-tag"]) operation.tags.push(operation["x-docs-tag"])
+    return update(spec)
+} } } } })],"""
 
 
 def realm_scheme(settings: Settings, endpoints: Endpoints) -> dict[str, Any]:

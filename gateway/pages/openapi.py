@@ -87,16 +87,36 @@ OF_STATUS = {
 }
 # Generators of TypeScript join an operation's successful responses into one type, and have no field of "resource or string". So
 # beside JSON, other media types get a schema that no JSON value matches, which is `never` in TypeScript. An empty `enum` would
-# do that too, but openapi-python-client refuses it.
+# do that too, but openapi-python-client refuses it. For `null`, OpenAPI Generator imports a model that doesn't exist.
 BINARY = {"type": "string", "format": "binary"}
-NO_JSON = {"allOf": [BINARY, {"type": "null"}], "description": "Not JSON. Read the body as bytes or as a stream."}
+NO_JSON = {"allOf": [{"type": "string"}, {"type": "boolean"}], "description": "Not JSON. Read the body as bytes or as a stream."}
 
 # What /docs begins with: the method, the path, the summary and the aliases.
+# This upload takes only a form. Where JSON is allowed too, most generated clients send that, without the file.
 FIRST_STEPS = (
-    ("post", "/api/v1/images", "Upload a picture", ("/api/v1/upload", "/upload")),
+    ("post", "/api/v1/upload", "Upload a picture", ("/upload",)),
     ("get", "/api/v1/images/{id}/status", "Read its status", ("/status/{id}",)),
     ("get", "/api/v1/images/{id}/content", "Download the result", ("/image/{id}",)),
 )
+# A summary is the name of the route's function, as a sentence. These names say too little, but are part of published ids.
+SUMMARIES = {
+    "upload_api_v1_images": "Import from a URL, or upload",
+    "list_page_": "List images",
+    "delete_api_v1_images": "Delete image",
+    "tag_page_": "List tags",
+    "folder_page_": "List folders",
+    "account_page_": "List accounts",
+    "job_page_": "List jobs",
+    "read_all_": "List webhooks",
+    "create_api_v1_webhooks": "Create webhook",
+    "read_one_": "Read webhook",
+    "change_api_v1_webhooks": "Change webhook",
+    "delete_api_v1_webhooks": "Delete webhook",
+    "test_api_v1_webhooks": "Send test event",
+    "retry_api_v1_webhooks": "Retry delivery",
+    "show_by_path_": "Show a source's picture",
+    "purge_api_": "Purge a source's pictures",
+}
 
 
 class Health(BaseModel):
@@ -144,9 +164,10 @@ def _arrange(document: Json) -> None:
     """Puts the first steps first, and their aliases last."""
     paths = document["paths"]
     tags = dict.fromkeys(tag for operations in paths.values() for each in operations.values() for tag in each.get("tags", ()))
+    paths["/api/v1/upload"]["post"]["tags"] = ["Aliases"]  # as published: generators name modules and classes after it
     for method, path, summary, aliases in FIRST_STEPS:
-        # It keeps its first tag, after which generators name modules and classes.
-        paths[path][method] |= {"summary": summary, "tags": [*paths[path][method]["tags"], "First steps"]}
+        # Only /docs makes a tag of this. With a second tag, generators declare the operation twice.
+        paths[path][method] |= {"summary": summary, "x-docs-tag": "First steps"}
         for alias in aliases:
             paths[alias][method] |= {"summary": f"Alias of {path}", "tags": ["Aliases"]}
     document["paths"] = {path: paths[path] for _, path, _, _ in FIRST_STEPS} | paths
@@ -166,7 +187,8 @@ def _leave_json_the_only_value(operation: Json) -> None:
     content = responses.get("200", {}).get("content", {})
     if JSON not in content or len(content) == 1:
         return
-    responses["200"]["content"] = {kind: body if kind == JSON else {"schema": NO_JSON} for kind, body in content.items()}
+    # JSON comes first, because OpenAPI Generator reads only the first schema.
+    responses["200"]["content"] = {JSON: content[JSON]} | {kind: {"schema": NO_JSON} for kind in content if kind != JSON}
     if "206" in responses:
         # With JSON, because openapi-fetch doesn't skip a response whose every type is `never`.
         responses["206"]["content"] = responses["200"]["content"]
@@ -175,6 +197,8 @@ def _leave_json_the_only_value(operation: Json) -> None:
 
 def _complete(method: str, path: str, operation: Json) -> None:
     responses = operation["responses"]
+    own = (summary for beginning, summary in SUMMARIES.items() if operation["operationId"].startswith(beginning))
+    operation["summary"] = next(own, operation["summary"].capitalize())
     kinds = [KINDS[slug] for slug in sorted(set(_problems(method, path, operation)))]
     for status in sorted({kind.status for kind in kinds}):
         slugs = ", ".join(f"`{kind.slug}`" for kind in kinds if kind.status == status)

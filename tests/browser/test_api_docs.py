@@ -17,7 +17,7 @@ STOP_ANIMATIONS = """() => {
 
 
 def execute(operation):
-    with operation.page.expect_response("**/api/v1/images") as upload:
+    with operation.page.expect_response("**/api/v1/upload") as upload:
         operation.get_by_role("button", name="Execute").click()
     assert upload.value.status == 202, upload.value.text()
     return upload.value.json()

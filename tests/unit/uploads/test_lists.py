@@ -2,6 +2,8 @@
 
 import pytest
 
+from tests.support.gateway import ALICE, PICTURE
+
 
 async def test_a_form_from_axios(world):
     response = await world.upload(**{"rendition[]": ["a=resize:20", "b=resize:30"], "tag[]": ["x, y", "z"]})
@@ -32,3 +34,40 @@ async def test_an_empty_field_is_an_empty_list(world):
 
     assert response.status_code == 202, response.text
     assert (list(response.json()["renditions"]), response.json()["tags"]) == (["default"], [])
+
+
+async def upload_parts(world, parts, media_type="application/json; charset=utf-8"):
+    files = [("image", ("cat.jpg", PICTURE)), *((name, (None, text, media_type)) for name, text in parts)]
+    return await world.http.post("/api/v1/upload", headers=ALICE, files=files)
+
+
+async def test_a_form_from_a_generated_java_client(world):
+    response = await upload_parts(world, [("tag", '["red","sale"]'), ("rendition", '["a=resize:20","b=resize:30"]')] * 2)
+
+    assert response.status_code == 202, response.text
+    assert (list(response.json()["renditions"]), response.json()["tags"]) == (["a", "b"], ["red", "sale"])
+
+
+@pytest.mark.parametrize(("tag", "media_type"), [('["red"]', None), ('["red"]', "text/plain"), ("red", "application/json")])
+async def test_other_parts_stay_text(world, tag, media_type):
+    image = (await upload_parts(world, [("tag", tag), ("key", "[1]")], media_type)).json()
+
+    assert (image["tags"], image["key"]) == ([tag], "[1]")
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [*((text, "a list of strings") for text in ("[1]", '["a"', r'["\ud800"]')), ("[" + '"a",' * 20 + '"a"]', "21 items")],
+)
+async def test_a_bad_list_in_json_is_refused(world, text, message):
+    response = await upload_parts(world, [("rendition", text)])
+
+    assert response.status_code == 422
+    assert message in response.json()["detail"]
+
+
+@pytest.mark.parametrize(
+    ("steps", "is_joined"), [("resize:400,format:webp", True), ("grayscale; Blur:2", True), ("resize:400,300", False)]
+)
+async def test_a_list_of_steps_with_another_separator_is_told_the_right_one(world, steps, is_joined):
+    assert ("Put | between steps" in (await world.upload(processing=steps)).json()["detail"]) == is_joined

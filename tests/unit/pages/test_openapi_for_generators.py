@@ -1,0 +1,37 @@
+"""What breaks generated clients. `scripts/clients` tries the generators themselves."""
+
+import pytest
+
+from gateway.pages.openapi import NO_JSON, SUMMARIES
+from tests.support.gateway import World
+
+
+@pytest.fixture(scope="module")
+def operations():
+    return [operation for path in World().app.openapi()["paths"].values() for operation in path.values()]
+
+
+def test_the_first_upload_takes_only_a_form(operations):
+    assert operations[0]["summary"] == "Upload a picture"
+    assert list(operations[0]["requestBody"]["content"]) == ["multipart/form-data"]
+
+
+def test_every_operation_has_one_tag(operations):
+    assert [each["operationId"] for each in operations if len(each["tags"]) != 1] == []
+
+
+def test_no_response_begins_with_the_schema_that_nothing_matches(operations):
+    for operation in operations:
+        for response in operation["responses"].values():
+            assert list(response.get("content", {}).values())[:1] != [{"schema": NO_JSON}], operation["operationId"]
+
+
+def test_no_response_has_the_type_null(operations):
+    assert [each["operationId"] for each in operations if "{'type': 'null'}" in str(each["responses"])] == []
+
+
+def test_every_operation_has_a_summary_of_its_own(operations):
+    summaries = {each["summary"] for each in operations}
+
+    assert len(summaries) == len(operations)
+    assert summaries >= set(SUMMARIES.values())
