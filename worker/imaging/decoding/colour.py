@@ -39,6 +39,7 @@ class Profile(ImageCms.ImageCmsProfile):
 
     target: ImageCms.ImageCmsProfile
     to_p3: bool
+    has_tables: bool
     hdr_numbers: tuple[int, int] | None
 
 
@@ -82,7 +83,7 @@ def _read(data: bytes, to_p3: bool, kind: type[Profile] = Profile) -> Profile:
     end = _TAGS_AT + _TAG_BYTES * int.from_bytes(data[_TAGS_AT - 4 : _TAGS_AT])
     profile = kind(io.BytesIO(data[:_TAGS_AT] + data[_TAGS_AT:end].replace(b"D2B", b"d2b") + data[end:]))
     profile.target = ImageCms.ImageCmsProfile(io.BytesIO(display_p3()) if to_p3 else ImageCms.createProfile("sRGB"))
-    profile.to_p3, profile.hdr_numbers = to_p3, hdr_numbers(data)
+    profile.to_p3, profile.has_tables, profile.hdr_numbers = to_p3, b"A2B" in data[:end], hdr_numbers(data)
     return profile
 
 

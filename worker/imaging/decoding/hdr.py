@@ -38,8 +38,8 @@ def tone_mapped(signal: Any, primaries: int, transfer: int, *, to_p3: bool = Fal
     for top in range(0, len(signal), rows):
         light = to_light.take(np.moveaxis(signal[top : top + rows, :, :3], -1, 0) >> 4)
         if is_hlg:
-            light *= _mixed(light, _LUMINANCE) ** (_HLG_GAMMA - 1)
-        light = np.stack([_mixed(light, weights) for weights in matrix]).clip(min=0)
+            light *= mixed(light, _LUMINANCE) ** (_HLG_GAMMA - 1)
+        light = np.stack([mixed(light, weights) for weights in matrix]).clip(min=0)
         brightest = light.max(axis=0).clip(min=1)
         whole = brightest.astype(np.intp)
         light *= compressed.take(whole, mode="clip") * _TOP / whole
@@ -47,7 +47,7 @@ def tone_mapped(signal: Any, primaries: int, transfer: int, *, to_p3: bool = Fal
     return Image.fromarray(result)
 
 
-def _mixed(light: Any, weights: Any) -> Any:
+def mixed(light: Any, weights: Any) -> Any:
     """Returns the weighted sum of the channels."""
     return light[0] * weights[0] + light[1] * weights[1] + light[2] * weights[2]
 
@@ -58,5 +58,9 @@ def _tables(is_hlg: bool) -> tuple[Any, Any, Any]:
     steps = np.linspace(0, 1, _TOP + 1)
     light = [hlg_luminance(step) ** (1 / _HLG_GAMMA) if is_hlg else pq_luminance(step) for step in steps.tolist()]
     compressed = [below_white(luminance) for luminance in range(_TOP + 1)]
-    levels = np.where(steps <= 0.0031308, 12.92 * steps, 1.055 * steps ** (1 / 2.4) - 0.055)
-    return np.array(light, np.float32), np.array(compressed, np.float32), (255 * levels).round().astype(np.uint8)
+    return np.array(light, np.float32), np.array(compressed, np.float32), srgb_levels(steps)
+
+
+def srgb_levels(light: Any) -> Any:
+    """Turns an array of light from 0 to 1 into 8 bits."""
+    return (255 * np.where(light <= 0.0031308, 12.92 * light, 1.055 * light ** (1 / 2.4) - 0.055)).round().astype(np.uint8)

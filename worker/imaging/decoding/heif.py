@@ -11,9 +11,10 @@ If a library refuses a whole file, the error says why. Sending such a file again
 
 import struct
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 
+import numpy as np
 import pillow_heif
 from PIL import Image
 
@@ -21,10 +22,11 @@ from common.domain.processing import Processing
 from common.errors import UnsupportedMedia
 from common.formats import Size
 from common.formats.heif import HeifHeader, Layer, Tile
-from worker.imaging.decoding.colour import to_target
+from worker.imaging.decoding.colour import Profile, to_target
 from worker.imaging.decoding.damage import Damaged, check_memory, errors_as_damage
+from worker.imaging.decoding.deep import deep_profile, from_deep
 from worker.imaging.decoding.embedded_profiles import profile_for
-from worker.imaging.decoding.libavif import open_decoder
+from worker.imaging.decoding.libavif import deep_samples, open_decoder
 from worker.imaging.decoding.picture import Frame, still, turned_upright
 
 # By words in the libraries' errors.
@@ -62,6 +64,8 @@ _BYTES_PER_PIXEL = 12
 # Where HEVC's settings say how colours are sampled: the byte, and the bits in it. 0 is gray, 1 is halved. Source: ISO/IEC 14496-15,
 # 8.3.3.1.
 _SAMPLING_AT, _SAMPLING, _HALVED = 16, 3, 1
+# Where they say how many bits more than 8 a sample has.
+_DEPTH_AT, _DEPTH = 17, 7
 # The first kind of HEVC unit that has no pixels. Source: ITU-T H.265, table 7-1.
 _WITHOUT_PIXELS = 32
 # Transparency uses all levels, whatever its coding says: sRGB, the matrix of BT.601, and the full range.
@@ -98,6 +102,10 @@ def _cause(data: bytes, header: HeifHeader, said: str) -> str | None:
 
 def decode_heif(data: bytes, header: HeifHeader, processing: Processing) -> Iterator[Frame]:
     profile = profile_for(data, header, processing)
+    with suppress(MemoryError, Damaged):  # decoding with 8 bits names the cause
+        if header.frames == 1 and (deep := deep_profile(profile, is_gray=False)):
+            if image := _decoded_deep(data, header, deep):
+                return still(image, 1)
     if header.layers:
         with _causes_are_named(data, header):
             return still(to_target(_decoded_heic(data, header), profile), 1)
@@ -110,11 +118,23 @@ def decode_heif(data: bytes, header: HeifHeader, processing: Processing) -> Iter
     return frames if header.frames > 1 else iter([*frames])
 
 
-def _decoded_heic(data: bytes, header: HeifHeader) -> Image.Image:
+def _decoded_deep(data: bytes, header: HeifHeader, profile: Profile) -> Image.Image | None:
+    """Returns a picture of 10 or 12 bits, converted, cut out and upright. Returns None for others."""
+    if header.layers:
+        is_deep = all(data[tile.settings[0] + _DEPTH_AT] & _DEPTH in (2, 4) for tile in header.layers[0].tiles)
+        return _decoded_heic(data, header, profile) if is_deep and not header.is_premultiplied else None
+    check_memory(_BYTES_PER_PIXEL * header.coded_size[0] * header.coded_size[1])
+    with errors_as_damage():
+        samples = deep_samples(data, header.coded_size, mode=open_decoder(data)[3])
+    left, top, right, bottom = header.part
+    return None if samples is None else turned_upright(from_deep(samples[top:bottom, left:right], profile), header.orientation)
+
+
+def _decoded_heic(data: bytes, header: HeifHeader, deep: Profile | None = None) -> Image.Image:
     """Returns the picture cut out and upright."""
     colours, *alphas = header.layers
     is_gray = not any(data[tile.settings[0] + _SAMPLING_AT] & _SAMPLING for tile in colours.tiles)
-    image = _put_together(data, colours, "L" if is_gray else "RGB", colours.code_points)
+    image = _put_together(data, colours, "L" if is_gray else "RGB", colours.code_points, deep)
     if not alphas:
         return image
     alpha = _put_together(data, alphas[0], "L", _FULL_RANGE).resize(image.size, Image.Resampling.NEAREST)
@@ -122,12 +142,12 @@ def _decoded_heic(data: bytes, header: HeifHeader) -> Image.Image:
     return Image.merge(mode + ("a" if header.is_premultiplied else "A"), (*image.split(), alpha)).convert(mode + "A")
 
 
-def _put_together(data: bytes, layer: Layer, mode: str, code_points: bytes | None) -> Image.Image:
+def _put_together(data: bytes, layer: Layer, mode: str, code_points: bytes | None, deep: Profile | None = None) -> Image.Image:
     (left, top, right, bottom), (width, height) = layer.part, layer.tile_size
     image = Image.new(mode, (right - left, bottom - top))
     for number, tile in enumerate(layer.tiles):
         row, column = divmod(number, layer.columns)
-        decoded = _decoded_by_libheif(_file_of(data, tile, layer.tile_size, code_points), layer.tile_size)
+        decoded = _decoded_by_libheif(_file_of(data, tile, layer.tile_size, code_points), layer.tile_size, deep)
         image.paste(decoded, (column * width - left, row * height - top))
     return turned_upright(image, layer.orientation)
 
@@ -136,7 +156,7 @@ def _file_of(data: bytes, tile: Tile, size: Size, code_points: bytes | None) -> 
     """Returns a HEIC file with this tile as its only item. Source: ISO/IEC 14496-12, 8.11.
 
     For a gray picture, pillow_heif trusts the depth that the file claims, and overwrites other memory if that is wrong. Pictures
-    with colours it requests in 8 bits. So this file claims to have colours."""
+    with colours it requests in a fixed layout. So this file claims to have colours."""
     coded = b"".join(data[start:end] for start, end in tile.coded)
     _check_units(coded)
     settings = bytearray(data[slice(*tile.settings)])
@@ -182,15 +202,17 @@ def _check_units(coded: bytes) -> None:
         raise Damaged("a part of it has no pixels")
 
 
-def _decoded_by_libheif(content: bytes, size: Size) -> Image.Image:
-    check_memory(_BYTES_PER_PIXEL * size[0] * size[1])
+def _decoded_by_libheif(content: bytes, size: Size, deep: Profile | None) -> Image.Image:
+    check_memory(_BYTES_PER_PIXEL * size[0] * size[1] * (2 if deep else 1))
     with errors_as_damage():
-        file = pillow_heif.open_heif(content)
-        if file.mode != "RGB":
+        file = pillow_heif.open_heif(content, convert_hdr_to_8bit=not deep)
+        if file.mode != ("RGB;16" if deep else "RGB"):
             raise Damaged("its parts do not agree on its colours")
         pixels = file.data
         if file.size != size:
             raise Damaged("its parts do not agree on its size")
+        if deep:
+            return from_deep(np.ndarray((size[1], size[0], 3), "<u2", pixels, strides=(file.stride, 6, 2)), deep)
         return Image.frombytes("RGB", size, pixels, "raw", "RGB", file.stride)
 
 

@@ -21,6 +21,8 @@ from common.formats import Size
 from common.formats.header import Header
 from worker.imaging.decoding.colour import profile_in, to_target
 from worker.imaging.decoding.damage import Damaged, check_memory
+from worker.imaging.decoding.deep import deep_profile, from_deep
+from worker.imaging.decoding.hdr import srgb_levels
 from worker.imaging.decoding.icc_profiles import numbered
 from worker.imaging.decoding.picture import Frame, still
 
@@ -94,6 +96,8 @@ def libjxl() -> CDLL:
 
 
 def decode_jxl(data: bytes, header: Header, processing: Processing) -> Iterator[Frame]:
+    with suppress(MemoryError), closing(_Decoder(header.size)) as decoder:
+        return still(decoder.picture(data, to_p3=processing.keeps_gamut, may_be_deep=True), header.orientation)
     with closing(_Decoder(header.size)) as decoder:
         image = decoder.picture(data, to_p3=processing.keeps_gamut)
     return still(image, header.orientation)
@@ -136,7 +140,7 @@ class _Decoder:
         self._expect(0, "SetInput", data, c_size_t(len(data)))
         self._expect(_COLOURS_KNOWN, "ProcessInput")
 
-    def picture(self, data: bytes, *, to_p3: bool) -> Image.Image:
+    def picture(self, data: bytes, *, to_p3: bool, may_be_deep: bool = False) -> Image.Image:
         """Returns the picture as it is stored, in sRGB or Display P3."""
         self.read_header(data)
         info = Info()
@@ -146,11 +150,15 @@ class _Decoder:
         profile, is_linear = self._choose_colours(info, to_p3=to_p3)
         self._expect(_NEEDS_BUFFER, "ProcessInput")
         mode = ("L" if info.colour_channels == 1 else "RGB") + ("A" if info.alpha_bits else "")
-        pixels = self._buffer("SetImageOutBuffer", len(mode), is_deep=is_linear)
+        may_be_deep &= info.depth_and_light[0] > 8
+        deep = deep_profile(profile_in(profile, to_p3=to_p3), is_gray=info.colour_channels == 1) if may_be_deep else None
+        pixels = self._buffer("SetImageOutBuffer", len(mode), is_deep=is_linear or bool(deep))
         black_at = next((index for index in range(info.extra_channels) if self._kind_of_channel(index) == _BLACK), None)
         black = None if black_at is None else self._buffer("SetExtraChannelBuffer", 1, black_at)
         self._expect(_FRAME_DONE, "ProcessInput")
         self.call("Reset")  # frees its planes
+        if deep:
+            return from_deep(pixels, deep)
         image = Image.frombytes(mode, self._size, _with_srgb_curve(pixels, mode) if is_linear else pixels)
         del pixels
         if black is None or info.colour_channels == 1:
@@ -203,9 +211,7 @@ class _Decoder:
 
 def _with_srgb_curve(pixels: Any, mode: str) -> Any:
     """Turns 16 bits of linear light into 8 bits."""
-    light = np.linspace(0, 1, 65536)
-    curve = np.where(light <= 0.0031308, 12.92 * light, 1.055 * light ** (1 / 2.4) - 0.055)
-    levels = (255 * curve).round().astype(np.uint8)[pixels]
+    levels = srgb_levels(np.linspace(0, 1, 65536))[pixels]
     if mode.endswith("A"):
         levels[..., -1] = pixels[..., -1] >> 8
     return levels

@@ -10,9 +10,12 @@ import io
 import struct
 import zlib
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
+from typing import Any
 
+import numpy as np
 from PIL import Image
 from PIL.ImageFile import ImageFile
 from PIL.PngImagePlugin import PngImageFile
@@ -23,6 +26,7 @@ from common.formats.header import StoredFrame
 from common.formats.png import PngHeader, chunk_of
 from worker.imaging.decoding.colour import Profile, to_target
 from worker.imaging.decoding.damage import Damaged, check_memory, errors_as_damage
+from worker.imaging.decoding.deep import deep_profile, from_deep
 from worker.imaging.decoding.embedded_profiles import profile_for
 from worker.imaging.decoding.frame_compositing import composed
 from worker.imaging.decoding.picture import Frame, still, turned_upright
@@ -59,8 +63,27 @@ def _decoded(data: bytes, header: PngHeader, profile: Profile | None, frame: Sto
         raw_mode = str(picture.tile[0].args)
         picture.load()
     _check_filled(picture, header, pixels)
+    with suppress(MemoryError):
+        if header.depth == 16 and (deep := deep_profile(profile, is_gray=header.colour_type in (png.GRAY, png.GRAY_ALPHA))):
+            return from_deep(_deep_samples(picture, content, raw_mode), deep)
     _scale_key(picture, raw_mode)
     return to_target(picture, profile)
+
+
+def _deep_samples(picture: ImageFile, content: bytes, raw_mode: str) -> Any:
+    """Returns all 16 bits. Of several channels, Pillow has kept only the high bytes, so it decodes again for the low ones."""
+    samples: Any = np.atleast_3d(np.asarray(picture, np.uint16))
+    if samples.shape[2] > 1:
+        with errors_as_damage():
+            again = PngImageFile(io.BytesIO(content))
+            again.tile = [again.tile[0]._replace(args="RGBA" if raw_mode == "LA;16B" else raw_mode.replace("16B", "16L"))]
+            again.load()
+        if raw_mode == "LA;16B":
+            return np.asarray(again).view(">u2")
+        samples <<= 8
+        samples |= np.asarray(again)
+    key = picture.info.get("transparency")
+    return samples if key is None else np.dstack((samples, (samples != key).any(axis=2) * np.uint16(65535)))
 
 
 def load_crate() -> bool:

@@ -8,6 +8,7 @@ import io
 import struct
 import zlib
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from typing import Any
 
 import numpy as np
@@ -22,6 +23,7 @@ from common.formats.jpeg import read_jpeg
 from common.formats.tiff import TiffHeader
 from worker.imaging.decoding.colour import Profile, to_target
 from worker.imaging.decoding.damage import Damaged, errors_as_damage
+from worker.imaging.decoding.deep import deep_profile
 from worker.imaging.decoding.embedded_profiles import profile_for
 from worker.imaging.decoding.fax import decode_fax
 from worker.imaging.decoding.jpeg import check_whole_jpeg
@@ -56,21 +58,35 @@ _MAX_BLOCK = 8
 
 def decode_tiff(data: bytes, header: TiffHeader, processing: Processing, *, is_quick: bool = False) -> Iterator[Frame]:
     """`is_quick`: an opaque picture first shrinks by taking the means of blocks, which is a little less exact."""
-    extents = zip(header.offsets, header.lengths, header.rows(), strict=True)
-    view = memoryview(data)
-    pieces = [_whole(view[offset : offset + length], header, rows) for offset, length, rows in extents]
-    with errors_as_damage(), io.BytesIO(_for_libtiff(data, header, pieces)) as file:
-        picture = TiffImageFile(file)
-        del pieces
-        if picture.mode in _NATIVE and header.compression != tiff.PLAIN:
-            _expect_native_order(picture)
-        picture.load()
-    image = _converted(picture, header, profile_for(data, header, processing))
+    image, profile, number = None, profile_for(data, header, processing), header.directory.number
+    kind = number(tiff.PHOTOMETRIC, tiff.WHITE_IS_ZERO)
+    with suppress(MemoryError):
+        if (
+            number(tiff.BITS, 1) == 16
+            and kind in (tiff.BLACK_IS_ZERO, tiff.RGB)
+            and deep_profile(profile, is_gray=kind != tiff.RGB)
+        ):
+            image = _decoded(data, header, profile, is_deep=True)
+    image = image or _decoded(data, header, profile, is_deep=False)
     if is_quick and image.mode in ("L", "RGB") and (plan := stored_resize(header, processing.leading_resize, 4)):
         part, target, factor = plan
         block = min(factor // 2, _MAX_BLOCK)
         image = quickly_resampled(image.reduce(block), target, divided(part, block))
     return still(image, header.orientation)
+
+
+def _decoded(data: bytes, header: TiffHeader, profile: Profile | None, *, is_deep: bool) -> Image.Image:
+    as_gray = is_deep or tiff.has_many_channels(header.directory)
+    extents = zip(header.offsets, header.lengths, header.rows(), strict=True)
+    view = memoryview(data)
+    pieces = [_whole(view[offset : offset + length], header, rows) for offset, length, rows in extents]
+    with errors_as_damage(), io.BytesIO(_for_libtiff(data, header, pieces, as_gray=as_gray)) as file:
+        picture = TiffImageFile(file)
+        del pieces
+        if picture.mode in _NATIVE and header.compression != tiff.PLAIN:
+            _expect_native_order(picture)
+        picture.load()
+    return from_gray(picture, header, profile, is_deep=is_deep) if as_gray else _converted(picture, header, profile)
 
 
 def _expect_native_order(picture: TiffImageFile) -> None:
@@ -80,8 +96,6 @@ def _expect_native_order(picture: TiffImageFile) -> None:
 
 
 def _converted(picture: Image.Image, header: TiffHeader, profile: Profile | None) -> Image.Image:
-    if tiff.has_many_channels(header.directory):
-        return from_gray(picture, header, profile)
     if picture.mode == "LAB":
         return _from_lab(picture)
     if picture.mode in _NATIVE:
@@ -101,7 +115,7 @@ def _is_deep_negative(header: TiffHeader) -> bool:
     return number(tiff.PHOTOMETRIC, tiff.WHITE_IS_ZERO) == tiff.WHITE_IS_ZERO and number(tiff.BITS, 1) > 8
 
 
-def _for_libtiff(data: bytes, header: TiffHeader, pieces: Sequence[bytes | memoryview]) -> bytes:
+def _for_libtiff(data: bytes, header: TiffHeader, pieces: Sequence[bytes | memoryview], *, as_gray: bool) -> bytes:
     """Returns a TIFF of these strips or tiles. Its directory has only numbers that were read here: libtiff ignores some fields with
     more numbers than they should have, and would decode something else than what was checked. And in the first directory, Pillow
     would read all fields, and could run out of memory for a comment."""
@@ -127,7 +141,7 @@ def _for_libtiff(data: bytes, header: TiffHeader, pieces: Sequence[bytes | memor
         fields |= {tiff.TILE_OFFSETS: tuple(offsets), tiff.TILE_BYTES: lengths}
     else:
         fields |= {tiff.STRIP_ROWS: header.piece[1:], tiff.STRIP_OFFSETS: tuple(offsets), tiff.STRIP_BYTES: lengths}
-    if tiff.has_many_channels(header.directory):
+    if as_gray:
         fields |= fields_as_gray(header)
     entries, lists = [], b""
     for tag, numbers in sorted(fields.items()):

@@ -1,4 +1,4 @@
-"""Takes the colours and the transparency from a TIFF with more than four channels, or a gray one with more than one.
+"""Takes the colours and the transparency from a TIFF with more than four channels, or a gray one with more than one, or a deep one.
 
 Pillow has no mode for most such pixels. So libtiff only decompresses them, as a gray picture with a pixel for each byte.
 Source: TIFF 6.0, sections 14 (differences) and 18 (alpha).
@@ -12,6 +12,7 @@ from PIL import Image, ImageChops
 from common.formats import tiff
 from common.formats.tiff import TiffHeader
 from worker.imaging.decoding.colour import Profile, to_target
+from worker.imaging.decoding.deep import from_deep
 
 _BYTES_AT_ONCE = 1 << 20
 # libtiff ignores the predictor of other compressions.
@@ -28,11 +29,12 @@ def fields_as_gray(header: TiffHeader) -> dict[int, tuple[int, ...]]:
     }
 
 
-def from_gray(gray: Image.Image, header: TiffHeader, profile: Profile | None) -> Image.Image:
+def from_gray(gray: Image.Image, header: TiffHeader, profile: Profile | None, *, is_deep: bool) -> Image.Image:
     """Returns the picture as L or RGB, or as LA or RGBA with its first alpha channel. Closes `gray`, to free its memory."""
     photometric = header.directory.number(tiff.PHOTOMETRIC, tiff.WHITE_IS_ZERO)
     mode = {tiff.CMYK: "CMYK", tiff.RGB: "RGB"}.get(photometric, "L")
-    kinds = header.directory.numbers(tiff.EXTRA_SAMPLES, header.directory.number(tiff.SAMPLES) - len(mode)) or (tiff.ALPHA,)
+    extra = header.directory.number(tiff.SAMPLES, 1) - len(mode)
+    kinds = (header.directory.numbers(tiff.EXTRA_SAMPLES, extra) or (tiff.ALPHA,)) if extra else ()
     alpha_at, alpha_kind = next(((at, kind) for at, kind in enumerate(kinds, len(mode)) if kind), (0, None))
     colours, alpha = Image.new(mode, header.size), Image.new("L", header.size)
     rows = max(1, _BYTES_AT_ONCE // gray.width)
@@ -40,10 +42,14 @@ def from_gray(gray: Image.Image, header: TiffHeader, profile: Profile | None) ->
         samples = _samples(gray.crop((0, top, gray.width, min(top + rows, gray.height))), header)
         full = np.iinfo(samples.dtype).max
         scale = samples[..., alpha_at, None].clip(min=1) if alpha_kind == tiff.PREMULTIPLIED_ALPHA else full
-        colours.paste(_eight_bit(mode, samples[..., : len(mode)], scale), (0, top))
+        if is_deep and profile:
+            straight = (samples[..., : len(mode)] * (np.float32(full) / scale)).clip(max=full)
+            colours.paste(from_deep(straight.astype(np.uint16), profile), (0, top))
+        else:
+            colours.paste(_eight_bit(mode, samples[..., : len(mode)], scale), (0, top))
         alpha.paste(_eight_bit("L", samples[..., alpha_at], full), (0, top))
     gray.close()
-    image = to_target(ImageChops.invert(colours) if photometric == tiff.WHITE_IS_ZERO else colours, profile)
+    image = to_target(ImageChops.invert(colours) if photometric == tiff.WHITE_IS_ZERO else colours, None if is_deep else profile)
     if alpha_kind:
         image.putalpha(alpha)
     return image
