@@ -103,9 +103,9 @@ def _cause(data: bytes, header: HeifHeader, said: str) -> str | None:
 def decode_heif(data: bytes, header: HeifHeader, processing: Processing) -> Iterator[Frame]:
     profile = profile_for(data, header, processing)
     with suppress(MemoryError, Damaged):  # decoding with 8 bits names the cause
-        if header.frames == 1 and (deep := deep_profile(profile, is_gray=False)):
-            if image := _decoded_deep(data, header, deep):
-                return still(image, 1)
+        deep = deep_profile(profile, is_gray=False)
+        if deep and header.frames == 1 and (image := _decoded_deep(data, header, deep)):
+            return still(image, 1)
     if header.layers:
         with _causes_are_named(data, header):
             return still(to_target(_decoded_heic(data, header), profile), 1)

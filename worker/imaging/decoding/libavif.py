@@ -31,7 +31,7 @@ class _Rgb(Structure):
 
 
 def deep_samples(data: bytes, size: Size, mode: str) -> Any:
-    """Returns a still picture as 16-bit samples of the mode, which Pillow can't. Returns None if it has 8 bits, or if libavif fails."""
+    """Returns a still picture as 16-bit samples, which Pillow can't. Returns None if it has 8 bits, or if libavif fails."""
     if not hasattr(_library, "avifDecoderCreate") or not _avif.libavif_version.startswith("1."):
         return None
     _library.avifDecoderCreate.restype = POINTER(_Decoder)
