@@ -69,14 +69,18 @@ class Operations(Uploads, Subscriptions, Accounts):
         q: str | None = None,
         trashed: bool | None = None,
         earlier: bool | None = None,
+        former_key: str | None = None,
     ) -> AsyncGenerator[Image]:
         """Iterates over your images, by default the newest first. An admin gets everybody's, or those of one `owner`.
 
         `tags`: only images that have all of them. `key`: only the one with this key. `name`: a part of the file name.
         `key_prefix`: what the key begins with. `sha256`: that of the original, in hex. `order`: `newest` or `oldest`.
         `q`: words, each of which is a part of the file name, the key, a tag or `metadata["alt"]`.
+        `former_key`: only images that have lost this key to a replacement.
         `trashed=True` lists only the trash. `earlier=False` leaves out the earlier versions of replaced images."""
-        parameters = given(status=status or None, owner=owner or None, tag=tag_list(tags), key=key, name=name)
+        parameters = given(
+            status=status or None, owner=owner or None, tag=tag_list(tags), key=key, former_key=former_key, name=name
+        )
         parameters |= given(key_prefix=key_prefix, sha256=sha256, order=order, q=q, trashed=trashed, earlier=earlier)
         async with aclosing(self._service.items(IMAGES, {"limit": 100, **parameters})) as images:
             async for image in images:

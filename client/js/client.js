@@ -184,8 +184,8 @@ export class Client {
     // Ignoring it would list every image, to a caller who may go on to delete them.
     const empty = Object.keys(wanted).find((name) => wanted[name] == null)
     if (empty) throw new TypeError(`The filter ${empty} has no value. Give it one, or leave it out.`)
-    const { tags, keyPrefix, ...filter } = wanted
-    return this.#items(`${API}/images`, { tag: tags, key_prefix: keyPrefix, ...filter })
+    const { tags, keyPrefix, formerKey, ...filter } = wanted
+    return this.#items(`${API}/images`, { tag: tags, key_prefix: keyPrefix, former_key: formerKey, ...filter })
   }
 
   folders({ keyPrefix, ...filter } = {}) {

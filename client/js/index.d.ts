@@ -168,6 +168,8 @@ export interface Filter {
   tags?: string | string[]
   key?: string
   keyPrefix?: string
+  /** Only images that have lost this key to a replacement. */
+  formerKey?: string
   sha256?: string
   name?: string
   /** Words, each of which is a part of the file name, the key, a tag or `metadata.alt`. */
@@ -230,7 +232,7 @@ export class Client {
   /** Takes an image out of the trash, with the key that it had or with `key`. Throws as `move` does. */
   restore(image: Id, key?: string | null): Promise<Image>
   /** An address at which the originals of these images, or of all that match, download as one ZIP for five minutes. */
-  archive(images: Id[] | Omit<Filter, "order">): Promise<Archive>
+  archive(images: Id[] | Omit<Filter, "order" | "formerKey">): Promise<Archive>
   /** Deletes for good. */
   delete(image: Id): Promise<void>
   download(image: Id, options?: { rendition?: string; original?: boolean; signal?: AbortSignal }): Promise<Blob>

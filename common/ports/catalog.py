@@ -23,6 +23,7 @@ class ListFilter:
     name: str | None = None  # a part of the file name, both as `compared_name`
     tags: Sequence[str] = ()  # each image has all of them; see `compared_tag`
     key: str | None = None
+    former_key: str | None = None
     key_prefix: str | None = None  # what each key begins with, not empty
     sha256: str | None = None  # of the original, in lower case
     # From `checked_words`. Each is a part of the file name, the key, a tag or the metadata's text `alt`, both as `searched_form`.

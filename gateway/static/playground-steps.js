@@ -240,6 +240,7 @@ const REDACT = {
     MISSED_FACES,
     { name: "area", label: "Draw the area", kind: "area", when: isArea },
     ...AREA_FIELDS.map((each) => ({ ...each, when: isArea })),
+    { name: "reach", label: "This changes only this picture: for all others, see “Hide an area everywhere” in the manual.", kind: "note" },
   ],
   read(text) {
     const values = matching(/^((?<faces>faces?)|(?<width>\d*)x(?<height>\d*)\+(?<x>\d+)\+(?<y>\d+))(:blur|:(?<style>pixelate)|:#?(?<color>[\da-f]{6}))?$/)(text)

@@ -180,6 +180,7 @@ test("a picture in a folder is replaced in both ways, and gets a focus", async (
   await assert.rejects(service.purge("/s/shop/a.jpg"), /None of your sources has this URL/)
   await assert.rejects(service.purge({ key: "shop/a.jpg" }), /None of your sources has this key/)
   assert.equal((await service.archive({ keyPrefix: "kitchen/" })).count, 1)
+  assert.equal((await service.images({ formerKey: image.key }).next()).value.id, ids.at(-2))
   const archive = await service.archive([image])
   assert.equal((await (await fetch(archive.url)).blob()).size, archive.size_bytes)
   assert.match(await service.link(await service.update(image, { focus: [0.3, 0.7] }), "resize:4x3:fill"), /fill:0.3x0.7$/)

@@ -340,6 +340,7 @@ def test_hide_has_fields_and_warns_about_missed_faces(page, stack):
     hide.get_by_label("Colour: picker").fill("#ff0000")
     expect(steps).to_have_value("redact:200x200+30+10:ff0000|resize:800:down|format:webp")
     expect(hide.get_by_text("Some faces are missed")).to_be_hidden()
+    expect(hide.get_by_text("changes only this picture")).to_be_visible()
     assert_accessible(page)
     hide.get_by_label("What").select_option("Faces")
     hide.get_by_label("Style").select_option("Pixelate")

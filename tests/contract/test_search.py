@@ -146,6 +146,23 @@ async def test_the_trash_is_listed_apart_with_every_filter(world):
     assert [each["key_prefix"] for each in folders] == ["a/0/", "a/3/"]
 
 
+async def test_former_key_finds_the_earlier_versions_of_one_key(world):
+    async def earlier_versions(key, **fields):
+        first = await completed(world.images, key=key, sha256="a" * 64, **fields)
+        second, _ = [await completed(world.images, key=key, sha256=each * 64, replaces=uuid7(), **fields) for each in "bc"]
+        return [second, first]
+
+    own, bobs = await earlier_versions("a/x", tags=("red",)), await earlier_versions("a/x", owner="bob")
+    await earlier_versions("a/x2", tags=("red",))
+
+    for filters in ({}, {"limit": 1}, {"tag": "red"}, {"q": "red"}, {"status": "completed"}, {"only_earlier": True}):
+        assert await listed(world, former_key="a/x", **filters) == own, filters
+    assert await listed(world, ADMIN, former_key="a/x") == bobs + own
+    assert await listed(world, ADMIN, former_key="a/x", owner="bob") == bobs
+    await world.http.patch(f"/api/v1/images/{own[0]}", headers=ALICE, json={"trashed": True})
+    assert (await listed(world, former_key="a/x", trashed=True), await listed(world, former_key="a/x")) == (own[:1], own[1:])
+
+
 async def test_earlier_versions_can_be_left_out(world):
     old = await completed(world.images, key="a/x", tags=("a", "b", "pin", "red"), sha256="b" * 64)
     new = await completed(world.images, key="a/x", tags=("pin", "red"), sha256="a" * 64, replaces=uuid7())

@@ -424,6 +424,22 @@ async def test_rare_images_are_listed_without_reading_those_with_renditions(empt
         assert (steps[0].endswith("id=?)"), index in str(steps)) == (True, True), steps
 
 
+async def test_a_former_key_is_found_in_its_index(empty: str, sqlite_url: str) -> None:
+    await execute(empty, _MANY_ROWS.replace("100000", "2000").replace("n % 200", "0"))
+    await execute(empty, "UPDATE images SET former_key = id::text")
+    await execute(empty, "ANALYZE images")
+    for owner, before in product((None, "owner-0"), (None, uuid7())):
+        call = methodcaller("page", ListFilter(owner=owner, former_key="a"), before=before, limit=21)
+        for found in await explained(empty, call):
+            assert ("images_former_key" in found.plan, found.rows_read < 100) == (True, True), found.plan
+        async with opened(sqlite_url, 1) as store:
+            ran = recorded(store)
+            await call(store)
+            steps = await _steps(store, *ran[-1])
+        assert "INDEX images_former_key (former_key=?" in str(steps), steps
+        assert "id=?" in steps[0] or "former_key=?" in steps[0], steps
+
+
 async def test_sqlite_looks_for_the_trash_and_earlier_versions_in_their_indexes(sqlite_url: str) -> None:
     async with opened(sqlite_url, 1) as store:
         ran = recorded(store)

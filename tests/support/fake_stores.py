@@ -682,6 +682,7 @@ class FakeCatalog:
             and not (wanted.only_earlier and _is_listed(image, trashed=wanted.trashed, earlier=False))
             and all(_has_word(image, word) for word in wanted.words)
             and wanted.sha256 in (None, image.sha256)
+            and wanted.former_key in (None, image.former_key)
         ]
         images = sorted(found, key=lambda image: image.id, reverse=not wanted.oldest_first)[:limit]
         return images[:5] if sum(image.rendition_count for image in images[:5]) >= PAGE_ROWS else images

@@ -27,6 +27,7 @@ Tags = Annotated[list[str], Query(default_factory=list, description="only images
 # axios adds brackets to the name of a list.
 BracketedTags = Annotated[list[str], Query(default_factory=list, alias="tag[]", include_in_schema=False)]
 Key = Annotated[str | None, Query(min_length=1, max_length=LONGEST_KEY, description="only the image with exactly this key")]
+FormerKey = Annotated[str | None, Query(min_length=1, max_length=LONGEST_KEY, description="only images replaced under this key")]
 KeyPrefix = Annotated[str | None, Query(max_length=LONGEST_KEY, description="only keys that begin with exactly this")]
 Sha256 = Annotated[str | None, Query(pattern=r"^[0-9a-fA-F]{64}$", description="only images whose original has this hash, in hex")]
 WORDS = f"up to {MAX_WORDS} words, each of which is a part of the file name, the key, a tag or `metadata.alt`"
@@ -116,6 +117,7 @@ async def list_page(
     trashed: Trashed = False,
     earlier: Earlier = True,
     only_earlier: OnlyEarlier = False,
+    former_key: FormerKey = None,
 ) -> Response:
     """Your images, newest first unless `order` says otherwise; with the role `admin`, everybody's."""
     require_json(request.headers)
@@ -129,6 +131,8 @@ async def list_page(
         filters += [None, " ".join(words), str(trashed), str(earlier)]
     if only_earlier:
         filters += [None, None, "only_earlier"]
+    if former_key := checked_key(former_key, "former_key"):
+        filters += [None, None, "former_key", former_key]
     query = (caller.subject, owner, status, *filters)
     after = None if cursor is None else position_in(cursor, *query)
     wanted = ListFilter(
@@ -137,6 +141,7 @@ async def list_page(
         name=name,
         tags=tags,
         key=key,
+        former_key=former_key,
         key_prefix=key_prefix,
         sha256=sha256,
         words=words,

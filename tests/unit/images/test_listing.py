@@ -277,9 +277,17 @@ async def test_prefix_hash_and_order_filter_a_list_and_belong_to_its_cursor(worl
     # as earlier releases made it
     earlier = cursor_of(UUID(four), "alice", None, None)
     assert await listed(world, key_prefix="", order="newest", cursor=earlier) == ([three, two, one], None)
-    for other in ("key_prefix=a", "order=oldest", f"sha256={'a' * 64}"):
+    for other in ("key_prefix=a", "former_key=a", "order=oldest", f"sha256={'a' * 64}"):
         assert (await world.get(f"{IMAGES}?{other}&cursor={earlier}")).status_code == 422
-    for wrong in ("order=up", "sha256=abc", f"sha256={'a' * 64}%0A", "key_prefix=%00", f"key_prefix={'a' * 513}"):
+    for wrong in (
+        "order=up",
+        "former_key=",
+        "former_key=%00",
+        "sha256=abc",
+        f"sha256={'a' * 64}%0A",
+        "key_prefix=%00",
+        f"key_prefix={'a' * 513}",
+    ):
         response = await world.get(f"{IMAGES}?{wrong}")
         assert (response.status_code, wrong.partition("=")[0] in response.text) == (422, True)
 

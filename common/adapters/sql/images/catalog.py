@@ -20,7 +20,7 @@ from common.adapters.sql.images.search import has_words, name_contains
 from common.adapters.sql.images.search_index import SearchIndex
 from common.adapters.sql.images.tables import IMAGES, NOT_COMPLETED, TAGS
 from common.adapters.sql.images.tags import is_any_rarer, stored_variants, tagged
-from common.adapters.sql.images.trash_and_versions import IS_EARLIER, counted_tags, trash_page
+from common.adapters.sql.images.trash_and_versions import IS_EARLIER, counted_tags, is_of, trash_page
 from common.adapters.sql.jobs.mark_queued import PublishedBatch
 from common.adapters.sql.jobs.selection import select_ids
 from common.domain.image import Image, Usage
@@ -46,6 +46,7 @@ class SqlCatalog:
         is_postgres, its_key = self._db.is_postgres, _C.trashed_key if trashed else _C.key
         conditions = [column == value for column, value in ((its_key, wanted.key), (_C.sha256, wanted.sha256)) if value is not None]
         is_exact = bool(conditions)
+        conditions += [] if wanted.former_key is None else [_C.former_key == wanted.former_key]
         conditions += [] if wanted.earlier else [~IS_EARLIER]
         conditions += [IS_EARLIER] if wanted.only_earlier else []
         conditions += [] if wanted.name is None else [name_contains(wanted.name, is_postgres=is_postgres)]
@@ -55,7 +56,8 @@ class SqlCatalog:
             # The search reads through one index, and checks the other filters. The trash, a key, a hash and a rare status
             # have the fewest.
             if not (trashed or is_exact) and (rare := await among_rare(connection, wanted)) is not None:
-                conditions, is_exact = [rare, *conditions], True
+                conditions, is_exact = [rare, is_of(wanted.owner, is_postgres=is_postgres), *conditions], True
+                paging = replace(paging, owner=None)  # or SQLite would read later pages through the owner's index
             if (wanted.name or wanted.words) and not (trashed or is_exact) and status in (None, ImageStatus.COMPLETED):
                 candidates = await self._index.narrow(connection, wanted, self._in_order(paging, is_broad=True), paging)
                 if candidates is not None:

@@ -22,9 +22,11 @@ _EARLIER = select(_RARE.id).where(HAS_FORMER_KEY)
 
 async def among_rare(connection: AsyncConnection, wanted: ListFilter) -> ColumnElement[bool] | None:
     """Returns a condition that names the candidates, or None if there are many. The list's other conditions still decide."""
-    if not wanted.only_earlier and wanted.status in (None, ImageStatus.COMPLETED):
+    if not (wanted.only_earlier or wanted.former_key) and wanted.status in (None, ImageStatus.COMPLETED):
         return None
     ids: Select[Any] = _EARLIER if wanted.only_earlier else _FAILED if wanted.status is ImageStatus.FAILED else _UNFINISHED
+    if wanted.former_key:
+        ids = _EARLIER.where(_RARE.former_key == wanted.former_key)
     counting = select(func.count()).select_from(ids.limit(written_out(MAX_RARE_ROWS + 1)).subquery())
     if (await connection.execute(counting)).scalar_one() > MAX_RARE_ROWS:
         return None

@@ -15,7 +15,7 @@ HAS_FORMER_KEY = text("former_key IS NOT NULL AND NOT deleted")
 
 def trash_page(paging: Paging, *, is_postgres: bool) -> Select[Any]:
     """Takes the parameters of `paging`."""
-    rows = select(IMAGES).where(IN_TRASH, _is_of(paging.owner, is_postgres=is_postgres))
+    rows = select(IMAGES).where(IN_TRASH, is_of(paging.owner, is_postgres=is_postgres))
     return paging.order.applied(rows, _unindexed(_C.id)).limit(written_out(paging.limit))
 
 
@@ -36,7 +36,7 @@ def counted_tags(owner: str | None, after: str | None, limit: int, *, earlier: b
 
 
 def _hidden_tags(owner: str | None, *, earlier: bool, is_postgres: bool) -> Select[Any]:
-    labelled = select(_C.tags).where(_is_of(owner, is_postgres=is_postgres))
+    labelled = select(_C.tags).where(is_of(owner, is_postgres=is_postgres))
     kinds = [labelled.where(IN_TRASH)]
     if not earlier:
         kinds.append(labelled.where(HAS_FORMER_KEY, IS_EARLIER, _C.trashed_at.is_(None)))
@@ -47,7 +47,7 @@ def _hidden_tags(owner: str | None, *, earlier: bool, is_postgres: bool) -> Sele
     return select(each.c.value.label("tag"), func.count().label("images")).join_from(rows, each, true()).group_by(each.c.value)
 
 
-def _is_of(owner: str | None, *, is_postgres: bool) -> ColumnElement[bool]:
+def is_of(owner: str | None, *, is_postgres: bool) -> ColumnElement[bool]:
     """PostgreSQL knows whether the owner's index or the partial one has fewer rows. SQLite would always read the owner's."""
     return true() if owner is None else (_C.owner if is_postgres else _unindexed(_C.owner)) == owner
 
