@@ -18,7 +18,7 @@ pytestmark = pytest.mark.timeout(1200)
 
 HERE = Path(__file__).parent
 GENERATOR = "org.openapitools:openapi-generator-cli:7.27.0"
-TYPESCRIPT = ("typescript@5.9.3", "tsx@4.23.18", "@types/node@20.19.43", "axios@1.23.0")
+TYPESCRIPT = ("typescript@5.9.3", "tsx@4.23.18", "@types/node@20.19.43", "axios@1.12.2")  # Orval 7 does not compile with axios 1.23
 OF_NPM = {
     "hey-api": ("@hey-api/openapi-ts@0.95.0", "openapi-ts --input ./openapi.json --output client"),
     "orval": ("orval@7.13.2", "orval --input ./openapi.json --output client.ts"),
