@@ -49,7 +49,7 @@ async def test_it_says_which_there_are(world: World) -> None:
     response = await world.get("/api/v1/images?page=2")
 
     assert (
-        "cursor, earlier, key, key_prefix, limit, name, only_earlier, order, owner, q, sha256, status, tag, trashed"
+        "cursor, earlier, former_key, key, key_prefix, limit, name, only_earlier, order, owner, q, sha256, status, tag, trashed"
         in response.json()["detail"]
     )
 
