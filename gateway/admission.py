@@ -50,7 +50,7 @@ class _Slots:
 
 @dataclass(eq=False, slots=True)
 class _Request:
-    """`works`: how many reasons there are to count it as working. `starting` ends the first one."""
+    """A request for a slot. `works`: how many reasons there are to count it as working. `starting` ends the first one."""
 
     account: str
     has_slot: bool = False
@@ -230,7 +230,7 @@ class Limit:
             self._admit()
 
     def _count_success(self, request: _Request) -> None:
-        """Raises the bound on work for a while. After a slow body or origin that is longer, or the next would come too late."""
+        """Admits more work for a while. That lasts longer after a slow body or origin, so that the next arrives in time."""
         idle_seconds = _now() - request.granted_at - request.work_seconds - STARTING_SECONDS
         self._raise_bound(AHEAD_SECONDS * request.has_worked + max(0, min(idle_seconds / 2, MAX_LEAD_SECONDS)))
 

@@ -16,7 +16,7 @@ Request = tuple[bytes, ...]
 
 @dataclass(frozen=True)
 class Reply:
-    """`status`: HTTP's, or `left` if the client gave up, or `broken` if the connection ended without a whole response."""
+    """How a request ended. `status`: HTTP's, `left` if the client gave up, or `broken` if the response was cut short."""
 
     status: str
     began: float

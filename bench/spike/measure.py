@@ -62,7 +62,7 @@ def _becomes_idle(target: Target, seconds: int) -> bool:
 
 
 async def _spike(target: Target, capacity: float, multiple: float, seconds: float) -> Row:
-    """Only the last third counts, because a queue takes time to outgrow the clients' patience. Below the capacity none grows,
+    """Only the last third counts, because a queue takes time to outgrow the clients' timeout. Below the capacity none grows,
     so only a third is sent, and all of it counts. The second account is part of the load, and of the goodput."""
     third, memory, lines = seconds / 3, [0], _log_lines(target)
     length, calm = (seconds, third) if multiple >= 1 else (third, 0)

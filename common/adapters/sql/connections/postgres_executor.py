@@ -66,7 +66,7 @@ class _Watch:
                 self._pool.drop_with(self._session, reason)
 
     def _check_silence(self) -> None:
-        """Asks the server before the patience ends, so that waiting for a lost machine's answer adds no time."""
+        """Asks the server before the timeout, so that waiting for a lost machine's response adds no time."""
         if (left := self._patience - self._session.quiet_seconds()) > 0:
             if left < 0.6 * self._patience:
                 self._pool.ask_server(self._patience / 2)
