@@ -523,7 +523,7 @@ services:
   prometheus:
     <<: *service
     profiles: [observability]
-    image: ${PROMETHEUS_IMAGE:-prom/prometheus:v3.13.7}
+    image: ${PROMETHEUS_IMAGE:-prom/prometheus:v3.13.5}
     command:
       - --config.file=/etc/prometheus/prometheus.yml
       - --storage.tsdb.path=/prometheus
