@@ -112,7 +112,7 @@ REASONS = {
     "set MINIO_REGION=": "Set MINIO_REGION for the gateways and the workers, and start them again.",
     "is the virtual host wrong": "Make the virtual host that RABBITMQ_URL names, with rights in it for its user; "
     "docs/operations/security.md lists them.",
-    "most of its members": "Start the RabbitMQ nodes that hold this queue. docs/operations/brokers.md says how to add members.",
+    "its nodes running": "Start the RabbitMQ nodes that hold this queue. docs/operations/brokers.md says how to add members.",
     "cluster mode": "Name a Redis without cluster mode in REDIS_URL. For failover, use Sentinel: redis+sentinel://.",
     "the sentinel refuses a command": "Give the sentinels' user the rights `+sentinel|master +sentinel|replicas`.",
     "the sentinel refuses": "Give the sentinels' account in REDIS_URL, as the parameters sentinel_password and sentinel_username.",

@@ -9,6 +9,7 @@ import pamqp.frame
 import pytest
 import uvloop
 
+from cli.doctor.examine import advice_on
 from common.adapters.accounts.rabbitmq import RabbitMqAccounts
 from common.adapters.rabbitmq import RabbitMqQueue
 from common.domain.image import Priority
@@ -164,7 +165,8 @@ async def test_a_queue_without_a_majority_fails_the_check_and_is_not_received_fr
     async with Node(url) as node, opened(at(url, node.address), 5) as queue, consuming(queue):
 
         async def names_the_queue():
-            return "images.low can't be used" in await refusal(queue.check())
+            reason = await refusal(queue.check())
+            return "images.low can't be used" in reason and "Start the RabbitMQ nodes" in advice_on(reason)
 
         # A real cluster still lets such a queue be declared, and cancels no consumer.
         node.ignores = lambda frame: frame.name in ("Basic.Get", "Basic.Consume") and frame.queue == "images.low"
