@@ -43,15 +43,14 @@ def call_service(work: Callable[[AsyncClient], Awaitable[None]], url: str | None
 
 async def print_accounts(client: AsyncClient) -> None:
     accounts = [each async for each in client.accounts()]
-    typer.echo(f"{'IMAGES':>9}  {'STORED':>12}  {'CACHED':>12}  {'HASH':<12}  ACCOUNT")
+    typer.echo(f"{'IMAGES':>9}  {'STORED':>12}  {'CACHED':>12}  ACCOUNT")
     for each in sorted(accounts, key=lambda each: -each["stored_bytes"] - each.get("cached_bytes", 0)):
         cached = readable_size(each["cached_bytes"]) if "cached_bytes" in each else "-"
         name = printable(each["account"]) + ("  (erasing)" if each.get("erasing") else "")
         if quota := each.get("max_stored_bytes"):
             name += f"  (quota {readable_size(quota)})"
-        typer.echo(
-            f"{each['images']:>9}  {readable_size(each['stored_bytes']):>12}  {cached:>12}  {pseudonym(each['account'])}  {name}"
-        )
+        name += f"  (hash {pseudonym(each['account'])})"
+        typer.echo(f"{each['images']:>9}  {readable_size(each['stored_bytes']):>12}  {cached:>12}  {name}")
 
 
 async def set_quota(client: AsyncClient, name: str, max_stored_bytes: int | None) -> None:

@@ -9,7 +9,7 @@ import pytest
 from cli.installation import settings_for
 from cli.keys.add_api_key import add_api_key
 from common.config.settings import Settings
-from common.domain.principal import Role
+from common.domain.principal import Role, pseudonym
 from common.errors import BlobNotFound
 from common.ports.blob_store import Bucket
 from common.wiring import open_ports
@@ -50,7 +50,8 @@ def test_an_erased_account_leaves_no_trace_and_another_loses_nothing(stack, tmp_
         return found
 
     assert "a quota of 5" in accounts("quota", account, "5GB").stdout
-    assert f"{account}  (quota 5" in accounts("list").stdout
+    [row] = [line for line in accounts("list").stdout.splitlines() if f"{account}  (quota 5" in line]
+    assert row.endswith(f"(hash {pseudonym(account)})")
     assert len(on_ports(stack, objects)) == 2
     assert "not the login name" in accounts("erase", f"login-of-{account}", "--yes").stderr
     assert "add --yes" in accounts("erase", account).stderr
