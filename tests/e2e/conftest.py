@@ -16,6 +16,7 @@ import pytest
 
 from common.adapters.sql.schema.migrate import upgrade
 from common.config.settings import Settings
+from common.wiring import open_blobs
 from tests.conftest import require_services
 from tests.support.nginx import nginx_before
 from tests.support.pgbouncer import through_pgbouncer
@@ -44,6 +45,12 @@ def _sql(url: str, statement: str) -> None:
     asyncio.run(run())
 
 
+async def _make_buckets(settings: Settings) -> None:
+    """In a deployment, the first probe or worker makes them. A test may have neither."""
+    async with open_blobs(settings) as blobs:
+        await blobs.check()
+
+
 @pytest.fixture(scope="session")
 def service_environment(settings: Settings) -> Iterator[dict[str, str]]:
     """For this session alone."""
@@ -57,6 +64,7 @@ def own_services(settings: Settings) -> Iterator[dict[str, str]]:
     postgres, rabbitmq = settings.postgres_url.get_secret_value(), settings.rabbitmq_url.get_secret_value()
     redis = settings.redis_url.get_secret_value()
     require_services(settings)
+    asyncio.run(_make_buckets(settings))
     name = f"e2e_{uuid4().hex[:12]}"
     environment = {
         "POSTGRES_URL": urlunsplit(urlsplit(postgres)._replace(path=f"/{name}")),
