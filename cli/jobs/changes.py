@@ -5,7 +5,7 @@ import sys
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from datetime import UTC, datetime
-from enum import Enum
+from enum import StrEnum
 from functools import partial
 from typing import TYPE_CHECKING, Annotated
 from uuid import UUID
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 Page = Callable[["Ports", JobSelection, UUID | None], Awaitable[tuple[int, UUID | None]]]
 
 
-class State(Enum):
+class State(StrEnum):
     FAILED = "failed"
     DELAYED = "delayed"
 

@@ -19,6 +19,21 @@ CONFIGURATION = "docs/reference/configuration.md"
 COMMANDS = "docs/reference/commands.md"
 EARLIER = "\n## Earlier commands\n"
 EXIT_CODES = "Exit codes: 0 if all went well, 1 if something failed, 2 for wrong options, 130 after Ctrl-C."
+# A guide explains each of these commands, so the page links to it in place of the command's long help.
+GUIDES = {
+    "accounts erase": "guides/erase.md",
+    "backup": "operations/backup.md#one-server",
+    "check-urls": "guides/move.md#1-check-your-log",
+    "claim-bucket": "operations/backup.md#if-the-pictures-are-in-a-bucket",
+    "export": "guides/export.md",
+    "import": "guides/import.md",
+    "keys revoke": "operations/security.md#api-keys",
+    "models install": "guides/install.md#the-face-models",
+    "purge": "guides/sources.md#show-a-change-at-once",
+    "renditions remove": "guides/remake.md#remove-a-size",
+    "renditions update": "guides/remake.md#change-a-size-everywhere",
+    "transfer": "operations/backup.md#from-one-server-to-the-full-stack",
+}
 MARK = "<!-- scripts/reference writes the rest of this page. -->\n"
 DOTENV = """\
 # Copy this file to .env, and remove the # from the lines that you change. Environment variables override this file.
@@ -79,15 +94,22 @@ def _commands_page() -> str:
             shared[usage] = meaning
     page = '# Commands\n\n<!-- scripts/reference writes this page, up to "Earlier commands". -->\n'
     for name, command in commands.items():
-        text = inspect.cleandoc(command.help or "").replace(EXIT_CODES, "It has [the usual exit codes](#shared-options).")
-        page += f"\n## `{name}`\n\n{text}\n"
+        page += f"\n## `{name}`\n\n{_description(name, command)}\n"
         parameters = _parameters(command)
         if own := [(usage, meaning) for usage, meaning in parameters if shared.get(usage) != meaning]:
             page += _table(own)
-        if names := [f"`{usage.split()[0]}`" for usage, meaning in parameters if shared.get(usage) == meaning]:
+        if names := [f"`{usage.split()[0].rstrip(',')}`" for usage, meaning in parameters if shared.get(usage) == meaning]:
             page += f"\n[Shared options](#shared-options): {', '.join(names)}.\n"
     page += "\n## Shared options\n" + _table(list(shared.items())) + f"\n{EXIT_CODES}\n"
     return page + EARLIER + (ROOT / COMMANDS).read_text(encoding="utf-8").partition(EARLIER)[2]
+
+
+def _description(name: str, command: Any) -> str:
+    summary, *details = inspect.cleandoc(command.help or "").split("\n\n")
+    if guide := GUIDES.get(name.partition(" ")[2]):
+        summary += f" See [the guide](../{guide})."
+        details = [each for each in details if each.startswith("Exit")]
+    return "\n\n".join([summary, *details]).replace(EXIT_CODES, "It has [the usual exit codes](#shared-options).")
 
 
 def _commands(name: str, command: Any) -> Iterator[tuple[str, Any]]:
