@@ -1,4 +1,4 @@
-"""examples/shop on the production stack, set up as docs/guides/shop.md says."""
+"""examples/shop on the production stack, set up as its README says."""
 
 import sys
 
