@@ -3,12 +3,13 @@
 python -m tests.support.summary DURATIONS REPORT…
 """
 
+import os
 import sys
 from collections import Counter
 from pathlib import Path
 from xml.etree import ElementTree
 
-SLOWEST = 5
+SLOWEST = 30 if os.environ.get("TEST_ALL") else 5
 
 
 def file_of(case):
