@@ -24,7 +24,7 @@ async def silence_timeout(seconds: float, progress: Callable[[], object]) -> Asy
         if (current := progress()) != before:
             since = loop.time()
         if loop.time() - since < seconds:
-            timer = loop.call_later(step, poll, current, since)
+            timer = loop.call_later(step, poll, current, since)  # noqa: F821 - deleted only after the timer is cancelled
         else:
             deadline.reschedule(0)
 
@@ -34,6 +34,8 @@ async def silence_timeout(seconds: float, progress: Callable[[], object]) -> Asy
             yield
         finally:
             timer.cancel()
+            # `poll` refers to itself. That cycle would keep `progress`, and so a whole upload, until a garbage collection.
+            del poll
 
 
 class Line:
