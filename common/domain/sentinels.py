@@ -1,4 +1,4 @@
-"""Values that give a field a second meaning. Stored rows and release 1.19.0 depend on them, so they can't change."""
+"""Values that give a field a second meaning. Stored rows and release 1.25.0 depend on them, so they can't change."""
 
 from datetime import datetime, timedelta
 from uuid import UUID
@@ -7,7 +7,7 @@ from common.domain.ids import uuid7
 from common.domain.image import OriginCopy, Upload
 from common.domain.rendition import Failure, FailureCode
 
-# The codes that earlier releases can't read. See `stored_failure`.
+# Release 1.25.0 doesn't know `cancelled`, and finds `missing-font` only by its prefix. See `stored_failure`.
 DETAIL_PREFIXES = {code: f"{code}: " for code in (FailureCode.MISSING_FONT, FailureCode.CANCELLED)}
 _CENTURY = timedelta(days=36_525)
 

@@ -36,4 +36,4 @@ async def test_a_missing_font_is_read_as_it_was_written(images):
     await images.fail(job.id, job.fence, failure, HOUR)
     [job] = await images.scan(None, 1)
     assert job.failure == failure
-    assert stored_failure(failure)[0] == "limit-exceeded"  # as in the rows of 1.19.0
+    assert stored_failure(failure)[0] == "limit-exceeded"  # 1.25.0 filters its lists by this form

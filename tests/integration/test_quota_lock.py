@@ -21,7 +21,7 @@ from tests.support.sockets import Server, proxy_to
 
 pytestmark = pytest.mark.slow
 
-# As release 1.19.0 takes it.
+# As release 1.25.0 takes it.
 LOCK = "SELECT pg_advisory_xact_lock(7240114, hashtext('alice'))"
 IS_LOCKED = """SELECT count(*) FROM pg_locks JOIN pg_database ON oid = database
     WHERE locktype = 'advisory' AND classid = 7240114 AND datname = current_database()"""
@@ -126,7 +126,7 @@ async def test_racing_gateways_fill_the_quota_exactly(url, sqlite_url, way, tmp_
 
     async def add(store, kind, quota):
         with suppress(QuotaExceeded):
-            if kind == "rendition":  # locks first and writes then, as the uploads of 1.19.0 do
+            if kind == "rendition":  # locks first and writes then, unlike an upload
                 return await store.add_rendition(rendition_of(first, uuid4().hex, expected_bytes=10), None, HOUR, 100, quota)
             return await upload(store, kind, quota)
 

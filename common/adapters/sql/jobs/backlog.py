@@ -51,7 +51,7 @@ class JobGroup:
     minute: int
     jobs: int
     earliest: datetime
-    latest: datetime  # release 1.19.0 needs it in a stored group
+    latest: datetime | None = None  # unused, but release 1.25.0 refuses a stored group without it
     created_at: datetime
     first_error_at: datetime | None
     reason: str | None = None
