@@ -43,7 +43,7 @@ def test_it_works_in_node_and_so_does_its_first_example(stack, tmp_path):
 
 @pytest.mark.slow
 def test_the_types_accept_the_example_and_refuse_a_mistake(tmp_path):
-    npm_install(tmp_path, CLIENT, "typescript@7.1.2", "@types/node@22")
+    npm_install(tmp_path, CLIENT, "typescript@7.1.2", "@types/node@22.20.8")
     mistake = "// @ts-expect-error\nservice.ticket({ priority: 'urgent' })\n"
     (tmp_path / "example.ts").write_text(EXAMPLES[0] + BY_PATH + mistake)
 

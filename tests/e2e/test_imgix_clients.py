@@ -81,7 +81,7 @@ def stack(tmp_path_factory):
 @pytest.fixture(scope="module")
 def node(tmp_path_factory):
     folder = tmp_path_factory.mktemp("node")
-    npm_install(folder, "@imgix/js-core@3", "unpic@4")
+    npm_install(folder, "@imgix/js-core@3.8.0", "unpic@4.2.2")
     return lambda script, data: json.loads(run_in(folder, "node", "--input-type=module", "-e", script, json.dumps(data)))
 
 
@@ -91,7 +91,7 @@ def made(request, tmp_path_factory):
     if request.param == "javascript":
         return request.getfixturevalue("node")(JAVASCRIPT, data)
     folder, uv = tmp_path_factory.mktemp("python"), Path(sys.executable).with_name("uv")
-    subprocess.run([uv, "pip", "install", "--quiet", "--python", sys.executable, "--target", folder, "imgix==4.*"], check=True)
+    subprocess.run([uv, "pip", "install", "--quiet", "--python", sys.executable, "--target", folder, "imgix==4.0.0"], check=True)
     return json.loads(subprocess.check_output([sys.executable, "-c", PYTHON, json.dumps(data)], cwd=folder))
 
 
