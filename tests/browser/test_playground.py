@@ -15,9 +15,9 @@ from playwright.sync_api import expect
 from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import CLIENT, ROOT
 from tests.browser.detail_view import MARKUP, SMALL, colour_in_a_shop, copied, halves, listed, opened, read, stored
+from tests.support.forked import ForkedStack
 from tests.support.node import run_in
 from tests.support.polling import wait_until
-from tests.support.stack import Stack
 
 
 def playground(page, stack, image):
@@ -236,7 +236,7 @@ def test_a_url_in_the_search_opens_and_leaves_the_library_unfiltered(page, shop)
         expect(tile).to_be_visible()
 
 
-class WithSamples(Stack):
+class WithSamples(ForkedStack):
     def command(self):
         return ["standalone", "--source", f"photos={ROOT / 'samples'}"]
 
