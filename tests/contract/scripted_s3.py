@@ -7,13 +7,10 @@ import pytest
 
 from common.adapters.minio import MinioBlobStore
 from common.errors import Unavailable
-from tests.support.clock import seconds_waited_for
 from tests.support.sockets import http_response
 
 # For stores that are silent. The others get so long that the test's own timeout comes first.
 LIMIT_SECONDS = 1.0
-# What the machine may add when it is busy.
-SLACK_SECONDS = 0.8
 DONE = http_response("200 OK")
 
 
@@ -30,16 +27,9 @@ async def store_at(endpoint: str, concurrency: int = 4, seconds: float = 3600) -
         await store.close()
 
 
-async def unavailable_in_time(call: Awaitable[None], scale: int = 1) -> None:
-    """A call that no timeout ends has waited for none, so its time doesn't matter. `scale` multiplies LIMIT_SECONDS."""
-    errors: list[Unavailable] = []
-
-    async def fails() -> None:
-        with pytest.raises(Unavailable) as raised:
-            await call
-        errors.append(raised.value)
-
-    seconds = await seconds_waited_for(fails())
-    assert errors[0].service == "object store"
-    if errors[0].reason.startswith(("timed out", "no connection was free")):
-        assert seconds / scale < LIMIT_SECONDS + SLACK_SECONDS
+async def unavailable(call: Awaitable[None]) -> str:
+    """Returns the reason."""
+    with pytest.raises(Unavailable) as raised:
+        await call
+    assert raised.value.service == "object store"
+    return raised.value.reason

@@ -16,11 +16,14 @@ from common.adapters.minio import MinioBlobStore
 from common.config.settings import Settings
 from common.errors import BlobNotFound, Unavailable, WrongConfiguration
 from common.ports.blob_store import BlobStore, Bucket
-from tests.contract.scripted_s3 import DONE, LIMIT_SECONDS, s3_error, store_at, unavailable_in_time
+from tests.contract.scripted_s3 import DONE, LIMIT_SECONDS, s3_error, store_at, unavailable
 from tests.support.polling import wait_until
 from tests.support.sockets import Handler, ScriptedHttp, Server, free_port, http_response, proxy_to, request_line, silence
+from tests.support.virtual_time import in_virtual_time, now
 
 Operation = Callable[[BlobStore, Path], Awaitable[None]]
+# The timeout, the pause before the retry, and a wait for a slot or for the kernel's last acknowledgement.
+LONGEST_SECONDS = 1.8 * LIMIT_SECONDS
 
 
 @pytest.fixture
@@ -78,18 +81,29 @@ every_read = pytest.mark.parametrize("read", [read, fetch, stream])
 @every_operation
 async def test_a_store_that_is_not_there_is_unavailable(operation: Operation, folder: Path) -> None:
     async with store_at(f"127.0.0.1:{free_port()}") as store:
-        await unavailable_in_time(operation(store, folder))
+        await unavailable(operation(store, folder))
 
 
-@every_operation
+@pytest.mark.parametrize("operation", [put, read, fetch, stream, delete])
+@in_virtual_time
 async def test_a_store_that_never_responds_is_unavailable_in_time(operation: Operation, folder: Path) -> None:
     async with Server(silence) as server, store_at(server.address, seconds=LIMIT_SECONDS) as store:
-        await unavailable_in_time(operation(store, folder))
+        await unavailable(operation(store, folder))
+        assert now() < LONGEST_SECONDS
 
 
+@pytest.mark.parametrize("operation", [check, keys])
+async def test_the_sdk_gives_up_on_a_store_that_never_responds(operation: Operation, folder: Path) -> None:
+    """Its threads have no virtual time."""
+    async with Server(silence) as server, store_at(server.address, seconds=LIMIT_SECONDS) as store:
+        assert "timed out" in await unavailable(operation(store, folder))
+
+
+@in_virtual_time
 async def test_many_callers_of_a_silent_store_all_learn_it_in_time(folder: Path) -> None:
     async with Server(silence) as server, store_at(server.address, concurrency=2, seconds=LIMIT_SECONDS) as store:
-        await asyncio.gather(*(unavailable_in_time(fetch(store, folder)) for _ in range(20)))
+        await asyncio.gather(*(unavailable(fetch(store, folder)) for _ in range(20)))
+        assert now() < LONGEST_SECONDS
 
 
 @every_operation
@@ -111,7 +125,7 @@ async def test_many_callers_of_a_silent_store_all_learn_it_in_time(folder: Path)
 @pytest.mark.usefixtures("no_pauses")
 async def test_an_unusable_response_raises_unavailable(operation: Operation, folder: Path, answer: bytes) -> None:
     async with Server(ScriptedHttp(*[answer] * (4 if answer else 1))) as server, store_at(server.address) as store:
-        await unavailable_in_time(operation(store, folder))
+        await unavailable(operation(store, folder))
 
 
 @every_operation
@@ -171,16 +185,18 @@ async def hang_up(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) ->
 
 @every_read
 @pytest.mark.parametrize("then", [hang_up, silence])
+@in_virtual_time
 async def test_a_download_that_breaks_off_is_never_taken_for_the_whole(read: Operation, then: Handler, folder: Path) -> None:
     async with Server(sends_half(then)) as server, store_at(server.address, seconds=LIMIT_SECONDS) as store:
-        await unavailable_in_time(read(store, folder))
+        await unavailable(read(store, folder))
+        assert now() < LONGEST_SECONDS
 
 
 @every_read
 async def test_a_download_whose_end_cannot_be_told_is_refused(read: Operation, folder: Path) -> None:
     response = b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\nperhaps not all of it"
     async with Server(ScriptedHttp(response)) as server, store_at(server.address) as store:
-        await unavailable_in_time(read(store, folder))
+        await unavailable(read(store, folder))
 
 
 async def test_a_store_that_sends_more_than_the_part_is_unavailable() -> None:
@@ -279,7 +295,7 @@ async def test_keys_that_break_off_are_never_taken_for_all(second: bytes) -> Non
 @pytest.mark.parametrize("read", [fetch, stream, keys])
 async def test_a_read_without_the_bucket_does_not_take_the_object_for_lost(read: Operation, folder: Path) -> None:
     async with Server(ScriptedHttp(s3_error("404 Not Found", "NoSuchBucket"))) as server, store_at(server.address) as store:
-        await unavailable_in_time(read(store, folder))
+        await unavailable(read(store, folder))
 
 
 @pytest.mark.parametrize("code", ["NoSuchBucket", "NoSuchKey"])
@@ -383,7 +399,7 @@ async def test_https_is_spoken_where_it_is_asked_for(folder: Path) -> None:
         first.append(await reader.readexactly(1))
 
     async with Server(listen) as server, store_at(f"https://{server.address}") as store:
-        await unavailable_in_time(put(store, folder))
+        await unavailable(put(store, folder))
 
     tls_handshake = b"\x16"
     assert set(first) == {tls_handshake}

@@ -8,7 +8,7 @@ import pytest
 
 from common.errors import Unavailable
 from common.ports.blob_store import IN_MEMORY_BYTES, Bucket
-from tests.contract.scripted_s3 import DONE, LIMIT_SECONDS, s3_error, store_at, unavailable_in_time
+from tests.contract.scripted_s3 import DONE, LIMIT_SECONDS, s3_error, store_at, unavailable
 from tests.support.sockets import ScriptedHttp, Server, free_port, http_response, request_line
 
 CONTENT = http_response("200 OK", b"content", "image/png")
@@ -49,9 +49,12 @@ async def test_a_cancelled_put_waits_for_the_response():
 
 
 async def test_a_store_that_stops_reading_is_unavailable():
-    """The store's kernel acknowledges bytes for a while, which is progress. Beside a longer timeout, that time matters less."""
-    async with Server(lambda *_: asyncio.Event().wait()) as server, store_at(server.address, seconds=4 * LIMIT_SECONDS) as store:
-        await unavailable_in_time(store.put(Bucket.RAW, "key", bytes(32 * MIB), "image/png"), scale=4)
+    """The store's kernel acknowledges bytes for a while, which is progress. So this counts attempts instead of seconds."""
+    async with Server(lambda *_: asyncio.Event().wait()) as server, store_at(server.address, seconds=LIMIT_SECONDS) as store:
+        reason = await unavailable(store.put(Bucket.RAW, "key", bytes(32 * MIB), "image/png"))
+
+        assert reason == f"timed out: the store was silent for {LIMIT_SECONDS / 2} s"
+        assert server.connections <= 2
 
 
 def test_a_put_that_makes_progress_outlasts_the_timeout():

@@ -2,8 +2,6 @@
 
 import asyncio
 import selectors
-import time
-from collections.abc import Awaitable
 from typing import Any
 
 
@@ -28,18 +26,3 @@ class SkippingLoop(asyncio.SelectorEventLoop):
 
     def time(self) -> float:
         return super().time() + self._skipping.skipped
-
-
-async def seconds_waited_for(call: Awaitable[object]) -> float:
-    """How long the call takes, without the times in which the machine keeps this process from running."""
-    task, seconds, began = asyncio.ensure_future(call), 0.0, time.monotonic()
-    try:
-        while not task.done():
-            start = time.monotonic()
-            await asyncio.wait([task], timeout=0.02)
-            seconds += min(time.monotonic() - start, 0.05)
-    finally:
-        task.cancel()
-    task.result()
-    assert time.monotonic() - began - seconds < 10, "the call has blocked the event loop"
-    return seconds
