@@ -1,7 +1,9 @@
 """What MinioBlobStore promises beyond the port: bounded outages, no lost connection, few calls, no needless rights."""
 
 import asyncio
+import gc
 import hashlib
+import sys
 import tracemalloc
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
@@ -425,6 +427,24 @@ async def test_a_put_holds_little_of_the_object_in_memory(minio_endpoint: str, f
         await store.close()
 
     assert peak < 4 << 20
+
+
+async def test_a_put_frees_its_bytes_without_the_garbage_collector(minio_endpoint):
+    """The collector counts objects, not bytes, so it lets more than a hundred uploads pile up."""
+    content, key = bytes(1 << 20), f"test-{uuid4()}"
+    store = MinioBlobStore(minio_endpoint, "minioadmin", "minioadmin", "us-east-1", 20)
+    await store.check()
+    before = sys.getrefcount(content)
+    gc.disable()
+    try:
+        await store.put(Bucket.RAW, key, content, "image/png")
+        await store.delete(Bucket.RAW, key)
+        after = sys.getrefcount(content)
+    finally:
+        gc.enable()
+        await store.close()
+
+    assert after == before
 
 
 async def test_an_object_that_was_changed_on_its_way_is_not_kept(
