@@ -81,7 +81,7 @@ def stack(tmp_path_factory):
 @pytest.fixture(scope="module")
 def node(tmp_path_factory):
     folder = tmp_path_factory.mktemp("node")
-    npm_install(folder, "@imgix/js-core@3.8.0", "unpic@4.2.2")
+    npm_install(folder, "@imgix/js-core@3.8.0", "js-base64@3.7.8", "md5@2.3.0", "ufo@1.6.4", "unpic@4.2.2")
     return lambda script, data: json.loads(run_in(folder, "node", "--input-type=module", "-e", script, json.dumps(data)))
 
 
