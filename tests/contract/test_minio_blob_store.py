@@ -13,6 +13,7 @@ from uuid import uuid4
 
 import httpx
 import pytest
+from urllib3 import Timeout
 
 from common.adapters.minio import MinioBlobStore
 from common.config.settings import Settings
@@ -95,10 +96,18 @@ async def test_a_store_that_never_responds_is_unavailable_in_time(operation: Ope
 
 
 @pytest.mark.parametrize("operation", [check, keys])
-async def test_the_sdk_gives_up_on_a_store_that_never_responds(operation: Operation, folder: Path) -> None:
-    """Its threads have no virtual time."""
+async def test_the_sdk_gives_up_on_a_store_that_never_responds(operation, folder, monkeypatch):
+    """Its threads have no virtual time, so this adds up the timeouts that its attempts get."""
+    timeouts, start_connect = [], Timeout.start_connect
+
+    def record(timeout):
+        timeouts.append(timeout.total)
+        return start_connect(timeout)
+
+    monkeypatch.setattr(Timeout, "start_connect", record)
     async with Server(silence) as server, store_at(server.address, seconds=LIMIT_SECONDS) as store:
         assert "timed out" in await unavailable(operation(store, folder))
+    assert 0 < sum(timeouts) <= LIMIT_SECONDS
 
 
 @in_virtual_time
