@@ -24,7 +24,6 @@ GUIDES = {
     "accounts erase": "guides/erase.md",
     "backup": "operations/backup.md#one-server",
     "check-urls": "guides/move.md#1-check-your-log",
-    "claim-bucket": "operations/backup.md#if-the-pictures-are-in-a-bucket",
     "export": "guides/export.md",
     "import": "guides/import.md",
     "keys revoke": "operations/security.md#api-keys",
