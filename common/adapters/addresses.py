@@ -85,6 +85,8 @@ async def race(
     attempt: Callable[[K], Coroutine[Any, Any, T]],
     discard: Callable[[T], object],
     head_start_seconds: float = HEAD_START_SECONDS,
+    *,
+    ends_at_failure: bool = False,
 ) -> T:
     """Returns the first result, and cancels the other attempts. `discard` closes a result that came too late.
 
@@ -102,7 +104,7 @@ async def race(
             seconds = head_start_seconds if waiting else None
             ended, pending = await asyncio.wait(pending, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
             for call in calls:
-                if call in ended and not call.cancelled() and not call.exception():
+                if call in ended and not call.cancelled() and (ends_at_failure or not call.exception()):
                     return (winner := call).result()
         return min(calls, key=lambda call: call.cancelled() or _is_from_network(call.exception())).result()
     finally:

@@ -18,7 +18,7 @@ from common.adapters.sql.schema.migrate import upgrade
 from common.errors import Unavailable
 from common.ports.blob_store import Bucket
 from tests.contract.scripted_s3 import store_at
-from tests.support.databases import opened
+from tests.support.databases import execute, opened
 from tests.support.key_sets import OLD
 from tests.support.replicas import replicated_database
 from tests.support.silent_addresses import give_addresses, silent_address
@@ -104,6 +104,31 @@ async def test_a_silent_host_hides_no_refusal(ports, monkeypatch, hosts, login, 
     with pytest.raises(Unavailable) as raised:
         await reached_port(url_of(ports, hosts, login))
     assert reason in raised.value.reason
+
+
+@pytest.fixture
+def replica():
+    with replicated_database() as (_, replica):
+        yield replica
+
+
+async def test_a_standby_that_is_promoted_is_used_while_the_old_primary_is_still_silent(ports, replica, monkeypatch):
+    monkeypatch.setattr("common.adapters.sql.connections.postgres_hosts.AFTER_REFUSAL_SECONDS", 3600)
+    refusals = asyncio.Queue()
+
+    async def forward(reader, writer):
+        try:
+            await proxy_to("127.0.0.1", replica.port)(reader, writer)
+        finally:
+            refusals.put_nowait(None)
+
+    async with Server(forward) as proxy, asyncio.TaskGroup() as tasks:
+        url = url_of(ports | {"replica": port_of(proxy)}, "replica silent")
+        calls = [tasks.create_task(reached_port(f"{url}?target_session_attrs={target}")) for target in ("", "read-write")]
+        for _ in calls:
+            await refusals.get()
+        await execute(url_of({"replica": replica.port}, "replica"), "SELECT pg_promote()")
+    assert [call.result() for call in calls] == [replica.port] * 2
 
 
 async def test_a_statement_is_cancelled_at_the_address_that_runs_it(ports):

@@ -1,20 +1,21 @@
 """Chooses among the hosts of a PostgreSQL URL, and among their addresses. asyncpg would spend its whole timeout on a silent one."""
 
 import asyncio
+from contextlib import suppress
 from functools import partial
 from ssl import SSLError
 from typing import Any
 
 import asyncpg
 
-from common.adapters.addresses import Address, Addresses
+from common.adapters.addresses import Address, Addresses, race
 from common.adapters.sql.connections.postgres_url import PostgresUrl
 from common.errors import Unavailable
 
 # Enough for a login, so that a healthy server rarely starts a session in vain.
 HEAD_START_SECONDS = 1.0
-# Once a server has responded, the others get only this long. A standby may be promoted meanwhile, so it must be asked again soon.
-AFTER_REFUSAL_SECONDS = 5.0
+# Once a server has responded, the others get only this long. A standby may be promoted meanwhile, so it is asked again.
+AFTER_REFUSAL_SECONDS, ASK_AGAIN_SECONDS = 5.0, 0.5
 
 
 class PostgresHosts:
@@ -32,6 +33,8 @@ class PostgresHosts:
             return await connect()
         skipped: list[Address] = []
         refusals: list[Exception] = []
+        mismatched: set[Address] = set()
+        discard = asyncpg.Connection.terminate
 
         async def connect_to(address: Address) -> Any:
             return await connect(host=address.host, port=address.port, loop=_PinnedLoop(loop, address.ip))
@@ -43,13 +46,29 @@ class PostgresHosts:
                 skipped.append(address)
             except (asyncpg.PostgresError, asyncpg.TargetServerAttributeNotMatched) as error:
                 refusals.append(error)
+                if isinstance(error, asyncpg.TargetServerAttributeNotMatched):
+                    mismatched.add(address)
             if deadline.when() is None:
                 deadline.reschedule(loop.time() + AFTER_REFUSAL_SECONDS)
             raise ConnectionRefusedError
 
+        async def attempt_standby(address: Address) -> Any:
+            if address not in skipped and address not in mismatched:
+                raise ConnectionRefusedError
+            return await attempt(address)
+
+        async def ask_standbys() -> Any:
+            while True:
+                with suppress(Exception):  # the first round's outcome names the error
+                    if skipped or mismatched:
+                        return await self._addresses.connect(attempt_standby, discard)
+                await asyncio.sleep(ASK_AGAIN_SECONDS)
+
+        ask_all = partial(self._addresses.connect, attempt, discard)
+        rounds: list[Any] = [ask_all, ask_standbys] if len(url.hosts) > 1 else [ask_all]
         try:
             async with asyncio.timeout(None) as deadline:
-                return await self._addresses.connect(attempt, asyncpg.Connection.terminate)
+                return await race(rounds, lambda ask: ask(), discard, ASK_AGAIN_SECONDS, ends_at_failure=True)
         except OSError as error:
             if not (skipped or refusals) or isinstance(error, SSLError):
                 raise
