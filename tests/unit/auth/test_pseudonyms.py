@@ -15,6 +15,6 @@ async def test_the_list_of_accounts_has_the_hash_of_the_log(prefix, capsys):
 
     await print_accounts(SimpleNamespace(accounts=accounts))
 
-    assert capsys.readouterr().out.split()[-2:] == ["2bd806c97f0e", "alice"]
+    assert capsys.readouterr().out.split()[-4:] == ["-", "alice", "(hash", "2bd806c97f0e)"]
     assert pseudonym(f"{prefix}alice") == f"{prefix}2bd806c97f0e"
     assert pseudonym(f"{prefix}*") == f"{prefix}*"
