@@ -90,7 +90,8 @@ async def race(
 ) -> T:
     """Returns the first result, and cancels the other attempts. `discard` closes a result that came too late.
 
-    The caller limits the time. If all attempts fail, this raises a server's refusal rather than an error of the network."""
+    The caller limits the time. If all attempts fail, this raises a server's refusal rather than an error of the network.
+    With `ends_at_failure`, it raises the first failure at once."""
     if len(candidates) == 1:
         return await attempt(candidates[0])
     waiting, winner = list(candidates), None

@@ -251,7 +251,9 @@ def _rank(segment: MultipartSegment, beginning: bytes, fields: FormFields) -> in
 
 
 def _values(name: str, parts: list[tuple[str | None, bytearray]], maximum: int) -> list[str]:
-    """`parts`: media types and contents. Generated Java clients send a list whole, as JSON, and repeat it for each item."""
+    """Returns a field's values, from the media types and contents of its parts.
+
+    Generated Java clients send a list whole, as JSON, and repeat it for each item."""
     values = []
     for index, (media_type, content) in enumerate(parts):
         if maximum == 1 or media_type != "application/json" or not content.lstrip().startswith(b"["):
