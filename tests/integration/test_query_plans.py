@@ -5,7 +5,7 @@ is held against a limit is how many rows were read, so that a sort or a filter o
 """
 
 import sqlite3
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import closing
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -37,6 +37,7 @@ from common.ports.report_store import JobPosition
 from common.ports.variant_store import VariantUse
 from tests.support.builders import image, job, several
 from tests.support.databases import execute, opened, postgres_database, recorded
+from tests.support.replicas import own_server
 from tests.support.stores import SqlStores
 
 pytestmark = pytest.mark.slow
@@ -143,31 +144,31 @@ async def set_triggers(url: str, action: str, *names: str) -> None:
     await execute(url, "ALTER TABLE images " + ", ".join(f"{action} TRIGGER images_{name}" for name in names))
 
 
-async def stop_autovacuum(url: str) -> None:
-    """While it analyzes any table, a test's VACUUM can't mark pages as visible, and the planner avoids index-only scans."""
-    await execute(
-        url,
-        """DO $$ DECLARE name text; BEGIN FOR name IN SELECT tablename FROM pg_tables WHERE schemaname = 'public' LOOP
-            EXECUTE format('ALTER TABLE %I SET (autovacuum_enabled = false)', name); END LOOP; END $$""",
-    )
+@pytest.fixture(scope="module")
+def template() -> Iterator[str]:
+    """A migrated database on a server that does nothing else.
+
+    Autovacuum's snapshots, which other databases' transactions make older, would keep a test's VACUUM from marking pages as
+    visible. The planner then avoids index-only scans."""
+    with own_server("autovacuum=off") as server:
+        yield server.url
 
 
 @pytest.fixture(scope="module")
-async def large(database: str) -> str:
-    await stop_autovacuum(database)
-    await set_triggers(database, "DISABLE", "texts_added")
-    await execute(database, _MANY_ROWS)
-    await execute(database, _MANY_KEYS)
-    await execute(database, "VACUUM ANALYZE images, idempotency_keys, total_changes")
-    return database
+async def large(template: str) -> AsyncIterator[str]:
+    async with postgres_database(template, template) as url:
+        await set_triggers(url, "DISABLE", "texts_added")
+        await execute(url, _MANY_ROWS)
+        await execute(url, _MANY_KEYS)
+        await execute(url, "VACUUM ANALYZE images, idempotency_keys, total_changes")
+        yield url
 
 
 @pytest.fixture
-async def empty(postgres_url: str, postgres_template: str) -> AsyncIterator[str]:
+async def empty(template: str) -> AsyncIterator[str]:
     """A migrated database for one test, which needs rows and statistics of its own. It keeps no texts and no usage."""
-    async with postgres_database(postgres_url, postgres_template) as url:
+    async with postgres_database(template, template) as url:
         await set_triggers(url, "DISABLE", "texts_added", "texts_changed", "totals_added", "totals_changed")
-        await stop_autovacuum(url)
         yield url
 
 

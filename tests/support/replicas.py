@@ -1,9 +1,9 @@
-"""A PostgreSQL primary with a streaming replica, of a test's own."""
+"""A PostgreSQL server of a test's own, alone or with a streaming replica."""
 
 import os
 import shutil
 import subprocess
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -29,8 +29,8 @@ class Server:
         return self.run("psql", "-XAtc", query, self.url)
 
     @contextmanager
-    def running(self):
-        options = f"-h 127.0.0.1 -p {self.port} -k '' -F"
+    def running(self, *settings):
+        options = f"-h 127.0.0.1 -p {self.port} -k '' -F" + "".join(f" -c {each}" for each in settings)
         self.run("pg_ctl", "start", "-D", self.folder, "-l", self.folder / "log", "-o", options)
         try:
             yield
@@ -45,15 +45,23 @@ class Server:
 
 
 @contextmanager
-def replicated_database():
-    """Yields a migrated primary, and its asynchronous replica."""
-    with TemporaryDirectory() as folder, ExitStack() as servers:
+def own_server(*settings):
+    """Yields a server whose database is migrated. Each setting is `name=value`."""
+    with TemporaryDirectory() as folder:
         if USER:
             shutil.chown(folder, USER)
-        primary, replica = Server(Path(folder, "primary")), Server(Path(folder, "replica"))
-        primary.run("initdb", "-D", primary.folder, "-U", "test", "--auth=trust", "--no-sync", "--encoding=UTF8", "--locale=C")
-        servers.enter_context(primary.running())
-        upgrade(primary.url)
+        server = Server(Path(folder, "primary"))
+        server.run("initdb", "-D", server.folder, "-U", "test", "--auth=trust", "--no-sync", "--encoding=UTF8", "--locale=C")
+        with server.running(*settings):
+            upgrade(server.url)
+            yield server
+
+
+@contextmanager
+def replicated_database():
+    """Yields a migrated primary, and its asynchronous replica."""
+    with own_server() as primary:
+        replica = Server(primary.folder.with_name("replica"))
         replica.run("pg_basebackup", "-d", primary.url, "-D", replica.folder, "-R", "--checkpoint=fast", "--no-sync")
-        servers.enter_context(replica.running())
-        yield primary, replica
+        with replica.running():
+            yield primary, replica
