@@ -86,11 +86,13 @@ def test_programs_stay_level(mode, services, settings, tmp_path):
         stack.start()
         work(10, 20)
         counts = {each: [each.census()] for each in stack.processes()}
-        for _ in range(PERIODS):
-            work(ROUNDS, LOOP_ROUNDS)
+        for period in range(1, 2 * PERIODS + 1):
+            # Half periods, because a program's first one nearly always compiles some statement.
+            work(ROUNDS // 2, LOOP_ROUNDS // 2)
             for process, each in counts.items():
                 each.append(process.census())
-            if not (found := {process.log.name: grown for process, each in counts.items() if (grown := leaks(each, ROUNDS))}):
+            found = {process.log.name: grown for process, each in counts.items() if (grown := leaks(each, ROUNDS // 2))}
+            if period >= 2 and not found:
                 break
         assert found == {}
 
