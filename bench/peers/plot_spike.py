@@ -6,7 +6,7 @@ from pathlib import Path
 
 from matplotlib import pyplot
 
-TITLES = {"path": "New pictures by path", "upload": "Uploads", "link": "New links"}
+TITLES = {"path": "New pictures by path", "thumbnail": "New thumbnails", "upload": "Uploads", "link": "New links"}
 LINES = {
     "serve": ("one server", "o-C0"),
     "stack": ("full stack", "s-C2"),
@@ -19,7 +19,7 @@ path, plot, x, y, by = sys.argv[1:]
 rows = sorted(json.loads(Path(path).read_text(encoding="utf-8"))["rows"], key=lambda row: row[x])
 kinds = [kind for kind in TITLES if any(row["kind"] == kind for row in rows)]
 pyplot.rcParams["svg.fonttype"] = "none"
-figure, (panels,) = pyplot.subplots(1, len(kinds), figsize=(9, 3.4), layout="constrained", sharey=True, squeeze=False)
+figure, (panels,) = pyplot.subplots(1, len(kinds), figsize=(10, 3.4), layout="constrained", sharey=True, squeeze=False)
 legend = {}
 for kind, axes in zip(kinds, panels, strict=True):
     (legend["ideal"],) = axes.plot([0, 1, max(1, rows[-1][x])], [0, 1, 1], ":", color="gray")

@@ -22,7 +22,8 @@ QUICK_SECONDS = 2
 
 
 def measure(system: System, kind: Kind, multiples: list[float], seconds: float) -> Iterator[Row]:
-    picture = jpeg(photo(1920, 1280))
+    # A thumbnail's original is so small that the gateway is slower than the worker.
+    picture = jpeg(photo(320, 240) if kind is Kind.THUMBNAIL else photo(1920, 1280))
     with ExitStack() as cleanup:
 
         def rested(target: Target | None) -> Target:

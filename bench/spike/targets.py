@@ -3,6 +3,7 @@
 import hmac
 import json
 import os
+import shutil
 import tempfile
 from base64 import urlsafe_b64encode
 from collections.abc import Iterator
@@ -18,7 +19,7 @@ import httpx
 
 from bench.peer_servers import imgproxy_server
 from bench.running import running, stopped_by_signals
-from bench.server import one_server, run_command
+from bench.server import LINKS_OF_A_FILE, one_server, run_command
 from bench.spike.clients import Request
 from common.config.settings import Settings
 from common.resources import IMAGES
@@ -34,8 +35,12 @@ TUNED_QUEUE = 8
 
 class Kind(StrEnum):
     PATH = "path"
+    THUMBNAIL = "thumbnail"
     UPLOAD = "upload"
     LINK = "link"
+
+
+QUERIES = {Kind.PATH: "w=800&fm=webp", Kind.THUMBNAIL: "w=64"}
 
 
 class System(StrEnum):
@@ -92,8 +97,8 @@ def _ours(system: System, kind: Kind, picture: bytes, folder: Path, cleanup: Exi
         where, environment = [], stack.environment
 
     def requests_of(account: str) -> Iterator[Request]:
-        if kind is Kind.PATH:
-            return _new_files(folder / account, f"/s/{account}/{{}}?w=800&fm=webp")
+        if kind in QUERIES:
+            return _new_files(folder / account, f"/s/{account}/{{}}?{QUERIES[kind]}")
         key = run_command(folder, "keys", "add", account, *where, environment=environment)
         if kind is Kind.UPLOAD:
             return _uploads(key, picture)
@@ -115,8 +120,13 @@ def _get(path: str) -> Request:
 
 
 def _new_files(folder: Path, path: str) -> Iterator[Request]:
+    original = folder / "0.jpg"
     for number in count(1):
-        (file := folder / f"{number}.jpg").hardlink_to(folder / "0.jpg")
+        file = folder / f"{number}.jpg"
+        if number % LINKS_OF_A_FILE:
+            file.hardlink_to(original)
+        else:
+            original = shutil.copyfile(original, file)
         yield _get(path.format(file.name))
 
 
