@@ -13,10 +13,9 @@ from PIL import Image
 from tests.support.docker_engine import ROOT, ProductionStack, engine_is_running, rollback_file
 from tests.support.pictures import png
 from tests.support.polling import wait_until
+from tests.support.released import LAST_RELEASE
 
 pytestmark = pytest.mark.timeout(2400)
-
-LAST_RELEASE = "6aba5ca1"  # 1.25.0
 
 
 def configure(stack):

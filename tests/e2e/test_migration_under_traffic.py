@@ -22,13 +22,13 @@ from tests.support.forked import ForkedStack
 from tests.support.old_databases import add_images
 from tests.support.pictures import photo, photo_jpeg
 from tests.support.polling import wait_until
+from tests.support.released import LAST_RELEASE
 from tests.support.released.beside import PHOTO, program_of, width_of
 from tests.support.released.record import LOGO, object_store
 from tests.support.stack import Process, Stack
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
-LAST_RELEASE = "6aba5ca1"  # 1.25.0
 IMAGES = 100_000
 CROPPED = saved("JPEG", photo(96, 64), quality=20, optimize=True).replace(b"\x08\0\x40\0\x60", b"\x08\0\x31\0\x60", 1)  # to 49 rows
 EDGE_BLOCKS = CROPPED[-50:]

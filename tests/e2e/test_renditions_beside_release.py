@@ -1,4 +1,4 @@
-"""A gateway and a worker of 1.25.0 change the same images' names as today's programs, and no picture is lost."""
+"""A gateway and a worker of the last release change the same images' names as today's programs, and no picture is lost."""
 
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
@@ -14,12 +14,12 @@ from tests.e2e.conftest import migrate, own_services
 from tests.support.databases import execute
 from tests.support.forked import ForkedProcess, ForkedStack
 from tests.support.polling import wait_until
+from tests.support.released import LAST_RELEASE
 from tests.support.released.beside import PHOTO, program_of, width_of
 from tests.support.stack import Stack
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
-RELEASE = "6aba5ca1"  # 1.25.0
 # The request, the name, and its new width. Names share pictures, leave them, and come back to freed ones.
 CHANGES = [
     ("PUT", "a", 20),
@@ -59,7 +59,7 @@ def final_result(stack, image, name, width):
 
 
 def test_mixed_changes_of_names_lose_no_picture(settings, tmp_path):
-    program = program_of(RELEASE, tmp_path / "code")
+    program = program_of(LAST_RELEASE, tmp_path / "code")
     with ExitStack() as cleanup:
         environment = cleanup.enter_context(own_services(settings)) | {"S3_PREFIX": f"beside-{uuid4().hex}"}
         old = cleanup.enter_context(closing(Stack(tmp_path / "code", environment, settings.issuer, program)))

@@ -242,7 +242,8 @@ def record_distributed(folder, program, offer):
 
 
 def packed(member):
-    return None if member.name.endswith(".log") else member.replace(uid=0, gid=0, uname="", gname="", deep=False)
+    member.uid, member.gid, member.uname, member.gname = 0, 0, "", ""
+    return None if member.name.endswith(".log") else member
 
 
 def record(commit, folder):
