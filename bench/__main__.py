@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from bench import installed
-from bench.commands import Out, quality, rendering, service
+from bench.commands import Out, everyday, quality, rendering, service
 from bench.results import fill
 
 app = typer.Typer(
@@ -56,6 +56,7 @@ COMMANDS: tuple[Callable[..., None], ...] = (
     service.pipeline,
     service.fleet,
     service.spike,
+    everyday.everyday,
     service.size,
     service.simulate,
     rendering.costs,

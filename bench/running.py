@@ -4,11 +4,14 @@ Leaving `running` ends every process that it has started, and removes all that t
 SIGTERM, too. Not for use in a running event loop.
 """
 
+import os
 import signal
+import subprocess
 import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from functools import cached_property
 from pathlib import Path
 from types import FrameType
 from typing import Any, Literal
@@ -16,39 +19,46 @@ from typing import Any, Literal
 import httpx
 
 from bench.services import own_names
-from common.config.settings import load
+from common.config.settings import Settings, load
 from common.runtime.connections import DIRECT
 from tests.support.polling import wait_until
-from tests.support.stack import Process, free_port
+from tests.support.stack import PROGRAM, Process, free_port
 
 # Of the demo realm's, which are good for a few minutes.
 TOKEN_SECONDS = 60
 START_SECONDS = 60
 # One account sends all requests, so the usual limits would stop a benchmark.
 FOR_BENCHMARKS = {"RATE_LIMIT": "off", "LOG_FORMAT": "json", "LOG_LEVEL": "warning"}
+# The command line that starts `image-processor`.
+Command = tuple[str, ...]
+THIS_CHECKOUT: Command = (PROGRAM,)
 
 
 class Program(Process):
     """A gateway or a worker that has responded on its own `url`."""
 
-    def __init__(self, kind: Literal["gateway", "worker"], environment: dict[str, str], log: Path) -> None:
+    def __init__(self, kind: Literal["gateway", "worker"], environment: dict[str, str], log: Path, command: Command) -> None:
         port = free_port()
         self.kind = kind
         self.url = f"http://127.0.0.1:{port}"
-        super().__init__([kind], environment | {f"{kind.upper()}_PORT": str(port)}, log)
+        super().__init__([kind], environment | {f"{kind.upper()}_PORT": str(port)}, log, command)
 
 
 class Running:
-    """`settings`: what the programs were started with."""
-
-    def __init__(self, folder: Path, environment: dict[str, str]) -> None:
+    def __init__(self, folder: Path, environment: dict[str, str], command: Command = THIS_CHECKOUT) -> None:
+        self._command = command
+        self._first_environment = dict(environment)
         self.folder = folder
         self.environment = environment
-        self.settings = load(**{name.lower(): value for name, value in environment.items()})
         self.gateways: list[Program] = []
         self.workers: list[Program] = []
         self._http = httpx.Client(mounts=DIRECT, timeout=30)
         self._tokens: dict[str, tuple[float, str]] = {}
+
+    @cached_property
+    def settings(self) -> Settings:
+        """The settings at the start. They are read on demand, because they may name a plugin that this process lacks."""
+        return load(**{name.lower(): value for name, value in self._first_environment.items()})
 
     @property
     def gateway_url(self) -> str:
@@ -83,7 +93,7 @@ class Running:
         self._http.close()
 
     def _start(self, kind: Literal["gateway", "worker"], among: list[Program]) -> Program:
-        program = Program(kind, self.environment, self.folder / f"{kind}-{len(among)}.log")
+        program = Program(kind, self.environment, self.folder / f"{kind}-{len(among)}.log", self._command)
         among.append(program)
 
         def is_ready() -> bool:
@@ -101,13 +111,24 @@ class Running:
 
 @contextmanager
 def running(
-    folder: Path, *, gateways: int = 1, workers: int = 1, delays_ms: dict[str, int] | None = None, **settings: Any
+    folder: Path,
+    command: Command = THIS_CHECKOUT,
+    /,
+    *,
+    gateways: int = 1,
+    workers: int = 1,
+    delays_ms: dict[str, int] | None = None,
+    **settings: Any,
 ) -> Iterator[Running]:
     """`settings`: by the names that they have in Settings. Logs go to `folder`. Raises NotRunning where a service is not."""
-    login = {name: value for name, value in settings.items() if name == "api_keys_only"}
-    with stopped_by_signals(), own_names(load(**login), delays_ms) as names:
+    services = load(**{name: value for name, value in settings.items() if name in ("api_keys_only", "redis_url")})
+
+    def migrate(url: str) -> None:
+        run_command(folder, "migrate", environment={"POSTGRES_URL": url}, command=command)
+
+    with stopped_by_signals(), own_names(services, delays_ms, None if command == THIS_CHECKOUT else migrate) as names:
         environment = FOR_BENCHMARKS | names | {name.upper(): str(value) for name, value in settings.items()}
-        system = Running(folder, environment)
+        system = Running(folder, environment, command)
         try:
             for _ in range(gateways):
                 system.start_gateway()
@@ -116,6 +137,15 @@ def running(
             yield system
         finally:
             system.stop()
+
+
+def run_command(folder: Path, *arguments: str, environment: dict[str, str] | None = None, command: Command = THIS_CHECKOUT) -> str:
+    """Runs `image-processor` in the folder, and returns its output."""
+    variables = os.environ | (environment or {})
+    ended = subprocess.run([*command, *arguments], cwd=folder, env=variables, check=False, capture_output=True, text=True)
+    if ended.returncode:
+        raise RuntimeError(f"`{arguments[0]}` failed:\n{ended.stderr[-2000:]}")
+    return ended.stdout.strip()
 
 
 @contextmanager

@@ -4,7 +4,6 @@ import asyncio
 import os
 import sqlite3
 import statistics
-import subprocess
 import tempfile
 import time
 from collections.abc import Iterator
@@ -22,7 +21,7 @@ from rich.table import Column, Table
 from bench import load, processes
 from bench.load import Plan
 from bench.results import show, write_results
-from bench.running import FOR_BENCHMARKS, START_SECONDS, stopped_by_signals
+from bench.running import FOR_BENCHMARKS, START_SECONDS, THIS_CHECKOUT, Command, run_command, stopped_by_signals
 from bench.scale_rows import fill_folders, fill_sqlite
 from common.adapters.sql.schema.migrate import upgrade
 from common.ports.blob_store import Bucket
@@ -30,7 +29,7 @@ from common.resources import IMAGES
 from common.runtime.connections import DIRECT
 from tests.support.pictures import jpeg, photo
 from tests.support.polling import wait_until
-from tests.support.stack import PROGRAM, Process, free_port
+from tests.support.stack import Process, free_port
 
 Figures = dict[str, float]
 UPLOADERS, VISITORS, LISTS, SEARCHES = 4, 16, 20, 3
@@ -124,20 +123,11 @@ def _back_up(folder: Path) -> None:
     run_command(folder, "backup", "--data", "data", "backup")
 
 
-def run_command(folder: Path, *arguments: str, environment: dict[str, str] | None = None) -> str:
-    """Runs `image-processor` in the folder, and returns its output."""
-    variables = os.environ | (environment or {})
-    ended = subprocess.run([PROGRAM, *arguments], cwd=folder, env=variables, check=False, capture_output=True, text=True)
-    if ended.returncode:
-        raise RuntimeError(f"`{arguments[0]}` failed:\n{ended.stderr[-2000:]}")
-    return ended.stdout.strip()
-
-
 @contextmanager
-def one_server(folder: Path, **settings: object) -> Iterator[Server]:
+def one_server(folder: Path, command: Command = THIS_CHECKOUT, /, **settings: object) -> Iterator[Server]:
     """Runs `serve` on the folder `data` in `folder`. `settings`: by the names that they have in Settings."""
     data, port = folder / "data", free_port()
-    key = run_command(folder, "keys", "add", "bench", "--role", "admin", "--data", str(data))
+    key = run_command(folder, "keys", "add", "bench", "--role", "admin", "--data", str(data), command=command)
     environment = ENVIRONMENT | {name.upper(): str(value) for name, value in settings.items()}
     url = f"http://127.0.0.1:{port}"
 
@@ -151,7 +141,7 @@ def one_server(folder: Path, **settings: object) -> Iterator[Server]:
 
     with httpx.Client(base_url=url, mounts=DIRECT, headers={"Authorization": f"Bearer {key}"}, timeout=60) as http:
         began = time.perf_counter()
-        process = Process(["serve", "--data", str(data), "--url", url, "--port", str(port)], environment, folder / "log")
+        process = Process(["serve", "--data", str(data), "--url", url, "--port", str(port)], environment, folder / "log", command)
         try:
             wait_until(is_ready, "the server to be ready", START_SECONDS)
             start = {"start, s": time.perf_counter() - began}

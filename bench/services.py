@@ -6,9 +6,11 @@ belong to images of the benchmark's database. Not for use in a running event loo
 
 import asyncio
 import os
-from collections.abc import Iterator
+import shutil
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 from urllib.parse import urlsplit, urlunsplit
 from uuid import UUID, uuid4
 
@@ -26,6 +28,9 @@ from common.config.settings import Settings
 from common.ports.blob_store import Bucket
 from common.runtime.connections import DIRECT
 from common.wiring import migrate, sql_stores
+from tests.support.polling import wait_until
+from tests.support.programs import services_path
+from tests.support.stack import Process, free_port
 
 # The tests use the higher numbers.
 REDIS_NUMBERS = range(12, 0, -1)
@@ -82,13 +87,19 @@ def own_database(settings: Settings) -> Iterator[str]:
 
 
 @contextmanager
-def own_names(settings: Settings, delays_ms: dict[str, int] | None = None) -> Iterator[dict[str, str]]:
+def own_names(
+    settings: Settings, delays_ms: dict[str, int] | None = None, other_migrate: Callable[[str], None] | None = None
+) -> Iterator[dict[str, str]]:
     """Returns POSTGRES_URL of a migrated database, RABBITMQ_URL, REDIS_URL. Raises NotRunning.
 
-    With `delays_ms`, such as FAR_MS, these and MINIO_ENDPOINT lead through a proxy."""
+    With `delays_ms`, such as FAR_MS, these and MINIO_ENDPOINT lead through a proxy.
+    `other_migrate` gets the database's URL, and gives it another commit's schema."""
     with own_database(settings) as own, ExitStack() as stack:
         name, rabbitmq = urlsplit(own).path[1:], settings.rabbitmq_url.get_secret_value()
-        migrate(settings.model_copy(update={"postgres_url": SecretStr(own)}))
+        if other_migrate:
+            other_migrate(own)
+        else:
+            migrate(settings.model_copy(update={"postgres_url": SecretStr(own)}))
         asyncio.run(postpone_sweep(own, timedelta(seconds=settings.sweep_interval_seconds)))
         _manage(settings, "PUT", f"vhosts/{name}")
         stack.callback(_manage, settings, "DELETE", f"vhosts/{name}")
@@ -157,19 +168,52 @@ def _own_number(url: str) -> Iterator[str]:
     raise NotRunning("Redis: all its numbers are in use")
 
 
-def _remove_objects(settings: Settings, database: str, since: datetime) -> None:
-    """Of the images of this database, whose ids begin with the time of their upload."""
+@contextmanager
+def own_redis(folder: Path) -> Iterator[str]:
+    """Starts a Redis server, and returns its URL. Stacks that run at once need one each, because all numbers share the channels."""
+    if not (program := shutil.which("redis-server", path=services_path())):
+        raise NotRunning("redis-server isn't installed; scripts/services up --native")
+    port = free_port()
+    server = Process(["--bind", "127.0.0.1", "--port", str(port), "--save", ""], {}, folder / "redis.log", [program])
+    try:
+        wait_until(lambda: listening(port), "Redis to listen", 30)
+        yield f"redis://127.0.0.1:{port}/0"
+    finally:
+        server.kill()
+
+
+@contextmanager
+def own_prefix(settings: Settings) -> Iterator[str]:
+    """Returns a value for S3_PREFIX, and afterwards removes the objects under it."""
+    client, prefix = _object_store(settings), f"bench-{uuid4().hex}"
+    try:
+        yield prefix
+    finally:
+        for bucket in filter(client.bucket_exists, Bucket):
+            _remove(client, bucket, [str(one.object_name) for one in client.list_objects(bucket, f"{prefix}/", recursive=True)])
+
+
+def _object_store(settings: Settings) -> Minio:
     scheme, _, address = settings.minio_endpoint.rpartition("://")
     keys = settings.minio_access_key.get_secret_value(), settings.minio_secret_key.get_secret_value()
-    client = Minio(address, *keys, secure=scheme == "https", region=settings.minio_region)
+    return Minio(address, *keys, secure=scheme == "https", region=settings.minio_region)
+
+
+def _remove(client: Minio, bucket: str, keys: list[str]) -> None:
+    for error in client.remove_objects(bucket, [DeleteObject(key) for key in keys]):
+        raise NotRunning(f"minio: {error.name} could not be removed: {error.message}")
+
+
+def _remove_objects(settings: Settings, database: str, since: datetime) -> None:
+    """Of the images of this database, whose ids begin with the time of their upload."""
+    client = _object_store(settings)
     first = str(UUID(int=int(since.timestamp() * 1000) << 80))
     for bucket in Bucket:
         if not client.bucket_exists(bucket):
             continue
         found = [str(one.object_name) for one in client.list_objects(bucket, recursive=True, start_after=first)]
         ours = asyncio.run(_known(database, {key[:36] for key in found}))
-        for error in client.remove_objects(bucket, [DeleteObject(key) for key in found if key[:36] in ours]):
-            raise NotRunning(f"minio: {error.name} could not be removed: {error.message}")
+        _remove(client, bucket, [key for key in found if key[:36] in ours])
 
 
 async def _known(database: str, ids: set[str]) -> set[str]:

@@ -21,8 +21,8 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from bench import processes
 from bench.fleet import install_pause_step
 from bench.results import show, write_results
-from bench.running import Running, running, stopped_by_signals
-from bench.server import Figures, one_server, run_command
+from bench.running import Running, run_command, running, stopped_by_signals
+from bench.server import Figures, one_server
 from bench.waiting_jobs import OWNER, PICTURE, WaitingJobs
 from common.adapters.sql.connections.engine import open_engine
 from common.adapters.sql.images.tables import IMAGES

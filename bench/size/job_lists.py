@@ -10,8 +10,7 @@ from rich.table import Column, Table
 from sqlalchemy import text
 
 from bench.results import show, write_results
-from bench.running import running
-from bench.server import run_command
+from bench.running import run_command, running
 from bench.size.backlog import QUICK_SIZES, SIZES, TIMEOUT_SECONDS, Observer, bearer, filled
 from bench.waiting_jobs import OWNER, WaitingJobs
 from common.adapters.sql.images.tables import IMAGES

@@ -17,8 +17,8 @@ from sqlalchemy import text
 
 from bench import processes
 from bench.results import show, write_results
-from bench.running import running, stopped_by_signals
-from bench.server import Figures, one_server, run_command
+from bench.running import run_command, running, stopped_by_signals
+from bench.server import Figures, one_server
 from bench.services import own_database, postpone_sweep
 from bench.size.backlog import QUICK_SIZES, SIZES, TIMEOUT_SECONDS, bearer, observed
 from bench.size.stored_images import RARE_IMAGES, RARE_WORD, fill

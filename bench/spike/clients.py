@@ -3,15 +3,17 @@
 import asyncio
 import random
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
+from typing import Any, TypeVar
 
 import httptools
 
 PATIENCE_SECONDS = 10
 # In pieces, so that uploads share their picture's bytes.
 Request = tuple[bytes, ...]
+T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -49,10 +51,10 @@ class _Connection(asyncio.Protocol):
             self.status.set_result(str(self._parser.get_status_code()))
 
 
-async def send(port: int, request: Request) -> Reply:
+async def send(port: int, request: Request, timeout_seconds: float = PATIENCE_SECONDS) -> Reply:
     began = time.monotonic()
     try:
-        async with asyncio.timeout(PATIENCE_SECONDS):
+        async with asyncio.timeout(timeout_seconds):
             transport, connection = await asyncio.get_running_loop().create_connection(_Connection, "127.0.0.1", port)
             try:
                 if not transport.is_closing():
@@ -69,12 +71,24 @@ async def send(port: int, request: Request) -> Reply:
 
 async def at_random(port: int, requests: Iterator[Request], rate: float, start: float, seconds: float) -> list[Reply]:
     """Sends `rate` requests a second from `start` on, however long the responses take."""
-    dice, tasks = random.Random(rate), []  # noqa: S311 - guards nothing
-    for moment in sorted(start + dice.uniform(0, seconds) for _ in range(max(1, round(rate * seconds)))):
-        if (early := moment - time.monotonic()) > 0:
-            await asyncio.sleep(early)
-        tasks.append(asyncio.create_task(send(port, next(requests))))
-    return await asyncio.gather(*tasks)
+    return await at_moments(random_moments(rate, seconds), start, lambda: send(port, next(requests)))
+
+
+def random_moments(rate: float, seconds: float) -> list[float]:
+    """The rate is also the seed, so the same arguments give the same moments."""
+    dice = random.Random(rate)  # noqa: S311 - guards nothing
+    return sorted(dice.uniform(0, seconds) for _ in range(max(1, round(rate * seconds))))
+
+
+async def at_moments(moments: list[float], start: float, client: Callable[[], Coroutine[Any, Any, T]]) -> list[T]:
+    """Starts a client at each moment, in seconds after `start`, and returns their results in that order."""
+    tasks = []
+    async with asyncio.TaskGroup() as group:
+        for moment in moments:
+            if (early := start + moment - time.monotonic()) > 0:
+                await asyncio.sleep(early)
+            tasks.append(group.create_task(client()))
+    return [task.result() for task in tasks]
 
 
 async def steady_rate(port: int, requests: Iterator[Request], clients: int, seconds: float) -> float:

@@ -1,0 +1,66 @@
+"""The command that compares two commits under ordinary traffic."""
+
+import subprocess
+import traceback
+from fnmatch import fnmatchcase
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from bench.commands import Out
+from bench.everyday import report
+from bench.everyday.scenarios import SCENARIOS, runs_on
+from bench.everyday.sites import System
+from bench.services import NotRunning
+from tests.support.released import LAST_RELEASE
+
+NAMES = ", ".join(SCENARIOS)
+
+
+def everyday(
+    against: Annotated[
+        str, typer.Option(metavar="REF", help="the commit to compare with; by default the last release")
+    ] = LAST_RELEASE,
+    commit: Annotated[str | None, typer.Option(metavar="REF", help="judge this commit in place of this checkout")] = None,
+    only: Annotated[
+        list[str] | None,
+        typer.Option(metavar="NAME", help=f"a scenario, or a pattern such as 'pool-*'; may be given again: {NAMES}"),
+    ] = None,
+    system: Annotated[System | None, typer.Option(help="only this; `serve` needs no services")] = None,
+    out: Out = Path("bench-results"),
+) -> None:
+    """Whether ordinary traffic is served as well as by another commit. It takes about ten minutes.
+
+    Exits with 1 if this checkout is clearly worse, and with 2 if the two couldn't be compared."""
+    base, candidate = _resolve(against, "--against"), None if commit is None else _resolve(commit, "--commit")
+    systems = [system] if system else [*System]
+    names = _select(only or ["*"], systems)
+    try:
+        is_worse = report.run(out, base, candidate, systems, names)
+    except NotRunning as error:
+        typer.echo(f"The full stack lacks a service (--system serve needs none). {error}", err=True)
+        raise typer.Exit(2) from error
+    except Exception as error:
+        # Python's own exit code would read as a verdict.
+        traceback.print_exc()
+        raise typer.Exit(2) from error
+    raise typer.Exit(1 if is_worse else 0)
+
+
+def _resolve(ref: str, option: str) -> str:
+    command = ["git", "rev-parse", "--verify", "--short", "--end-of-options", f"{ref}^{{commit}}"]
+    found = subprocess.run(command, check=False, capture_output=True, text=True)
+    if found.returncode:
+        raise typer.BadParameter(
+            f"this clone has no commit {ref!r}; if it is shallow, run git fetch --unshallow", param_hint=option
+        )
+    return found.stdout.strip()
+
+
+def _select(patterns: list[str], systems: list[System]) -> list[str]:
+    possible = [name for name in SCENARIOS if any(runs_on(name, system) for system in systems)]
+    for pattern in patterns:
+        if not any(fnmatchcase(name, pattern) for name in possible):
+            raise typer.BadParameter(f"{pattern!r} matches none of {', '.join(possible)}", param_hint="--only")
+    return [name for name in possible if any(fnmatchcase(name, pattern) for pattern in patterns)]
