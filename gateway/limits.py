@@ -8,7 +8,7 @@ from typing import TypeVar
 from common.config.settings import Settings
 from common.domain.ticket import MAX_UPLOADS
 from common.observability.telemetry import RENDERS_SHED, UPLOADS_SHED
-from gateway.admission import Limit
+from gateway.admission import Demand, Limit, Losses, Meter, Shares, WorkBound
 from gateway.http.spool import BudgetedSpool, MemoryBudget
 
 MAX_DOWNLOADS = 1000
@@ -19,6 +19,8 @@ MAX_FETCHES = 64
 MAX_FILES, FILES_OF_A_CLIENT = 512, 64
 # While a render process works on one call, the next is on its way.
 CALLS_PER_PROCESS = 2
+# A page's new links become jobs at once. Without the broker or Redis, each round of jobs takes seconds, however few they are.
+LINKS_OF_A_PAGE = 32
 MIN_WORKING_UPLOADS = 16
 MAX_STREAMS = 2000
 # For work that takes milliseconds, and little memory while it waits.
@@ -35,48 +37,56 @@ class GatewayLimits:
     """All limits of one process. Use cases get them as the port `WorkLimits`."""
 
     def __init__(self, settings: Settings, on_render_demand: Callable[[int], None] = lambda _: None) -> None:
-        uploads = settings.max_concurrent_uploads
+        uploads, waits = settings.max_concurrent_uploads, settings.max_concurrent_waits
+        # The demand for new pictures counts in the backlog, by which workers are scaled.
+        upload_meter, render_meter = Meter(UPLOADS_SHED.inc), Meter(RENDERS_SHED.inc, Demand(on_render_demand))
         # The client decides how long these take. A waiting upload has up to 0.8 MB of its body in buffers.
-        working = max(MIN_WORKING_UPLOADS, uploads // 10)
-        self.uploads = Limit("uploads", uploads, 2 * uploads, on_refusal=UPLOADS_SHED.inc, sheds=True, min_work=working)
-        # Each source is an account, so a slow origin takes nothing from uploads.
-        self.fetches = Limit("fetches from origins", MAX_FETCHES, LONG_QUEUE, sheds=True)
-        # An unsigned request passes this first, so it leaves some of its source's slots to signed ones.
-        self.unsigned_fetches = Limit("fetches for unsigned URLs", MAX_FETCHES * 3 // 4, LONG_QUEUE, sheds=True)
-        # Each source is an account. A frame's cost is known only afterwards, so few may run before they have paid.
-        self.unsigned_videos = Limit("videos' frames for unsigned URLs", LONG_QUEUE, LONG_QUEUE, size_each=2, queue_each=1000)
-        # Each source is an account. Nothing waits, because a download may take hours.
-        self.files = Limit("downloads of files", MAX_FILES, 0)
-        self.files_of_client = Limit("downloads of files", LONG_QUEUE, 0, size_each=FILES_OF_A_CLIENT)
-        # Its demand counts in the backlog, by which workers are scaled.
-        self.renders = Limit(
-            "new pictures by path", LONG_QUEUE, LONG_QUEUE, on_refusal=RENDERS_SHED.inc, on_demand=on_render_demand, sheds=True
+        working = WorkBound(max(MIN_WORKING_UPLOADS, uploads // 10))
+        self.uploads = Limit("uploads", Shares(uploads, 2 * uploads), Losses(), working, upload_meter)
+        # See gateway/sources/pace_lookups.py. More workers wouldn't shorten these queues, so they count as no demand.
+        self.path_lookups, self.variant_lookups = (
+            Limit("requests by path", Shares(LONG_QUEUE, LONG_QUEUE, size_each=1), Losses(), meter=Meter(RENDERS_SHED.inc))
+            for _ in range(2)
         )
-        self.set_render_processes(settings.worker_processes)
+        # Each source is an account, so a slow origin takes nothing from uploads.
+        self.fetches = Limit("fetches from origins", Shares(MAX_FETCHES, LONG_QUEUE))
+        # A request passes one of these first. Unsigned ones leave some of their source's slots to signed ones.
+        self.signed_fetches = Limit("fetches for signed URLs", Shares(MAX_FETCHES, LONG_QUEUE), Losses())
+        self.unsigned_fetches = Limit("fetches for unsigned URLs", Shares(MAX_FETCHES * 3 // 4, LONG_QUEUE), Losses())
+        # Each source is an account. A frame's cost is known only afterwards, so few may run before they have paid.
+        videos = Shares(LONG_QUEUE, LONG_QUEUE, size_each=2, queue_each=1000)
+        self.unsigned_videos = Limit("videos' frames for unsigned URLs", videos)
+        # Each source is an account. Nothing waits, because a download may take hours.
+        self.files = Limit("downloads of files", Shares(MAX_FILES, 0))
+        self.files_of_client = Limit("downloads of files", Shares(LONG_QUEUE, 0, size_each=FILES_OF_A_CLIENT))
+        calls = CALLS_PER_PROCESS * settings.worker_processes
+        self.renders = Limit("new pictures by path", Shares(LONG_QUEUE, LONG_QUEUE), Losses(), WorkBound(calls), render_meter)
+        jobs = WorkBound(calls, burst=LINKS_OF_A_PAGE)
+        self.new_links = Limit("new pictures by link", Shares(LONG_QUEUE, LONG_QUEUE), Losses(), jobs, render_meter)
         self.memory = MemoryBudget(FILES_IN_MEMORY_BYTES)
-        self.downloads = Limit("downloads", MAX_DOWNLOADS, 2 * MAX_DOWNLOADS)
+        self.downloads = Limit("downloads", Shares(MAX_DOWNLOADS, 2 * MAX_DOWNLOADS))
         # A ZIP passes this before it asks for a download's slot. A request for its address passes only the second.
-        self.archives = Limit("ZIP downloads", MAX_ARCHIVES, 2 * MAX_ARCHIVES, size_each=ARCHIVES_OF_AN_ACCOUNT, queue_each=8)
-        self.new_archives = Limit("requests for a ZIP", MAX_ARCHIVES, 1000, size_each=2, queue_each=100)
-        self.waits = Limit("waits", settings.max_concurrent_waits, 0)
-        self.streams = Limit("event streams", MAX_STREAMS, 0)
+        archives = Shares(MAX_ARCHIVES, 2 * MAX_ARCHIVES, size_each=ARCHIVES_OF_AN_ACCOUNT, queue_each=8)
+        self.archives = Limit("ZIP downloads", archives)
+        self.new_archives = Limit("requests for a ZIP", Shares(MAX_ARCHIVES, 1000, size_each=2, queue_each=100))
+        self.waits = Limit("waits", Shares(waits, 0))
+        self.streams = Limit("event streams", Shares(MAX_STREAMS, 0))
         # Each ticket is an account of these two. Its request passes them before it asks for a slot above.
         each = max(1, min(UPLOADS_OF_A_TICKET, uploads // 4))
-        self.ticket_uploads = Limit(
-            "uploads by ticket", LONG_QUEUE, 2 * MAX_UPLOADS, on_refusal=UPLOADS_SHED.inc, size_each=each, queue_each=MAX_UPLOADS
-        )
-        self.ticket_waits = Limit("waits by ticket", settings.max_concurrent_waits, 0, size_each=MAX_UPLOADS)
+        tickets = Shares(LONG_QUEUE, 2 * MAX_UPLOADS, size_each=each, queue_each=MAX_UPLOADS)
+        self.ticket_uploads = Limit("uploads by ticket", tickets, meter=upload_meter)
+        self.ticket_waits = Limit("waits by ticket", Shares(waits, 0, size_each=MAX_UPLOADS))
         # These use threads and connections, whose own queues would put a newcomer behind another account's whole burst.
-        self.parsing = Limit("checks of uploads", 3, LONG_QUEUE)
-        self.transfers = Limit("calls to the object store", 32, LONG_QUEUE)
-        self.reads = Limit("reads", 16, LONG_QUEUE)
-        self.changes = Limit("changes", 6, 2000)
-        self.new_links = Limit("new pictures by link", 6, 2000, on_refusal=RENDERS_SHED.inc, sheds=True)
-        self.searches = Limit("searches", 4, 1000)
-        self.scrapes = Limit("requests for metrics", 1, 100)
+        self.parsing = Limit("checks of uploads", Shares(3, LONG_QUEUE))
+        self.transfers = Limit("calls to the object store", Shares(32, LONG_QUEUE))
+        self.reads = Limit("reads", Shares(16, LONG_QUEUE))
+        self.changes = Limit("changes", Shares(6, 2000))
+        self.searches = Limit("searches", Shares(4, 1000))
+        self.scrapes = Limit("requests for metrics", Shares(1, 100))
 
     def set_render_processes(self, count: int) -> None:
-        self.renders.set_min_work(CALLS_PER_PROCESS * count)
+        for limit in (self.renders, self.new_links):
+            limit.set_min_work(CALLS_PER_PROCESS * count)
 
     def spool(self, account: str, expected_bytes: int | None) -> BudgetedSpool:
         return BudgetedSpool(self.memory, partial(self.in_thread, account), expected_bytes)

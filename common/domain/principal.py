@@ -76,7 +76,7 @@ def is_account(text: str) -> bool:
 
 def pseudonym(account: str) -> str:
     """Returns the log's name for an account, as in `visitors of 2bd806c97f0e`. A token's subject may be a mail address."""
-    owner = re.sub(f"^{_ON_BEHALF}", "", account)
+    owner = re.sub(f"^(?:source:[^/]*/)?{_ON_BEHALF}", "", account)
     return account if owner == "*" else account.removesuffix(owner) + hashlib.sha256(owner.encode()).hexdigest()[:12]
 
 

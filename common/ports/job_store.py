@@ -41,13 +41,11 @@ class JobStore(Protocol):
     async def claim_others(self, job: Job, lease: timedelta) -> list[Job]:
         """Claims the upload's other renditions that wait, for the worker that has claimed `job`. Leaves out quarantined ones."""
 
-    async def claim_next(
-        self, lease: timedelta, account: Account | None = None, *, newest_link: bool = False, otherwise: UUID | None = None
-    ) -> Job | None:
+    async def claim_next(self, lease: timedelta, account: Account | None = None, *, otherwise: UUID | None = None) -> Job | None:
         """Claims the waiting job with the lowest turn, of any account or of this one. Concurrent calls get different jobs.
 
         If that job's account has a waiting job of higher priority, this claims the oldest of the highest priority instead, and the
-        two trade turns. With `newest_link`, an account of links does the same for its newest job.
+        two trade turns.
         If no job waits, or other statements have locked those that do, this claims `otherwise`, unless it is quarantined."""
 
     async def next_accounts(self) -> list[Account]:

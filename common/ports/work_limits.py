@@ -58,11 +58,13 @@ class Slots(TaskQueue, Protocol):
     def slot(self, account: str, *, was_admitted: bool = False) -> AbstractAsyncContextManager[None]:
         """Waits for a slot, and holds it. Raises Unavailable if too many wait, or after too long.
 
-        `was_admitted`: an earlier stage of the request has waited here, so this one usually doesn't.
+        `was_admitted`: an earlier stage of the request has waited here, so this one goes ahead of its account's others.
         Don't ask for a second slot of the same limit while you hold one: all holders could wait for each other."""
 
     def working(self) -> AbstractContextManager[None]:
-        """Says that this task's slot, if it has one, keeps the service busy, and doesn't just wait for a client or an origin."""
+        """Says that this task's slot, if it has one, keeps the service busy.
+
+        Leave out a wait for anything that other holders don't need, such as the client, an origin or the broker."""
 
 
 class WorkLimits(Protocol):
@@ -79,6 +81,8 @@ class WorkLimits(Protocol):
     @property
     def fetches(self) -> Slots: ...
     @property
+    def signed_fetches(self) -> Slots: ...
+    @property
     def unsigned_fetches(self) -> Slots: ...
     @property
     def unsigned_videos(self) -> Slots: ...
@@ -86,6 +90,10 @@ class WorkLimits(Protocol):
     def files(self) -> Slots: ...
     @property
     def files_of_client(self) -> Slots: ...
+    @property
+    def path_lookups(self) -> Slots: ...
+    @property
+    def variant_lookups(self) -> Slots: ...
     @property
     def renders(self) -> Slots: ...
     @property

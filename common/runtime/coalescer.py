@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from typing import Any, Generic, Protocol, TypeVar
@@ -19,17 +19,20 @@ class TaskQueue(Protocol):
     def renew(self, task: object) -> None:
         """Treats a waiting task as if it had just arrived, where that helps it."""
 
+    def note_departure(self, task: object) -> None:
+        """Learns that nobody waits for the task any more, which may be a sign of overload."""
+
 
 class Coalescer(Generic[Key, Value]):
     """Runs `work(key)` once for all callers that overlap. They get the same result or error, and the next caller starts a new task.
 
     `cancel_abandoned`: cancel a task when its last caller leaves. Otherwise it runs to its end, unless it still waits in
-    `queue`. There, it has the place of its latest caller."""
+    one of the `queues`. There, it has the place of its latest caller."""
 
     def __init__(
-        self, work: Callable[[Key], Coroutine[Any, Any, Value]], *, cancel_abandoned: bool = False, queue: TaskQueue | None = None
+        self, work: Callable[[Key], Coroutine[Any, Any, Value]], *, cancel_abandoned: bool = False, queues: Sequence[TaskQueue] = ()
     ) -> None:
-        self._work, self._cancel_abandoned, self._queue = work, cancel_abandoned, queue
+        self._work, self._cancel_abandoned, self._queues = work, cancel_abandoned, queues
         self._tasks: dict[Key, asyncio.Task[Value]] = {}
         self._callers: Counter[asyncio.Task[Value]] = Counter()
 
@@ -53,8 +56,9 @@ class Coalescer(Generic[Key, Value]):
         if task is None or task.done():
             task = self._tasks[key] = asyncio.create_task(self._work(key))
             task.add_done_callback(partial(self._remove, key))
-        elif self._queue:
-            self._queue.renew(task)
+        else:
+            for queue in self._queues:
+                queue.renew(task)
         self._callers[task] += 1
         try:
             yield task
@@ -62,9 +66,16 @@ class Coalescer(Generic[Key, Value]):
             self._callers[task] -= 1
             if not self._callers[task]:
                 del self._callers[task]
-                if self._cancel_abandoned or (self._queue and self._queue.is_waiting(task)):
-                    self._remove(key, task)
-                    task.cancel()
+                if not task.done():
+                    self._abandon(key, task)
+
+    def _abandon(self, key: Key, task: asyncio.Task[Value]) -> None:
+        if self._cancel_abandoned or any(queue.is_waiting(task) for queue in self._queues):
+            self._remove(key, task)
+            task.cancel()
+        else:
+            for queue in self._queues:
+                queue.note_departure(task)
 
     def _remove(self, key: Key, task: asyncio.Task[Value]) -> None:
         if self._tasks.get(key) is task:

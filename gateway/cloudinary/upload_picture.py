@@ -202,8 +202,8 @@ class CloudUploads:
         rules = self._policy.renditions
         new_slot = partial(self._limits.transfers.slot, self._sender(preset))
         async with self._anonymous.within_budget(preset, new.size_bytes) if preset else nullcontext():
-            with self._limits.uploads.working():
-                image = await store_upload(self._ports, new, file.content, rules.stale_after, key, rules.max_stored_bytes, new_slot)
+            store = partial(store_upload, working=self._limits.uploads.working)
+            image = await store(self._ports, new, file.content, rules.stale_after, key, rules.max_stored_bytes, new_slot)
         if preset:
             await count_for_owner(self._ports, self._limits, self._owner)
         count_accepted(image)

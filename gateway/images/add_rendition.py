@@ -1,6 +1,7 @@
 """Make further pictures from an upload that is stored already, or was sent just now."""
 
 from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
@@ -108,20 +109,24 @@ async def add_named_rendition(
     return await add_rendition(ports, requested, name, policy)
 
 
-async def add_rendition(ports: Ports, requested: Job, name: str | None, policy: RenditionPolicy) -> Rendition:
+async def add_rendition(
+    ports: Ports, requested: Job, name: str | None, policy: RenditionPolicy, slot: AbstractAsyncContextManager[None] | None = None
+) -> Rendition:
     """Makes a further rendition of a stored upload, and returns it. `name`: from now on, it means this rendition.
 
     Nothing is made twice: if the upload has a rendition with the same processing, this returns that one. If it has failed, and is
     asked for by name, it is tried again. Without a name, call `owners_rendition` first.
+    It holds the `slot` while it writes, but not while it waits for the broker.
     Raises ImageNotFound if the upload is gone or trashed, TooManyRenditions, QuotaExceeded, and Unavailable.
     Raises InvalidProcessing if one of its marks is missing or too large, unless the picture is made already."""
     before = None if name is None else await owners_rendition(ports, requested.image_id, requested.processing)
-    if Watermark.name in requested.processing:
-        if before is None or before.result is None:
-            await check_with_marks(ports, requested.upload, parse(requested.processing), policy)
-        await keep_marks(ports, requested.owner, [parse(requested.processing)])
-    quota = await ports.quotas.quota_of(requested.owner, policy.max_stored_bytes)
-    job = await ports.renditions.add_rendition(requested, name, FIRST_DISPATCH, policy.max_renditions, quota)
+    async with slot or nullcontext():
+        if Watermark.name in requested.processing:
+            if before is None or before.result is None:
+                await check_with_marks(ports, requested.upload, parse(requested.processing), policy)
+            await keep_marks(ports, requested.owner, [parse(requested.processing)])
+        quota = await ports.quotas.quota_of(requested.owner, policy.max_stored_bytes)
+        job = await ports.renditions.add_rendition(requested, name, FIRST_DISPATCH, policy.max_renditions, quota)
     if job is None:
         raise ImageNotFound
     is_retried = before is not None and before.status is ImageStatus.FAILED and job.status is ImageStatus.QUEUED

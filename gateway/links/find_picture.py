@@ -1,19 +1,22 @@
 """Finds the picture that a link shows, and adds its rendition on the first request.
 
 Links are public, so thousands of clients may request the same picture at once. A cache holds recent rows and small pictures. On a
-miss, concurrent requests share one query, and then one wait for the worker. The query runs to its end even if its clients leave,
-so the picture is made anyway.
+miss, concurrent requests share one query, and then one wait for the worker.
+
+Workers take jobs in their order, so a new link waits here while they have enough to do. Once it is a job, its picture is made even
+if its clients leave.
 """
 
 import asyncio
 import hashlib
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import cast
 from uuid import UUID
 
 from common.domain.image import Priority, Upload
+from common.domain.job import Job
 from common.domain.link import Link, seconds_left
 from common.domain.principal import VISITORS, visitors_of
 from common.domain.processing import Processing, parse
@@ -28,7 +31,7 @@ from common.ports.work_limits import Client, WorkLimits
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
 from common.usecases.read_object import read_object
-from gateway.client_wait import LONGEST_WAIT_SECONDS, waiting_client
+from gateway.client_wait import LONGEST_WAIT_SECONDS, WaitingClient, waiting_client
 from gateway.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
 from gateway.images.copy_files import keep_original
 from gateway.images.legacy_variants import owners_rendition
@@ -63,11 +66,26 @@ class LinkedPicture:
         return OVERHEAD_BYTES + len(self.body or b"")
 
 
+@dataclass(frozen=True, slots=True)
+class _NewLink:
+    """A link whose image has no rendition with its `steps`."""
+
+    key: Key
+    upload: Upload = field(compare=False)
+    steps: Processing = field(compare=False)
+
+
+class _RenditionNeeded(Exception):
+    def __init__(self, link: _NewLink) -> None:
+        self.link = link
+
+
 class LinkedPictures:
     def __init__(self, ports: Ports, limits: WorkLimits, policy: RenditionPolicy, stopping: asyncio.Event) -> None:
         self._ports, self._limits, self._policy, self._stopping = ports, limits, policy, stopping
         self._cache: Cache[Key, LinkedPicture] = Cache(CACHE_BYTES, CACHED_SECONDS, LinkedPicture.size_bytes)
-        self._queries = Coalescer(self._load, queue=limits.new_links)
+        self._queries = Coalescer(self._load)
+        self._additions = Coalescer(self._add_and_wait, queues=[limits.new_links])
         self._waits = Coalescer(self._wait_until_final, cancel_abandoned=True)
 
     async def find(self, client: Client, link: Link) -> LinkedPicture:
@@ -107,11 +125,40 @@ class LinkedPictures:
         if cached and cached.is_final:
             return cached
         async with waiting_client(client, self._stopping, LONGEST_WAIT_SECONDS) as waiting:
-            picture: LinkedPicture = cached if cached else await waiting.wait_for(self._queries, key)
-            if picture.is_final:
-                return picture
-            async with self._limits.waits.slot(visitors_of(picture.rendition.owner)):
-                return await waiting.wait_for(self._waits, key)
+            while True:
+                try:
+                    return await self._existing_picture(waiting, key)
+                except _RenditionNeeded as needed:
+                    link = needed.link
+                async with self._limits.waits.slot(visitors_of(link.upload.owner)):
+                    picture = await waiting.wait_for(self._additions, link)
+                if picture.is_final:
+                    return picture
+
+    async def _existing_picture(self, waiting: WaitingClient, key: Key) -> LinkedPicture:
+        cached = self._cache.get(key)
+        picture: LinkedPicture = cached if cached else await waiting.wait_for(self._queries, key)
+        if picture.is_final:
+            return picture
+        async with self._limits.waits.slot(visitors_of(picture.rendition.owner)):
+            return await waiting.wait_for(self._waits, key)
+
+    async def _add_and_wait(self, link: _NewLink) -> LinkedPicture:
+        """Adds the link's job, and returns when it ends or pauses. Until then it counts as work, also if the clients leave."""
+        job, limit = self._new_job(link.upload, link.steps), self._limits.new_links
+        async with limit.slot(visitors_of(job.owner)):
+            if link.upload.is_copy:
+                async with self._limits.fetches.slot(visitors_of(job.owner)):
+                    await keep_original(self._ports, link.upload)
+            with limit.working():
+                changes = self._ports.notifier.subscribe(job.image_id)
+                picture = await self._cache.load(link.key, partial(self._add, link.key, job), changes)
+                with suppress(TimeoutError, _RenditionNeeded):
+                    async with asyncio.timeout(LONGEST_WAIT_SECONDS):
+                        while not (picture.is_final or picture.rendition.delay):
+                            await self._cache.wait_until_stale(link.key, picture)
+                            picture = await self._get(link.key)
+        return picture
 
     async def _wait_until_final(self, key: Key) -> LinkedPicture:
         """Repeats the query whenever the image changes. The clients wake only once, when this returns."""
@@ -138,24 +185,27 @@ class LinkedPictures:
         if rendition and rendition.asked_by is AskedBy.LINK and _lacked_file(rendition):
             async with self._limits.changes.slot(visitors_of(rendition.owner)):
                 rendition = await retry_picture(self._ports, rendition.id, self._policy) or rendition
-        return replace(await self._with_body(rendition or await self._add(await self._upload(image_id), steps), stale), key=key)
+        if rendition is None:
+            raise _RenditionNeeded(_NewLink(key, await self._upload(image_id), steps))
+        return replace(await self._with_body(rendition, stale), key=key)
 
-    async def _add(self, upload: Upload, steps: Processing) -> Rendition:
+    def _new_job(self, upload: Upload, steps: Processing) -> Job:
         if upload.owner in self._ports.erasing:
             raise ImageNotFound
         if any(isinstance(step, AbsentStep) for step in steps.steps):
             parse(steps.canonical)  # raises the error that names the unknown step
         if self._ports.check_free_space:
             self._ports.check_free_space()  # the visitor would otherwise wait for a picture that can't be stored
-        job = further_rendition(upload, steps, self._policy, Priority.HIGH, AskedBy.LINK)
+        return further_rendition(upload, steps, self._policy, Priority.HIGH, AskedBy.LINK)
+
+    async def _add(self, key: Key, job: Job) -> LinkedPicture:
+        slot = self._limits.changes.slot(visitors_of(job.owner))
         try:
-            # This can take seconds while the broker is unavailable, so it must not hold a slot that stored pictures need.
-            async with self._limits.new_links.slot(visitors_of(upload.owner)):
-                await keep_original(self._ports, upload)
-                return await add_rendition(self._ports, job, None, self._policy)
+            rendition = await add_rendition(self._ports, job, None, self._policy, slot)
         except QuotaExceeded as error:
             error.detail = "The image's owner has no room left for another picture."  # visitors needn't know the quota
             raise
+        return replace(await self._with_body(rendition, None), key=key)
 
     async def _with_body(self, rendition: Rendition, known: LinkedPicture | None) -> LinkedPicture:
         """Returns the picture, with its bytes if it is small. `known`: an earlier state, whose bytes may still be right."""

@@ -74,6 +74,7 @@ async def check_client_stayed(request: Request, gateway: Gateway) -> None:
             for _ in range(3):  # each lets the server read its sockets, however late the event loop is
                 if (await asyncio.wait([gone], timeout=0.002))[0]:
                     UPLOADS_SHED.inc()
+                    gateway.limits.uploads.note_departure(asyncio.current_task())
                     raise ClientDisconnect
         finally:
             gone.cancel()

@@ -20,6 +20,7 @@ from common.runtime.coalescer import Coalescer
 from gateway.client_wait import LONGEST_WAIT_SECONDS, WaitingClient, waiting_client
 from gateway.images.copy_files import is_stored
 from gateway.sources.fetch_copy import REFUSALS, CopyFetcher, Fetch, Overtaken, is_shown, keeps_changing
+from gateway.sources.pace_lookups import wait_to_look_up
 from gateway.sources.recent_failures import FAILURE_SECONDS, PathFailure, path_failure, unraised
 from gateway.sources.records import PathImage, Records, with_version
 from gateway.sources.resolve_path import PathResolver
@@ -66,8 +67,8 @@ class PathImages:
         self._ports, self._limits, self._records, self._stopping = ports, limits, records, stopping
         self._timeout_seconds = fetch_seconds + LONGEST_WAIT_SECONDS
         self._resolver, self.fetcher = PathResolver(ports, limits, records), CopyFetcher(ports, limits, policy)
-        self._lookups, self._fetches = Coalescer(self._look_up), Coalescer(self._fetch)
-        self._admissions = Coalescer(self._admit, queue=limits.renders)
+        self._lookups, self._fetches = Coalescer(self._look_up, queues=[limits.path_lookups]), Coalescer(self._fetch)
+        self._admissions = Coalescer(self._admit, queues=[limits.renders, limits.signed_fetches, limits.unsigned_fetches])
         # How far the database's clock is ahead of this one, at least.
         self._skew_seconds = 0.0
 
@@ -82,7 +83,7 @@ class PathImages:
             for _ in range(MAX_LOOKUPS):
                 errors: list[Exception] = []
                 with suppress(Overtaken):
-                    for path, state in await waiting.wait_for(self._lookups, (asked, version, visitor.account)):
+                    for path, state in await waiting.wait_for(self._lookups, (asked, version, visitor)):
                         try:
                             return await self._image_at(waiting, client.timings, path, state, visitor, version)
                         except (ImageNotFound, OriginFailed, RateLimited) as error:
@@ -90,7 +91,7 @@ class PathImages:
                     # The picture is missing only if every candidate is.
                     raise next((error for error in errors if not isinstance(error, ImageNotFound)), errors[0])
             # Others keep overtaking, so the copy that they have left must do.
-            for path, state in await waiting.wait_for(self._lookups, (asked, version, visitor.account)):
+            for path, state in await waiting.wait_for(self._lookups, (asked, version, visitor)):
                 if state.holder and is_shown(path, state.holder):
                     return PathImage(path, state.holder)
         raise keeps_changing()
@@ -135,13 +136,15 @@ class PathImages:
         is_stale = time.time() + self._skew_seconds >= copy.checked_at.timestamp() + path.source.max_age_seconds
         return is_stale or copy.purged_at is not None or record.is_new(version)
 
-    async def _look_up(self, key: tuple[SourcePath, str, str]) -> list[tuple[SourcePath, PathState]]:
-        asked, version, account = key
+    async def _look_up(self, key: tuple[SourcePath, str, Visitor]) -> list[tuple[SourcePath, PathState]]:
+        asked, version, visitor = key
         found: list[tuple[SourcePath, PathState]] = []
+        if self._records.path(asked).image is None:
+            await wait_to_look_up(self._limits.path_lookups, visitor, self._limits.reads)
         for path in await self._resolver.candidates(asked, version):
             if upload := self._cached(path, version):
                 return [*found, (path, PathState(upload, datetime.fromtimestamp(time.time() + self._skew_seconds, UTC)))]
-            found.append((path, await self._read_state(path, account)))
+            found.append((path, await self._read_state(path, visitor.account)))
         return found
 
     async def _read_state(self, path: SourcePath, account: str) -> PathState:
@@ -182,11 +185,11 @@ class PathImages:
         shared, visitor = key
         if shared.shown and not shared.version:
             return await self._fetches.run(shared)
-        slot = nullcontext() if visitor.is_signed else self._limits.unsigned_fetches.slot(visitor.source.name)
+        fetches = self._limits.signed_fetches if visitor.is_signed else self._limits.unsigned_fetches
         # A first fetch leads to a render. It waits for the workers now, so that a request that is shed has stored nothing.
-        render_slot = nullcontext() if shared.shown else self._limits.renders.slot(visitor.account)
+        render_slot = nullcontext() if shared.shown else self._limits.renders.slot(visitor.source_account)
         try:
-            async with spending_on_fetch(self._ports, visitor), render_slot, slot:
+            async with spending_on_fetch(self._ports, visitor), render_slot, fetches.slot(visitor.source.name):
                 return await self._fetches.run(shared)
         except RateLimited:
             if (shown := shared.shown) is None:

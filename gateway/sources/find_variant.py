@@ -35,6 +35,7 @@ from gateway.images.call_worker import Render, WorkerCall, render_on_worker
 from gateway.images.legacy_variants import as_variant
 from gateway.sources.eviction import SourceStorage
 from gateway.sources.file_facts import FileFacts
+from gateway.sources.pace_lookups import wait_to_look_up
 from gateway.sources.unsigned_budget import Visitor, VisitorBill, is_half_spent
 
 CACHE_BYTES, OVERHEAD_BYTES = 32 * 1024 * 1024, 4096
@@ -90,7 +91,8 @@ class Variants:
             CACHE_BYTES, CACHED_SECONDS, lambda each: OVERHEAD_BYTES + len(each.body or b"")
         )
         self._facts = facts
-        self._reads, self._renders = Coalescer(self._read), Coalescer(self._render, queue=limits.renders)
+        self._reads = Coalescer(self._read, queues=[limits.variant_lookups])
+        self._renders = Coalescer(self._render, queues=[limits.renders])
         self._storing: set[asyncio.Task[None]] = set()
         self.storage = SourceStorage(ports, policy.max_renditions)
 
@@ -151,6 +153,8 @@ class Variants:
     async def _read(self, request: VariantRequest) -> Variant | None:
         """Returns the stored variant, or else a rendition with the same processing."""
         ports, visitor = self._ports, request.visitor
+        if self._memory.get_stale(request.id) is None:
+            await wait_to_look_up(self._limits.variant_lookups, visitor, self._limits.transfers, self._limits.reads)
         try:
             async with self._limits.transfers.slot(visitor.account):
                 # A large one is sent from the store, where any gateway may have evicted it.
@@ -215,7 +219,7 @@ class Variants:
         seconds = render_seconds(steps, kind, (upload.width, upload.height), max(1, upload.frames))
         cpu_seconds = DRAWING_SECONDS + DRAWING_FACTOR * seconds if kind.is_drawn and not visitor.is_signed else None
         call = WorkerCall(
-            visitor.account,
+            visitor.source_account,
             account,
             is_quick=True,
             cpu_seconds=cpu_seconds,

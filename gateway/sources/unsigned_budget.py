@@ -36,6 +36,11 @@ class Visitor:
         """The account that the gateway's limits charge."""
         return visitors_of(self.source.owner) if self.is_signed else f"unsigned visitors of {self.source.owner}"
 
+    @property
+    def source_account(self) -> str:
+        """The account in limits whose holders wait for the origin. So a stalled origin holds up no other source of its owner."""
+        return f"source:{self.source.name}/{self.account}"
+
     def workers_account(self, owner: str) -> Account:
         """Returns the account that the workers charge for a picture of this owner."""
         return Account(owner, is_linked=True, is_unsigned=not self.is_signed)

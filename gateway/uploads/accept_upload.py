@@ -75,14 +75,12 @@ async def accept_upload(
 
     Raises UnsupportedMedia, TooLarge, InvalidProcessing, and what `store_upload` does."""
     rules, sender = policy.renditions, sender or owner
-    with limits.uploads.working():
-        new = await check_upload(ports, limits, rules, owner, file, options, request_id, sender, measure)
-        await keep_marks(ports, owner, options.renditions.values())
-        new_slot = partial(limits.transfers.slot, sender)
-        source = file.key if isinstance(file, StoredFile) else file.content
-        image = await store_upload(
-            ports, new, source, rules.stale_after, key, rules.max_stored_bytes, new_slot, ticket_id, is_default=options.is_default
-        )
+    new = await check_upload(ports, limits, rules, owner, file, options, request_id, sender, measure)
+    await keep_marks(ports, owner, options.renditions.values())
+    new_slot = partial(limits.transfers.slot, sender)
+    source = file.key if isinstance(file, StoredFile) else file.content
+    store = partial(store_upload, is_default=options.is_default, working=limits.uploads.working)
+    image = await store(ports, new, source, rules.stale_after, key, rules.max_stored_bytes, new_slot, ticket_id)
     if on_new and image.id == new.id:
         await on_new()
     count_accepted(image)

@@ -3,7 +3,8 @@
 import asyncio
 import hashlib
 import json
-from contextlib import AbstractAsyncContextManager, nullcontext
+from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, nullcontext
 from datetime import timedelta
 from pathlib import Path
 from uuid import UUID
@@ -38,12 +39,14 @@ async def store_upload(
     ticket_id: UUID | None = None,
     *,
     is_default: bool = False,
+    working: Callable[[], AbstractContextManager[None]] = nullcontext,
 ) -> Image:
     """Stores a new image with its renditions, whose file was checked, and returns it as `uploaded`. Order: object,
     rows, message. Each transfer holds a `new_slot`. An image without renditions is `completed`, and needs no message.
 
     `ticket_id`: the image counts against this ticket, which raises TicketExpired if it is used up. `source`: the file,
     or the key of an object to copy, which raises BlobNotFound if it is gone. `is_default`: as in UploadOptions.
+    `working` wraps the writing of the object and the rows, but not the wait for the broker.
 
     If the owner has used the idempotency key for the same upload, this returns that upload's image, after `restore_original`.
     The same goes for `image.key` and the same bytes; with other bytes, this raises KeyTaken. For a source's copy, and for
@@ -54,9 +57,10 @@ async def store_upload(
     exception: if the connection to the database breaks during the commit, and the database can't be reached afterwards either, the
     image may exist. A client that repeats the upload with the same key gets that image."""
     key = IdempotencyKey(text=idempotency_key, fingerprint=_fingerprint(image, is_default=is_default)) if idempotency_key else None
-    await store_original(ports, image, source, new_slot())
-    with span("commit row", image_id=str(image.id)):
-        added = await _add(ports, image, key, max_stored_bytes, ticket_id)
+    with working():
+        await store_original(ports, image, source, new_slot())
+        with span("commit row", image_id=str(image.id)):
+            added = await _add(ports, image, key, max_stored_bytes, ticket_id)
     await announce_images(ports, added.displaced)
     accepted = added.image
     if accepted.id != image.id:

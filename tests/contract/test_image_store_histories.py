@@ -113,10 +113,10 @@ class Histories(RuleBasedStateMachine):
     def claim(self, image_id: UUID, lease: timedelta) -> None:
         self.same(lambda store: store.claim(image_id, lease))
 
-    @rule(owner=anybody, lease=durations, newest_link=st.booleans())
-    def claim_next(self, owner: str | None, lease: timedelta, *, newest_link: bool) -> None:
+    @rule(owner=anybody, lease=durations)
+    def claim_next(self, owner: str | None, lease: timedelta) -> None:
         self.same(lambda store: store.next_accounts())
-        self.same(lambda store: store.claim_next(lease, Account(owner) if owner else None, newest_link=newest_link))
+        self.same(lambda store: store.claim_next(lease, Account(owner) if owner else None))
 
     @rule(image_id=ids, offset=off_by, lease=durations)
     def renew(self, image_id: UUID, offset: int, lease: timedelta) -> None:

@@ -4,8 +4,6 @@ import asyncio
 from collections import Counter
 from datetime import timedelta
 
-import pytest
-
 from common.domain.cost import estimated_seconds
 from common.domain.image import Priority
 from common.domain.job import CRASHES_BEFORE_QUARANTINE, Account, jobs_of
@@ -106,13 +104,10 @@ async def test_an_owner_does_not_wait_for_a_crawler_of_links(images):
     assert own.id in ids(await claims(images, 3))
 
 
-async def test_the_newest_link_can_go_first(images):
-    crawled, uploads = await backlog(images, 5, **LINK), await backlog(images, 2, "bob")
-    visited = await added(images, **LINK)
+async def test_links_keep_their_order(images):
+    links = await backlog(images, 5, **LINK)
 
-    assert ids(await claims(images, 1, newest_link=True)) == [visited.id]
-    assert ids(await claims(images, 2, account=Account("bob"), newest_link=True)) == ids(uploads)
-    assert sorted(ids(await claims(images, 5))) == ids(crawled)
+    assert ids(await claims(images, 5)) == ids(links)
 
 
 async def test_a_link_that_gets_a_name_leaves_the_crawlers_backlog(images):
@@ -198,14 +193,13 @@ async def test_an_image_has_one_turn_for_all_its_renditions(images):
     assert [len(await images.claim_others(each, HOUR)) for each in (first, second)] == [1, 1]
 
 
-@pytest.mark.parametrize("newest_link", [False, True])
-async def test_concurrent_claims_get_every_job_once(images, newest_link):
+async def test_concurrent_claims_get_every_job_once(images):
     waiting = [job for changes in ({"priority": LOW}, {"priority": HIGH}, LINK) for job in await backlog(images, 7, **changes)]
     taken = []
 
     async with asyncio.timeout(60):
         while await images.next_accounts():
-            taken += filter(None, await asyncio.gather(*(images.claim_next(HOUR, newest_link=newest_link) for _ in range(15))))
+            taken += filter(None, await asyncio.gather(*(images.claim_next(HOUR) for _ in range(15))))
 
     assert sorted(ids(taken)) == ids(waiting)
 

@@ -203,7 +203,7 @@ async def test_a_link_loses_no_turn_to_unsigned_earlier_sizes(images):
     for turn, job in enumerate((first, link, second, last), 1):
         await images.execute(update(IMAGES).where(IMAGES.c.id == job.id).values(turn=turn))
 
-    assert (await images.claim_next(HOUR, newest_link=True)).id == last.id
+    assert (await images.claim_next(HOUR)).id == first.id
     assert (await images.claim_next(HOUR)).id == link.id
 
 

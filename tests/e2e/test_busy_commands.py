@@ -9,7 +9,7 @@ import httpx
 import pytest
 
 from common.errors import Unavailable
-from gateway.limits import Limit
+from gateway.admission import Limit, Shares
 from image_processor_client import service
 from image_processor_client.network import Awaiting
 from tests.support.commands import run_command
@@ -22,7 +22,7 @@ QUEUED_SECONDS = 30
 
 
 async def overload():
-    limit = Limit("uploads", 1, 0)
+    limit = Limit("uploads", Shares(1, 0))
     async with limit.slot("alice"), limit.slot("bob"):
         pass
 

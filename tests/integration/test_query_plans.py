@@ -554,8 +554,7 @@ async def test_an_owners_due_images_are_found_without_reading_those_of_another(e
 
 OF_TURNS: dict[str, Call] = {
     "claim_next": lambda store: store.claim_next(HOUR),
-    "claim_next, newest link": lambda store: store.claim_next(HOUR, newest_link=True),
-    "claim_next, of an account": lambda store: store.claim_next(HOUR, Account("owner-0"), newest_link=True),
+    "claim_next, of an account": lambda store: store.claim_next(HOUR, Account("owner-0")),
     "claim_next, of an idle account": lambda store: store.claim_next(HOUR, Account("nobody")),
     "add": lambda store: store.add(image(owner="owner-0"), HOUR),
     "add, of an idle account": lambda store: store.add(image(owner="nobody"), HOUR),

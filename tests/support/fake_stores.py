@@ -730,7 +730,7 @@ class FakeJobStore:
     async def claim_others(self, job: Job, lease: timedelta) -> list[Job]:
         return [self._claim(row, lease) for row in self._db.others_waiting(job)]
 
-    async def claim_next(self, lease, account=None, *, newest_link=False, otherwise=None):
+    async def claim_next(self, lease, account=None, *, otherwise=None):
         lowest = next((row for row in self._db.waiting() if account in (None, row.job.account)), None)
         if lowest is None:
             named = self._db.rows.get(otherwise)
@@ -739,7 +739,7 @@ class FakeJobStore:
         own = [row for row in self._db.waiting() if row.job.account == lowest.job.account]
         chosen = min(own, key=lambda row: (rank(row.job.priority), row.job.id))
         if chosen.job.priority is lowest.job.priority:
-            chosen = max(own, key=lambda row: row.job.id) if newest_link and lowest.job.account.is_linked else lowest
+            chosen = lowest
         lowest.turn = chosen.turn
         return self._claim(chosen, lease)
 

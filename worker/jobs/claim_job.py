@@ -1,7 +1,6 @@
 """Claim a job for a message. The store decides which job is next, whichever the message names: see docs/architecture.md."""
 
 import asyncio
-import random
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, nullcontext, suppress
 from datetime import timedelta
@@ -16,8 +15,6 @@ from worker.jobs.capacity import MAX_POLL_SECONDS, POLL_SECONDS, Capacity, Claim
 
 # Deleted images leave their messages behind. A busy worker drops those beyond this number, which take 10 MB in the broker.
 ALLOWED_SURPLUS = 10_000
-# This share of the links' turns goes to the newest link, whose visitor is likely still there. The rest keeps old ones moving.
-NEWEST_LINK_SHARE = 0.95
 # Takes a message's place while the worker can't receive any. It names no job.
 NO_MESSAGE = JobMessage(job_id=UUID(int=0), request_id="", queue=Priority.NORMAL)
 
@@ -33,7 +30,6 @@ async def claim_job(store: JobStore, capacity: Capacity, message: JobMessage, le
 
 
 async def _claim(store: JobStore, capacity: Capacity, message: JobMessage, lease: timedelta) -> tuple[Job | None, bool]:
-    newest_link = random.random() < NEWEST_LINK_SHARE  # noqa: S311 - not for security
     now = asyncio.get_running_loop().time
     while not (capacity.is_stopping or capacity.stands_aside):
         # Claim the named job itself if it may crash workers, or if its message didn't come from a priority's queue.
@@ -42,7 +38,7 @@ async def _claim(store: JobStore, capacity: Capacity, message: JobMessage, lease
         if capacity.needs_job:
             with span("claim"):
                 # The named job may be locked by its sender, or have no turn yet.
-                return await store.claim_next(lease, newest_link=newest_link, otherwise=message.job_id), False
+                return await store.claim_next(lease, otherwise=message.job_id), False
         if capacity.surplus_messages > ALLOWED_SURPLUS and message is not NO_MESSAGE:
             capacity.surplus_messages -= 1
             return None, False
@@ -50,7 +46,7 @@ async def _claim(store: JobStore, capacity: Capacity, message: JobMessage, lease
         if capacity.offers_spare and capacity.poll_at - now() < POLL_SECONDS:
             capacity.poll_seconds = min(1.2 * capacity.poll_seconds, MAX_POLL_SECONDS)
             others = [each for each in await store.next_accounts() if each.owner not in capacity.owners]
-            if others and (job := await store.claim_next(lease, others[0], newest_link=newest_link)):
+            if others and (job := await store.claim_next(lease, others[0])):
                 capacity.poll_seconds = POLL_SECONDS
                 return job, True
             capacity.poll_at = now() + capacity.poll_seconds

@@ -17,7 +17,7 @@ from prometheus_client import REGISTRY
 from common.domain.cache_tags import key_tag
 from common.domain.event import Event, EventType
 from common.domain.ids import uuid7
-from gateway.admission import Limit
+from gateway.admission import Limit, Shares
 from gateway.events.read_events import PAGE_EVENTS, SHORTEST_PAUSE_SECONDS
 from tests.support.event_streams import EVENTS, stream
 from tests.support.gateway import ADMIN, ALICE, BOB, World, slug, unavailable
@@ -204,7 +204,7 @@ async def test_an_outage_of_the_database_delays_events(world: World, monkeypatch
 
 @in_virtual_time
 async def test_one_caller_leaves_streams_for_others(world: World) -> None:
-    world.app.state.gateway.limits.streams = Limit("event streams", 2, 0)
+    world.app.state.gateway.limits.streams = Limit("event streams", Shares(2, 0))
     async with stream(world), stream(world, BOB):
         assert REGISTRY.get_sample_value("image_processor_event_streams") == 2
         async with stream(world) as refused:

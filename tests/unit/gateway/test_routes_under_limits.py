@@ -11,7 +11,7 @@ from prometheus_client import REGISTRY
 from common.formats import Limits
 from common.formats.check_upload import inspect
 from common.formats.header import Header
-from gateway.admission import Limit
+from gateway.admission import Limit, Shares
 from gateway.images.routes import image
 from gateway.responses.pictures import AHEAD_AT_ONCE, AHEAD_BYTES
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, RESULT, World, running, slug
@@ -82,7 +82,7 @@ async def test_a_busy_account_waits_and_another_does_not(monkeypatch, world, nam
         method, path = call.format(image_id).split()
         return (await world.http.request(method, path, headers=caller, files=FILES if method == "POST" else None)).status_code
 
-    first, second, limit = await world.completed(), await world.completed(), Limit(name, 2, 10)
+    first, second, limit = await world.completed(), await world.completed(), Limit(name, Shares(2, 10))
     setattr(world.app.state.gateway.limits, name, limit)
     async with limit.slot("alice"):
         waiting = asyncio.create_task(ask(ALICE, first))
@@ -95,7 +95,7 @@ async def test_a_busy_account_waits_and_another_does_not(monkeypatch, world, nam
 
 async def test_only_the_first_downloads_read_ahead(world, monkeypatch):
     image_id, limits = await world.completed(), world.app.state.gateway.limits
-    limits.transfers = Limit("transfers", 1, 100)
+    limits.transfers = Limit("transfers", Shares(1, 100))
     monkeypatch.setattr(world.blobs, "open", opening := Mock(wraps=world.blobs.open))
     async with limits.transfers.slot("alice"):
         burst = asyncio.gather(*(world.get("/image/{}", image_id) for _ in range(50)))

@@ -1,7 +1,7 @@
 """Links: pictures for anybody who has one, made on the first request, and nothing at all without a good signature."""
 
 import asyncio
-from contextlib import AsyncExitStack, nullcontext
+from contextlib import nullcontext
 from datetime import UTC, datetime
 from io import BytesIO
 from typing import Any
@@ -287,7 +287,7 @@ async def test_image_change_does_not_wake_every_waiting_client(world: World) -> 
 
     assert {response.content for response in responses} == {SMALL}
     assert wakings.call_count < 10
-    assert not pictures._waits.tasks
+    assert not pictures._waits.tasks + pictures._additions.tasks
 
 
 async def test_equivalent_links_share_one_query(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -348,14 +348,14 @@ async def test_one_owners_links_cannot_take_all_wait_slots() -> None:
         bobs = await image_of_bob(world)
         alices = [await world.completed() for _ in range(4)]
         crowd = [asyncio.create_task(world.http.get(signed(image_id, "flip"))) for image_id in alices]
-        for image_id in alices:
+        for image_id in alices[:3]:
             await row_of(world, image_id, "flip")
 
         asking = asyncio.create_task(world.http.get(signed(bobs, "flip")))
         await render(world, bobs, "flip")
 
         assert (await asking).content == SMALL
-        for image_id in alices:
+        for image_id in alices[:3]:
             await render(world, image_id, "flip")
         assert sorted([response.status_code for response in await asyncio.gather(*crowd)]) == [200, 200, 200, 503]
 
@@ -560,20 +560,3 @@ async def test_waiting_client_gets_picture_after_eviction(monkeypatch: pytest.Mo
 
         # then
         assert (await waiting).content == SMALL
-
-
-async def test_a_new_link_whose_visitor_leaves_the_queue_becomes_no_job(world):
-    image_id, limit = await world.completed(), world.app.state.gateway.limits.new_links
-
-    async def has_waiting(count):
-        return limit.waiting == count
-
-    async with AsyncExitStack() as held:
-        for account in "abcdef":
-            await held.enter_async_context(limit.slot(account))
-        visit = asyncio.create_task(world.http.get(signed(image_id, "flip")))
-        await eventually(lambda: has_waiting(1), "the link to wait")
-        visit.cancel()
-        await eventually(lambda: has_waiting(0), "the link to leave the queue", 5)
-
-    assert list(world.images.rows) == [image_id]

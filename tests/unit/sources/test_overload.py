@@ -1,11 +1,14 @@
 """More new pictures by path than the workers can make."""
 
 import asyncio
+from contextlib import suppress
 
+import pytest
 from prometheus_client import REGISTRY
 from structlog.testing import capture_logs
 
-from tests.support.sources import OLD, images, shop, status
+from tests.support.origins import FakeOrigin
+from tests.support.sources import OLD, images, shop, signed, status
 from tests.support.virtual_time import in_virtual_time
 
 
@@ -21,8 +24,7 @@ def slow_down(world, seconds):
 
 
 async def page(world, count):
-    world.origin.files |= {f"{number}.jpg": OLD for number in range(count)}
-    return await asyncio.gather(*(status(world, f"/s/shop/{number}.jpg?w=32") for number in range(count)))
+    return await asyncio.gather(*(status(world, url) for url in new_files(world, count)))
 
 
 @in_virtual_time
@@ -55,3 +57,73 @@ async def test_missing_files_at_a_slow_origin_do_not_shed_a_page():
         missing = await asyncio.gather(*(status(world, f"/s/shop/gone{number}.jpg?w=32") for number in range(290)))
 
         assert (set(await shown), set(missing)) == ({200}, {404})
+
+
+async def visitors(world, urls, per_second):
+    """Returns each URL's status. Its visitor leaves after three seconds."""
+
+    async def visit(url):
+        with suppress(TimeoutError):
+            return await asyncio.wait_for(status(world, url), 3)
+
+    visits = []
+    for url in urls:
+        visits.append(asyncio.create_task(visit(url)))
+        await asyncio.sleep(1 / per_second)
+    return await asyncio.gather(*visits)
+
+
+def new_files(world, count):
+    world.origin.files |= {f"{number}.jpg": OLD for number in range(count)}
+    return [f"/s/shop/{number}.jpg?w=32" for number in range(count)]
+
+
+@in_virtual_time
+async def test_a_stalled_origin_takes_nothing_from_its_owners_other_source():
+    stalled = {"origin": "http://127.0.0.1:9/other/", "public": True, "owner": "alice"}
+    async with shop({"worker_processes": 1}, {"stalled": stalled}) as world:
+        slow_down(world, 0.2)
+        world.ports.origins["stalled"], world.ports.budgets["stalled"] = FakeOrigin(), world.ports.budgets["shop"]
+        world.ports.origins["stalled"].check = lambda: asyncio.sleep(60)
+        lost = asyncio.create_task(visitors(world, [f"/s/stalled/{number}.jpg?w=32" for number in range(240)], 30))
+        urls = new_files(world, 30)
+
+        statuses = await visitors(world, urls[:10], 100) + await visitors(world, urls[10:], 4)
+
+        assert set(statuses) == {200}
+        assert 200 not in await lost
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_fetched", [False, True], ids=["new files", "new sizes"])
+@in_virtual_time
+async def test_visitors_are_served_although_lookups_are_the_bottleneck(is_fetched):
+    async with shop() as world:
+        await status(world, "/s/shop/cat.jpg?w=32")
+        store, name = (world.ports.renditions, "rendition") if is_fetched else (world.ports.paths, "look_up")
+        query, database = getattr(store, name), asyncio.Lock()
+
+        async def slowly(*arguments):
+            async with database:
+                await asyncio.sleep(0.1)
+                return await query(*arguments)
+
+        setattr(store, name, slowly)
+        sizes = [signed(f"/s/shop/cat.jpg?w={width}&h={height}&fit=crop") for width in range(1, 21) for height in range(1, 21)]
+
+        statuses = await visitors(world, sizes if is_fetched else new_files(world, 400), 40)
+
+        assert statuses[200:].count(200) >= 40
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("sign", [str, signed], ids=["unsigned", "signed"])
+@in_virtual_time
+async def test_visitors_are_served_although_the_origin_is_the_bottleneck(sign, monkeypatch):
+    monkeypatch.setattr("gateway.limits.MAX_FETCHES", 8)
+    async with shop() as world:
+        world.origin.check = lambda: asyncio.sleep(1)
+
+        statuses = await visitors(world, map(sign, new_files(world, 200)), 20)
+
+        assert statuses[100:].count(200) >= 20

@@ -41,7 +41,7 @@ _FIRST_UNFINISHED: _Position = (ImageStatus.PROCESSING.value, UUID(int=0))
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JobGroup:
-    """Jobs whose state began in one `minute`, from `earliest` to `latest`. Minutes that the overview doesn't show count as 0.
+    """Jobs whose state began in one `minute`, the first at `earliest`. Minutes that the overview doesn't show count as 0.
 
     `created_at` and `first_error_at` are the group's earliest. `reason`: the last error of delayed jobs.
     `owners`: how many of the jobs each has. Groups are stored, so a new field needs a default."""
@@ -51,7 +51,6 @@ class JobGroup:
     minute: int
     jobs: int
     earliest: datetime
-    latest: datetime | None = None  # unused, but release 1.25.0 refuses a stored group without it
     created_at: datetime
     first_error_at: datetime | None
     reason: str | None = None
@@ -151,13 +150,13 @@ async def _count_page(db: Database, jobs: Select[Any], limit: int) -> list[JobGr
     keys = "status", "state", "minute", "reason"
     by_owner = (
         select(*rows[keys], rows.owner, func.count().label("jobs"))
-        .add_columns(func.min(rows.updated_at).label("earliest"), func.max(rows.updated_at).label("latest"))
+        .add_columns(func.min(rows.updated_at).label("earliest"))
         .add_columns(func.min(rows.created_at).label("created_at"), func.min(rows.first_error_at).label("first_error_at"))
         .group_by(*rows[keys], rows.owner)
     )
     rows, as_object = by_owner.subquery().c, func.json_object_agg if db.is_postgres else func.json_group_object
     groups = (
-        select(*rows[keys], cast(func.sum(rows.jobs), BigInteger).label("jobs"), func.max(rows.latest).label("latest"))
+        select(*rows[keys], cast(func.sum(rows.jobs), BigInteger).label("jobs"))
         .add_columns(*(func.min(rows[name]).label(name) for name in ("earliest", "created_at", "first_error_at")))
         .add_columns(as_object(rows.owner, rows.jobs, type_=JSON).label("owners"))
         .group_by(*rows[keys])

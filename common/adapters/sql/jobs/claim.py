@@ -1,10 +1,9 @@
 """The statements that claim jobs. A worker's usual claim is `claiming_next`, which reads from top to bottom. In outline:
 
     WITH lowest AS (the waiting job with the lowest turn    FOR UPDATE SKIP LOCKED),
-         urgent AS (a more urgent job of the same account   FOR UPDATE SKIP LOCKED),
-         newest AS (that account's newest link, if wanted   FOR UPDATE SKIP LOCKED)
+         urgent AS (a more urgent job of the same account   FOR UPDATE SKIP LOCKED)
     UPDATE images SET status = 'processing', fence = fence + 1, attempts = attempts + 1, due_at = the lease's end
-    WHERE id = coalesce(urgent, newest, lowest, JOB_ID) AND it isn't deleted or final AND it is new, published or due
+    WHERE id = coalesce(urgent, lowest, JOB_ID) AND it isn't deleted or final AND it is new, published or due
 
 The imported conditions are those that other statements share.
 """
@@ -16,7 +15,7 @@ from sqlalchemy import CTE, ColumnElement, Select, Update, bindparam, func, sele
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.tables import IMAGES
-from common.adapters.sql.jobs.scheduler import ACCOUNT, IS_LINKED, OF_ACCOUNT, ONE, URGENCY, lowest_turn, waiting
+from common.adapters.sql.jobs.scheduler import ACCOUNT, OF_ACCOUNT, ONE, URGENCY, lowest_turn, waiting
 from common.adapters.sql.jobs.states import (
     JOB_ID,
     NOT_QUARANTINED,
@@ -31,27 +30,24 @@ from common.domain.rendition import ImageStatus
 _C = IMAGES.c
 
 
-def claiming_next(db: Database, *, of_account: bool, newest_link: bool) -> Update:
+def claiming_next(db: Database, *, of_account: bool) -> Update:
     """Claims the next waiting job, or else JOB_ID. The two extra columns tell whether `trading_turns` must follow."""
-    job_id = func.coalesce(_next_job_id(of_account=of_account, newest_link=newest_link), JOB_ID)
+    job_id = func.coalesce(_next_job_id(of_account=of_account), JOB_ID)
     # A quarantined job has a message of its own, which makes the worker run it alone.
     return claiming(db, job_id).where(NOT_QUARANTINED).returning(ACCOUNT.label("account"), lowest_turn().label("lowest_turn"))
 
 
-def _next_job_id(*, of_account: bool, newest_link: bool) -> ColumnElement[UUID]:
+def _next_job_id(*, of_account: bool) -> ColumnElement[UUID]:
     """Returns the id of the job with the lowest turn, or of a more urgent job of its account. Locks the row."""
-    described = waiting(_C.id, ACCOUNT.label("account"), URGENCY.label("urgency"), IS_LINKED)
+    described = waiting(_C.id, ACCOUNT.label("account"), URGENCY.label("urgency"))
     lowest = _first("lowest", (described.where(ACCOUNT == OF_ACCOUNT) if of_account else described).order_by(_C.turn, _C.id))
 
     def of_lowest(name: str) -> ColumnElement[Any]:
         return select(lowest.c[name]).scalar_subquery()
 
     of_its_account = waiting(_C.id).where(of_lowest("account") == ACCOUNT)
-    choices = [_first("urgent", of_its_account.where(of_lowest("urgency") < URGENCY).order_by(URGENCY.desc(), _C.id))]
-    if newest_link:
-        # All links are equally urgent. URGENCY is only named so that the index can be read backwards.
-        choices.append(_first("newest", of_its_account.where(of_lowest("is_linked")).order_by(URGENCY, _C.id.desc())))
-    return func.coalesce(*(select(each.c.id).scalar_subquery() for each in (*choices, lowest)))
+    urgent = _first("urgent", of_its_account.where(of_lowest("urgency") < URGENCY).order_by(URGENCY.desc(), _C.id))
+    return func.coalesce(*(select(each.c.id).scalar_subquery() for each in (urgent, lowest)))
 
 
 def _first(name: str, rows: Select[Any]) -> CTE:

@@ -7,7 +7,6 @@ from collections.abc import Collection
 from contextlib import suppress
 from datetime import timedelta
 from functools import cached_property
-from itertools import product
 from uuid import UUID
 
 from sqlalchemy import Update, case, select, true, tuple_, update
@@ -54,12 +53,10 @@ class SqlJobStore:
         rows = await self._db.rows(self._claiming_others, ids | {"due_in": self._db.due_in(lease)})
         return sorted((to_job(row) for row in rows), key=lambda each: each.id)
 
-    async def claim_next(
-        self, lease: timedelta, account: Account | None = None, *, newest_link: bool = False, otherwise: UUID | None = None
-    ) -> Job | None:
+    async def claim_next(self, lease: timedelta, account: Account | None = None, *, otherwise: UUID | None = None) -> Job | None:
         of_account = {"of_account": scheduler.account_name(account)} if account else {}
         claim = {"job_id": otherwise, "due_in": self._db.due_in(lease)}
-        row = first_or_none(await self._db.rows(self._claiming_next[bool(account), newest_link], claim | of_account))
+        row = first_or_none(await self._db.rows(self._claiming_next[bool(account)], claim | of_account))
         if row is None:
             return None
         job = to_job(row)
@@ -144,12 +141,9 @@ class SqlJobStore:
         return self._db.prepared(claiming_others(self._db))
 
     @cached_property
-    def _claiming_next(self) -> dict[tuple[bool, bool], PreparedStatement]:
-        """By whether an account is given, and by `newest_link`."""
-        return {
-            (of_account, newest_link): self._db.prepared(claiming_next(self._db, of_account=of_account, newest_link=newest_link))
-            for of_account, newest_link in product((False, True), repeat=2)
-        }
+    def _claiming_next(self) -> dict[bool, PreparedStatement]:
+        """By whether an account is given."""
+        return {of_account: self._db.prepared(claiming_next(self._db, of_account=of_account)) for of_account in (False, True)}
 
     @cached_property
     def _next_accounts(self) -> PreparedStatement:

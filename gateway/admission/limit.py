@@ -1,0 +1,225 @@
+"""Follows each request from its arrival, through the queue, until it releases its slot."""
+
+import asyncio
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, contextmanager
+from dataclasses import dataclass, field
+
+from common.domain.principal import pseudonym
+from common.errors import Unavailable
+from gateway.admission.clock import call_later, now
+from gateway.admission.fair_queue import FairQueue
+from gateway.admission.losses import Losses
+from gateway.admission.meters import Meter
+from gateway.admission.shares import Shares, Tally
+from gateway.admission.work_bound import STARTING_SECONDS, WorkBound
+
+DEADLINE_SECONDS = 30.0
+
+
+@dataclass(eq=False, slots=True)
+class _Request:
+    """A request for a slot. `counted_in`: where the bound on work counts it now, if at all."""
+
+    account: str
+    arrived_at: float
+    is_waiting: bool = False
+    has_waited: bool = False
+    has_slot: bool = False
+    is_working: bool = False
+    granted_at: float = 0
+    work_began_at: float | None = None
+    starting: asyncio.TimerHandle | None = None
+    counted_in: Tally | None = None
+    woken: asyncio.Event = field(init=False)
+    deadline: asyncio.Timeout = field(init=False)
+
+    def idle_seconds(self) -> float:
+        """Returns how long it had its slot before its last work began, or in all if it had none."""
+        return (now() if self.work_began_at is None else self.work_began_at) - self.granted_at
+
+
+class Limit:
+    """Implements the port `Slots`. A request waits for up to DEADLINE_SECONDS. `what` names the work in messages, in the plural.
+
+    With `losses`, the limit *sheds* under overload: the newest request goes first, and a full queue refuses its oldest."""
+
+    def __init__(
+        self, what: str, shares: Shares, losses: Losses | None = None, work: WorkBound | None = None, meter: Meter | None = None
+    ) -> None:
+        self._what, self._shares, self._losses, self._work = what, shares, losses, work
+        self._meter = meter or Meter()
+        self._queue: FairQueue[_Request] = FairQueue(losses)
+        self._of_task: dict[object, _Request] = {}
+
+    @property
+    def running(self) -> int:
+        return self._shares.running.total
+
+    @property
+    def waiting(self) -> int:
+        return self._shares.waiting.total
+
+    def set_min_work(self, count: int) -> None:
+        if self._work:
+            self._work.minimum = count
+            self._admit()
+
+    def is_free_for(self, account: str) -> bool:
+        """Returns whether the account would get a slot without waiting."""
+        if self._work:
+            is_losing = self._losses is not None and self._losses.is_at_risk(account, 0)
+            if not self._work.has_room_for(account, may_burst=not (is_losing or self._shares.waiting.of[account])):
+                return False
+        return self._shares.may_run(account)
+
+    @asynccontextmanager
+    async def slot(self, account: str, *, was_admitted: bool = False) -> AsyncIterator[None]:
+        task, request = asyncio.current_task(), _Request(account, now())
+        outer = self._of_task.get(task)
+        self._of_task[task] = request
+        try:
+            if self.is_free_for(account):
+                self._grant(request)
+            else:
+                await self._wait(request, goes_ahead=was_admitted)
+            yield
+            if self._work:
+                self._work.count_success(request.idle_seconds(), has_worked=request.work_began_at is not None)
+        except Exception:
+            if self._work and request.has_slot and request.has_waited and request.work_began_at is None:
+                self._work.count_false_start(request.idle_seconds())
+            raise
+        finally:
+            self._of_task.pop(task, None)
+            if outer and outer.has_slot:
+                self._of_task[task] = outer
+            # The slot may arrive between a cancellation and the moment when the task notices it.
+            if request.has_slot:
+                self._release(request)
+
+    @contextmanager
+    def working(self) -> Iterator[None]:
+        request = self._of_task.get(asyncio.current_task())
+        if request is None or request.is_working:
+            yield
+            return
+        request.is_working, request.work_began_at = True, now()
+        self._recount(request)
+        try:
+            yield
+        finally:
+            request.is_working = False
+            self._recount(request)
+            self._admit()
+
+    def has_waited(self) -> bool:
+        """Returns whether this task had to wait for the slot that it holds."""
+        return (request := self._of_task.get(asyncio.current_task())) is not None and request.has_waited
+
+    def is_waiting(self, task: object) -> bool:
+        return (request := self._of_task.get(task)) is not None and request.is_waiting
+
+    def renew(self, task: object) -> None:
+        if self.is_waiting(task) and not (request := self._of_task[task]).deadline.expired():
+            request.deadline.reschedule(now() + DEADLINE_SECONDS)
+            self._queue.renew(request.account, request)
+
+    def note_departure(self, task: object) -> None:
+        request = self._of_task.get(task)
+        if self._losses and request and (request.has_waited or request.is_working):
+            self._losses.note_departure(request.account, now() - request.arrived_at)
+
+    async def _wait(self, request: _Request, *, goes_ahead: bool) -> None:
+        """Returns when the request has a slot. Raises Unavailable."""
+        why = "the queue is full"
+        try:
+            if self._make_room(request.account):
+                self._enqueue(request, goes_ahead=goes_ahead)
+                async with asyncio.timeout(DEADLINE_SECONDS) as request.deadline:
+                    await request.woken.wait()
+        except TimeoutError:
+            why = f"no slot came free in {DEADLINE_SECONDS:g} s"
+        except asyncio.CancelledError:
+            self.note_departure(asyncio.current_task())
+            raise
+        finally:
+            if request.is_waiting:
+                self._dequeue(request)
+            if not request.has_slot:
+                self._meter.count_shed()
+        if not request.has_slot:
+            if self._losses and request.has_waited:
+                self._losses.note_refusal(request.account)
+            raise self._refusal(request.account, why)
+
+    def _make_room(self, account: str) -> bool:
+        """Returns whether one more request of the account may wait. A limit that sheds drops the oldest for it."""
+        if self._shares.may_wait(account):
+            return True
+        oldest = self._queue.oldest(account) if self._losses else None
+        if oldest:
+            self._dequeue(oldest)
+        return oldest is not None
+
+    def _enqueue(self, request: _Request, *, goes_ahead: bool) -> None:
+        request.is_waiting = request.has_waited = True
+        request.woken = asyncio.Event()
+        self._queue.add(request.account, request, goes_ahead=goes_ahead)
+        self._shares.waiting.add(request.account, 1)
+        self._meter.count_waiting(1)
+
+    def _dequeue(self, request: _Request) -> None:
+        """Wakes the request, with or without a slot."""
+        request.is_waiting = False
+        request.woken.set()
+        self._queue.remove(request.account, request)
+        self._shares.waiting.add(request.account, -1)
+        self._meter.count_waiting(-1)
+
+    def _admit(self) -> None:
+        """Gives slots to waiting requests while there is room."""
+        while self.waiting and (request := self._queue.choose(self.is_free_for, self._load_of)):
+            self._grant(request)
+            self._dequeue(request)
+            if self._work:
+                request.starting = call_later(STARTING_SECONDS, self._end_start, request)
+                self._recount(request)
+
+    def _load_of(self, account: str) -> int:
+        return self._work.load_of(account) if self._work else self._shares.running.of[account]
+
+    def _grant(self, request: _Request) -> None:
+        request.has_slot, request.granted_at = True, now()
+        self._shares.running.add(request.account, 1)
+        if self._losses:
+            self._losses.note_turn(request.account)
+
+    def _release(self, request: _Request) -> None:
+        request.has_slot = False
+        self._shares.running.add(request.account, -1)
+        self._end_start(request)
+
+    def _end_start(self, request: _Request) -> None:
+        if request.starting:
+            request.starting.cancel()
+            request.starting = None
+            self._recount(request)
+        self._admit()
+
+    def _recount(self, request: _Request) -> None:
+        """Tells the bound on work what the request does now."""
+        if request.counted_in:
+            request.counted_in.add(request.account, -1)
+            request.counted_in = None
+        if self._work and (request.is_working or request.starting):
+            request.counted_in = self._work.working if request.is_working else self._work.starting
+            request.counted_in.add(request.account, 1)
+
+    def _refusal(self, account: str, why: str) -> Unavailable:
+        running, waiting = self._shares.running.of, self._shares.waiting.of
+        busiest = "".join(
+            f"; account {pseudonym(name)} has {count} of {self.running} slots in use" for name, count in running.most_common(1)
+        )
+        advice = f"Too many {self._what} are under way, {running[account] + waiting[account]} of them yours; try again soon."
+        return Unavailable("gateway", f"too many {self._what}: {why}{busiest}", advice)

@@ -1,0 +1,60 @@
+"""Tells an overload from a mere queue: in an overload, requests that have waited are lost.
+
+Then an account's newest request goes first, because that client is still there. This is the adaptive LIFO of B. Maurer,
+"Fail at Scale" (2015).
+"""
+
+import math
+from dataclasses import dataclass
+
+from gateway.admission.clock import call_later, now
+
+# A loss counts for this long. It must be far below a request's deadline, or passing over the oldest would cause the next loss.
+LOSS_SECONDS = 3.0
+# An account with few turns has few losses. So a loss also counts for this many of its turns, but at most for MAX_LOSS_SECONDS.
+LOSS_TURNS, MAX_LOSS_SECONDS = 6, 30.0
+# Clients with the same timeout leave after waits that differ by up to this much.
+MARGIN_SECONDS = 1.0
+
+
+@dataclass(slots=True)
+class _Loss:
+    waited_seconds: float
+    happened_at: float
+    turns_since: int = 0
+
+
+class Losses:
+    """Remembers each account's recent loss with the longest wait."""
+
+    def __init__(self) -> None:
+        self._longest: dict[str, _Loss] = {}
+
+    def note_departure(self, account: str, waited_seconds: float) -> None:
+        known = self._recent(account)
+        if known is None or waited_seconds + MARGIN_SECONDS >= known.waited_seconds:
+            loss = self._longest[account] = _Loss(waited_seconds, now())
+            call_later(MAX_LOSS_SECONDS, self._forget, account, loss)
+
+    def note_refusal(self, account: str) -> None:
+        """Notes that the limit has dropped a waiting request, which can happen to a client with any timeout."""
+        self.note_departure(account, math.inf)
+
+    def note_turn(self, account: str) -> None:
+        if loss := self._longest.get(account):
+            loss.turns_since += 1
+
+    def is_at_risk(self, account: str, waited_seconds: float) -> bool:
+        """Returns whether a request that has waited this long would probably be lost too.
+
+        It wouldn't if its client has outlasted all who left. So visitors who give up don't starve a site's build."""
+        loss = self._recent(account)
+        return loss is not None and waited_seconds <= loss.waited_seconds + MARGIN_SECONDS
+
+    def _recent(self, account: str) -> _Loss | None:
+        loss = self._longest.get(account)
+        return loss if loss and (now() < loss.happened_at + LOSS_SECONDS or loss.turns_since < LOSS_TURNS) else None
+
+    def _forget(self, account: str, loss: _Loss) -> None:
+        if self._longest.get(account) is loss:
+            del self._longest[account]

@@ -1,0 +1,57 @@
+"""Decides how much work a limit lets in: enough to keep the service busy, so that the rest waits where it has cost little."""
+
+import heapq
+
+from gateway.admission.clock import now
+from gateway.admission.shares import Tally
+
+# This much work is let in ahead, at the rate at which work ends.
+AHEAD_SECONDS = 0.5
+# A request from the queue counts as starting for this long. Otherwise, room for one would let in all that don't work at once.
+STARTING_SECONDS = 0.25
+# Workers have spare processes for further accounts, so this many get in beyond the bound.
+SPARE_ACCOUNTS = 4
+
+
+class WorkBound:
+    """Lets `minimum` requests work at once, and as many more as have ended in the last AHEAD_SECONDS.
+
+    `burst`: how many more an account may add at once, if none of its requests wait or are being lost.
+
+    A request that waits for its client or an origin doesn't work. If it is `starting`, it probably will. That holds back only its
+    own account, because its origin may be stalled."""
+
+    def __init__(self, minimum: int, burst: int = 0) -> None:
+        self.minimum, self._burst = minimum, burst
+        self.working, self.starting = Tally(), Tally()
+        # A heap with a moment for each request that has just ended. Until then, it raises the bound by one.
+        self._raised_until: list[float] = []
+
+    def load_of(self, account: str) -> int:
+        return self.working.of[account] + self.starting.of[account]
+
+    def has_room_for(self, account: str, *, may_burst: bool = False) -> bool:
+        bound = self._bound() + (self._burst if may_burst else 0)
+        if not self.load_of(account):
+            return len(self.working.of) + len(self.starting.of) < bound + SPARE_ACCOUNTS
+        if self.working.total + self.starting.of[account] < bound:
+            return True
+        # An account below its even share still gets in, so that it doesn't wait for another's slow work.
+        return self.load_of(account) < bound // max(1, len(self.working.of))
+
+    def count_success(self, idle_seconds: float, *, has_worked: bool) -> None:
+        """Lets in more for a while. That lasts longer after a slow body or origin, so that the next one arrives in time."""
+        lead_seconds = max(0, idle_seconds - STARTING_SECONDS) / 2
+        self._raise_bound(lead_seconds + (AHEAD_SECONDS if has_worked else 0))
+
+    def count_false_start(self, idle_seconds: float) -> None:
+        """Makes up for a request that counted as starting, but failed before any work, as with a missing file."""
+        self._raise_bound(min(idle_seconds, STARTING_SECONDS))
+
+    def _raise_bound(self, seconds: float) -> None:
+        heapq.heappush(self._raised_until, now() + seconds)
+
+    def _bound(self) -> int:
+        while self._raised_until and self._raised_until[0] <= now():
+            heapq.heappop(self._raised_until)
+        return self.minimum + len(self._raised_until)

@@ -1,0 +1,21 @@
+"""Makes requests for unknown pictures wait before they have cost much, if the gateway is slower than its workers.
+
+Only a lookup shows whether a picture is stored, so it can't wait in the workers' queue.
+"""
+
+import asyncio
+
+from common.ports.work_limits import Slots
+from gateway.sources.unsigned_budget import Visitor
+
+
+async def wait_to_look_up(entrance: Slots, visitor: Visitor, *needed: Slots) -> None:
+    """Returns when the gateway has time for a lookup, and the `needed` limits have room. Raises Unavailable.
+
+    A source's requests pass the `entrance` one by one, and each first lets the event loop serve all that have begun. That takes
+    microseconds on an idle gateway. The lookup itself holds no slot of the entrance, so those in a far store still overlap."""
+    async with entrance.slot(visitor.source_account):
+        await asyncio.sleep(0)
+        for limit in needed:
+            async with limit.slot(visitor.account):
+                pass

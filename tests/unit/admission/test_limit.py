@@ -1,0 +1,106 @@
+"""The gateway's one kind of limit: a size, a reserve, a queue and a deadline."""
+
+import asyncio
+import random
+from contextlib import suppress
+
+import pytest
+
+from common.errors import Unavailable
+from gateway.admission import Limit, Losses, Shares, WorkBound
+from tests.support.virtual_time import in_virtual_time
+
+
+async def use(limit, account, order):
+    async with limit.slot(account):
+        order.append(account)
+        await asyncio.sleep(0)
+
+
+async def queued(limit, accounts, order):
+    tasks = [asyncio.create_task(use(limit, account, order)) for account in accounts]
+    await asyncio.sleep(0)
+    return tasks
+
+
+@in_virtual_time
+async def test_a_full_queue_refuses_its_account_and_has_room_for_another():
+    limit, order = Limit("jobs", Shares(1, 10)), []
+    async with limit.slot("alice"):
+        tasks = await queued(limit, ["alice"] * 10 + ["bob"], order)
+    [refusal] = filter(None, await asyncio.gather(*tasks, return_exceptions=True))
+
+    assert sorted(order) == ["alice"] * 9 + ["bob"]
+    assert "10 of them yours" in refusal.detail
+    assert "account 2bd806c97f0e has 1 of 1" in refusal.reason
+    assert "alice" not in refusal.reason
+
+
+@in_virtual_time
+async def test_a_wait_ends_at_the_deadline_and_names_nobody_else_to_the_client():
+    limit = Limit("jobs", Shares(1, 10))
+    async with limit.slot("alice"):
+        with pytest.raises(Unavailable) as refusal:
+            await use(limit, "bob", [])
+
+        assert limit.waiting == 0
+    assert "alice" not in refusal.value.detail
+
+
+@pytest.mark.parametrize("seed", range(10))
+@in_virtual_time
+async def test_cancellations_at_any_moment_lose_no_slot(seed):
+    dice, limit = random.Random(seed), Limit("jobs", Shares(3, 1000))
+    tasks = await queued(limit, dice.choices("abc", k=100), [])
+    while unfinished := [task for task in tasks if not task.done()]:
+        dice.choice(unfinished[:8]).cancel()
+        await asyncio.sleep(0)
+        assert limit.running <= 3
+
+    assert (limit.running, limit.waiting) == (0, 0)
+    assert all(task.cancelled() or task.exception() is None for task in tasks)
+
+
+@pytest.mark.parametrize("seed", range(10))
+@in_virtual_time
+async def test_no_slot_is_lost(seed, monkeypatch):
+    """All times are multiples of one step, so that grants, deadlines and cancellations coincide."""
+    monkeypatch.setattr("gateway.admission.limit.DEADLINE_SECONDS", 2)
+    dice, limit, tasks = random.Random(seed), Limit("uploads", Shares(8, 10), Losses(), WorkBound(3)), []
+
+    async def use(account, idle_seconds, seconds, was_admitted=False):
+        with suppress(Unavailable):
+            async with limit.slot(account, was_admitted=was_admitted):
+                if idle_seconds:
+                    await asyncio.sleep(idle_seconds)
+                with limit.working(), limit.working():
+                    await asyncio.sleep(seconds)
+
+    for _ in range(600):
+        tasks.append(asyncio.create_task(use(dice.choice("aaabc"), *dice.choices([0, 0.25, 1], k=2), dice.random() < 0.1)))
+        dice.choice([asyncio.Task.cancel, limit.renew, limit.note_departure, id])(dice.choice(tasks[-20:]))
+        await asyncio.sleep(dice.choice([0, 0, 0, 0.25]))
+        assert limit.running <= 8
+    await asyncio.sleep(10)
+
+    assert all(task.cancelled() or task.result() is None for task in tasks)
+    again = asyncio.gather(*(use("a", 0, 1) for _ in range(5)))
+    await asyncio.sleep(0.5)
+    assert (limit.running, limit.waiting) == (3, 2)
+    await again
+
+
+@pytest.mark.parametrize(("burst", "was_admitted", "running"), [(0, True, 2), (5, False, 7)])
+@in_virtual_time
+async def test_a_crowd_is_bounded_also_if_it_shared_an_admitted_fetch(burst, was_admitted, running):
+    limit = Limit("pictures", Shares(100, 100), Losses(), WorkBound(2, burst))
+
+    async def render():
+        async with limit.slot("a", was_admitted=was_admitted):
+            with limit.working():
+                await asyncio.sleep(1)
+
+    crowd = asyncio.gather(*(render() for _ in range(50)))
+    await asyncio.sleep(0.5)
+    assert limit.running == running
+    await crowd
