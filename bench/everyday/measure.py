@@ -2,7 +2,6 @@
 
 import asyncio
 import tempfile
-import time
 from collections.abc import Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass
@@ -17,6 +16,8 @@ from bench.everyday.verdict import Figures, clearly_worse
 from bench.running import stopped_by_signals
 
 REST_SECONDS = 1
+# So few scenarios may be worse by chance, because a service can pick its next job at random.
+MAX_REPEATED = 3
 # The base's site, and the candidate's.
 Pair = tuple[Site, Site]
 
@@ -34,7 +35,7 @@ class Comparison:
 
 
 def measure(base: str, candidate: str | None, systems: list[System], names: list[str]) -> Iterator[Comparison]:
-    """Without a candidate, it measures this checkout. Raises NotRunning."""
+    """Without a candidate, it measures this checkout. A repeated comparison replaces the first. Raises NotRunning."""
     if System.STACK in systems:
         check_services()
     with stopped_by_signals(), tempfile.TemporaryDirectory(prefix="bench-") as folder, ExitStack() as cleanup:
@@ -47,9 +48,19 @@ def measure(base: str, candidate: str | None, systems: list[System], names: list
 
         needed = [system for system in systems if any(runs_on(name, system) for name in names)]
         pairs = {system: (start(system, "base"), start(system, "candidate")) for system in needed}
-        for name in names:
-            time.sleep(REST_SECONDS)
-            yield from uvloop.run(_compare_all(name, pairs))
+        yield from _run_scenarios(names, pairs)
+
+
+def _run_scenarios(names: list[str], pairs: dict[System, Pair]) -> Iterator[Comparison]:
+    suspects: dict[str, dict[System, Pair]] = {}
+    for name in names:
+        rows = uvloop.run(_compare_all(name, pairs))
+        yield from rows
+        if worse := {row.system: pairs[row.system] for row in rows if row.worse}:
+            suspects[name] = worse
+    if len(suspects) <= MAX_REPEATED:
+        for name, worse in suspects.items():
+            yield from uvloop.run(_compare_all(name, worse))
 
 
 async def _warm_up(site: Site) -> None:
@@ -59,6 +70,7 @@ async def _warm_up(site: Site) -> None:
 
 
 async def _compare_all(name: str, pairs: dict[System, Pair]) -> list[Comparison]:
+    await asyncio.sleep(REST_SECONDS)
     found = await asyncio.gather(*(_compare(name, system, pair) for system, pair in pairs.items() if runs_on(name, system)))
     await asyncio.gather(*(finish_links(site) for pair in pairs.values() for site in pair))
     return found

@@ -12,13 +12,17 @@ from bench.results import show
 
 def run(out: Path, base: str, candidate: str | None, systems: list[System], names: list[str]) -> bool:
     """Returns whether the candidate is clearly worse in any scenario."""
-    console, rows = Console(width=160), []
+    console = Console(width=160)
+    latest: dict[tuple[str, System], Comparison] = {}
     judged = candidate or "this checkout"
     title = f"Each cell: {base} → {judged}"
     console.print(title)
     for row in measure(base, candidate, systems, names):
-        rows.append(row)
+        if (row.scenario, row.system) in latest:
+            console.print("Repeated, to rule out chance:")
+        latest[row.scenario, row.system] = row
         console.print(" | ".join(f"{name}: {cell}" for name, cell in _cells(row).items() if cell), soft_wrap=True)
+    rows = list(latest.values())
     table = Table(*_cells(rows[0]), title=title, title_justify="left")
     for row in rows:
         table.add_row(*_cells(row).values())

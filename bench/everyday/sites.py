@@ -53,7 +53,7 @@ def check_services() -> None:
 
 def check_out(commit: str | None, folder: Path) -> Command:
     """Returns the command that runs a commit's code on this checkout's libraries. None means this checkout."""
-    return program_of(commit, folder) if commit else THIS_CHECKOUT
+    return program_of(commit, folder) if commit else THIS_CHECKOUT  # type: ignore[no-untyped-call] # tests have no annotations
 
 
 @contextmanager
