@@ -19,8 +19,6 @@ MAX_FETCHES = 64
 MAX_FILES, FILES_OF_A_CLIENT = 512, 64
 # While a render process works on one call, the next is on its way.
 CALLS_PER_PROCESS = 2
-# A page's new links become jobs at once. Without the broker or Redis, each round of jobs takes seconds, however few they are.
-LINKS_OF_A_PAGE = 32
 MIN_WORKING_UPLOADS = 16
 MAX_STREAMS = 2000
 # For work that takes milliseconds, and little memory while it waits.
@@ -61,8 +59,7 @@ class GatewayLimits:
         self.files_of_client = Limit("downloads of files", Shares(LONG_QUEUE, 0, size_each=FILES_OF_A_CLIENT))
         calls = CALLS_PER_PROCESS * settings.worker_processes
         self.renders = Limit("new pictures by path", Shares(LONG_QUEUE, LONG_QUEUE), Losses(), WorkBound(calls), render_meter)
-        jobs = WorkBound(calls, burst=LINKS_OF_A_PAGE)
-        self.new_links = Limit("new pictures by link", Shares(LONG_QUEUE, LONG_QUEUE), Losses(), jobs, render_meter)
+        self.new_links = Limit("new pictures by link", Shares(LONG_QUEUE, LONG_QUEUE), Losses(), WorkBound(calls), render_meter)
         self.memory = MemoryBudget(FILES_IN_MEMORY_BYTES)
         self.downloads = Limit("downloads", Shares(MAX_DOWNLOADS, 2 * MAX_DOWNLOADS))
         # A ZIP passes this before it asks for a download's slot. A request for its address passes only the second.

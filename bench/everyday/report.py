@@ -12,6 +12,7 @@ from bench.results import show
 
 def run(out: Path, base: str, candidate: str | None, systems: list[System], names: list[str]) -> bool:
     """Returns whether the candidate is clearly worse in any scenario."""
+    out.mkdir(parents=True, exist_ok=True)  # a wrong folder must fail before the long run
     console = Console(width=160)
     latest: dict[tuple[str, System], Comparison] = {}
     judged = candidate or "this checkout"

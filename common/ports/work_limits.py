@@ -55,6 +55,10 @@ class ReceivedFile:
 class Slots(TaskQueue, Protocol):
     """One limit, which accounts share fairly."""
 
+    @property
+    def waiting(self) -> int:
+        """How many requests wait for a slot."""
+
     def slot(self, account: str, *, was_admitted: bool = False) -> AbstractAsyncContextManager[None]:
         """Waits for a slot, and holds it. Raises Unavailable if too many wait, or after too long.
 

@@ -67,11 +67,7 @@ class Limit:
 
     def is_free_for(self, account: str) -> bool:
         """Returns whether the account would get a slot without waiting."""
-        if self._work:
-            is_losing = self._losses is not None and self._losses.is_at_risk(account, 0)
-            if not self._work.has_room_for(account, may_burst=not (is_losing or self._shares.waiting.of[account])):
-                return False
-        return self._shares.may_run(account)
+        return self._shares.may_run(account) and (self._work is None or self._work.has_room_for(account))
 
     @asynccontextmanager
     async def slot(self, account: str, *, was_admitted: bool = False) -> AsyncIterator[None]:
@@ -127,7 +123,7 @@ class Limit:
 
     def note_departure(self, task: object) -> None:
         request = self._of_task.get(task)
-        if self._losses and request and (request.has_waited or request.is_working):
+        if self._losses and request and request.has_waited:
             self._losses.note_departure(request.account, now() - request.arrived_at)
 
     async def _wait(self, request: _Request, *, goes_ahead: bool) -> None:

@@ -47,9 +47,14 @@ class Losses:
     def is_at_risk(self, account: str, waited_seconds: float) -> bool:
         """Returns whether a request that has waited this long would probably be lost too.
 
-        It wouldn't if its client has outlasted all who left. So visitors who give up don't starve a site's build."""
+        It wouldn't if it came well after the loss, or if its client has outlasted all who left. So visitors who give up don't
+        starve a site's build."""
         loss = self._recent(account)
-        return loss is not None and waited_seconds <= loss.waited_seconds + MARGIN_SECONDS
+        if loss is None:
+            return False
+        came_later = now() - waited_seconds > loss.happened_at + LOSS_SECONDS
+        has_outlasted = waited_seconds > loss.waited_seconds + MARGIN_SECONDS
+        return not (came_later or has_outlasted)
 
     def _recent(self, account: str) -> _Loss | None:
         loss = self._longest.get(account)

@@ -16,13 +16,11 @@ SPARE_ACCOUNTS = 4
 class WorkBound:
     """Lets `minimum` requests work at once, and as many more as have ended in the last AHEAD_SECONDS.
 
-    `burst`: how many more an account may add at once, if none of its requests wait or are being lost.
-
     A request that waits for its client or an origin doesn't work. If it is `starting`, it probably will. That holds back only its
     own account, because its origin may be stalled."""
 
-    def __init__(self, minimum: int, burst: int = 0) -> None:
-        self.minimum, self._burst = minimum, burst
+    def __init__(self, minimum: int) -> None:
+        self.minimum = minimum
         self.working, self.starting = Tally(), Tally()
         # A heap with a moment for each request that has just ended. Until then, it raises the bound by one.
         self._raised_until: list[float] = []
@@ -30,8 +28,8 @@ class WorkBound:
     def load_of(self, account: str) -> int:
         return self.working.of[account] + self.starting.of[account]
 
-    def has_room_for(self, account: str, *, may_burst: bool = False) -> bool:
-        bound = self._bound() + (self._burst if may_burst else 0)
+    def has_room_for(self, account: str) -> bool:
+        bound = self._bound()
         if not self.load_of(account):
             return len(self.working.of) + len(self.starting.of) < bound + SPARE_ACCOUNTS
         if self.working.total + self.starting.of[account] < bound:

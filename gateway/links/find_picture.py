@@ -9,7 +9,8 @@ if its clients leave.
 
 import asyncio
 import hashlib
-from contextlib import suppress
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import cast
@@ -20,7 +21,7 @@ from common.domain.job import Job
 from common.domain.link import Link, seconds_left
 from common.domain.principal import VISITORS, visitors_of
 from common.domain.processing import Processing, parse
-from common.domain.rendition import AskedBy, FailureCode, Rendition
+from common.domain.rendition import AskedBy, FailureCode, ImageStatus, Rendition
 from common.domain.steps.plugin import AbsentStep
 from common.domain.variant import SMALL_BYTES
 from common.errors import BlobNotFound, ImageNotFound, InvalidProcessing, QuotaExceeded, Unreadable
@@ -41,6 +42,8 @@ from gateway.links.retry_picture import retry_picture
 CACHE_BYTES = 64 * 1024 * 1024
 # The maximum that a cache entry takes beside the picture's bytes.
 OVERHEAD_BYTES = 8192
+# While links wait, the jobs before them are polled with growing pauses, because no notification comes without Redis.
+FIRST_POLL_SECONDS = 0.25
 
 Key = tuple[UUID, Processing | Choice | None]
 """An image's id, and the processing of one of its renditions (None: the upload)."""
@@ -150,14 +153,26 @@ class LinkedPictures:
             if link.upload.is_copy:
                 async with self._limits.fetches.slot(visitors_of(job.owner)):
                     await keep_original(self._ports, link.upload)
+            changes = self._ports.notifier.subscribe(job.image_id)
+            picture = await self._cache.load(link.key, partial(self._add, link.key, job), changes)
             with limit.working():
-                changes = self._ports.notifier.subscribe(job.image_id)
-                picture = await self._cache.load(link.key, partial(self._add, link.key, job), changes)
-                with suppress(TimeoutError, _RenditionNeeded):
-                    async with asyncio.timeout(LONGEST_WAIT_SECONDS):
-                        while not (picture.is_final or picture.rendition.delay):
-                            await self._cache.wait_until_stale(link.key, picture)
-                            picture = await self._get(link.key)
+                return await self._follow_job(link.key, picture)
+
+    async def _follow_job(self, key: Key, added: LinkedPicture) -> LinkedPicture:
+        """Returns the picture when its job has ended, pauses or lacks the broker, or after LONGEST_WAIT_SECONDS."""
+        picture, seconds, is_unpublished = added, FIRST_POLL_SECONDS, False
+        with suppress(TimeoutError, _RenditionNeeded):
+            async with asyncio.timeout(LONGEST_WAIT_SECONDS):
+                while not (picture.is_final or picture.rendition.delay or is_unpublished):
+                    try:
+                        async with asyncio.timeout(seconds):
+                            await self._cache.wait_until_stale(key, picture)
+                    except TimeoutError:
+                        if self._limits.new_links.waiting:
+                            self._cache.discard(key)
+                            seconds *= 1.5
+                    picture = await self._get(key)
+                    is_unpublished = picture is not added and picture.rendition.status is ImageStatus.UPLOADED
         return picture
 
     async def _wait_until_final(self, key: Key) -> LinkedPicture:
@@ -199,13 +214,18 @@ class LinkedPictures:
         return further_rendition(upload, steps, self._policy, Priority.HIGH, AskedBy.LINK)
 
     async def _add(self, key: Key, job: Job) -> LinkedPicture:
-        slot = self._limits.changes.slot(visitors_of(job.owner))
         try:
-            rendition = await add_rendition(self._ports, job, None, self._policy, slot)
+            rendition = await add_rendition(self._ports, job, None, self._policy, self._writing(job.owner))
         except QuotaExceeded as error:
             error.detail = "The image's owner has no room left for another picture."  # visitors needn't know the quota
             raise
         return replace(await self._with_body(rendition, None), key=key)
+
+    @asynccontextmanager
+    async def _writing(self, owner: str) -> AsyncIterator[None]:
+        with self._limits.new_links.working():
+            async with self._limits.changes.slot(visitors_of(owner)):
+                yield
 
     async def _with_body(self, rendition: Rendition, known: LinkedPicture | None) -> LinkedPicture:
         """Returns the picture, with its bytes if it is small. `known`: an earlier state, whose bytes may still be right."""

@@ -1,5 +1,6 @@
 """The `202` of an upload with a token, which may wait for the upload's renditions."""
 
+import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import replace
@@ -20,6 +21,8 @@ async def accepted(request: Request, gateway: Gateway, caller: Principal, accept
     """Calls `accept` in one of the uploads' slots, and responds with its image. A wait begins after the slot is released."""
     async with gateway.limits.uploads.slot(caller.subject):
         image = await accept()
+        if gateway.limits.uploads.has_waited() and await request.is_disconnected():
+            gateway.limits.uploads.note_departure(asyncio.current_task())
         read = partial(gateway.image, caller, image.id)
         if not will_wait(request, gateway, caller, image):
             return await _response(gateway, *await awaited(request, gateway, caller, image, read))

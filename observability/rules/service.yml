@@ -27,9 +27,9 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Visitors ask for more new pictures than the workers can make
+          summary: Visitors ask for more new pictures than the service can make
           description: >-
-            {{ $value | humanize }} a second get a 503, or leave before a worker is free. Add workers.
+            {{ $value | humanize }} a second get a 503, or leave while they wait. Add workers, or gateways if the workers aren't busy.
           runbook: docs/operations/runbook.md#requests-gateway
       - alert: InternalErrors
         # A route's first error creates its time series. `rate` can't see that, so the second part does.

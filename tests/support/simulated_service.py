@@ -19,15 +19,13 @@ class Service:
 
     `origins`: for each account whose pictures are fetched first, the seconds of a fetch."""
 
-    def __init__(
-        self, processes=1, seconds=0.125, *, far_seconds=0, body_seconds=0, origins=None, gateways=1, size=10_000, burst=0
-    ):
+    def __init__(self, processes=1, seconds=0.125, *, far_seconds=0, body_seconds=0, origins=None, gateways=1, size=10_000):
         self.seconds, self.far_seconds, self.body_seconds, self.origins = seconds, far_seconds, body_seconds, origins or {}
         self.capacity, self.dice, self.workers = processes / seconds, random.Random(1), asyncio.Semaphore(processes)
         self.demand, self.made, self.served, self.fetches = [], [], [], 0
         self.gateways = []
         for _ in range(gateways):
-            work, meter = WorkBound(CALLS_PER_PROCESS * processes, burst), Meter(demand=Demand(self.demand.append))
+            work, meter = WorkBound(CALLS_PER_PROCESS * processes), Meter(demand=Demand(self.demand.append))
             self.limit = limit = Limit("pictures", Shares(size, 2 * size), Losses(), work, meter)
             self.gateways.append([Coalescer(partial(stage, limit), queues=[limit]) for stage in (self._fetch, self._render)])
 

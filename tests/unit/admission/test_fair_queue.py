@@ -73,4 +73,13 @@ async def test_a_loss_counts_for_some_seconds_and_turns(seconds, turns, counts):
     for _ in range(turns):
         losses.note_turn("a")
 
-    assert losses.is_at_risk("a", 0) == counts
+    assert losses.is_at_risk("a", seconds) == counts
+
+
+@in_virtual_time
+async def test_a_loss_does_not_reorder_a_page_that_comes_later():
+    losses = Losses()
+    losses.note_refusal("a")
+    await asyncio.sleep(20)
+
+    assert order_of(queue_of("a1 a2", losses)) == "a1 a2"

@@ -90,17 +90,16 @@ async def test_no_slot_is_lost(seed, monkeypatch):
     await again
 
 
-@pytest.mark.parametrize(("burst", "was_admitted", "running"), [(0, True, 2), (5, False, 7)])
 @in_virtual_time
-async def test_a_crowd_is_bounded_also_if_it_shared_an_admitted_fetch(burst, was_admitted, running):
-    limit = Limit("pictures", Shares(100, 100), Losses(), WorkBound(2, burst))
+async def test_a_crowd_is_bounded_also_if_it_shared_an_admitted_fetch():
+    limit = Limit("pictures", Shares(100, 100), Losses(), WorkBound(2))
 
     async def render():
-        async with limit.slot("a", was_admitted=was_admitted):
+        async with limit.slot("a", was_admitted=True):
             with limit.working():
                 await asyncio.sleep(1)
 
     crowd = asyncio.gather(*(render() for _ in range(50)))
     await asyncio.sleep(0.5)
-    assert limit.running == running
+    assert limit.running == 2
     await crowd

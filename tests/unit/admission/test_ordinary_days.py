@@ -6,16 +6,14 @@ import random
 import pytest
 
 from common.errors import Unavailable
-from gateway.limits import LINKS_OF_A_PAGE
 from tests.support.simulated_service import Service
 from tests.support.virtual_time import in_virtual_time
 
 
-@pytest.mark.parametrize("burst", [0, LINKS_OF_A_PAGE], ids=["paths", "links"])
 @pytest.mark.parametrize(("connections", "seconds"), [(8, 0.7), (32, 0.5), (64, 0.125)])
 @in_virtual_time
-async def test_no_connection_of_a_pool_is_starved(connections, seconds, burst):
-    assert all(await Service(seconds=seconds, burst=burst).pool(connections, 60))
+async def test_no_connection_of_a_pool_is_starved(connections, seconds):
+    assert all(await Service(seconds=seconds).pool(connections, 60))
 
 
 @pytest.mark.parametrize(

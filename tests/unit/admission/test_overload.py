@@ -5,7 +5,6 @@ import asyncio
 import pytest
 
 from gateway.admission.meters import DEMAND_SECONDS
-from gateway.limits import LINKS_OF_A_PAGE
 from tests.support.simulated_service import Service
 from tests.support.virtual_time import in_virtual_time, now
 
@@ -26,7 +25,7 @@ OVERLOADS = {
     "a fleet": (2, {"processes": 100, "seconds": 3, "far_seconds": 1}, {}, 9),
     "a far store": (2, {"seconds": 0.02, "far_seconds": 0.15}, {}, 2),
     "slow bodies": (2, {"processes": 10, "seconds": 0.25, "body_seconds": 3, "size": 200}, {}, 6),
-    "slow links": (2, {"seconds": 0.7, "burst": LINKS_OF_A_PAGE}, {}, 4),
+    "slow renders": (2, {"seconds": 0.7}, {}, 4),
 }
 
 
@@ -96,14 +95,12 @@ async def test_only_work_that_has_begun_outlasts_its_clients_and_the_rest_counts
 
 @in_virtual_time
 async def test_a_client_who_leaves_during_the_render_is_a_loss():
-    service = Service(seconds=4)
-
-    await asyncio.gather(service.visit(timeout_seconds=1), *(service.visit(picture=each, timeout_seconds=20) for each in "abc"))
-    assert service.made[1:] == ["a", "b", "c"]  # they have outlasted it
-
     service = Service(seconds=1)
-    await asyncio.gather(service.visit(timeout_seconds=0.49), *(service.visit(picture=each) for each in "abc"))
-    assert service.made[1:] == ["a", "c", "b"]
+    service.dice.uniform = lambda *_: 1
+
+    await asyncio.gather(*(service.visit(picture=each, timeout_seconds=1.5 if each == "c" else 10) for each in "abcdefgh"))
+
+    assert service.made[:5] == list("abcdh")
 
 
 @in_virtual_time

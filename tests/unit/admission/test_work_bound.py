@@ -6,8 +6,8 @@ from gateway.admission.work_bound import AHEAD_SECONDS, SPARE_ACCOUNTS, WorkBoun
 from tests.support.virtual_time import in_virtual_time
 
 
-def fill(work, account, **options):
-    while work.has_room_for(account, **options):
+def fill(work, account):
+    while work.has_room_for(account):
         work.working.add(account, 1)
     return work.working.of[account]
 
@@ -43,10 +43,3 @@ async def test_starting_requests_hold_back_only_their_account():
     work.starting.add("stalled", 4)
 
     assert (fill(work, "stalled"), fill(work, "other")) == (0, 4)
-
-
-@in_virtual_time
-async def test_a_burst_may_exceed_the_bound():
-    work = WorkBound(2, burst=10)
-
-    assert (fill(work, "a"), fill(work, "a", may_burst=True)) == (2, 12)

@@ -3,11 +3,14 @@
 import asyncio
 from contextlib import asynccontextmanager, suppress
 from itertools import count
+from unittest.mock import AsyncMock, Mock, patch
 
-from gateway.limits import CALLS_PER_PROCESS, LINKS_OF_A_PAGE
-from tests.support.gateway import running
+import pytest
+
+from gateway.limits import CALLS_PER_PROCESS
+from tests.support.gateway import running, unavailable
 from tests.support.links import render, signed
-from tests.support.virtual_time import in_virtual_time
+from tests.support.virtual_time import in_virtual_time, now
 
 
 @asynccontextmanager
@@ -32,24 +35,51 @@ async def visiting(render_seconds):
         worker.cancel()
 
 
+async def arrivals(visit, visitors, per_second, timeout_seconds=5):
+    visits = []
+    for _ in range(visitors):
+        visits.append(asyncio.create_task(visit(timeout_seconds)))
+        await asyncio.sleep(1 / per_second)
+    return await asyncio.gather(*visits)
+
+
 @in_virtual_time
-async def test_a_pages_links_become_jobs_at_once_and_further_ones_only_if_their_visitors_stay():
+async def test_links_whose_visitors_leave_the_queue_become_no_jobs():
     async with visiting(render_seconds=1000) as (world, visit):
-        await asyncio.gather(*(visit(5) for _ in range(50)))
+        await arrivals(visit, 50, per_second=20)
         await asyncio.sleep(60)
 
-        assert len(world.images.rows) - 1 == LINKS_OF_A_PAGE + CALLS_PER_PROCESS
+        assert len(world.images.rows) - 1 == CALLS_PER_PROCESS
         assert world.app.state.gateway.limits.new_links.running == 0
 
 
 @in_virtual_time
 async def test_an_overload_serves_new_visitors_and_makes_few_pictures_for_those_who_left():
     async with visiting(render_seconds=0.5) as (world, visit):
-        visits = []
-        for _ in range(200):
-            visits.append(asyncio.create_task(visit(5)))
-            await asyncio.sleep(0.25)
-        statuses = await asyncio.gather(*visits)
+        statuses = await arrivals(visit, 200, per_second=4)
 
-        assert statuses[100:].count(200) >= 45
-        assert len(world.images.rows) < statuses.count(200) + LINKS_OF_A_PAGE
+        assert statuses.count(200) >= 90
+        assert len(world.images.rows) < statuses.count(200) + 10
+
+
+@pytest.mark.parametrize("silent", ["notifier", "broker"])
+@in_virtual_time
+async def test_a_silent_service_sheds_no_link_that_the_workers_have_time_for(silent):
+    async with visiting(render_seconds=0.05) as (world, visit):
+        if silent == "notifier":
+            world.notifier.notify = AsyncMock()
+        else:
+            world.queue.publish = lambda *_: asyncio.sleep(60)
+
+        with patch("common.runtime.cache.time", Mock(monotonic=now)):
+            assert set(await arrivals(visit, 150, per_second=10, timeout_seconds=8)) == {200}
+
+
+@in_virtual_time
+async def test_without_the_broker_a_pages_jobs_are_there_for_the_workers_next_polls():
+    async with visiting(render_seconds=1000) as (world, visit):
+        world.queue.publish = unavailable
+
+        await arrivals(visit, 24, per_second=100, timeout_seconds=2)
+
+        assert len(world.images.rows) - 1 == 24
