@@ -20,6 +20,8 @@ MAX_FILES, FILES_OF_A_CLIENT = 512, 64
 # While a render process works on one call, the next is on its way.
 CALLS_PER_PROCESS = 2
 MIN_WORKING_UPLOADS = 16
+# Nobody sees a client leave while its upload is queued. So after an overload, the oldest may have been abandoned for a while.
+UPLOAD_LOSS_SECONDS = 10.0
 MAX_STREAMS = 2000
 # For work that takes milliseconds, and little memory while it waits.
 LONG_QUEUE = 10_000
@@ -40,7 +42,7 @@ class GatewayLimits:
         upload_meter, render_meter = Meter(UPLOADS_SHED.inc), Meter(RENDERS_SHED.inc, Demand(on_render_demand))
         # The client decides how long these take. A waiting upload has up to 0.8 MB of its body in buffers.
         working = WorkBound(max(MIN_WORKING_UPLOADS, uploads // 10))
-        self.uploads = Limit("uploads", Shares(uploads, 2 * uploads), Losses(), working, upload_meter)
+        self.uploads = Limit("uploads", Shares(uploads, 2 * uploads), Losses(UPLOAD_LOSS_SECONDS), working, upload_meter)
         # See gateway/sources/pace_lookups.py. More workers wouldn't shorten these queues, so they count as no demand.
         self.path_lookups, self.variant_lookups = (
             Limit("requests by path", Shares(LONG_QUEUE, LONG_QUEUE, size_each=1), Losses(), meter=Meter(RENDERS_SHED.inc))

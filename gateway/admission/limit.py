@@ -15,6 +15,9 @@ from gateway.admission.shares import Shares, Tally
 from gateway.admission.work_bound import STARTING_SECONDS, WorkBound
 
 DEADLINE_SECONDS = 30.0
+# A start is timed in steps, each of which takes at least a turn of the event loop. So a busy gateway doesn't take its own delay
+# for a slow client's, and let in more.
+STARTING_STEPS = 20
 
 
 @dataclass(eq=False, slots=True)
@@ -28,15 +31,18 @@ class _Request:
     has_slot: bool = False
     is_working: bool = False
     granted_at: float = 0
+    idle_since: float | None = None
     work_began_at: float | None = None
     starting: asyncio.TimerHandle | None = None
     counted_in: Tally | None = None
     woken: asyncio.Event = field(init=False)
     deadline: asyncio.Timeout = field(init=False)
 
-    def idle_seconds(self) -> float:
-        """Returns how long it had its slot before its last work began, or in all if it had none."""
-        return (now() if self.work_began_at is None else self.work_began_at) - self.granted_at
+    def overdue_seconds(self) -> float:
+        """Returns for how long after its start it has waited for its client or origin."""
+        if self.idle_since is None:
+            return 0
+        return max(0, (now() if self.work_began_at is None else self.work_began_at) - self.idle_since)
 
 
 class Limit:
@@ -81,10 +87,10 @@ class Limit:
                 await self._wait(request, goes_ahead=was_admitted)
             yield
             if self._work:
-                self._work.count_success(request.idle_seconds(), has_worked=request.work_began_at is not None)
+                self._work.count_success(request.overdue_seconds(), has_worked=request.work_began_at is not None)
         except Exception:
             if self._work and request.has_slot and request.has_waited and request.work_began_at is None:
-                self._work.count_false_start(request.idle_seconds())
+                self._work.count_false_start(now() - request.granted_at)
             raise
         finally:
             self._of_task.pop(task, None)
@@ -179,7 +185,7 @@ class Limit:
             self._grant(request)
             self._dequeue(request)
             if self._work:
-                request.starting = call_later(STARTING_SECONDS, self._end_start, request)
+                self._continue_start(request, STARTING_STEPS)
                 self._recount(request)
 
     def _load_of(self, account: str) -> int:
@@ -195,6 +201,13 @@ class Limit:
         request.has_slot = False
         self._shares.running.add(request.account, -1)
         self._end_start(request)
+
+    def _continue_start(self, request: _Request, steps_left: int) -> None:
+        if steps_left:
+            request.starting = call_later(STARTING_SECONDS / STARTING_STEPS, self._continue_start, request, steps_left - 1)
+        else:
+            request.idle_since = now()
+            self._end_start(request)
 
     def _end_start(self, request: _Request) -> None:
         if request.starting:

@@ -25,9 +25,10 @@ class _Loss:
 
 
 class Losses:
-    """Remembers each account's recent loss with the longest wait."""
+    """Remembers each account's recent loss with the longest wait, for at least `seconds`."""
 
-    def __init__(self) -> None:
+    def __init__(self, seconds: float = LOSS_SECONDS) -> None:
+        self._seconds = seconds
         self._longest: dict[str, _Loss] = {}
 
     def note_departure(self, account: str, waited_seconds: float) -> None:
@@ -52,13 +53,13 @@ class Losses:
         loss = self._recent(account)
         if loss is None:
             return False
-        came_later = now() - waited_seconds > loss.happened_at + LOSS_SECONDS
+        came_later = now() - waited_seconds > loss.happened_at + self._seconds
         has_outlasted = waited_seconds > loss.waited_seconds + MARGIN_SECONDS
         return not (came_later or has_outlasted)
 
     def _recent(self, account: str) -> _Loss | None:
         loss = self._longest.get(account)
-        return loss if loss and (now() < loss.happened_at + LOSS_SECONDS or loss.turns_since < LOSS_TURNS) else None
+        return loss if loss and (now() < loss.happened_at + self._seconds or loss.turns_since < LOSS_TURNS) else None
 
     def _forget(self, account: str, loss: _Loss) -> None:
         if self._longest.get(account) is loss:

@@ -37,14 +37,13 @@ class WorkBound:
         # An account below its even share still gets in, so that it doesn't wait for another's slow work.
         return self.load_of(account) < bound // max(1, len(self.working.of))
 
-    def count_success(self, idle_seconds: float, *, has_worked: bool) -> None:
+    def count_success(self, overdue_seconds: float, *, has_worked: bool) -> None:
         """Lets in more for a while. That lasts longer after a slow body or origin, so that the next one arrives in time."""
-        lead_seconds = max(0, idle_seconds - STARTING_SECONDS) / 2
-        self._raise_bound(lead_seconds + (AHEAD_SECONDS if has_worked else 0))
+        self._raise_bound(overdue_seconds / 2 + (AHEAD_SECONDS if has_worked else 0))
 
-    def count_false_start(self, idle_seconds: float) -> None:
+    def count_false_start(self, seconds: float) -> None:
         """Makes up for a request that counted as starting, but failed before any work, as with a missing file."""
-        self._raise_bound(min(idle_seconds, STARTING_SECONDS))
+        self._raise_bound(min(seconds, STARTING_SECONDS))
 
     def _raise_bound(self, seconds: float) -> None:
         heapq.heappush(self._raised_until, now() + seconds)

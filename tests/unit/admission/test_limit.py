@@ -103,3 +103,25 @@ async def test_a_crowd_is_bounded_also_if_it_shared_an_admitted_fetch():
     await asyncio.sleep(0.5)
     assert limit.running == 2
     await crowd
+
+
+@pytest.mark.parametrize(("turn_seconds", "is_taken_for_slow"), [(0.1, False), (0.001, True)])
+@in_virtual_time
+async def test_a_busy_event_loop_is_not_taken_for_a_slow_client(turn_seconds, is_taken_for_slow):
+    limit = Limit("uploads", Shares(100, 100), Losses(), WorkBound(1))
+
+    async def receive():
+        async with limit.slot("a"):
+            await asyncio.sleep(10)
+
+    async with limit.slot("a"):
+        with limit.working():
+            uploads = asyncio.gather(*(receive() for _ in range(10)))
+            await asyncio.sleep(0)
+    admitted = limit.running
+    for _ in range(round(1 / turn_seconds)):
+        asyncio.get_running_loop()._skipping.skipped += turn_seconds
+        await asyncio.sleep(0)
+
+    assert (limit.running > admitted) == is_taken_for_slow
+    await uploads
