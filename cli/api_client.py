@@ -10,7 +10,8 @@ import httpx
 from cli.embedded.settings import service_using
 from cli.messages import RequestFailed, WrongUsage
 from common.config.settings import Settings
-from common.errors import Unreadable
+from common.domain import legacy_sentences
+from common.errors import Overloaded, Unreadable
 from common.runtime.connections import DIRECT, trusting_also
 from image_processor_client import ApiKey, AsyncClient, ClientCredentials, ImageProcessorError, Password, Refused
 from image_processor_client.login import KEY_VARIABLE, key_from_environment
@@ -69,20 +70,22 @@ def connect(settings: Settings, url: str, login: Login, *, retry_seconds: float 
         verify=trusting_also(settings.tls_ca_file),
         # The commands limit what they do at once.
         limits=httpx.Limits(max_connections=None, max_keepalive_connections=None),
-        event_hooks={"response": [_raise_if_unreadable, _wait_out_overload]},
+        event_hooks={"response": [_judge_503]},
     )
     return AsyncClient(url, login, http=http, max_attempts=ATTEMPTS, max_seconds=retry_seconds)
 
 
-async def _raise_if_unreadable(response: httpx.Response) -> None:
-    """The client repeats every 503. This one concerns a single file, which a command names without waiting for it."""
-    if response.status_code == 503 and Unreadable.DETAIL.encode() in await response.aread():
-        raise Refused(response)
-
-
-async def _wait_out_overload(response: httpx.Response) -> None:
-    """A gateway that sheds load is working. Among thousands of files, some are refused for longer than an outage may last."""
-    if response.status_code == 503 and re.search(rb"Too many [^,]+ are under way", await response.aread()):
+async def _judge_503(response: httpx.Response) -> None:
+    """Handles the two kinds of 503 that are no outage. The client would repeat them as if they were."""
+    if response.status_code != 503:
+        return
+    await response.aread()
+    refusal = Refused(response)
+    refusal.code = refusal.code or legacy_sentences.problem_code(refusal.detail)
+    if refusal.code == Unreadable.code:
+        raise refusal  # it concerns a single file, which a command names without waiting for it
+    if refusal.code == Overloaded.code:
+        # Among thousands of files, some are refused for longer than an outage may last.
         response.extensions[RESTARTS_TIME_LIMIT] = True
 
 

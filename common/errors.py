@@ -28,11 +28,17 @@ READ_ONLY = "it is read-only: a standby, or set to be so"
 
 
 class ImageProcessorError(Exception):
-    """The root of the tree. `detail` tells the caller what is wrong, and what to do about it."""
+    """The root of the tree. `detail` tells the caller what is wrong, and what to do about it.
 
-    def __init__(self, detail: str) -> None:
+    `code` tells clients' programs an error from others with the same problem type.
+    `lacking`: the ability whose lack may have caused it, by its name in common/domain/abilities.py."""
+
+    code: str | None = None
+
+    def __init__(self, detail: str, *, lacking: str | None = None) -> None:
         super().__init__(detail)
         self.detail = detail
+        self.lacking = lacking
 
 
 class BadRequest(ImageProcessorError):
@@ -297,12 +303,18 @@ class ProcessingFailed(ImageProcessorError):
 class Unavailable(ImageProcessorError):
     """A service that doesn't respond, named by `service`."""
 
-    def __init__(self, service: str, reason: str, detail: str | None = None) -> None:
+    def __init__(self, service: str, reason: str, detail: str | None = None, *, lacking: str | None = None) -> None:
         """`service` is its role: database, object store, queue, cache or identity provider. Only the log shows `reason`."""
         verb = "are" if service == "workers" else "is"
-        super().__init__(detail or f"The {service} {verb} unavailable at the moment; try again in a few seconds.")
+        super().__init__(detail or f"The {service} {verb} unavailable at the moment; try again in a few seconds.", lacking=lacking)
         self.service = service
         self.reason = reason
+
+
+class Overloaded(Unavailable):
+    """A request for which one of the gateway's limits has no slot."""
+
+    code = "overloaded"
 
 
 class StoreFault(Unavailable):
@@ -312,11 +324,11 @@ class StoreFault(Unavailable):
 class Unreadable(Unavailable):
     """An object that keeps failing while the store works. It may come back, so nothing is deleted for this."""
 
-    # Responses and stored failures are recognized by this text, also those of other versions.
-    DETAIL = "The image's file is unreadable in the object store. `image-processor verify` says how to restore it."
+    code = "unreadable-file"
 
     def __init__(self, reason: str) -> None:
-        super().__init__("object store", reason, self.DETAIL)
+        detail = "The image's file is unreadable in the object store. `image-processor verify` says how to restore it."
+        super().__init__("object store", reason, detail)
 
 
 class Archived(Unavailable):
@@ -343,11 +355,13 @@ class RemakePending(Unavailable):
 
 
 class PassedOn(Unavailable):
-    """Work that needs something which this worker lacks, and another may have. `tried_by`: the kinds of workers that have tried."""
+    """Work that needs something which this worker lacks, and another may have. `tried_by`: the kinds of workers that have tried.
 
-    def __init__(self, lacking: str, tried_by: str) -> None:
-        super().__init__("workers", f"A worker lacks {lacking}, and leaves the picture to others. Tried by: {tried_by}")
-        self.tried_by = tried_by
+    `is_for_unfit`: all workers that may have it are unfit."""
+
+    def __init__(self, lacking: str, tried_by: str, *, is_for_unfit: bool = False) -> None:
+        super().__init__("workers", f"A worker lacks {lacking}, and leaves the picture to others.", lacking=lacking)
+        self.tried_by, self.is_for_unfit = tried_by, is_for_unfit
 
 
 class Full(Unavailable):
@@ -375,10 +389,10 @@ class RenderFailed(ImageProcessorError):
 
     `mark_id`: the watermark whose file is to blame."""
 
-    def __init__(self, failure_code: FailureCode, detail: str, mark_id: UUID | None = None) -> None:
-        super().__init__(detail)
+    def __init__(self, failure_code: FailureCode, detail: str, mark_id: UUID | None = None, *, lacking: str | None = None) -> None:
+        super().__init__(detail, lacking=lacking)
         self.failure_code = failure_code
-        self.failure = Failure(code=failure_code, detail=detail, mark_id=mark_id)
+        self.failure = Failure(code=failure_code, detail=detail, mark_id=mark_id, lacking=lacking)
 
 
 class PictureRefused(RenderFailed):

@@ -60,6 +60,7 @@ class Problem(BaseModel):
     detail: str
     instance: str
     request_id: str
+    code: str | None = Field(None, description="tells some problems from others of the same type")
     errors: list[FieldError] | None = None
     send_to: str | None = Field(None, description="for `too-large`: another route for uploads, which takes larger files")
     # Only for Cloudinary's SDKs. The one for Python takes a response without this member for a success.
@@ -138,6 +139,7 @@ ERRORS: dict[type[ImageProcessorError], Kind] = {
     errors.Unreadable: UNAVAILABLE,
     errors.Archived: UNAVAILABLE,
     errors.ResultLost: UNAVAILABLE,
+    errors.Overloaded: UNAVAILABLE,
     errors.PassedOn: UNAVAILABLE,
     errors.RemakePending: UNAVAILABLE,
     # A request can't cause these, so here they are bugs.
@@ -179,6 +181,7 @@ def problem(
     headers: Mapping[str, str] | None = None,
     wrong_fields: Sequence[FieldError] | None = None,
     send_to: str | None = None,
+    code: str | None = None,
 ) -> Response:
     is_from_sdk = _CLOUDINARY_CALL.match(scope["path"][:QUOTED_CHARACTERS]) is not None
     if is_from_sdk and kind.status in (404, 405) and not scope["path"].startswith(API_PREFIX):
@@ -192,6 +195,7 @@ def problem(
         request_id=scope["state"]["request_id"],
         errors=list(wrong_fields) if wrong_fields else None,
         send_to=send_to,
+        code=code,
         error={"message": detail} if is_from_sdk else None,
     )
     # Pages of any origin show linked pictures, and caches in front keep what is gone from asking again and again.
@@ -214,7 +218,7 @@ def internal_problem(scope: Scope) -> Response:
 def problem_of(scope: Scope, error: ImageProcessorError) -> Response:
     wrong_fields = [FieldError(field=error.field, message=error.message)] if isinstance(error, errors.InvalidParameter) else None
     send_to = error.send_to if isinstance(error, errors.TooLarge) else None
-    return problem(scope, kind_of(error), error.detail, _headers(scope, error), wrong_fields, send_to)
+    return problem(scope, kind_of(error), error.detail, _headers(scope, error), wrong_fields, send_to, error.code)
 
 
 def _headers(scope: Scope, error: ImageProcessorError) -> dict[str, str]:

@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0048, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0049, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns, and common/domain/sentinels.py the values with a second meaning.
 
 CREATE TABLE api_keys (
@@ -207,6 +207,13 @@ CREATE TABLE images (
     remade_at timestamp with time zone,
     repair_asked_at timestamp with time zone,
     remake_reserved_bytes bigint,
+    cause_code text,
+    tried_by text,
+    cause_at timestamp with time zone,
+    failed_at timestamp with time zone,
+    failed_fence bigint,
+    remake_was_unreadable boolean,
+    remake_failed_fence bigint,
     CONSTRAINT images_counts CHECK (fence >= 0 AND attempts >= 0 AND outages >= 0 AND deaths >= 0 AND version >= 1),
     CONSTRAINT images_deleted_is_due CHECK (due_at IS NOT NULL OR NOT deleted),
     CONSTRAINT images_failure CHECK ((status = 'failed'::text) = (failure_code IS NOT NULL)),

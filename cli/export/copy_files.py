@@ -93,7 +93,7 @@ class Copying:
                 if isinstance(error, Unreachable):
                     # The download of a damaged file breaks off. This raises if the whole service is unavailable.
                     await self.client.usage()
-                elif isinstance(error, Refused) and error.status in HOPELESS_STATUSES and error.detail != Unreadable.DETAIL:
+                elif isinstance(error, Refused) and error.status in HOPELESS_STATUSES and error.code != Unreadable.code:
                     raise
                 self.tally.count("failed", line.key or line.id, _BREAKS_OFF if isinstance(error, Unreachable) else str(error))
             else:

@@ -161,8 +161,8 @@ def to_json(job: Job, *further: Job, indent: int | None = None) -> str:
 
 
 def _stored_fields(fields: list[tuple[str, Any]]) -> dict[str, Any]:
-    """Leaves out a failure's `mark_id` and `cpu_seconds`, which only a worker's reply has."""
-    return {name: value for name, value in fields if name not in ("mark_id", "cpu_seconds")}
+    """Leaves out the fields of a failure that no failed job's row has."""
+    return {name: value for name, value in fields if name not in ("mark_id", "cpu_seconds", "lacking", "is_unreadable")}
 
 
 def _flat(job: Job) -> dict[str, Any]:

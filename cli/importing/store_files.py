@@ -186,7 +186,7 @@ class Storing:
             await self._client.save(image["id"], stored, original=True)
             return await asyncio.to_thread(sha256_of, stored) != image["sha256"]
         except Refused as error:
-            if error.status != 404 and error.detail != Unreadable.DETAIL:
+            if error.status != 404 and error.code != Unreadable.code:
                 raise
             return True
         finally:

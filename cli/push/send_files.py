@@ -132,7 +132,7 @@ class _Pushing:
             self._report.note_failed(source.path, error.strerror or str(error))
         except (Refused, ProcessingFailed) as error:
             is_hopeless = isinstance(error, Refused) and (error.status in HOPELESS_STATUSES or error.slug in HOPELESS_SLUGS)
-            if is_hopeless and error.detail != Unreadable.DETAIL:
+            if is_hopeless and error.code != Unreadable.code:
                 raise
             # The next attempt needs a new image. But a damaged file would only fail again, and leave another failed image.
             if isinstance(error, Refused) or error.code != FailureCode.CORRUPT_IMAGE:

@@ -17,16 +17,18 @@ class Refused(ImageProcessorError):
     """The service responded with an error.
 
     `slug` names it, as in `not-found`; the service's page on errors lists all. `detail` says what to do. `request_id` finds the
-    request in the service's log. `send_to`: for a file that is too large, another route that takes larger ones, or None."""
+    request in the service's log. `send_to`: for a file that is too large, another route that takes larger ones, or None.
+    `code` tells some errors from others with the same slug, as in `unreadable-file`."""
 
     def __init__(self, answer: httpx.Response) -> None:
         try:
             problem = dict(answer.json())
-        except ValueError:
+        except (ValueError, TypeError):
             # From something between the client and the service, such as a proxy.
             problem = {}
         self.status = answer.status_code
         self.slug = str(problem.get("type", "")).rpartition(":")[2]
+        self.code: str | None = problem.get("code")
         self.detail = str(problem.get("detail") or problem.get("error_description") or answer.text[:300] or answer.reason_phrase)
         self.request_id: str | None = answer.headers.get("X-Request-ID")
         self.send_to: str | None = problem.get("send_to")

@@ -17,6 +17,7 @@ class Failure(TypedDict):
 class Delay(TypedDict):
     """Why an image pauses before a retry, and until when. Older services don't send it."""
 
+    code: NotRequired[str]
     reason: str
     until: str
 

@@ -67,7 +67,7 @@ export interface TicketImage extends Content, Omit<Rendition, "remaking" | "rema
 export interface Image extends TicketImage {
   owner: string
   /** Why it pauses before a retry, and until when. Older services don't send it. */
-  delay?: { reason: string; until: string } | null
+  delay?: { code?: string; reason: string; until: string } | null
   tags: string[]
   metadata: Record<string, unknown>
   key: string | null

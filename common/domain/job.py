@@ -18,7 +18,7 @@ from common.domain.image import (
     Upload,
     original_only_rendition,
 )
-from common.domain.rendition import AskedBy, ImageStatus, Rendition
+from common.domain.rendition import AskedBy, Cause, DelayCode, ImageStatus, Rendition
 
 # A job is quarantined after this many worker crashes in a row. One crash proves nothing: workers crash for many reasons.
 CRASHES_BEFORE_QUARANTINE = 2
@@ -26,9 +26,7 @@ CRASHES_BEFORE_QUARANTINE = 2
 MANY_ATTEMPTS = 50
 # A remake raises its job's fence above this, which tells a deletion to look for several results. Stored rows depend on the value.
 REMADE_ABOVE_FENCE = 4
-LEASE_ENDED = "The worker died or lost its connection while it processed the image."
-# Stored errors are recognized by these texts, also those of other versions.
-OUTAGE_ENDINGS = (" was unavailable.", " was full.")
+LEASE_ENDED = Cause(DelayCode.WORKER_LOST, "The worker died or lost its connection while it processed the image.")
 FILE_DENIED = "The object store can't find the original or a watermark. Workers keep trying for a while. Check the store's nodes."
 # Shows that a replacement without renditions can be read: all of its frames are decoded, and nearly nothing is encoded.
 VALIDATION = "resize:32x32:down|format:webp"
@@ -41,11 +39,6 @@ class AttemptError:
 
     detail: str
     at: datetime
-
-    @property
-    def reason(self) -> str:
-        """The text without the note that workers leave for each other (see PassedOn)."""
-        return self.detail.partition(" Tried by: ")[0]
 
 
 class JobState(Enum):
@@ -87,6 +80,7 @@ class Job(Rendition):
     worker has claimed the job.
     `outages` of its attempts ended without being the picture's fault: a service was unavailable, the program had an error, or the
     worker crashed. `crashes` counts only the last kind, in a row. `first_error` and `last_error` say how attempts ended.
+    `cause_code` and `tried_by` belong to `last_error`: see `Cause`.
     `is_retried`: it had failed, an operator or its owner has retried it, and it hasn't failed since.
     `deleted`: the image is, and the job stays until its objects are removed.
     `kept_placeholder`: the image's, if this is its original-only row.
@@ -102,6 +96,8 @@ class Job(Rendition):
     crashes: int = 0
     first_error: AttemptError | None = None
     last_error: AttemptError | None = None
+    cause_code: DelayCode | None = None
+    tried_by: str = ""
     is_retried: bool = False
     deleted: bool = False
     kept_placeholder: tuple[str, str] | None = None
@@ -168,7 +164,11 @@ class Job(Rendition):
     @property
     def denied_since(self) -> datetime | None:
         """When the store first denied having a file, if that is why the last attempts have ended."""
-        return self.last_error.at if self.last_error and self.last_error.detail == FILE_DENIED else None
+        return self.delayed_since(DelayCode.MISSING_FILE)
+
+    def delayed_since(self, code: DelayCode) -> datetime | None:
+        """Returns the time of the last error, if it has this code."""
+        return self.last_error.at if self.last_error and self.cause_code is code else None
 
     @property
     def account(self) -> Account:

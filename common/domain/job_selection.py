@@ -15,6 +15,7 @@ class JobSelection:
     owner: str | None = None
     code: FailureCode | None = None  # without it, `failed` leaves out cancelled jobs
     failed_since: datetime | None = None
+    failed_until: datetime | None = None  # both include a failure at that very time
     tag: str | None = None
     since: datetime | None = None  # the image was uploaded then or later
     until: datetime | None = None  # the image was uploaded earlier

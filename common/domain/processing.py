@@ -10,6 +10,7 @@ from decimal import Decimal
 from itertools import takewhile
 from uuid import UUID
 
+from common.domain import abilities
 from common.domain.encoder_effort import Effort
 from common.domain.step_arguments import code_quoted, printable, readable, words_of
 from common.domain.steps import (
@@ -250,7 +251,9 @@ def parse(text: str | None, *, keeps_unknown: bool = False) -> Processing:
         except InvalidProcessing as error:
             is_joined = any(name in STEPS or name in OUTPUT for name in re.findall(r"[,;&/] *(\w+)", part.lower()))
             detail = error.detail + (" Put | between steps, as in resize:400|format:webp." if is_joined else "")
-            raise InvalidProcessing(f"{printable(readable(part).strip(), 100) or f'step {number}'}: {detail}") from None
+            shown = printable(readable(part).strip(), 100) or f"step {number}"
+            # A worker parses only what a gateway has accepted, so there the step is a plugin that it lacks.
+            raise InvalidProcessing(f"{shown}: {detail}", lacking=abilities.of_plugin(shown.partition(":")[0])) from None
     if found.format is Format.SVG and found != Processing(format=Format.SVG):
         raise InvalidProcessing("format:svg: gives the cleaned file, and takes no other step. Leave them out, or use format:png.")
     if len(marks := found.marks) > MAX_MARKS:

@@ -81,18 +81,51 @@ class FailureCode(StrEnum):
 class Failure:
     """Why a picture couldn't be made. `mark_id`: the watermark whose file is to blame, if any.
 
-    `cpu_seconds`: what it cost, in a worker's reply. No row stores these two."""
+    `cpu_seconds`: what it cost, in a worker's reply. `lacking`: as for errors. No row stores these three.
+    `is_unreadable`: a remake's original or watermark may still be in the store."""
 
     code: FailureCode
     detail: str
     mark_id: UUID | None = None
     cpu_seconds: float | None = field(default=None, compare=False)
+    lacking: str | None = field(default=None, compare=False)
+    is_unreadable: bool = False
+
+
+class DelayCode(StrEnum):
+    """`delay.code` of an image that pauses; part of the HTTP contract."""
+
+    OUTAGE = "outage"
+    MISSING_FILE = "missing-file"
+    UNREADABLE_FILE = "unreadable-file"
+    ARCHIVED_FILE = "archived-file"
+    PASSED_ON = "passed-on"
+    UNFIT_WORKER = "unfit-worker"
+    MISSING_ABILITY = "missing-ability"
+    OTHER_RENDITION = "other-rendition"
+    WORKER_LOST = "worker-lost"
+    PROGRAM_ERROR = "program-error"
+    ATTEMPT_FAILED = "attempt-failed"
+
+
+@dataclass(frozen=True, slots=True)
+class Cause:
+    """Why an attempt had no result. The image's owner can read `detail`, so it names no host, path or secret.
+
+    `tried_by`: the kinds of workers that have passed the job on, with spaces between them.
+    `since`: the time to store for it, if it goes on from an earlier attempt."""
+
+    code: DelayCode
+    detail: str
+    tried_by: str = ""
+    since: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Delay:
-    """Why a job pauses before a retry, in words for its owner, and when the pause ends (UTC)."""
+    """Why a job pauses before a retry, as a code and in words for its owner, and when the pause ends (UTC)."""
 
+    code: DelayCode
     reason: str
     until: datetime
 

@@ -1,14 +1,11 @@
-"""Values that give a field a second meaning. Stored rows and release 1.25.0 depend on them, so they can't change."""
+"""Values that give a field a second meaning. Stored rows depend on them, so they can't change."""
 
 from datetime import datetime, timedelta
 from uuid import UUID
 
 from common.domain.ids import uuid7
 from common.domain.image import OriginCopy, Upload
-from common.domain.rendition import Failure, FailureCode
 
-# Release 1.25.0 doesn't know `cancelled`, and finds `missing-font` only by its prefix. See `stored_failure`.
-DETAIL_PREFIXES = {code: f"{code}: " for code in (FailureCode.MISSING_FONT, FailureCode.CANCELLED)}
 _CENTURY = timedelta(days=36_525)
 
 
@@ -55,20 +52,3 @@ def asks_to_replace(upload: Upload) -> bool:
 def is_retried(failure_code: str | None, failure_detail: str | None) -> bool:
     """Whether a job was retried after it failed. A retry clears `failure_code` and keeps `failure_detail`."""
     return failure_code is None and failure_detail is not None
-
-
-def stored_failure(failure: Failure) -> tuple[FailureCode, str]:
-    """Returns the `failure_code` and the `failure_detail` of a row.
-
-    For `missing-font` and `cancelled`, the row has `limit-exceeded`, and its detail begins with the true code."""
-    if prefix := DETAIL_PREFIXES.get(failure.code):
-        return FailureCode.LIMIT_EXCEEDED, prefix + failure.detail
-    return failure.code, failure.detail
-
-
-def read_failure(failure_code: str, failure_detail: str) -> Failure:
-    """Returns the failure that `stored_failure` was given."""
-    for code, prefix in DETAIL_PREFIXES.items():
-        if failure_code == FailureCode.LIMIT_EXCEEDED and failure_detail.startswith(prefix):
-            return Failure(code=code, detail=failure_detail.removeprefix(prefix))
-    return Failure(code=FailureCode(failure_code), detail=failure_detail)

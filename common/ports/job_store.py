@@ -8,7 +8,7 @@ from uuid import UUID
 
 from common.domain.image import Image
 from common.domain.job import Account, Job
-from common.domain.rendition import Failure, Result
+from common.domain.rendition import Cause, Failure, Result
 
 # See `JobStore.next_accounts`.
 NEXT_TURNS = 100
@@ -75,11 +75,11 @@ class JobStore(Protocol):
         """Sets the status to `failed`. `error`: how the last attempt ended, if there was one. The job stays due until `finish`,
         so that its message reaches the dead-letter queue. A replacement that is a copy is marked as deleted once it has failed."""
 
-    async def release(self, claimed: Collection[Job], due_in: timedelta = timedelta(0), error: str | None = None) -> list[Job]:
+    async def release(self, claimed: Collection[Job], due_in: timedelta = timedelta(0), error: Cause | None = None) -> list[Job]:
         """Undoes claims whose worker hasn't begun: the attempts don't count. Sets the status to `queued`, due after `due_in`.
         `error`: why the worker can't do them, if that is so. Returns the rows that it changed."""
 
-    async def requeue(self, job_id: UUID, fence: int, due_in: timedelta, error: str, *, outage: bool) -> Job | None:
+    async def requeue(self, job_id: UUID, fence: int, due_in: timedelta, error: Cause, *, outage: bool) -> Job | None:
         """Ends an attempt that had no result: stores the error, and sets the status to `queued`. The job is due after `due_in`.
         With `outage`, the attempt doesn't count against the picture."""
 

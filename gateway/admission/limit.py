@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass, field
 
 from common.domain.principal import pseudonym
-from common.errors import Unavailable
+from common.errors import Overloaded
 from gateway.admission.clock import call_later, now
 from gateway.admission.fair_queue import FairQueue
 from gateway.admission.losses import Losses
@@ -225,10 +225,10 @@ class Limit:
             request.counted_in = self._work.working if request.is_working else self._work.starting
             request.counted_in.add(request.account, 1)
 
-    def _refusal(self, account: str, why: str) -> Unavailable:
+    def _refusal(self, account: str, why: str) -> Overloaded:
         running, waiting = self._shares.running.of, self._shares.waiting.of
         busiest = "".join(
             f"; account {pseudonym(name)} has {count} of {self.running} slots in use" for name, count in running.most_common(1)
         )
         advice = f"Too many {self._what} are under way, {running[account] + waiting[account]} of them yours; try again soon."
-        return Unavailable("gateway", f"too many {self._what}: {why}{busiest}", advice)
+        return Overloaded("gateway", f"too many {self._what}: {why}{busiest}", advice)

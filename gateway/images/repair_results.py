@@ -126,7 +126,7 @@ class ResultRepairs:
                     await asyncio.wait_for(notified.wait(), POLL_SECONDS)
                 notified.clear()
         if rendition and has_same_steps and (failure := rendition.remake_failure):
-            if Unreadable.DETAIL in failure.detail:
+            if failure.is_unreadable:
                 raise Unreadable("a repair couldn't read its original or watermark")
             raise FileLost if failure.code is FailureCode.SOURCE_MISSING else processing_failed(failure.code, failure.detail)
 

@@ -56,7 +56,7 @@ async def list_jobs(
             attempts=job.attempts,
             since=job.first_error.at if is_delayed and job.first_error else job.updated_at,
             next_attempt_at=position.due_at if is_delayed else None,
-            last_error=job.failure.detail if job.failure else job.last_error.reason if job.last_error else None,
+            last_error=job.failure.detail if job.failure else job.last_error.detail if job.last_error else None,
             worker=workers.get(job.claim_id),
         )
         for position, job in jobs.items()

@@ -16,6 +16,7 @@ from common.usecases.announce import announce
 from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import PHOTO, row
 from tests.browser.services import emptied, migrated_services
+from tests.support.builders import cause
 from tests.support.forked import ForkedStack
 
 pytestmark = pytest.mark.xdist_group("browser.jobs")
@@ -48,7 +49,7 @@ class Gateway(ForkedStack):
             for image_id in image_ids:
                 job = await ports.jobs.claim(UUID(image_id), HOUR)
                 if delayed_by:
-                    job = await ports.jobs.requeue(job.id, job.fence, HOUR, delayed_by, outage=True)
+                    job = await ports.jobs.requeue(job.id, job.fence, HOUR, cause(delayed_by), outage=True)
                 await announce(ports, job)
 
         self.with_ports(claim)

@@ -13,7 +13,7 @@ from common.adapters.sql.events.tables import EVENTS
 from common.adapters.sql.images.tables import IMAGES
 from common.domain.rendition import AskedBy
 from tests.contract.keyed_images import COPY, TWO, add, holder, on_postgres, on_sql, replacing
-from tests.support.builders import rendition_of, several
+from tests.support.builders import cause, rendition_of, several
 from tests.support.gateway import ADMIN, ALICE, running, slug
 from tests.support.image_stores import ERROR, HOUR, PAST, RESULT, added, claimed, completed, due, failed, queued
 from tests.support.polling import eventually
@@ -42,7 +42,7 @@ async def total(world, path, **body):
 
 async def delayed(images, **changes):
     held = await claimed(images, **changes)
-    return await images.requeue(held.id, held.fence, HOUR, ERROR, outage=True)
+    return await images.requeue(held.id, held.fence, HOUR, cause(ERROR), outage=True)
 
 
 async def cancelled(images):
@@ -199,7 +199,7 @@ async def test_each_job_ends_once_while_cancels_race_claims_retries_and_replacem
         first = await (images.claim_next(HOUR) if dice.random() < 0.3 else images.claim(dice.choice(job_ids()), HOUR))
         for job in [first, *await images.claim_others(first, HOUR)] if first else []:
             if dice.random() < 0.5:
-                assert await images.requeue(job.id, job.fence, HOUR, ERROR, outage=True)
+                assert await images.requeue(job.id, job.fence, HOUR, cause(ERROR), outage=True)
             else:
                 ends[(await images.complete(job.id, job.fence, RESULT)).job.id] += 1
 

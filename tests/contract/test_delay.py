@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 
 from cli.failed.command import to_json
 from common.adapters.redis.status_cache import IMAGE
+from common.domain.rendition import Cause, DelayCode
 from common.errors import PassedOn
 from tests.contract.keyed_images import TWO, add, on_sql
 from tests.support.image_stores import HOUR
@@ -14,10 +15,11 @@ from tests.support.image_stores import HOUR
 async def test_a_further_renditions_pause_is_the_images_delay(images):
     image = await add(images, "a", *TWO)
     first, further = [await images.claim(each.id, HOUR) for each in image.renditions[:2]]
-    [paused] = await images.release([further], HOUR, PassedOn("fonts", "kind-0123abcd").reason)
+    [paused] = await images.release([further], HOUR, Cause(DelayCode.PASSED_ON, PassedOn("fonts", "").reason, "kind-0123abcd"))
 
     image = await images.get(image.id)
 
+    assert image.delay.code == "passed-on"
     assert image.delay.reason == "A worker lacks fonts, and leaves the picture to others."
     assert abs(image.delay.until - datetime.now(UTC) - HOUR) < HOUR / 2
     assert image.abridged().delay == IMAGE.validate_json(IMAGE.dump_json(image)).delay == image.delay

@@ -8,6 +8,7 @@ import pytest
 from common.domain.ids import uuid7
 from common.domain.job import LEASE_ENDED, AttemptError, Job
 from common.domain.rendition import ImageStatus
+from tests.support.builders import cause
 from tests.support.image_stores import (
     ERROR,
     EVERY_STATE,
@@ -47,7 +48,7 @@ async def failed_after_outages(images: AllStores) -> Job:
     """Two outages, and then a picture that cannot be read."""
     held = await claimed(images)
     for error in ("The first.", "The second."):
-        queued = await images.requeue(held.id, held.fence, PAST, error, outage=True)
+        queued = await images.requeue(held.id, held.fence, PAST, cause(error), outage=True)
         assert queued is not None
         held = await again(images, queued)
     lost = (await images.fail(held.id, held.fence, FAILURE, HOUR, "The third.")).job
@@ -69,7 +70,7 @@ async def test_a_retry_remembers_the_first_error_and_the_last(images: AllStores,
     held = await claimed(images)
     seen: list[AttemptError] = []
     for number, error in enumerate(("The first.", "The second.", "The third."), 1):
-        queued = await images.requeue(held.id, number, PAST, error, outage=outage)
+        queued = await images.requeue(held.id, number, PAST, cause(error), outage=outage)
         assert queued is not None
         assert await images.job(held.id) == queued
         assert errors(queued) == ("The first.", error)
@@ -92,7 +93,7 @@ async def test_a_failure_remembers_how_its_attempt_ended(images: AllStores) -> N
     assert await images.job(held.id) == only
 
     held = await claimed(images)
-    await images.requeue(held.id, held.fence, PAST, "The first.", outage=False)
+    await images.requeue(held.id, held.fence, PAST, cause("The first."), outage=False)
     held = await again(images, held)
     assert errors((await images.fail(held.id, held.fence, FAILURE, HOUR, "The second.")).job) == ("The first.", "The second.")
 
@@ -102,21 +103,21 @@ async def test_a_failure_without_an_attempt_leaves_what_is_remembered(images: Al
     assert errors((await images.fail(new.id, 0, FAILURE, HOUR)).job) == (None, None)
 
     held = await claimed(images)
-    await images.requeue(held.id, held.fence, PAST, ERROR, outage=False)
+    await images.requeue(held.id, held.fence, PAST, cause(ERROR), outage=False)
     assert errors((await images.fail(held.id, held.fence, FAILURE, HOUR)).job) == (ERROR, ERROR)
 
 
 async def test_a_claim_after_a_lease_remembers_that_it_ended(images: AllStores) -> None:
     held = await claimed(images, PAST)
-    assert errors(await again(images, held)) == (LEASE_ENDED, LEASE_ENDED)
+    assert errors(await again(images, held)) == (LEASE_ENDED.detail, LEASE_ENDED.detail)
 
 
 async def test_taking_after_a_lease_remembers_that_it_ended(images: AllStores) -> None:
     held = await claimed(images, HOUR)
-    await images.requeue(held.id, held.fence, PAST, ERROR, outage=False)
+    await images.requeue(held.id, held.fence, PAST, cause(ERROR), outage=False)
     held = await images.claim(held.id, PAST) or held
     [taken] = await images.take_due(10, PAST)
-    assert errors(taken) == (ERROR, LEASE_ENDED)
+    assert errors(taken) == (ERROR, LEASE_ENDED.detail)
     assert await images.job(held.id) == taken
     # once: it is queued now
     assert await images.take_due(10, PAST) == [taken]
@@ -124,12 +125,12 @@ async def test_taking_after_a_lease_remembers_that_it_ended(images: AllStores) -
 
 async def test_a_refused_write_records_no_error(images: AllStores) -> None:
     held = await claimed(images)
-    assert await images.requeue(held.id, held.fence + 1, PAST, ERROR, outage=False) is None
+    assert await images.requeue(held.id, held.fence + 1, PAST, cause(ERROR), outage=False) is None
     assert await images.fail(held.id, held.fence - 1, FAILURE, PAST, ERROR) is None
     assert await images.claim(held.id, HOUR) is None
     assert await images.job(held.id) == held
     done = await completed(images)
-    assert await images.requeue(done.id, done.fence, PAST, ERROR, outage=False) is None
+    assert await images.requeue(done.id, done.fence, PAST, cause(ERROR), outage=False) is None
     assert await images.job(done.id) == done
 
 

@@ -11,7 +11,7 @@ from common.domain.ids import uuid7
 from common.domain.image import Priority
 from common.domain.job import Job
 from common.domain.rendition import ImageStatus
-from tests.support.builders import image
+from tests.support.builders import cause, image
 from tests.support.image_stores import (
     ERROR,
     FAILURE,
@@ -139,7 +139,7 @@ async def test_completion_is_final_and_leaves_nothing_due(images: AllStores) -> 
 @pytest.mark.parametrize("outage", [False, True])
 async def test_a_retry_waits_for_its_delay(images: AllStores, *, outage: bool) -> None:
     held = await claimed(images, PAST)
-    queued = await images.requeue(held.id, held.fence, HOUR, ERROR, outage=outage)
+    queued = await images.requeue(held.id, held.fence, HOUR, cause(ERROR), outage=outage)
     assert queued is not None
     assert (queued.status, queued.attempts, queued.outages) == (ImageStatus.QUEUED, 1, int(outage))
     assert queued.version == held.version + 1
@@ -151,7 +151,7 @@ async def test_a_retry_waits_for_its_delay(images: AllStores, *, outage: bool) -
 
 async def test_a_retry_can_be_claimed_from_when_the_dispatcher_has_taken_it(images: AllStores) -> None:
     held = await claimed(images, PAST)
-    assert await images.requeue(held.id, held.fence, PAST, ERROR, outage=False) is not None
+    assert await images.requeue(held.id, held.fence, PAST, cause(ERROR), outage=False) is not None
     assert [row.id for row in await images.take_due(1, HOUR)] == [held.id]
     # its message may be there before the row says so
     again = await images.claim(held.id, HOUR)
@@ -165,7 +165,7 @@ async def test_outages_are_counted_beside_attempts(images: AllStores) -> None:
     for outage in (True, False, True):
         held = await images.claim(new.id, HOUR)
         assert held is not None
-        queued = await images.requeue(new.id, held.fence, PAST, ERROR, outage=outage)
+        queued = await images.requeue(new.id, held.fence, PAST, cause(ERROR), outage=outage)
         assert queued is not None
         counted.append((queued.attempts, queued.outages))
     assert counted == [(1, 1), (2, 1), (3, 2)]
@@ -180,7 +180,7 @@ async def test_worker_crashes_are_counted_until_a_worker_reports_an_outcome(imag
     held = await images.claim(new.id, HOUR)
     assert held is not None
 
-    told = await images.requeue(new.id, held.fence, PAST, ERROR, outage=False)
+    told = await images.requeue(new.id, held.fence, PAST, cause(ERROR), outage=False)
 
     assert told is not None
     counted = [(each.attempts, each.outages, each.crashes) for each in (queued, held, told)]
@@ -251,7 +251,7 @@ async def test_a_worker_presumed_dead_may_write_until_another_claims(images: All
 async def test_a_retry_of_what_is_queued_already_changes_nothing_that_a_reader_sees(images: AllStores) -> None:
     held = await claimed(images, PAST)
     [queued] = await images.take_due(1, HOUR)
-    again = await images.requeue(held.id, held.fence, PAST, ERROR, outage=True)
+    again = await images.requeue(held.id, held.fence, PAST, cause(ERROR), outage=True)
     assert again is not None
     assert (again.version, again.updated_at, again.outages) == (queued.version, queued.updated_at, 1)
 
@@ -322,7 +322,7 @@ async def test_every_visible_change_has_the_next_version_and_its_time(images: Al
         await images.claim(new.id, PAST),
         *await images.take_due(1, HOUR),
     ]
-    seen += [await images.claim(new.id, HOUR), await images.requeue(new.id, 2, PAST, ERROR, outage=False)]
+    seen += [await images.claim(new.id, HOUR), await images.requeue(new.id, 2, PAST, cause(ERROR), outage=False)]
     seen += [await images.claim(new.id, HOUR), (await images.complete(new.id, 3, RESULT)).job]
     assert [(row.status.value, row.version) for row in seen if row] == [
         ("uploaded", 1),
@@ -358,7 +358,7 @@ async def test_an_image_without_a_message_is_claimed_for_its_own_alone(images: A
     taken = await added(images, PAST, priority=Priority.LOW)
     assert await images.take_due(1, HOUR) == [await images.job(taken.id)]
     # when
-    assert await images.requeue(taken.id, 0, PAST, ERROR, outage=True) is not None
+    assert await images.requeue(taken.id, 0, PAST, cause(ERROR), outage=True) is not None
     assert len(await images.take_due(1, HOUR)) == 1
     # then
     assert await images.claim_next(HOUR) is None

@@ -23,7 +23,7 @@ from common.errors import IdempotencyMismatch
 from common.ports.catalog import ListFilter
 from common.ports.image_store import AddedImage
 from common.ports.job_store import EndedJob
-from tests.support.builders import image
+from tests.support.builders import cause, image
 from tests.support.fake_stores import FakeStores
 from tests.support.image_stores import FAILURE, HOUR, PAST, RESULT, age_keys
 from tests.support.stores import AllStores, SqlStores
@@ -131,7 +131,7 @@ class Histories(RuleBasedStateMachine):
     @rule(image_id=ids, offset=off_by, due_in=durations, outage=st.booleans())
     def requeue(self, image_id: UUID, offset: int, due_in: timedelta, *, outage: bool) -> None:
         fence = self.fence(image_id, offset)
-        self.same(lambda store: store.requeue(image_id, fence, due_in, "away", outage=outage))
+        self.same(lambda store: store.requeue(image_id, fence, due_in, cause("away"), outage=outage))
 
     @rule(image_id=ids, offset=off_by, due_in=durations)
     def fail(self, image_id: UUID, offset: int, due_in: timedelta) -> None:

@@ -10,6 +10,7 @@ from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.jobs import backlog
 from common.adapters.sql.jobs.tables import BACKLOG_COUNTS
 from common.domain.processing import parse
+from tests.support.builders import cause
 from tests.support.fake_reports import a_report
 from tests.support.gateway import ADMIN, ALICE, running
 from tests.support.image_stores import FAILURE, HOUR, PAST, added, claimed, completed, failed, queued
@@ -29,7 +30,7 @@ async def http(images):
 
 async def delayed(images, due_in=HOUR, error=OUTAGE, **changes):
     job = await claimed(images, **changes)
-    return await images.requeue(job.id, job.fence, due_in, error, outage=True)
+    return await images.requeue(job.id, job.fence, due_in, cause(error), outage=True)
 
 
 async def listed(http, state, **query):

@@ -2,7 +2,7 @@
 
 from common.domain.job import JobState
 from common.domain.rendition import Failure, FailureCode
-from common.domain.sentinels import stored_failure
+from tests.support.builders import cause
 from tests.support.image_stores import ERROR, FAILURE, HOUR, PAST, RESULT, added
 
 
@@ -11,7 +11,7 @@ async def test_each_write_leads_to_its_state(images):
     steps = [
         (lambda: images.mark_queued(job.id, job.fence, HOUR), JobState.QUEUED),
         (lambda: images.claim(job.id, HOUR), JobState.RUNNING),
-        (lambda: images.requeue(job.id, job.fence, PAST, ERROR, outage=False), JobState.DELAYED),
+        (lambda: images.requeue(job.id, job.fence, PAST, cause(ERROR), outage=False), JobState.DELAYED),
         (lambda: images.take_due(1, HOUR), JobState.QUEUED),
         (lambda: images.claim(job.id, PAST), JobState.RUNNING),
         (lambda: images.take_due(1, HOUR), JobState.QUEUED),
@@ -36,4 +36,3 @@ async def test_a_missing_font_is_read_as_it_was_written(images):
     await images.fail(job.id, job.fence, failure, HOUR)
     [job] = await images.scan(None, 1)
     assert job.failure == failure
-    assert stored_failure(failure)[0] == "limit-exceeded"  # 1.25.0 filters its lists by this form

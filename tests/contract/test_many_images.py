@@ -13,6 +13,7 @@ from cli.renditions.add_to_all import add_to_all
 from cli.renditions.plans import RemakeAll, Remove, Update, carry_out, count_tasks
 from cli.renditions.report import Report
 from cli.renditions.selection import Selection
+from common.domain import abilities
 from common.domain.change import Change
 from common.domain.image import OriginCopy, Priority
 from common.domain.processing import parse
@@ -266,7 +267,7 @@ async def test_no_command_revives_a_failed_replacement(world):
 async def test_update_shows_why_the_workers_postpone_its_pictures(world, monkeypatch, thumb):
     monkeypatch.setattr(run_tasks, "PROGRESS_SECONDS", 0.05)
     await world.stored(thumb)
-    world.renderer.error = Unavailable(FACE_MODELS, "Install the models.")
+    world.renderer.error = Unavailable(FACE_MODELS, "Install the models.", lacking=abilities.FACE_MODELS)
     told = asyncio.Event()
     report = Report(print, lambda line: "Install the models." in line and told.set())
 

@@ -9,9 +9,10 @@ import pytest
 from cli.renditions.plans import Update
 from common.domain.image import Priority
 from common.domain.processing import parse
-from common.domain.rendition import AskedBy, FailureCode
+from common.domain.rendition import AskedBy, DelayCode, FailureCode
 from common.ports.blob_store import Bucket
 from gateway.images.add_rendition import add_rendition, further_rendition
+from tests.support.builders import cause
 from tests.support.operated import Operated
 from tests.support.world import DISPATCH, RENDITIONS, RETRY, STALE
 from worker.jobs.dispatch_due import dispatch_due
@@ -29,14 +30,14 @@ def world(images, tmp_path, monkeypatch):
 
 
 async def test_only_long_pauses_of_an_outage_are_ended(world, images):
-    async def paused(pause, error=OUTAGE, image=None):
+    async def paused(pause, error=OUTAGE, code=DelayCode.OUTAGE, image=None):
         job = await images.claim((image or await world.submit()).id, STALE)
-        return (await images.requeue(job.id, job.fence, pause, error, outage=True)).id
+        return (await images.requeue(job.id, job.fence, pause, cause(error, code), outage=True)).id
 
     await world.remake(remade := await world.stored(None), "default")
-    wanted = {await paused(STALE), await paused(STALE, "The database was full."), await paused(STALE, image=remade)}
+    wanted = {await paused(STALE), await paused(STALE, "Any other words."), await paused(STALE, image=remade)}
     await paused(MINUTE)
-    await paused(STALE, "An error in the program: KeyError.")
+    await paused(STALE, code=DelayCode.PROGRAM_ERROR)
     await images.mark_deleted(await paused(STALE), None, STALE)
     assert await images.claim(await paused(-MINUTE), STALE)
     await paused(-MINUTE)

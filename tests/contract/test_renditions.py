@@ -11,7 +11,7 @@ from common.domain.job import Job, image_of, jobs_of
 from common.domain.rendition import AskedBy, ImageStatus, Rendition
 from common.errors import QuotaExceeded, TooManyRenditions
 from common.ports.catalog import ListFilter
-from tests.support.builders import image, rendition_of, several
+from tests.support.builders import cause, image, rendition_of, several
 from tests.support.image_stores import FAILURE, HOUR, PAST, RESULT, added, completed, due
 from tests.support.stores import AllStores
 
@@ -65,7 +65,7 @@ async def test_claiming_one_rendition_claims_all_waiting_ones(images: AllStores)
 async def test_the_message_of_one_counts_for_all_that_wait(images: AllStores) -> None:
     upload = (await images.add(several("resize:1", "resize:2", "resize:3"), PAST)).image
     held = await claimed(images, upload.renditions[2])
-    retried = await images.requeue(held.id, held.fence, HOUR, "away", outage=True)
+    retried = await images.requeue(held.id, held.fence, HOUR, cause("away"), outage=True)
 
     assert await images.mark_queued(upload.id, 0, HOUR) is not None
 

@@ -10,7 +10,7 @@ from common.adapters.sql.jobs.tables import WORKER_REPORTS
 from common.domain.job import jobs_of
 from common.domain.rendition import Failure, FailureCode
 from common.ports.report_store import FailureCount
-from tests.support.builders import several
+from tests.support.builders import cause, several
 from tests.support.fake_reports import a_report
 from tests.support.image_stores import ERROR, FAILURE, HOUR, PAST, added, claimed, completed, failed, queued
 
@@ -62,7 +62,7 @@ async def test_jobs_are_counted_by_whether_a_worker_could_take_them(images):
     done = await completed(images)
     for delay in (HOUR, PAST):
         job = await claimed(images)
-        await images.requeue(job.id, job.fence, delay, ERROR, outage=True)
+        await images.requeue(job.id, job.fence, delay, cause(ERROR), outage=True)
 
     figures = await images.figures()
 

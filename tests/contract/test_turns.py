@@ -10,7 +10,7 @@ from common.domain.job import CRASHES_BEFORE_QUARANTINE, Account, jobs_of
 from common.domain.rendition import AskedBy, ImageStatus
 from common.ports.job_store import NEXT_TURNS
 from common.ports.upkeep import DueWork
-from tests.support.builders import rendition_of, several
+from tests.support.builders import cause, rendition_of, several
 from tests.support.image_stores import ERROR, HOUR, PAST, added, age_messages, completed, due, queued
 from tests.support.polling import eventually
 
@@ -124,7 +124,7 @@ async def test_a_link_that_gets_a_name_leaves_the_crawlers_backlog(images):
 async def test_a_retry_waits_only_once_it_is_sent_and_gets_a_new_turn(images):
     retried, *others = await backlog(images, 3)
     await images.claim_next(HOUR)
-    await images.requeue(retried.id, 1, PAST, ERROR, outage=True)
+    await images.requeue(retried.id, 1, PAST, cause(ERROR), outage=True)
     assert ids(await claims(images, 1)) == [others[0].id]
 
     await images.mark_queued(retried.id, 1, HOUR)
@@ -135,7 +135,7 @@ async def test_a_retry_waits_only_once_it_is_sent_and_gets_a_new_turn(images):
 async def test_the_named_job_is_claimed_only_if_none_waits(images):
     retried, waiting = await backlog(images, 2)
     await images.claim(retried.id, HOUR)
-    await images.requeue(retried.id, 1, PAST, ERROR, outage=True)
+    await images.requeue(retried.id, 1, PAST, cause(ERROR), outage=True)
 
     *found, none = await claims(images, 3, otherwise=retried.id)
 

@@ -12,6 +12,7 @@ from common.adapters.memory import MemoryQueue
 from common.config.settings import load
 from common.domain.rendition import ImageStatus
 from common.errors import Unavailable
+from tests.support.builders import cause
 from tests.support.polling import eventually
 from tests.support.remakes import Library
 from tests.support.world import LEASE
@@ -55,7 +56,9 @@ async def test_every_kind_of_waiting_job_completes(world):
     remade = await world.submit(with_two)
     await world.work()
     queued, retried, abandoned = [await world.submit(with_two) for _ in range(3)]
-    await world.images.requeue(retried.id, (await world.images.claim(retried.id, LEASE)).fence, AT_ONCE, "An outage.", outage=True)
+    await world.images.requeue(
+        retried.id, (await world.images.claim(retried.id, LEASE)).fence, AT_ONCE, cause("An outage."), outage=True
+    )
     await world.images.claim(abandoned.id, AT_ONCE)
 
     async with working_without_broker(world):

@@ -110,7 +110,11 @@ def test_an_unreadable_original_is_named_by_export_and_restored_by_import(librar
 
 
 def test_push_names_unreadable_files_and_goes_on(library, monkeypatch):
-    monkeypatch.setattr(AsyncClient, "save", Mock(side_effect=Refused(httpx.Response(503, json={"detail": Unreadable.DETAIL}))))
+    monkeypatch.setattr(
+        AsyncClient,
+        "save",
+        Mock(side_effect=Refused(httpx.Response(503, json={"detail": Unreadable("").detail, "code": Unreadable.code}))),
+    )
     library.out.mkdir()
     (library.out / "cat.jpg").write_bytes(CAT)
     (library.out / "dog.jpg").write_bytes(DOG)

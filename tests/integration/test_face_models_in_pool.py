@@ -27,6 +27,7 @@ async def test_models_are_noticed_without_a_restart(tmp_path):
         with pytest.raises(Unavailable) as caught:
             await pool.render(SAMPLE, tmp_path / "out", steps, "owner")
         assert (caught.value.service, "image-processor models install" in caught.value.reason) == (FACE_MODELS, True)
+        assert caught.value.lacking == "the face models"
 
         shutil.copytree(installed, tmp_path / "models")
         assert (await pool.render(SAMPLE, tmp_path / "out", steps, "owner")).width == 40

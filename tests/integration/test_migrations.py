@@ -306,6 +306,7 @@ _SOURCES = {"copy_validator", "copy_checked_at", "replaces", "wanted_key", "form
 _SOURCES |= {"charged_to", "use_score", "trashed_at", "trashed_key"}
 _LATER = {"attempts", "queued_at", "deaths", "tags", "metadata_json", "key", "is_legacy", "turn", "cost", *_RENDITIONS, *_SOURCES}
 _LATER |= {"remade_at", "repair_asked_at", *(each.name for each in IMAGES.c if each.name.startswith("remake_"))}
+_LATER |= {"cause_code", "tried_by", "cause_at", "failed_at", "failed_fence"}
 _FIRST_COLUMNS = [column(_RENAMED.get(each.name, each.name), each.type) for each in IMAGES.c if each.name not in _LATER]
 _FIRST_IMAGES = table("images", *_FIRST_COLUMNS)
 

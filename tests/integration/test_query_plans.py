@@ -35,7 +35,7 @@ from common.ports.event_log import BEGINNING
 from common.ports.job_store import NEXT_TURNS
 from common.ports.report_store import JobPosition
 from common.ports.variant_store import VariantUse
-from tests.support.builders import image, job, several
+from tests.support.builders import cause, image, job, several
 from tests.support.databases import execute, opened, postgres_database, recorded
 from tests.support.replicas import own_server
 from tests.support.stores import SqlStores
@@ -180,7 +180,7 @@ OF_ONE_IMAGE: dict[str, Call] = {
     "claim": lambda store: store.claim(WAITING, HOUR),
     "renew": lambda store: store.renew(WAITING, 1, HOUR),
     "complete": lambda store: store.complete(WAITING, 1, RESULT),
-    "requeue": lambda store: store.requeue(WAITING, 1, HOUR, "away", outage=True),
+    "requeue": lambda store: store.requeue(WAITING, 1, HOUR, cause("away"), outage=True),
     "fail": lambda store: store.fail(WAITING, 1, FAILURE, HOUR),
     "finish": lambda store: store.finish(id_of(2000), 1),
     "remove": lambda store: store.remove(id_of(500)),

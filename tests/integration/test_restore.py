@@ -26,6 +26,7 @@ from common.wiring import migrate, open_ports
 from gateway.images.delete_image import delete_image
 from gateway.images.fetch_content import find_content, opened
 from tests.support.broker import Broker, open_broker
+from tests.support.builders import cause
 from tests.support.builders import image as built
 from tests.support.databases import execute, postgres_database
 from tests.support.pictures import photo_jpeg
@@ -182,7 +183,7 @@ async def test_a_database_of_an_hour_ago_heals_itself(installation: Installation
         assert processing is not None
         assert retried is not None
         assert untold is not None
-        await ports.jobs.requeue(retried.id, retried.fence, SOON, "The object store was away.", outage=True)
+        await ports.jobs.requeue(retried.id, retried.fence, SOON, cause("The object store was away."), outage=True)
         await ports.jobs.fail(untold.id, untold.fence, Failure(code=FailureCode.TIME_LIMIT, detail="Slow."), SOON)
         half_deleted = await installation.upload(ports)
         await ports.images.mark_deleted(half_deleted.id, None, SOON)

@@ -13,7 +13,7 @@ from common.domain.image import IdempotencyKey
 from common.domain.rendition import ImageStatus
 from common.errors import IdempotencyMismatch
 from common.ports.catalog import ListFilter
-from tests.support.builders import image
+from tests.support.builders import cause, image
 from tests.support.databases import opened, traced
 from tests.support.sockets import Server, proxy_to
 from tests.support.stores import SqlStores
@@ -58,7 +58,7 @@ async def test_a_call_is_one_round_trip_and_a_transaction_its_statements_and_two
                 "mark_queued": lambda: store.mark_queued(new.id, 0, HOUR),
                 "claim": lambda: store.claim(new.id, HOUR),
                 "renew": lambda: store.renew(new.id, 1, HOUR),
-                "requeue": lambda: store.requeue(new.id, 1, HOUR, "away", outage=False),
+                "requeue": lambda: store.requeue(new.id, 1, HOUR, cause("away"), outage=False),
                 "take_due": lambda: store.take_due(1, HOUR),
                 "add with a key": lambda: store.add(keyed, HOUR, key),
                 "add again": lambda: store.add(image(), HOUR, key),

@@ -7,7 +7,7 @@ from typing import Any
 from common.domain.ids import uuid7
 from common.domain.image import UPLOAD_FIELDS, Image, Priority, Upload
 from common.domain.job import AttemptError, Job, image_of
-from common.domain.rendition import Failure, FailureCode, ImageStatus
+from common.domain.rendition import Cause, DelayCode, Failure, FailureCode, ImageStatus
 
 
 def job(**changes: Any) -> Job:
@@ -61,3 +61,7 @@ def failed_image(**changes: Any) -> Job:
         "last_error": AttemptError(detail="Too big – sorry.", at=at + timedelta(minutes=1)),
     }
     return job(**({"status": ImageStatus.FAILED, "attempts": 3, "outages": 1, "failure": failure} | errors | changes))
+
+
+def cause(detail, code=DelayCode.ATTEMPT_FAILED):
+    return Cause(code, detail)

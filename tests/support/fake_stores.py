@@ -17,10 +17,10 @@ from common.domain.fetch import Finding
 from common.domain.ids import uuid7
 from common.domain.image import HIDDEN_VALIDATOR, ONLY_IN_FIRST, IdempotencyKey, Image, Priority, Usage
 from common.domain.image_edit import ImageEdit, give_name
-from common.domain.job import LEASE_ENDED, OUTAGE_ENDINGS, AttemptError, Job, JobState, image_of, jobs_of
+from common.domain.job import LEASE_ENDED, AttemptError, Job, JobState, image_of, jobs_of
 from common.domain.labels import compared_name, compared_tag
 from common.domain.processing import parse
-from common.domain.rendition import CANCELLATION, AskedBy, Failure, ImageStatus, Rendition, Result
+from common.domain.rendition import CANCELLATION, AskedBy, Cause, DelayCode, Failure, ImageStatus, Rendition, Result
 from common.domain.search_text import searched_form, searched_words
 from common.domain.ticket import LATE_UPLOADS, TicketUsage
 from common.domain.variant import MAX_DAYS_AHEAD, VariantId, least_used, shows_whole_picture
@@ -44,6 +44,7 @@ class Row:
     due: datetime | None
     queued_at: datetime | None = None
     turn: int | None = None
+    failed_at: datetime | None = None
     cost: int = 100
     accepted: int = 0
     has_whole_placeholder: bool = False
@@ -243,15 +244,21 @@ class FakeDatabase:
             return None
         row.queued_at = None
         anew: dict[str, Any] = {"attempts": 0, "outages": 0, "crashes": 0, "first_error": None, "last_error": None, "failure": None}
-        anew["expected_bytes"] = expected_bytes
+        anew |= {"expected_bytes": expected_bytes, "cause_code": None, "tried_by": ""}
         return self.update(row, timedelta(0), status=ImageStatus.QUEUED, fence=row.job.fence + 1, is_retried=True, **anew)
 
     def delete(self, image_id, due_in):
         self.keys = {name: key for name, key in self.keys.items() if key.image_id != image_id}
         return [self.update(each, due_in, deleted=True) for each in self.rows_of(image_id)]
 
-    def remember(self, row: Row, error: str) -> None:
-        ended = AttemptError(detail=error, at=self.clock())
+    def mark_failed(self, row, due_in, failure):
+        job = self.update(row, due_in, status=ImageStatus.FAILED, failure=failure, is_retried=False)
+        row.failed_at = job.updated_at
+        return job
+
+    def remember(self, row: Row, cause: Cause) -> None:
+        ended = AttemptError(detail=cause.detail, at=cause.since or self.clock())
+        row.job = replace(row.job, cause_code=cause.code, tried_by=cause.tried_by)
         row.job = replace(row.job, first_error=row.job.first_error or ended, last_error=ended)
 
     def fenced(self, job_id: UUID, fence: int) -> Row | None:
@@ -650,7 +657,8 @@ class FakeCatalog:
             return _is_pausing(row, self._db.clock())
         if wanted.state == "failed":
             has_code = job.failure and (job.failure.code == wanted.code if wanted.code else job.failure.code != "cancelled")
-            return has_code and job.updated_at >= (wanted.failed_since or job.updated_at)
+            at = row.failed_at or job.updated_at
+            return has_code and (wanted.failed_since or at) <= at <= (wanted.failed_until or at)
         first = self._db.rows[job.image_id].job
         return (
             _is_cancellable(row, self._db.clock())
@@ -782,7 +790,7 @@ class FakeJobStore:
             affected = affected + [image for image in changed if image.deleted or image.id != row.job.image_id]
         return EndedJob(row.job, affected)
 
-    async def release(self, claimed: Collection[Job], due_in: timedelta = timedelta(0), error: str | None = None) -> list[Job]:
+    async def release(self, claimed: Collection[Job], due_in: timedelta = timedelta(0), error: Cause | None = None) -> list[Job]:
         return [queued for each in claimed if (queued := self._release(each.id, each.fence, due_in, error))]
 
     def _release(self, job_id, fence, due_in, error) -> Job | None:
@@ -795,7 +803,7 @@ class FakeJobStore:
             row.job = replace(row.job, crashes=0)
         return self._db.update(row, due_in, status=ImageStatus.QUEUED, attempts=row.job.attempts - 1)
 
-    async def requeue(self, job_id: UUID, fence: int, due_in: timedelta, error: str, *, outage: bool) -> Job | None:
+    async def requeue(self, job_id: UUID, fence: int, due_in: timedelta, error: Cause, *, outage: bool) -> Job | None:
         row = self._db.fenced(job_id, fence)
         if row is None:
             return None
@@ -812,8 +820,8 @@ class FakeJobStore:
         if row is None:
             return None
         if error is not None:
-            self._db.remember(row, error)
-        self._db.update(row, due_in, status=ImageStatus.FAILED, failure=failure, is_retried=False)
+            self._db.remember(row, Cause(DelayCode.ATTEMPT_FAILED, error))
+        self._db.mark_failed(row, due_in, failure)
         return self._ended(row, [])
 
     async def finish(self, job_id: UUID, fence: int) -> None:
@@ -823,7 +831,7 @@ class FakeJobStore:
 
     async def cancel(self, *job_ids):
         rows = [row for row in map(self._db.seen, job_ids) if row and _is_cancellable(row, self._db.clock())]
-        return [self._db.update(row, None, status=ImageStatus.FAILED, failure=CANCELLATION, is_retried=False) for row in rows]
+        return [self._db.mark_failed(row, None, CANCELLATION) for row in rows]
 
     async def retry_failed(self, *job_ids: UUID) -> list[Job]:
         return [job for job_id in job_ids if (job := self._db.retry(job_id))]
@@ -896,7 +904,7 @@ class FakeDispatchStore:
         now = self._db.clock()
         rows = [row for row in self._db.rows.values() if row.job.status is ImageStatus.QUEUED and not row.job.deleted]
         rows = [row for row in rows if row.queued_at is None and row.due > now + longer_than and row.job.last_error]
-        rows = [row for row in rows if row.job.last_error.detail.endswith(OUTAGE_ENDINGS)][:limit]
+        rows = [row for row in rows if row.job.cause_code is DelayCode.OUTAGE][:limit]
         for row in rows:
             row.job = replace(row.job, attempts=row.job.attempts - 1, outages=row.job.outages - 1, version=row.job.version + 1)
             row.due = now

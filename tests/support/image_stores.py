@@ -11,7 +11,7 @@ from sqlalchemy import update
 from common.adapters.sql.images.tables import IMAGES, KEYS
 from common.domain.job import Job, jobs_of
 from common.domain.rendition import Failure, FailureCode, ImageStatus, Result
-from tests.support.builders import image
+from tests.support.builders import cause, image
 from tests.support.fake_stores import FakeStores
 from tests.support.stores import AllStores, SqlStores
 
@@ -69,7 +69,7 @@ FENCED: dict[str, Write] = {
     "mark_queued": lambda images, row, fence: images.mark_queued(row.id, fence, PAST),
     "renew": lambda images, row, fence: images.renew(row.id, fence, PAST),
     "complete": lambda images, row, fence: images.complete(row.id, fence, RESULT),
-    "requeue": lambda images, row, fence: images.requeue(row.id, fence, PAST, ERROR, outage=True),
+    "requeue": lambda images, row, fence: images.requeue(row.id, fence, PAST, cause(ERROR), outage=True),
     "fail": lambda images, row, fence: images.fail(row.id, fence, FAILURE, PAST),
 }
 

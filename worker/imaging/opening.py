@@ -7,6 +7,7 @@ from typing import Any
 
 from PIL import Image
 
+from common.domain import abilities
 from common.domain.processing import Processing, parse
 from common.domain.rendition import Measured
 from common.domain.size_limits import check_size
@@ -63,7 +64,7 @@ def _decoder_of(kind: Format) -> Any:
         decoder.load()
         import_module(kind.traits.optional_package or kind.traits.decoder)
     except (ImportError, OSError):
-        raise UnsupportedMedia(missing_extra(kind)) from None
+        raise UnsupportedMedia(missing_extra(kind), lacking=abilities.of_extra(kind.traits.opt_in or kind.label)) from None
     return decoder
 
 

@@ -55,7 +55,8 @@ def _original(mark_id: UUID, data: bytes, limits: Limits, hides_faces: bool, box
     try:
         return decoded(data, box, limits, hides_faces)
     except PictureRefused as error:
-        raise PictureRefused(error.failure_code, f"The watermark {mark_id} can't be used. {error.detail}", mark_id) from error
+        detail = f"The watermark {mark_id} can't be used. {error.detail}"
+        raise PictureRefused(error.failure_code, detail, mark_id, lacking=error.lacking) from error
 
 
 def _decoded(data: bytes, box: Size, limits: Limits, hides_faces: bool) -> tuple[Image.Image, Size]:

@@ -9,9 +9,8 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 
-from common.domain.job import FILE_DENIED, Job, RetryPolicy
-from common.domain.remake import changes_steps
-from common.domain.rendition import AskedBy, Failure, FailureCode, Result
+from common.domain.job import Job, RetryPolicy
+from common.domain.rendition import Cause, DelayCode, Failure, FailureCode, Result
 from common.domain.sentinels import empty_result_key, placeholder_mark
 from common.errors import (
     Archived,
@@ -30,17 +29,16 @@ from common.observability.telemetry import ATTEMPTS, DEAD_LETTERS, PROCESSED, PR
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.job_store import EndedJob
-from common.ports.renderer import FACE_MODELS
 from common.usecases.announce import announce, announce_images
 from common.usecases.finish_deletion import is_deleted
 from worker.jobs.capacity import NotBegun
 from worker.jobs.end_remake import fail_remake
+from worker.jobs.postpone_job import pass_on, postpone, wait_for_file, wait_for_readable
 
 # The worker sends a failed image's dead letter at once. If the broker hasn't confirmed it after this time, the dispatcher sends it.
 DEAD_LETTER_GRACE = timedelta(seconds=10)
 # How long to wait before trying again to store how an attempt ended, while the database is unavailable.
 STORE_AGAIN_SECONDS = 1.0
-WAIT_FOR_FILE, ASK_FOR_FILE_EVERY = timedelta(minutes=15), timedelta(seconds=15)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -82,41 +80,42 @@ async def ending_errors(ports: Ports, policy: ProcessPolicy, job: Job, on_outage
     except NotBegun:
         raise
     except PictureRefused as error:
-        if not (isinstance(error.__cause__, BlobNotFound) and await _wait_for_file(ports, job, policy.retry)):
+        if not (isinstance(error.__cause__, BlobNotFound) and await wait_for_file(ports, job, policy.retry)):
             await _fail(ports, job, Failure(code=error.failure_code, detail=error.detail), error.detail)
     except BlobNotFound:
         missing = Failure(code=FailureCode.SOURCE_MISSING, detail="The uploaded file is gone from the store. Upload it again.")
-        if not await _wait_for_file(ports, job, policy.retry):
+        if not await wait_for_file(ports, job, policy.retry):
             await _fail(ports, job, missing, missing.detail)
     except RenderInterrupted as error:
         if not await give_up(ports, policy.retry, job, Failure(code=error.failure_code, detail=error.detail), error.detail):
-            await _retry(ports, job, policy.retry.delay(job), error.detail, error.failure_code, outage=False)
-    except PassedOn as error:  # any worker may claim it next, so it may need many turns, and their pauses grow slowly
-        longest = min(policy.retry.longest_delay, policy.retry.first_delay * job.fence / 4)
-        await _postpone(ports, job, replace(policy.retry, longest_delay=longest), error.reason)
+            cause = Cause(DelayCode.ATTEMPT_FAILED, error.detail)
+            await _retry(ports, job, policy.retry.delay(job), cause, error.failure_code, outage=False)
+    except PassedOn as error:
+        await pass_on(ports, job, policy.retry, error)
     except InvalidProcessing as error:
-        await _postpone(ports, job, policy.retry, f"A worker lacks a plugin, or is too old for {error.detail.partition(';')[0]}.")
+        detail = f"A worker lacks {error.lacking or 'a plugin'}, or is too old for these steps."
+        await postpone(ports, job, policy.retry, Cause(DelayCode.MISSING_ABILITY, detail))
     except (Unreadable, Archived) as error:
-        edit = await ports.remakes.edit(job.image_id, lambda _: None) if job.remake else None
-        if edit and (isinstance(error, Archived) or not changes_steps(edit, job)):
-            await fail_remake(ports, job, Failure(code=FailureCode.SOURCE_MISSING, detail=error.detail))
-        else:  # a degraded cluster looks the same, so neither an image nor its new steps may fail
-            await _postpone(ports, job, policy.retry, error.detail)
+        await wait_for_readable(ports, job, policy.retry, error)
+    except RemakePending as error:
+        await postpone(ports, job, policy.retry, Cause(DelayCode.OTHER_RENDITION, error.reason))
     except Unavailable as error:
-        if error.service == FACE_MODELS or isinstance(error, RemakePending):
-            await _postpone(ports, job, policy.retry, error.reason)
+        if error.lacking:
+            await postpone(ports, job, policy.retry, Cause(DelayCode.MISSING_ABILITY, error.reason))
             return
         log.warning("attempt ended by an outage", service=error.service, reason=error.reason)
         on_outage()
         what = f"The {error.service} was {'full' if isinstance(error, Full) else 'unavailable'}"
-        await _retry_after_outage(ports, policy, job, f"{what} on every attempt. Try again later.", f"{what}.", error.service)
+        cause = Cause(DelayCode.OUTAGE, f"{what}.")
+        await _retry_after_outage(ports, policy, job, f"{what} on every attempt. Try again later.", cause, error.service)
     except asyncio.CancelledError:
         await asyncio.shield(_requeue_at_once(ports, job))
         raise
     except Exception as error:  # noqa: BLE001 - any other error is a mistake in this program, and not the picture's fault
         log.error("attempt ended by an error in the program", exc_info=error)
         detail = "An error in the service keeps it from processing this picture. The picture is not to blame. Tell the operator."
-        await _retry_after_outage(ports, policy, job, detail, f"An error in the program: {type(error).__name__}.", PROGRAM_ERROR)
+        cause = Cause(DelayCode.PROGRAM_ERROR, f"An error in the program: {type(error).__name__}.")
+        await _retry_after_outage(ports, policy, job, detail, cause, PROGRAM_ERROR)
 
 
 async def give_up(ports: Ports, retry: RetryPolicy, job: Job, failure: Failure, error: str | None, *, outage: bool = False) -> bool:
@@ -167,26 +166,26 @@ async def send_dead_letter(ports: Ports, job: Job) -> None:
         DEAD_LETTERS.labels(job.failure.code).inc()
 
 
-async def _retry(ports: Ports, job: Job, delay: timedelta, error: str, reason: str, *, outage: bool) -> None:
-    """`error`: how this attempt ended. `reason`: the same in one word."""
-    queued = await ports.jobs.requeue(job.id, job.fence, delay, error, outage=outage)
+async def _retry(ports: Ports, job: Job, delay: timedelta, cause: Cause, reason: str, *, outage: bool) -> None:
+    """Queues the job for its next attempt. `reason`: the cause's label in the metrics."""
+    queued = await ports.jobs.requeue(job.id, job.fence, delay, cause, outage=outage)
     PROCESSED.labels("retried" if queued else "fenced").inc()
     if queued is None:
         await _drop_result_of_deleted(ports, job)
         return
     RETRIES.labels(reason).inc()
     await announce(ports, queued)
-    log.warning("image will be retried", after_seconds=round(delay.total_seconds(), 3), detail=error, attempt=job.attempts)
+    log.warning("image will be retried", after_seconds=round(delay.total_seconds(), 3), detail=cause.detail, attempt=job.attempts)
 
 
-async def _retry_after_outage(ports: Ports, policy: ProcessPolicy, job: Job, detail: str, error: str, reason: str) -> None:
+async def _retry_after_outage(ports: Ports, policy: ProcessPolicy, job: Job, detail: str, cause: Cause, reason: str) -> None:
     """Doesn't use up the picture's own attempts, so this goes on for hours. `detail`: of the failure, if the job is given up."""
     now, failure = asyncio.get_running_loop().time, Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=detail)
     deadline = now() + policy.database_timeout.total_seconds()
     while True:
         try:
-            if not await give_up(ports, policy.retry, job, failure, error, outage=True):
-                await _retry(ports, job, policy.retry.delay(job), error, reason, outage=True)
+            if not await give_up(ports, policy.retry, job, failure, cause.detail, outage=True):
+                await _retry(ports, job, policy.retry.delay(job), cause, reason, outage=True)
             return
         except Unavailable:
             ports.recovery.fit_at = float("-inf")  # the check of fitness doesn't see the database's outages
@@ -195,37 +194,11 @@ async def _retry_after_outage(ports: Ports, policy: ProcessPolicy, job: Job, det
         await asyncio.sleep(STORE_AGAIN_SECONDS)
 
 
-async def _postpone(ports: Ports, job: Job, retry: RetryPolicy, reason: str) -> None:
-    """Postpones a job that needs something that this worker lacks. The delay grows each time, and the job never fails for this."""
-    delay = retry.delay(replace(job, attempts=job.fence))  # these attempts aren't counted, but their claims are
-    await _release(ports, job, delay, reason)
-
-
-async def _wait_for_file(ports: Ports, job: Job, retry: RetryPolicy) -> bool:
-    """Postpones a job whose file a degraded cluster may only be denying. Returns False if the job should fail instead.
-
-    Links and repairs don't wait, because a later request starts them again."""
-    if not retry.waits_for_files or (job.denied_since and job.updated_at - job.denied_since >= WAIT_FOR_FILE):
-        return False
-    edit = await ports.remakes.edit(job.image_id, lambda _: None) if job.remake else None
-    if waits := changes_steps(edit, job) if edit else job.asked_by is not AskedBy.LINK:
-        await _release(ports, job, ASK_FOR_FILE_EVERY, FILE_DENIED, keeps_error=job.denied_since is not None)
-    return waits
-
-
-async def _release(ports: Ports, job: Job, delay: timedelta, reason: str, *, keeps_error: bool = False) -> None:
-    queued = await ports.jobs.release([job], delay, None if keeps_error else reason)
-    PROCESSED.labels("retried" if queued else "fenced").inc()
-    if queued:
-        await announce(ports, *queued)
-        log.warning("rendition postponed", after_seconds=round(delay.total_seconds(), 3), reason=reason)
-
-
 async def _requeue_at_once(ports: Ports, job: Job) -> None:
     """For a worker that is stopping. The next one may claim the image at once."""
     try:
-        error = "The worker was stopped while it processed the image."
-        queued = await ports.jobs.requeue(job.id, job.fence, timedelta(0), error, outage=True)
+        cause = Cause(DelayCode.WORKER_LOST, "The worker was stopped while it processed the image.")
+        queued = await ports.jobs.requeue(job.id, job.fence, timedelta(0), cause, outage=True)
         if queued is None:
             await _drop_result_of_deleted(ports, job)
         else:

@@ -26,6 +26,7 @@ from worker.jobs.claim_job import NO_MESSAGE, claim_job
 from worker.jobs.claimed_image import ClaimedImage
 from worker.jobs.end_attempt import ProcessPolicy, complete_job
 from worker.jobs.end_remake import complete_remake
+from worker.jobs.postpone_job import may_wait_for_unfit
 from worker.jobs.source_files import SourceFiles
 from worker.renders.pass_on import passing_on
 from worker.renders.serve_call import parse_cached
@@ -57,7 +58,9 @@ async def process_job(
                     # An error in this block fails or requeues the job, and the loop goes on with the next.
                     async with AsyncExitStack() as attempt:
                         new_path = await attempt.enter_async_context(image.attempt(job))
-                        await attempt.enter_async_context(passing_on(ports, renderer, str(job.last_error), can_wait=True))
+                        await attempt.enter_async_context(
+                            passing_on(ports, renderer, job.tried_by, can_wait=may_wait_for_unfit(job))
+                        )
                         inputs = await _fetch(image.files, job, new_path)
                         with stage("render"):
                             async with capacity.process(claim, job):

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from importlib.util import find_spec
 from pathlib import Path
 
+from common.domain import abilities
 from common.formats import Format
 
 _SUFFIXES = (".ttf", ".otf", ".ttc", ".otc")
@@ -18,9 +19,9 @@ SYSTEM_FOLDERS = (
     "/Library/Fonts",
     "~/Library/Fonts",
 )
-# By their modules, and in the words of the refusals that name them.
-_PACKAGES = {"resvg": "the package resvg", "pypdfium2_raw": "the package pypdfium2"} | {
-    module: f"the extra {kind.traits.opt_in or kind.label}" for kind in Format if (module := kind.traits.optional_package)
+# By their modules.
+_PACKAGES = {"resvg": abilities.RESVG, "pypdfium2_raw": abilities.PDFIUM} | {
+    module: abilities.of_extra(kind.traits.opt_in or kind.label) for kind in Format if (module := kind.traits.optional_package)
 }
 
 
@@ -35,5 +36,5 @@ def fonts_and_packages(fonts_dir: Path | None) -> list[str]:
     """Returns their lines of `Renderer.abilities`."""
     paths = map(Path, font_paths([str(fonts_dir or ""), *SYSTEM_FOLDERS]))
     files = sorted({(path.name, path.stat().st_size) for path in paths if os.access(path, os.R_OK)})
-    fonts = f"fonts ({len(files)} with checksum {zlib.crc32(ascii(files).encode()):08x})"
+    fonts = f"{abilities.FONTS} ({len(files)} with checksum {zlib.crc32(ascii(files).encode()):08x})"
     return [fonts, *(name for module, name in _PACKAGES.items() if find_spec(module))]

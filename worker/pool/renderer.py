@@ -23,6 +23,7 @@ from pathlib import Path
 from typing import BinaryIO, Self
 
 from common.config.settings import Settings
+from common.domain import abilities
 from common.domain.leeway import Leeway
 from common.domain.processing import Processing
 from common.domain.rendition import Failure, FailureCode, Measured, Rendered
@@ -97,7 +98,7 @@ class RenderPool:
 
     def abilities(self) -> str:
         has_models = self.has_face_models or are_installed(self._settings.models_dir)
-        return "\n".join(self._installed + ["the face models"] * has_models)
+        return "\n".join(self._installed + [abilities.FACE_MODELS] * has_models)
 
     def end_idle_processes(self) -> None:
         self._idle.end_all()
@@ -161,8 +162,8 @@ class RenderPool:
     ) -> Rendered | Measured | None:
         seconds = min(cpu_seconds or self._settings.render_seconds, self._settings.render_seconds)
         match await self._outcome(function, files, processing, owner, seconds, how):
-            case Failure(code=code, detail=detail, mark_id=mark_id):
-                raise PictureRefused(code, detail, mark_id)
+            case Failure(code=code, detail=detail, mark_id=mark_id, lacking=lacking):
+                raise PictureRefused(code, detail, mark_id, lacking=lacking)
             case DiskFull(errno=number):
                 raise OSError(number, os.strerror(number))
             case PluginFault() as fault:
@@ -254,7 +255,7 @@ class RenderPool:
 
     async def _start_server(self) -> ForkServer:
         settings = self._settings
-        self._installed = fonts_and_packages(settings.fonts_dir) + [f"the plugin {name}" for name in plugin_names()]
+        self._installed = fonts_and_packages(settings.fonts_dir) + [abilities.of_plugin(name) for name in plugin_names()]
         self.has_face_models = are_installed(settings.models_dir)
         models_dir = settings.models_dir if self.has_face_models else None
         return await ForkServer.start(self._render.partition(":")[0], settings.fonts_dir, models_dir)
@@ -269,9 +270,8 @@ class RenderPool:
             if self.has_face_models:
                 return
             if not are_installed(self._settings.models_dir):
-                raise Unavailable(
-                    FACE_MODELS, f"fill:face and redact:faces need models that the worker lacks. Run `{INSTALL_MODELS}` on it."
-                )
+                reason = f"fill:face and redact:faces need models that the worker lacks. Run `{INSTALL_MODELS}` on it."
+                raise Unavailable(FACE_MODELS, reason, lacking=abilities.FACE_MODELS)
             log.info("face models found; restarting the fork server")
             self._server.kill()
 

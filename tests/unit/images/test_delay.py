@@ -5,11 +5,11 @@ from datetime import UTC, datetime
 
 import pytest
 
-from common.domain.rendition import Delay
+from common.domain.rendition import Delay, DelayCode
 from tests.support.gateway import RESOURCES
 from tests.support.tickets import send, ticket
 
-DELAY = Delay(reason="The object store was unavailable.", until=datetime(2030, 1, 1, tzinfo=UTC))
+DELAY = Delay(code=DelayCode.OUTAGE, reason="The object store was unavailable.", until=datetime(2030, 1, 1, tzinfo=UTC))
 
 
 @pytest.mark.parametrize("path", RESOURCES)
@@ -20,7 +20,7 @@ async def test_a_poller_sees_the_delay_and_its_end(world, path):
     await world.cache.put(image)
     after = await world.get(path, image.id, If_None_Match=during.headers["ETag"])
 
-    assert during.json()["delay"] == {"reason": DELAY.reason, "until": "2030-01-01T00:00:00Z"}
+    assert during.json()["delay"] == {"code": "outage", "reason": DELAY.reason, "until": "2030-01-01T00:00:00Z"}
     assert after.status_code == 200
     assert after.json()["delay"] is None
 

@@ -14,6 +14,7 @@ from common.usecases.free_results import delete_expired_results, delete_retired
 from gateway.images.add_rendition import add_named_rendition
 from gateway.images.delete_image import delete_image, delete_rendition
 from gateway.images.remake_rendition import free_rendition
+from tests.support.builders import cause
 from tests.support.remakes import library
 from tests.support.world import ALICE, LEASE, LIMITS, RENDITIONS
 from worker.jobs.end_attempt import ProcessPolicy
@@ -92,7 +93,7 @@ async def test_a_picture_stays_if_todays_limits_refuse_it(world, way, pixels, mo
 async def test_a_killed_attempts_file_goes_with_the_image(world, way, is_hours_later, monkeypatch):
     killed = await world.images.claim((await add(world, "resize:20")).id, LEASE)
     world.blobs.objects[Bucket.PROCESSED, killed.result_key] = b"left behind"
-    await world.images.requeue(killed.id, killed.fence, timedelta(0), "killed", outage=True)
+    await world.images.requeue(killed.id, killed.fence, timedelta(0), cause("killed"), outage=True)
     await world.process(killed)
 
     await take_name(world, way)

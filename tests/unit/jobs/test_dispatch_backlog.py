@@ -13,6 +13,7 @@ from common.domain.image import Image, Priority
 from common.domain.message import decode
 from common.domain.rendition import ImageStatus
 from common.errors import Unavailable
+from tests.support.builders import cause
 from tests.support.world import BOB, DISPATCH, LEASE, RETRY, STALE, World
 from worker.jobs.dispatch_due import BATCH, CLAIM_WITHIN, HOLD, dispatch_due, refill_queues
 from worker.jobs.end_attempt import ProcessPolicy
@@ -220,7 +221,7 @@ async def test_what_a_full_queue_refuses_is_not_claimed_for_anothers_message(wor
     retried, waiting = await submitted(world, 2)
     held = await world.images.claim(retried.id, LEASE)
     assert held is not None
-    await world.images.requeue(retried.id, held.fence, timedelta(0), "away", outage=True)
+    await world.images.requeue(retried.id, held.fence, timedelta(0), cause("away"), outage=True)
 
     async def full(*_: object) -> None:
         raise Unavailable("queue", "full")

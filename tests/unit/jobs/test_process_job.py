@@ -14,6 +14,7 @@ import structlog
 from prometheus_client import REGISTRY
 from structlog.testing import capture_logs
 
+from common.domain import abilities
 from common.domain.image import Image, Priority
 from common.domain.job import RetryPolicy
 from common.domain.message import JobMessage, decode
@@ -828,7 +829,13 @@ def test_the_delay_grows_to_its_ceiling_and_no_further(attempts: int) -> None:
     assert ceiling * 0.8 < max(delays) <= ceiling
 
 
-@pytest.mark.parametrize("lack", [Unavailable(FACE_MODELS, "not installed"), InvalidProcessing("the step `border`; no such step")])
+@pytest.mark.parametrize(
+    "lack",
+    [
+        Unavailable(FACE_MODELS, "not installed", lacking=abilities.FACE_MODELS),
+        InvalidProcessing("the step `border`; no such step"),
+    ],
+)
 async def test_a_job_waits_for_models_or_a_plugin_without_using_up_attempts(world, lack):
     world.renderer.error = lack
     for _ in range(RETRY.max_outages + 1):

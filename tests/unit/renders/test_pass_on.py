@@ -4,6 +4,7 @@ import sys
 
 import pytest
 
+from common.domain import abilities
 from common.domain.job import Account
 from common.domain.processing import parse
 from common.domain.rendition import FailureCode
@@ -23,7 +24,7 @@ from worker.renders.pass_on import kind_of
 from worker.renders.render_slots import RenderSlots
 from worker.renders.serve_call import RequestRenderer
 
-NO_FONT = PictureRefused(FailureCode.MISSING_FONT, "No font has it.")
+NO_FONT = PictureRefused(FailureCode.MISSING_FONT, "No font has it.", lacking=abilities.FONTS)
 
 
 @pytest.fixture
@@ -76,7 +77,7 @@ async def test_each_real_refusal_finds_the_worker_that_has_what_it_needs(world, 
             use()
         errors.append(raised.value)
 
-    for error in (*errors, Unavailable(FACE_MODELS, "none")):
+    for error in (*errors, Unavailable(FACE_MODELS, "none", lacking=abilities.FACE_MODELS)):
         assert await is_passed_on(world, error, abilities=everything), error
         assert not await is_passed_on(world, error, abilities="fonts (many)\nthe plugin other (others 1.0)")
 

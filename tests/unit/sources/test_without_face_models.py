@@ -9,6 +9,7 @@ from structlog.testing import capture_logs
 from cli.doctor.command import examine_face_models
 from cli.doctor.examine import Grade
 from common.config.settings import Settings
+from common.domain import abilities
 from common.domain.job import RetryPolicy
 from common.domain.rendition import ImageStatus
 from common.errors import Unavailable
@@ -26,7 +27,7 @@ FACE = "resize:20x20:fill:face"
 async def test_variant_shows_fill_auto_briefly_and_is_never_found_as_the_real_one(picture):
     url = signed(f"{CAT}?w=20&h=20&fit=facearea")
     async with watched(picture) as world:
-        world.renderer.render.__self__._errors.append(Unavailable(FACE_MODELS, "Install them."))
+        world.renderer.render.__self__._errors.append(Unavailable(FACE_MODELS, "Install them.", lacking=abilities.FACE_MODELS))
         with capture_logs() as logs:
             first = await world.http.get(url)
         await another_gateway(world)
@@ -49,7 +50,7 @@ async def test_a_source_that_hides_faces_shows_nothing_without_the_models():
         async def without_models(source, target, processing, *more, **how):
             asked.append(processing.canonical)
             if processing.needs_faces:
-                raise Unavailable(FACE_MODELS, "Install them.")
+                raise Unavailable(FACE_MODELS, "Install them.", lacking=abilities.FACE_MODELS)
             return await render(source, target, processing, *more, **how)
 
         world.renderer.render = without_models
@@ -61,7 +62,7 @@ async def test_a_source_that_hides_faces_shows_nothing_without_the_models():
 async def test_rendition_is_postponed_however_often(tmp_path):
     world, retry = World(tmp_path), RetryPolicy(max_attempts=1, max_outages=1)
     image = await world.image_in(ImageStatus.UPLOADED)
-    world.renderer.error = Unavailable(FACE_MODELS, "Install them.")
+    world.renderer.error = Unavailable(FACE_MODELS, "Install them.", lacking=abilities.FACE_MODELS)
 
     # The fourth message comes before the job is due.
     delays = [timedelta(0), timedelta(0), timedelta(hours=1)]

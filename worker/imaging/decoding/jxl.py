@@ -14,6 +14,7 @@ from typing import Any
 import numpy as np
 from PIL import Image, ImageChops
 
+from common.domain import abilities
 from common.domain.processing import Processing
 from common.domain.rendition import FailureCode
 from common.errors import PictureRefused
@@ -85,7 +86,7 @@ def codec() -> Any:
             "Use another format, or ask the operator to install the service with that extra."
         )
         # This code concerns one rendition, and doesn't call the file damaged.
-        raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail) from error
+        raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail, lacking=abilities.of_extra("jxl")) from error
 
 
 @cache

@@ -13,6 +13,7 @@ from functools import cache, lru_cache, partial
 from importlib import import_module
 from typing import Any
 
+from common.domain import abilities
 from common.domain.rendition import FailureCode
 from common.errors import PictureRefused
 from worker.imaging.pdf.substitute_fonts import FontRequest
@@ -45,7 +46,7 @@ def pdfium() -> Any:
     """Returns the bindings of the started library. Raises PictureRefused if it isn't installed."""
     if (library := load()) is None:
         detail = "This installation can't draw PDF, because the package pypdfium2 is missing. Ask the operator to install it."
-        raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail)
+        raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail, lacking=abilities.PDFIUM)
     library.FPDF_InitLibraryWithConfig(library.FPDF_LIBRARY_CONFIG(version=2))
     library.FPDF_SetSystemFontInfo(_font_callbacks(library))
     return library

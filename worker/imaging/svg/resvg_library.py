@@ -6,6 +6,7 @@ from contextlib import contextmanager, suppress
 from importlib import import_module
 from typing import Any
 
+from common.domain import abilities
 from common.domain.rendition import FailureCode
 from common.errors import PictureRefused
 from worker.imaging.text import fonts
@@ -44,7 +45,7 @@ def resvg() -> Any:
             "This installation can't draw SVG, because the package resvg is missing. Send a PNG, or ask the operator to install it."
         )
         # This code concerns one rendition, and doesn't call the file damaged.
-        raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail) from error
+        raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail, lacking=abilities.RESVG) from error
 
 
 @contextmanager

@@ -12,6 +12,7 @@ import uharfbuzz as hb
 from PIL import Image
 from PIL.PngImagePlugin import PngImageFile
 
+from common.domain import abilities
 from common.domain.processing import Processing
 from common.domain.rendition import FailureCode
 from common.domain.steps.text import Text
@@ -86,7 +87,7 @@ def _strips(step: Text, size: Size) -> Iterator[_Strip]:
         resvg = import_module("resvg")
     except (ImportError, OSError) as error:
         detail = "This installation can't draw text, because the package resvg is missing. Ask the operator to install it."
-        raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail) from error
+        raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail, lacking=abilities.RESVG) from error
     markup = _markup(block, step)
     tree = resvg.usvg.Tree.from_str(markup, resvg.usvg.Options.default())
     is_gray = "<image" not in markup and all(colour[:6] == colour[:2] * 3 for colour in (step.color, step.background or ""))

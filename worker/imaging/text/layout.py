@@ -9,6 +9,7 @@ from typing import NamedTuple
 import uharfbuzz as hb
 from icu4py.breakers import CharacterBreaker, LineBreaker
 
+from common.domain import abilities
 from common.domain.rendition import FailureCode
 from common.domain.steps.text import Text
 from common.errors import PictureRefused
@@ -118,7 +119,7 @@ def _missing(character: str) -> PictureRefused:
     name = f"U+{ord(character):04X} {unicodedata.name(character, '')}".strip()
     shown = f"{character} ({name})" if character.isprintable() else name
     detail = f"No font has the character {shown}. Leave it out, or ask the operator to put a font that has it into FONTS_DIR."
-    return PictureRefused(FailureCode.MISSING_FONT, detail)
+    return PictureRefused(FailureCode.MISSING_FONT, detail, lacking=abilities.FONTS)
 
 
 def _shaped(letters: Sequence[_Letter]) -> tuple[list[Glyph], float]:

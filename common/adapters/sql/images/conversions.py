@@ -8,19 +8,20 @@ from typing import Any
 
 from common.adapters.sql.columns import Row
 from common.adapters.sql.images.tables import IMAGES
-from common.domain import sentinels
+from common.domain import legacy_sentences, sentinels
 from common.domain.image import NO_PROCESSING, UPLOAD_FIELDS, OriginCopy, Priority, Upload
 from common.domain.job import AttemptError, Job, JobState
 from common.domain.labels import compact
-from common.domain.rendition import AskedBy, Delay, Failure, FailureCode, ImageStatus, Remake, Result
+from common.domain.rendition import AskedBy, Delay, DelayCode, Failure, FailureCode, ImageStatus, Remake, Result
 from common.domain.sentinels import read_copy, stored_check_time
 from common.formats import MEASURED, Format
 
 # Releases up to 0.20.0 append this to the processing of a job with an SVG or an ICO, and store an SVG under this type.
 OLD_SUFFIX = "|needs:svg-ico"
 _OLD_TYPES = {"application/octet-stream; picture=svg": Format.SVG.value}
+_OF_ERRORS = "first_error", "last_error", "cause_code", "tried_by"
 # The fields of a Job, and of its Upload, whose columns have the same name and content.
-_OF_JOB = [field.name for field in fields(Job) if field.name in IMAGES.c and field.name not in ("first_error", "last_error")]
+_OF_JOB = [field.name for field in fields(Job) if field.name in IMAGES.c and field.name not in _OF_ERRORS]
 OF_RESULT = [(field.name, f"result_{field.name}") for field in fields(Result)]
 OF_REMAKE = [(field.name, f"remake_{field.name}") for field in fields(Remake)]
 _CONVERTED = ("id", "names", "tags", "metadata", "focus", "copy", "content_type", "frames", "pages", "duration")
@@ -108,7 +109,7 @@ def to_job(row: Row) -> Job:
     values["processing"] = row["processing"].removesuffix(OLD_SUFFIX)
     values["by_source"] = row["by_source"] and values["asked_by"] is AskedBy.LINK
     if row["failure_code"] is not None:
-        values["failure"] = sentinels.read_failure(row["failure_code"], row["failure_detail"])
+        values["failure"] = legacy_sentences.read_failure(row["failure_code"], row["failure_detail"])
     values["is_retried"] = sentinels.is_retried(row["failure_code"], row["failure_detail"])
     values |= {"crashes": row["deaths"], "has_message": row["queued_at"] is not None, "is_finished": row["due_at"] is None}
     if row["result_key"] is not None and values["processing"] != NO_PROCESSING:
@@ -118,14 +119,30 @@ def to_job(row: Row) -> Job:
         values["kept_placeholder"] = row["result_color"], row["result_thumbhash"]
     for name in ("first_error", "last_error"):
         if row[name] is not None:
-            values[name] = AttemptError(detail=row[name], at=row[f"{name}_at"])
+            values[name] = AttemptError(detail=legacy_sentences.shown_sentence(row[name]), at=row[f"{name}_at"])
+    if row["last_error"] is not None:
+        values["cause_code"], values["tried_by"] = _cause_of(row)
     if row["remake_status"] is not None:
         remake = {name: row[column] for name, column in OF_REMAKE if row[column] is not None}
         values["remake"] = Remake(**remake | {"status": ImageStatus(remake["status"]), "priority": Priority(remake["priority"])})
     if row["remake_failure_code"] is not None:
-        values["remake_failure"] = Failure(code=FailureCode(row["remake_failure_code"]), detail=row["remake_failure_detail"])
+        values["remake_failure"] = _remake_failure_of(row)
     upload = to_upload(row)
     job = Job(**values, upload=upload, image_id=upload.id, has_others=row["has_more"] or row["upload_id"] is not None)
     if job.last_error and job.state is JobState.DELAYED and not job.is_finished:
-        return replace(job, delay=Delay(reason=job.last_error.reason, until=row["due_at"]))
+        return replace(job, delay=Delay(code=values["cause_code"], reason=job.last_error.detail, until=row["due_at"]))
     return job
+
+
+def _cause_of(row: Row) -> tuple[DelayCode, str]:
+    """Returns the code of the last error, and who has tried. A later version may have written a code that this one lacks."""
+    if row["cause_at"] == row["last_error_at"] and row["cause_code"] in tuple(DelayCode):
+        return DelayCode(row["cause_code"]), row["tried_by"]
+    cause = legacy_sentences.read_cause(row["last_error"])
+    return cause.code, cause.tried_by
+
+
+def _remake_failure_of(row: Row) -> Failure:
+    detail, is_current = row["remake_failure_detail"], row["remake_failed_fence"] == row["fence"]
+    is_unreadable = bool(row["remake_was_unreadable"]) if is_current else legacy_sentences.says_unreadable(detail)
+    return Failure(code=FailureCode(row["remake_failure_code"]), detail=detail, is_unreadable=is_unreadable)

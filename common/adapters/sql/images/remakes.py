@@ -141,4 +141,6 @@ def _columns(job: Job) -> dict[str, Any]:
         "failure_code": job.failure and job.failure.code,
         "remake_failure_code": job.remake_failure and job.remake_failure.code,
         "remake_failure_detail": job.remake_failure and job.remake_failure.detail,
+        "remake_was_unreadable": job.remake_failure and job.remake_failure.is_unreadable,
+        "remake_failed_fence": job.remake_failure and job.fence,
     }

@@ -32,7 +32,10 @@ class ImageRow(SQLModel, table=True):
     `accepted_at`: of an image that came with a key, when that was, by the database's clock. The later one wins the key.
     `by_source`: also set in the rows with which a copy was stored. `focus`: as in `0.3x0.7`.
     `remake_…`: a completed job's `Remake`. Meanwhile, the columns of turns, leases and attempts are that remake's.
-    `deleted`: nobody sees the image, and the row stays only until its objects are removed."""
+    `deleted`: nobody sees the image, and the row stays only until its objects are removed.
+
+    Releases up to 1.31.0 change rows without the last columns. So `cause_code` and `tried_by` count only while `cause_at` equals
+    `last_error_at`. `failed_at` and `remake_was_unreadable` count only while the fence after each equals `fence`."""
 
     __tablename__ = "images"
 
@@ -107,6 +110,13 @@ class ImageRow(SQLModel, table=True):
     remake_reserved_bytes: int | None = Field(sa_type=BigInteger)
     remade_at: datetime | None = Field(sa_type=UtcDateTime)
     repair_asked_at: datetime | None = Field(sa_type=UtcDateTime)
+    cause_code: str | None = Field(sa_type=Text)
+    tried_by: str | None = Field(sa_type=Text)
+    cause_at: datetime | None = Field(sa_type=UtcDateTime)
+    failed_at: datetime | None = Field(sa_type=UtcDateTime)
+    failed_fence: int | None = Field(sa_type=BigInteger)
+    remake_was_unreadable: bool | None
+    remake_failed_fence: int | None = Field(sa_type=BigInteger)
 
 
 class RetiredResultRow(SQLModel, table=True):

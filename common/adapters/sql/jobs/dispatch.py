@@ -33,6 +33,7 @@ from common.adapters.sql.jobs.states import (
     FENCE,
     JOB_ID,
     JOB_STATUS,
+    MET_OUTAGE,
     crash_columns,
     fenced,
     is_pausing,
@@ -41,7 +42,7 @@ from common.adapters.sql.jobs.states import (
     queued_where,
     turn_or,
 )
-from common.domain.job import OUTAGE_ENDINGS, Job
+from common.domain.job import Job
 from common.domain.rendition import AskedBy, ImageStatus
 
 _C = IMAGES.c
@@ -113,7 +114,7 @@ class SqlDispatchStore:
 
     async def end_outage_pauses(self, longer_than: timedelta, limit: int) -> int:
         is_paused = _IS_INDEXED & (_C.deleted == false()) & (self._db.after(longer_than) < DISPATCH_AT)
-        is_paused &= (JOB_STATUS == ImageStatus.QUEUED) & _C.queued_at.is_(None) & or_(*map(_C.last_error.endswith, OUTAGE_ENDINGS))
+        is_paused &= (JOB_STATUS == ImageStatus.QUEUED) & _C.queued_at.is_(None) & MET_OUTAGE
         is_paused &= _C.outages.between(1, _C.attempts)
         first = select(_C.id).where(is_paused).order_by(DISPATCH_AT).limit(limit)
         uncounted = {"attempts": _C.attempts - 1, "outages": _C.outages - 1, "version": _C.version + 1}

@@ -16,7 +16,8 @@ from common.adapters.sql.jobs.backlog import JobGroup, busiest_accounts, count_b
 from common.adapters.sql.jobs.listing import list_jobs
 from common.adapters.sql.jobs.states import FAILURE_CODE
 from common.adapters.sql.jobs.tables import WORKER_REPORTS
-from common.domain.job import AttemptError, Job
+from common.domain.job import Job
+from common.domain.legacy_sentences import shown_sentence
 from common.domain.report import KEEP_REPORTS_FOR, MINUTES_SHOWN, ListedState, Report
 from common.ports.report_store import FailureCount, Figures, JobCounts, JobPosition, Minute
 
@@ -75,7 +76,7 @@ class SqlReportStore:
             failures=failures,
             minutes=_minutes(now, (await scan(self._select_minutes())).all(), waiting + delayed),
             delayed_since=(longest.first_error_at or longest.earliest) if longest else None,
-            delay_reason=AttemptError(detail=longest.reason, at=now).reason if longest and longest.reason else None,
+            delay_reason=shown_sentence(longest.reason) if longest and longest.reason else None,
             accounts=busiest_accounts(groups),
         )
 

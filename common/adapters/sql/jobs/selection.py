@@ -10,7 +10,7 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.paging import written_out
 from common.adapters.sql.images.tables import IMAGES, NOT_COMPLETED, TAGS
 from common.adapters.sql.images.tags import stored_variants
-from common.adapters.sql.jobs.states import FAILURE_CODE, is_cancellable, is_pausing
+from common.adapters.sql.jobs.states import FAILED_AT, FAILURE_CODE, is_cancellable, is_pausing
 from common.domain.job_selection import JobSelection
 from common.domain.rendition import FailureCode
 
@@ -56,8 +56,10 @@ def _conditions(db: Database, selection: JobSelection, tags: list[str]) -> Itera
         yield _C.owner == selection.owner
     has_code = FAILURE_CODE.in_([selection.code]) if selection.code else FAILURE_CODE != FailureCode.CANCELLED
     yield {"failed": has_code & ~_C.deleted, "delayed": is_pausing(db), "cancellable": is_cancellable(db)}[selection.state]
-    yield from (at >= time for at, time in ((_C.updated_at, selection.failed_since), (uploaded_at, selection.since)) if time)
+    yield from (at >= time for at, time in ((FAILED_AT, selection.failed_since), (uploaded_at, selection.since)) if time)
     yield from (at < time for at, time in ((_C.created_at, selection.existing_at), (uploaded_at, selection.until)) if time)
+    if selection.failed_until:
+        yield selection.failed_until >= FAILED_AT
     if tags:
         # Not EXISTS, for which PostgreSQL may read all images of the tag.
         yield select(func.count()).where(TAGS.c.tag.in_(tags), TAGS.c.image_id == image_id).scalar_subquery() > 0

@@ -23,9 +23,9 @@ from sqlalchemy import (
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.tables import IMAGES, UPLOAD_FIRST
 from common.adapters.sql.jobs import scheduler
-from common.domain import sentinels
+from common.domain import legacy_sentences
 from common.domain.job import CRASHES_BEFORE_QUARANTINE, LEASE_ENDED
-from common.domain.rendition import FINAL, AskedBy, Failure, FailureCode, ImageStatus
+from common.domain.rendition import FINAL, AskedBy, Cause, DelayCode, Failure, FailureCode, ImageStatus
 
 _C = IMAGES.c
 # Where a job is on its way through the workers. During a remake, its `status` stays `completed` for readers.
@@ -38,11 +38,15 @@ NOT_QUARANTINED = _C.deaths < literal_column(str(CRASHES_BEFORE_QUARANTINE))
 _UPLOAD = bindparam("image_id", type_=_C.id.type)
 # `lower` only keeps PostgreSQL from `images_status`. With old statistics, it would read all of that for one image.
 HAS_FAILED = ~_C.deleted & (func.lower(_C.status, type_=_C.status.type) == ImageStatus.FAILED)
-# Some codes are stored under another one: see common/domain/sentinels.py.
+# Each of these three also reads the rows of earlier releases: see ImageRow.
 FAILURE_CODE = case(
     (_C.failure_code.is_distinct_from(FailureCode.LIMIT_EXCEEDED), _C.failure_code),
-    *((_C.failure_detail.startswith(prefix), code.value) for code, prefix in sentinels.DETAIL_PREFIXES.items()),
+    *((legacy_sentences.begins_with_code(_C.failure_detail, code), code.value) for code in legacy_sentences.PREFIXED_CODES),
     else_=_C.failure_code,
+)
+FAILED_AT = case((_C.failed_fence == _C.fence, _C.failed_at), else_=_C.updated_at)
+MET_OUTAGE = case(
+    (_C.cause_at == _C.last_error_at, _C.cause_code == DelayCode.OUTAGE), else_=legacy_sentences.says_outage(_C.last_error)
 )
 
 
@@ -132,15 +136,20 @@ def completing(db: Database) -> Update:
 def failing(db: Database, job_id: UUID, fence: int, failure: Failure, due_in: timedelta, error: str | None) -> Update:
     return fenced(job_id, fence).values(
         **failed_columns(db, failure),
-        **(error_where(db, true(), error) if error is not None else {}),
+        **(error_where(db, true(), Cause(DelayCode.ATTEMPT_FAILED, error)) if error is not None else {}),
         due_at=db.after(due_in),
     )
 
 
 def failed_columns(db: Database, failure: Failure) -> dict[str, Any]:
-    code, detail = sentinels.stored_failure(failure)
-    # Until now, `result_size_bytes` has reserved the expected size.
-    return now_in(db, ImageStatus.FAILED) | {"result_size_bytes": None, "failure_code": code, "failure_detail": detail}
+    failed = now_in(db, ImageStatus.FAILED)
+    return failed | {
+        "failure_code": failure.code,
+        "failure_detail": failure.detail,
+        "failed_at": failed["updated_at"],
+        "failed_fence": _C.fence,
+        "result_size_bytes": None,  # until now, it has reserved the expected size
+    }
 
 
 def retrying(db: Database, chosen: ColumnElement[bool]) -> Update:
@@ -172,13 +181,13 @@ def crash_columns(db: Database) -> dict[str, Any]:
     return {**error_where(db, crashed, LEASE_ENDED), "outages": _C.outages + once, "deaths": _C.deaths + once}
 
 
-def error_where(db: Database, ended: ColumnElement[bool], error: str) -> dict[str, Any]:
-    """Stores the error in those rows whose attempt has `ended`."""
-    is_first = ended & _C.first_error.is_(None)
-    now = db.current_time()
+def error_where(db: Database, ended: ColumnElement[bool], cause: Cause) -> dict[str, Any]:
+    """Stores the cause in those rows whose attempt has `ended`."""
+    is_first, sentence = ended & _C.first_error.is_(None), legacy_sentences.stored_sentence(cause)
+    at = literal(cause.since, _C.cause_at.type) if cause.since else db.current_time()
+    last = {"last_error": sentence, "last_error_at": at, "cause_code": cause.code.value, "tried_by": cause.tried_by, "cause_at": at}
     return {
-        "first_error": case((is_first, error), else_=_C.first_error),
-        "first_error_at": case((is_first, now), else_=_C.first_error_at),
-        "last_error": case((ended, error), else_=_C.last_error),
-        "last_error_at": case((ended, now), else_=_C.last_error_at),
+        "first_error": case((is_first, sentence), else_=_C.first_error),
+        "first_error_at": case((is_first, at), else_=_C.first_error_at),
+        **{name: case((ended, value), else_=_C[name]) for name, value in last.items()},
     }

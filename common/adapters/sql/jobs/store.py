@@ -33,7 +33,7 @@ from common.adapters.sql.jobs.states import (
     retrying,
 )
 from common.domain.job import Account, Job
-from common.domain.rendition import FINAL, Failure, ImageStatus, Result
+from common.domain.rendition import FINAL, Cause, Failure, ImageStatus, Result
 from common.errors import Unavailable
 from common.ports.job_store import EndedJob
 
@@ -88,7 +88,7 @@ class SqlJobStore:
             return EndedJob(failed, [])
         return await end_replacement_job(self._db, job_id, statement, {})
 
-    async def release(self, claimed: Collection[Job], due_in: timedelta = timedelta(0), error: str | None = None) -> list[Job]:
+    async def release(self, claimed: Collection[Job], due_in: timedelta = timedelta(0), error: Cause | None = None) -> list[Job]:
         is_claimed = tuple_(_C.id, _C.fence).in_([(each.id, each.fence) for each in claimed])
         # SQLite uses no index for pairs.
         rows = select(_C.id).where(_C.id.in_([each.id for each in claimed]), is_claimed)
@@ -103,7 +103,7 @@ class SqlJobStore:
         changed = await self._db.execute(update(IMAGES).where(_C.id.in_(select(begun.c.id))).values(queued).returning(IMAGES))
         return [to_job(row) for row in changed.mappings()]
 
-    async def requeue(self, job_id: UUID, fence: int, due_in: timedelta, error: str, *, outage: bool) -> Job | None:
+    async def requeue(self, job_id: UUID, fence: int, due_in: timedelta, error: Cause, *, outage: bool) -> Job | None:
         return await self._update(
             fenced(job_id, fence).values(
                 **queued_where(self._db, JOB_STATUS != ImageStatus.QUEUED),
