@@ -239,6 +239,6 @@ def _ignored(request: ParsedRequest) -> tuple[str, ...]:
     opt_in = OPT_IN | imgproxy_names.OPT_IN
     missing = {} if request.is_signed else {name: step for name, step in opt_in.items() if step not in request.source.unsigned}
     return tuple(
-        f"{name}, unless the source's `unsigned` has {missing[name]}" if name in missing else name
+        f"{name}, unless the source's `unsigned` has {missing[name]}" if isinstance(name, str) and name in missing else str(name)
         for name in request.options.ignored
     )

@@ -51,7 +51,7 @@ def server_settings(configured: Settings, *, prefers_record: bool = False) -> Se
             **defaults | _store_of_others(configured) | recorded | given | {"data_dir": data, "storage_path": data / "blobs"}
         )
     except WrongConfiguration as error:
-        if "link_keys" in defaults and error.detail.startswith("LINK_KEYS"):
+        if "link_keys" in defaults and error.variable == "LINK_KEYS":
             raise WrongConfiguration("--data", f"{data / LINK_KEY} is damaged; restore it from a backup") from None
         raise
 

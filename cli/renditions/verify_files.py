@@ -21,7 +21,10 @@ from common.runtime.overlap import overlap
 from common.usecases.read_object import read_object
 from gateway.images.remake_rendition import repair_result
 
-ARCHIVED = "is archived; restore it with the object store's own tools"
+
+class Fault(NamedTuple):
+    text: str
+    is_archived: bool = False
 
 
 class File(NamedTuple):
@@ -86,8 +89,8 @@ class Verification:
             if fault := suspects.get(recorded):
                 image = images[job.image_id]
                 self.damaged[bucket] += 1
-                self._report.name(image, f"the original {fault}" if bucket is Bucket.RAW else f"{job.processing} {fault}")
-                if fault == ARCHIVED:
+                self._report.name(image, f"the original {fault.text}" if bucket is Bucket.RAW else f"{job.processing} {fault.text}")
+                if fault.is_archived:
                     continue
                 if bucket is Bucket.RAW:
                     self._report.say(f"  To restore it, {self._advice(image)}")
@@ -107,17 +110,17 @@ class Verification:
         originals = [File(job, Bucket.RAW, job.upload.raw_object) for job in jobs if job.is_first]
         return originals + [File(job, Bucket.PROCESSED, job.result) for job in jobs if job.result and not job.by_source]
 
-    async def _fault(self, file: File) -> str | None:
+    async def _fault(self, file: File) -> Fault | None:
         try:
             return await read_object(self._ports.blobs, file.bucket, partial(self._compare, file))
         except BlobNotFound:
-            return "is missing"
+            return Fault("is missing")
         except Unreadable as error:
-            return f"is unreadable ({error.reason})"
+            return Fault(f"is unreadable ({error.reason})")
         except Archived:
-            return ARCHIVED
+            return Fault("is archived; restore it with the object store's own tools", is_archived=True)
 
-    async def _compare(self, file: File) -> str | None:
+    async def _compare(self, file: File) -> Fault | None:
         recorded, digest = file.recorded, hashlib.sha256()
         if self._reads_data:
             async with self._ports.blobs.open(file.bucket, recorded.key) as blob:
@@ -127,5 +130,5 @@ class Verification:
         else:
             size_bytes = (await self._ports.blobs.head(file.bucket, recorded.key, 1)).size_bytes
         if size_bytes != recorded.size_bytes:
-            return f"has {size_bytes:,} bytes instead of {recorded.size_bytes:,}"
-        return "has the wrong checksum" if self._reads_data and digest.hexdigest() != recorded.sha256 else None
+            return Fault(f"has {size_bytes:,} bytes instead of {recorded.size_bytes:,}")
+        return Fault("has the wrong checksum") if self._reads_data and digest.hexdigest() != recorded.sha256 else None

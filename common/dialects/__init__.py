@@ -10,6 +10,7 @@ from datetime import datetime
 from decimal import Decimal
 from typing import NamedTuple, Self
 
+from common.dialects.notes import Note
 from common.dialects.thumbnail import Thumbnail
 from common.dialects.watermarks import Mark
 from common.domain.image import Upload
@@ -133,5 +134,5 @@ class UrlOptions:
     has_default_steps: bool = False
     has_extras: bool = False
     fallback: str | None = None
-    ignored: tuple[str, ...] = ()
+    ignored: tuple[Note, ...] = ()
     slips: tuple[str, ...] = ()

@@ -13,6 +13,7 @@ from common.dialects.imgix.redaction import turns_off
 from common.dialects.imgix.url import WRONG_SIGNATURE, Signing, proxied_address, read_signing
 from common.dialects.imgproxy.info import INFO
 from common.dialects.imgproxy.option_names import EXTRAS
+from common.dialects.notes import Escaped
 from common.dialects.other_files import read_file_options
 from common.dialects.parsed_request import ParsedRequest
 from common.dialects.protections import protections_of, replaces_hiding
@@ -91,7 +92,7 @@ class UrlParser:
 
         `left_out`: what `read_escaped` leaves out of this request, and of each simpler one."""
         request, names = read_escaped(query, partial(self._parse, path), left_out[0])
-        ignored = *request.options.ignored, *(f"{printable(name)} after &amp;" for name in names)
+        ignored = *request.options.ignored, *(Escaped(printable(name)) for name in names)
         simpler = cache(partial(self._parse_escaped, path, query, *left_out[1:])) if left_out[1:] else None
         return replace(request, options=replace(request.options, ignored=ignored), simpler=simpler)
 

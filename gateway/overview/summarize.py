@@ -51,8 +51,6 @@ def differences(figures: Figures) -> dict[Report, dict[str, str]]:
 def summarize(figures: Figures, *, is_one_process: bool) -> Summary:
     """Says whether the workers keep up, in what they differ, and which are unfit."""
     summary = _summarize_jobs(figures, is_one_process=is_one_process)
-    if (delay := _delay(figures, LONG_DELAY)) and delay not in summary.text:
-        summary = replace(summary, text=f"{summary.text}; {delay}")
     if names := sorted({name for each in differences(figures).values() for name in each}):
         summary = replace(summary, text=f"{summary.text}; the workers differ in {', '.join(names)}")
     unfit = [each for each in running_workers(figures) if each.why_unfit]
@@ -67,24 +65,25 @@ def summarize(figures: Figures, *, is_one_process: bool) -> Summary:
 def _summarize_jobs(figures: Figures, *, is_one_process: bool) -> Summary:
     """Tells busy workers from idle ones and from none, with advice that suits the installation."""
     jobs, workers = figures.jobs, running_workers(figures)
+    long_delay = _delay(figures, LONG_DELAY)
+    also = f"; {long_delay}" if long_delay else ""
     if not workers:
-        return Summary("no-workers", "No worker is running", _START[is_one_process])
+        return Summary("no-workers", f"No worker is running{also}", _START[is_one_process])
     processes = sum(each.processes for each in workers) or 1
     is_busy = sum(each.busy * each.processes for each in workers) / processes >= IDLE_BELOW
     is_idle = not is_busy and all(at - each.started_at >= 2 * REPORT_EVERY for each, at in workers.items())
     if is_idle and jobs.oldest_wait_seconds >= STALLED_AFTER.total_seconds():
-        return Summary("stalled", f"{jobs.waiting:,} waiting, although the workers are mostly idle", _DOCTOR)
+        return Summary("stalled", f"{jobs.waiting:,} waiting, although the workers are mostly idle{also}", _DOCTOR)
     rate = sum(each.jobs_per_second for each in workers)
     if is_idle and not rate and (delay := _delay(figures, STALLED_AFTER)):
         return Summary("stalled", f"{delay}, and the workers are idle", _DELAYED)
     if jobs.oldest_wait_seconds < BACKLOG_SECONDS and jobs.waiting <= BACKLOG_PER_PROCESS * processes:
-        delay = _delay(figures, LONG_DELAY)
-        return Summary("stalled", delay, _DELAYED) if delay else Summary("keeping-up", "Keeping up", None)
+        return Summary("stalled", long_delay, _DELAYED) if long_delay else Summary("keeping-up", "Keeping up", None)
     if not is_busy:
-        return Summary("busy", f"{jobs.waiting:,} waiting", None)
+        return Summary("busy", f"{jobs.waiting:,} waiting{also}", None)
     rate = rate or figures.minutes[-2].completed / 60  # slow jobs don't end every few seconds
     forecast = f", done in {_roughly(jobs.waiting / rate)}" if rate else ""
-    return Summary("busy", f"{jobs.waiting:,} waiting{forecast}", _ADD[is_one_process].format(2 * len(workers)))
+    return Summary("busy", f"{jobs.waiting:,} waiting{forecast}{also}", _ADD[is_one_process].format(2 * len(workers)))
 
 
 def _delay(figures: Figures, at_least: timedelta) -> str | None:

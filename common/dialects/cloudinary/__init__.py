@@ -12,6 +12,7 @@ from common.dialects.cloudinary.parameters import Parameters, checked_number
 from common.dialects.cloudinary.sizing import Sizing, read_sizing
 from common.dialects.cloudinary.url import Url, delivery_path, is_signed, split
 from common.dialects.imgix import merged
+from common.dialects.notes import IgnoredUse, Note
 from common.dialects.unsigned_chains import checked_chain
 from common.dialects.values import on_white
 from common.dialects.watermarks import Mark
@@ -37,7 +38,7 @@ def parse(url: Url, presets: Mapping[str, Processing], bounds: Source | None) ->
     """Returns what the URL asks for. Raises InvalidParameter.
 
     `bounds`: the source whose bounds apply; None for a signed URL."""
-    ignored: list[str] = []
+    ignored: list[Note] = []
     chain = [Parameters(each, ignored) for each in url.transformations]
 
     def last(name: str) -> str | None:
@@ -48,7 +49,7 @@ def parse(url: Url, presets: Mapping[str, Processing], bounds: Source | None) ->
     as_stored = any("ignore" in each.rest.get("a", "").split(".") for each in chain)
     if as_stored and bounds and "auto-rotate" not in bounds.unsigned:
         as_stored = False
-        ignored.append("a_ignore, unless the source's `unsigned` has auto-rotate")
+        ignored.append(IgnoredUse("a_ignore", condition=", unless the source's `unsigned` has auto-rotate"))
     ignored += ["dpr_auto"] * (dpr == "auto") + ["d with image/fetch"] * bool(fallback and url.is_fetch)
     density = Fraction(1) if dpr in (None, "auto") else checked_number("dpr", dpr or "", 0, 10) or Fraction(1)
     reading = _Reading(presets, density, may_recolor=bounds is None or "recolor" in bounds.unsigned)

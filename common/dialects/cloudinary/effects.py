@@ -5,6 +5,7 @@ from fractions import Fraction
 
 from common.dialects.cloudinary.parameters import Parameters, checked_number, rgba
 from common.dialects.cloudinary.sizing import COMPASS, MODES
+from common.dialects.notes import IgnoredUse
 from common.dialects.values import Length, clamped, number_in, thousandths
 from common.domain.step_arguments import MAX_SIDE, Point, four_sides
 from common.domain.steps import (
@@ -94,7 +95,7 @@ def _recolor(given: Parameters, is_allowed: bool) -> list[Step]:
         return []
     given.text(name)
     if not is_allowed:
-        given.ignored.append(f"{name}, unless the source's `unsigned` has recolor")
+        given.ignored.append(IgnoredUse(name, condition=", unless the source's `unsigned` has recolor"))
         return []
     level = clamped(number, least, greatest)
     # The scales are estimates: the hue's range is a whole turn, and the gamma's level is in percent.

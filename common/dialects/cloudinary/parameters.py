@@ -8,6 +8,7 @@ from collections.abc import Collection
 from fractions import Fraction
 
 from common.dialects.colour_names import NAMED_COLOURS
+from common.dialects.notes import IgnoredUse, Note
 from common.dialects.values import Length, number_in
 from common.domain.step_arguments import MAX_KEPT_SIDE, printable
 from common.errors import InvalidParameter
@@ -46,7 +47,7 @@ class Parameters:
 
     Each method takes its parameter out of `rest`, and raises InvalidParameter. `ignored` is shared by a URL's transformations."""
 
-    def __init__(self, segment: str, ignored: list[str]) -> None:
+    def __init__(self, segment: str, ignored: list[Note]) -> None:
         self.rest: dict[str, str] = {}
         self.ignored = ignored
         effect = ""
@@ -97,7 +98,8 @@ class Parameters:
     def unsupported(self) -> list[str]:
         """Returns the names in `rest` that must be refused, and adds the others to `ignored`."""
         names = [name for name in self.rest if name not in _USUAL]
-        self.ignored += [name if "_" in name else f"{name} in this place" for name in names if IGNORED.fullmatch(name)]
+        for name in filter(IGNORED.fullmatch, names):
+            self.ignored.append(name if "_" in name else IgnoredUse(name, condition=" in this place"))
         return [printable(name) for name in names if not IGNORED.fullmatch(name)]
 
 

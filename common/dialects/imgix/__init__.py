@@ -19,6 +19,7 @@ from common.dialects.imgix.query import Query
 from common.dialects.imgix.redaction import read_redaction
 from common.dialects.imgix.slips import find_slips
 from common.dialects.imgix.steps import PADS, Layout, steps_for
+from common.dialects.notes import IgnoredUse, Note
 from common.dialects.values import number_in
 from common.domain.encoder_effort import Effort
 from common.domain.leeway import Leeway
@@ -73,12 +74,13 @@ def parse(
     face_zoom, recolors = read_face_zoom(given), read_recolors(given)
     keeps_gamut, prefers_lossless = given.switch("cs", ("origin",)), given.switch("lossless")
     second = _second(given, is_signed=unsigned is None)
-    ignored = [name for name, value in (given.rest | dropped).items() if value and is_ignored(name, value)]
+    ignored: list[Note] = [name for name, value in (given.rest | dropped).items() if value and is_ignored(name, value)]
     layout = read_layout(given, edges, face_zoom, recolors, ignored)
-    ignored += ["fit=facearea without a shape"] if face_zoom and not (layout.ratio or (layout.width and layout.height)) else []
-    ignored += ["trim with a size that depends on it"] if edges.trim and not layout.can_trim else []
+    if face_zoom and not (layout.ratio or (layout.width and layout.height)):
+        ignored.append(IgnoredUse("fit", "=facearea", " without a shape"))
+    ignored += [IgnoredUse("trim", condition=" with a size that depends on it")] if edges.trim and not layout.can_trim else []
     auto = given.words("auto")
-    ignored += [f"auto={word}" for word in ("enhance", "redeye", "true") if word in auto]
+    ignored += [IgnoredUse("auto", f"={word}") for word in ("enhance", "redeye", "true") if word in auto]
     preset, steps = given.text("preset"), given.text("steps")
     before, (after, picks_format) = _preset(preset, presets), read_steps(steps)
     if layout.needs_size and any(isinstance(step, Trim) for step in before.steps):
@@ -168,9 +170,9 @@ def _refuse_unsupported(given: Mapping[str, str]) -> None:
         raise UnsupportedOptions(names)
 
 
-def _output(given: Query, layout: Layout, ignored: list[str]) -> Processing:
+def _output(given: Query, layout: Layout, ignored: list[Note]) -> Processing:
     if (fill := given.text("fill").lower()) in ("blur", "gen", "generative", "gradient"):
-        ignored.append(f"fill={fill}")
+        ignored.append(IgnoredUse("fill", f"={fill}"))
     fill_colour, colour, mask_colour = given.colour("fill-color"), given.colour("bg"), given.colour("mask-bg")
     quality = given.number("q", 0, 100, "75")
     return Processing(
@@ -181,7 +183,7 @@ def _output(given: Query, layout: Layout, ignored: list[str]) -> Processing:
     )
 
 
-def _page(given: Query, ignored: list[str]) -> int | None:
+def _page(given: Query, ignored: list[Note]) -> int | None:
     """Returns the page number, or None. An invalid value is ignored, because a website may add its own `page` to every URL."""
     text = given.text("page")
     if re.fullmatch("[0-9]{1,9}", text) and int(text):

@@ -7,6 +7,7 @@ from fractions import Fraction
 
 from common.dialects.imgix.query import Query
 from common.dialects.imgix.steps import CUTS, PADS, Edges, Layout, Span
+from common.dialects.notes import IgnoredUse, Note, UnknownValue
 from common.dialects.values import Length, number_in, thousandths
 from common.domain.step_arguments import CENTER, MAX_SIDE, POSITIONS, Point
 from common.domain.steps import Blur, Brightness, Contrast, Flip, Grayscale, Mirror, Pixelate, Saturation, Sharpen, Step, Trim
@@ -23,11 +24,11 @@ _STARTS = {"left": 0, "center": 1, "right": 2}, {"top": 0, "middle": 1, "center"
 _USUAL_RADIUS = Length(Fraction(1, 5), is_relative=True)
 
 
-def read_layout(given: Query, edges: Edges, face_zoom: Decimal | None, recolors: Sequence[Step], ignored: list[str]) -> Layout:
+def read_layout(given: Query, edges: Edges, face_zoom: Decimal | None, recolors: Sequence[Step], ignored: list[Note]) -> Layout:
     """Adds to `ignored` what is only approximated."""
     # A second word is imgix's fallback for `facearea`.
     fit, *_ = _known_words(given, "fit", (*_FITS, *_NEAREST_FITS), ignored) or ["clip"]
-    ignored += ["fit=clamp"] if fit == "clamp" else []
+    ignored += [IgnoredUse("fit", "=clamp")] if fit == "clamp" else []
     fit, crops = _NEAREST_FITS.get(fit, fit), _known_words(given, "crop", _CROPS, ignored)
     ratio, zoom = _ratio(given), given.number("fp-z", 0, 100, "2") or Fraction(1)
     return Layout(
@@ -60,10 +61,10 @@ def read_face_zoom(given: Query) -> Decimal | None:
     return thousandths(min(max(number_in(given.text("facepad").lower()) or Fraction(1), Fraction(1)), Fraction(10)))
 
 
-def _known_words(given: Query, name: str, known: Collection[str], ignored: list[str]) -> list[str]:
+def _known_words(given: Query, name: str, known: Collection[str], ignored: list[Note]) -> list[str]:
     """Pages send words that imgix doesn't know either, such as `crop=true`, and still get their picture there."""
     words = given.words(name)
-    ignored += [f"an unknown value of {name}"] if any(word not in known for word in words) else []
+    ignored += [UnknownValue(name)] if any(word not in known for word in words) else []
     return [word for word in words if word in known]
 
 

@@ -9,6 +9,7 @@ from common.dialects.imgproxy.geometry import Layout, Margins, box_of, layout_of
 from common.dialects.imgproxy.gravity import Anchor, Axis, Gravity
 from common.dialects.imgproxy.options import LEAST_BLUR, LEAST_SHARPEN, Options
 from common.dialects.imgproxy.watermark import PlacedText
+from common.dialects.notes import IgnoredUse, Note
 from common.dialects.values import tint
 from common.domain.processing import Processing, parse
 from common.domain.steps import Step
@@ -84,10 +85,12 @@ def impossible_with_trim(options: Options) -> list[str]:
     return [f"trim with {name}" for name, is_used in used.items() if is_used]
 
 
-def ignored_with_trim(options: Options) -> list[str]:
+def ignored_with_trim(options: Options) -> list[Note]:
     gravities = options.gravity or Gravity(), options.extend_gravity, options.aspect_gravity
     is_trimmed = any(each.trim is not None for each in options.pipelines)
-    return ["trim with offsets"] if is_trimmed and any(gravity.is_shifted for gravity in gravities) else []
+    return (
+        [IgnoredUse("trim", condition=" with offsets")] if is_trimmed and any(gravity.is_shifted for gravity in gravities) else []
+    )
 
 
 def _redactions(options: Options, size: Size) -> list[str]:

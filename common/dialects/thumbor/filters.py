@@ -7,6 +7,7 @@ from typing import NamedTuple
 from urllib.parse import quote
 
 from common.dialects.colour_names import NAMED_COLOURS
+from common.dialects.notes import IgnoredUse, Note
 from common.dialects.watermarks import Mark
 from common.domain.steps.placement import Align, Extent, Place, Placement
 from common.errors import InvalidParameter
@@ -70,7 +71,7 @@ class Filters:
     format: str | None = None
     quality: int | None = None
     max_bytes: int | None = None
-    ignored: list[str] = field(default_factory=list)
+    ignored: list[Note] = field(default_factory=list)
     refused: list[str] = field(default_factory=list)
 
 
@@ -114,7 +115,7 @@ def _add(filters: Filters, name: str, arguments: tuple[str, ...]) -> None:
         case "format", [kind]:
             filters.format = kind.lower() if kind.lower() in _FORMATS else None
             if kind.lower() in ("heic", "heif"):
-                filters.ignored.append("format(heic)")
+                filters.ignored.append(IgnoredUse("format", "(heic)"))
         case "quality", [quality]:
             filters.quality = int(_between(1, whole(quality), 100))
         case "max_bytes", [maximum]:
@@ -124,13 +125,13 @@ def _add(filters: Filters, name: str, arguments: tuple[str, ...]) -> None:
             if left < right and top < bottom:
                 filters.focal.append((left, top, right, bottom))
         case "fill" | "background_color", ["auto" | "blur" as made, *_]:
-            filters.ignored.append(f"{name}({made})")
+            filters.ignored.append(IgnoredUse(name, f"({made})"))
             filters.effects.append(Effect(name))
         case "fill" | "background_color", [colour, *flags]:
             filters.effects.append(Effect(name, colour=_colour(name, colour), covers=not flags or flags[0] in _YES))
         case "round_corner", [across, down, red, green, blue, transparent]:
             if down and whole(down) != whole(across):
-                filters.ignored.append("round_corner(a|b)")
+                filters.ignored.append(IgnoredUse("round_corner", "(a|b)"))
             levels = whole(red) % 256, whole(green) % 256, whole(blue) % 256
             filters.effects.append(Effect(name, min(whole(across), whole(down or across)), None if transparent in _YES else levels))
         case "grayscale" | "upscale", []:

@@ -39,7 +39,7 @@ async def file_response(request: Request, gateway: Gateway, client: Client, pars
     headers = public_headers(parsed.max_age_seconds, parsed.options.expires_at, picks_format=False)
     headers |= tag_headers([tag]) | _OF_EVERY_FILE
     if parsed.options.ignored:
-        headers["Ignored-Parameters"] = ", ".join(parsed.options.ignored)
+        headers["Ignored-Parameters"] = ", ".join(map(str, parsed.options.ignored))
 
     if request.method == "HEAD" or "If-None-Match" in given or "If-Modified-Since" in given:
         async with gateway.files.open(client, parsed, _BEGINNING, piece_bytes) as file:

@@ -404,4 +404,4 @@ def test_colour_effect_is_ignored_without_a_signature_unless_named(effect, expec
 
     assert steps(signed(f"{effect}/a.jpg")) == steps(path, unsigned=("recolor",)) == expected
     assert steps(path) == ""
-    assert read(path).options.ignored[0].startswith(effect.partition(":")[0])
+    assert str(read(path).options.ignored[0]).startswith(effect.partition(":")[0])

@@ -157,7 +157,7 @@ def test_all_that_would_draw_or_hide_is_refused():
 def test_other_options_are_listed_as_ignored():
     asked = wanted("vib=50&hue=0&cs=srgb&ixlib=js&fit=clamp&auto=enhance,format&fill=blur&w=9")
 
-    assert asked.ignored == ("vib", "cs", "fit=clamp", "auto=enhance", "fill=blur")
+    assert tuple(map(str, asked.ignored)) == ("vib", "cs", "fit=clamp", "auto=enhance", "fill=blur")
 
 
 @pytest.mark.parametrize(

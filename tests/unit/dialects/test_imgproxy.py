@@ -226,7 +226,7 @@ def test_all_lacking_options_are_named(path, lacking):
 
 def test_harmless_options_are_reported():
     asked = wanted("sm:0/kcr:0/dpi:300/jpgo::1/t:5:fff:1/g:no:0:9")
-    assert asked.ignored == ("strip_metadata", "dpi", "jpeg_options", "trim with offsets")
+    assert tuple(map(str, asked.ignored)) == ("strip_metadata", "dpi", "jpeg_options", "trim with offsets")
 
 
 @pytest.mark.parametrize(

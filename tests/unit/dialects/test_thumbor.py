@@ -140,7 +140,7 @@ def test_auto_webp_gives_way_to_a_format():
 def test_ignored_filters_are_named():
     requested = parse("fit-in/9x9/filters:noise(4):strip_icc():fill(blur):noise(5):mine()/a.jpg", Config())
 
-    assert requested.ignored == ("noise", "fill(blur)", "mine")
+    assert tuple(map(str, requested.ignored)) == ("noise", "fill(blur)", "mine")
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,35 @@
+"""What a dialect notes about an option that it ignores."""
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class IgnoredUse:
+    """An option that is ignored only with this `argument`, such as `=clamp`, or under a `condition`, such as ` with offsets`."""
+
+    name: str
+    argument: str = ""
+    condition: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.name}{self.argument}{self.condition}"
+
+
+@dataclass(frozen=True, slots=True)
+class UnknownValue:
+    name: str
+
+    def __str__(self) -> str:
+        return f"an unknown value of {self.name}"
+
+
+@dataclass(frozen=True, slots=True)
+class Escaped:
+    name: str
+
+    def __str__(self) -> str:
+        return f"{self.name} after &amp;"
+
+
+# A text is an option's name, or a remark that only `check-urls` shows.
+Note = str | IgnoredUse | UnknownValue | Escaped
