@@ -40,7 +40,7 @@ class Report:
     `number` grows with each report. `busy` and `jobs_per_second` describe the last seconds.
     `reaches_store` is None if the worker hasn't checked that. `fault`: why it is unfit, as a phrase that follows its host's name.
     `abilities`: see `Renderer.abilities`. `claims`: each of its jobs' `claim_id`, with spaces between them.
-    Release 1.25.0 reports nothing from `fault` on."""
+    Reports of releases before 1.31.0 have nothing from `fault` on."""
 
     id: UUID
     number: int

@@ -86,4 +86,4 @@ async def test_the_step_text_reads_fonts_in_the_sandbox(tmp_path):
             await pool.render(blank, tmp_path / "out", parse("text:\U0010fffd"), "owner")
 
     assert 0 < ink[0] < ink[1]
-    assert raised.value.failure_code == "missing-font"
+    assert (raised.value.failure_code, raised.value.lacking) == ("missing-font", "fonts")

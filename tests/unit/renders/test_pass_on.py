@@ -1,6 +1,8 @@
 """What one worker lacks is left to another that may have it."""
 
 import sys
+from datetime import timedelta
+from functools import partial
 
 import pytest
 
@@ -10,12 +12,13 @@ from common.domain.processing import parse
 from common.domain.rendition import FailureCode
 from common.errors import InvalidProcessing, PassedOn, PictureRefused, Unavailable
 from common.formats import Format
-from common.formats.unsupported import missing_extra
 from common.ports.render_calls import RenderRequest
 from common.ports.renderer import FACE_MODELS
 from tests.support.fake_reports import a_report
 from tests.support.world import DISPATCH, World
+from worker.imaging.decoding import damage_is_refused
 from worker.imaging.decoding.jxl import codec
+from worker.imaging.opening import _decoder_of
 from worker.imaging.pdf.library import pdfium
 from worker.imaging.svg.resvg_library import resvg
 from worker.jobs.dispatch_due import dispatch_due
@@ -57,6 +60,22 @@ async def test_a_job_fails_only_when_every_kind_of_worker_has_tried(world, last_
     assert (image.status, image.attempts, image.failure) == (status, 1, last_error and last_error.failure)
 
 
+@pytest.mark.parametrize(("fault", "last_status"), [("is full", "failed"), (None, "queued")])
+async def test_a_job_waits_15_minutes_for_an_unfit_workers_fonts(world, fault, last_status):
+    world.ports.reports.saved.append(a_report(abilities="fonts (one more)", fault=fault))
+    image, statuses = await world.submit(), []
+    # The outage's hour doesn't count.
+    for error, minutes in ((Unavailable("object store", "down"), 60), (NO_FONT, 7), (NO_FONT, 7), (NO_FONT, 1)):
+        world.renderer.error = error
+        statuses.append((await world.process(image)).status)
+        world.now += timedelta(minutes=minutes)
+        await dispatch_due(world.ports, DISPATCH)
+
+    image = await world.process(image)
+
+    assert (statuses, image.status, image.failure) == (["queued"] * 4, last_status, fault and NO_FONT.failure)
+
+
 async def test_a_call_goes_only_to_a_fit_and_untried_worker_with_other_fonts(world):
     assert await is_passed_on(world, NO_FONT, abilities="fonts (many)")
     assert not await is_passed_on(world, NO_FONT, kind_of("fonts (many)"), abilities="fonts (many)")
@@ -69,10 +88,11 @@ async def test_a_call_goes_only_to_a_fit_and_untried_worker_with_other_fonts(wor
 async def test_each_real_refusal_finds_the_worker_that_has_what_it_needs(world, monkeypatch):
     monkeypatch.setattr(installed, "find_spec", lambda _: True)
     everything = "\n".join([*installed.fonts_and_packages(None), "the face models", "the plugin swirl (swirls 1.0)"])
-    errors = [PictureRefused(FailureCode.CORRUPT_IMAGE, missing_extra(kind)) for kind in Format if kind.needs_extra]
-    for module in ("imagecodecs._jpegxl", "resvg", "pypdfium2_raw"):
+    errors, with_extra = [], [kind for kind in Format if kind.needs_extra]
+    for module in ("imagecodecs._jpegxl", "resvg", "pypdfium2_raw", *(kind.traits.decoder for kind in with_extra)):
         monkeypatch.setitem(sys.modules, module, None)
-    for use in (codec, resvg, pdfium.__wrapped__, lambda: parse("resize:9|swirl:3")):
+    decoders = [partial(damage_is_refused()(_decoder_of), kind) for kind in with_extra]
+    for use in (*decoders, codec, resvg, pdfium.__wrapped__, lambda: parse("resize:9|swirl:3")):
         with pytest.raises((PictureRefused, InvalidProcessing)) as raised:
             use()
         errors.append(raised.value)

@@ -1,0 +1,83 @@
+"""A row's causes and its time of failure, also after release 1.31.0 has changed it without their columns."""
+
+from datetime import timedelta
+
+import pytest
+from sqlalchemy import select, update
+
+from common.adapters.sql.images.tables import IMAGES
+from common.domain.job_selection import JobSelection
+from common.domain.rendition import CANCELLATION, Cause, DelayCode, Failure, FailureCode
+from common.errors import Unreadable
+from tests.contract.keyed_images import on_sql
+from tests.support.image_stores import HOUR, added, claimed, completed
+
+pytestmark = on_sql
+MINUTE = timedelta(minutes=1)
+
+
+async def write(images, job, **columns):
+    await images.execute(update(IMAGES).where(IMAGES.c.id == job.id).values(columns))
+    return await images.job(job.id)
+
+
+async def cancelled_between(images, since=None, until=None):
+    selection = JobSelection(state="failed", code=FailureCode.CANCELLED, failed_since=since, failed_until=until)
+    return (await images.job_ids(selection, before=None, limit=10))[0]
+
+
+async def test_a_sentence_counts_only_if_it_came_after_the_code(images):
+    job = await claimed(images)
+    job = await images.requeue(job.id, job.fence, HOUR, Cause(DelayCode.PASSED_ON, "It was full.", "kind-1"), outage=True)
+    assert (job.cause_code, job.tried_by, job.last_error.detail) == ("passed-on", "kind-1", "It was full.")
+    assert await images.end_outage_pauses(MINUTE, 10) == 0
+
+    later = job.last_error.at + MINUTE
+    sentence = "A worker lacks fonts, and leaves the picture to others. Tried by: kind-1 kind-2"
+    job = await write(images, job, last_error=sentence, last_error_at=later)
+    assert (job.cause_code, job.tried_by) == ("passed-on", "kind-1 kind-2")
+
+    job = await write(images, job, last_error="The database was unavailable.")
+    assert (job.delay.code, job.tried_by) == ("outage", "")
+    assert await images.end_outage_pauses(MINUTE, 10) == 1
+
+
+async def test_a_cause_that_goes_on_keeps_its_time(images):
+    job = await claimed(images)
+    since = job.updated_at - MINUTE
+
+    [job] = await images.release([job], HOUR, Cause(DelayCode.UNFIT_WORKER, "It waits.", since=since))
+
+    assert job.delayed_since(DelayCode.UNFIT_WORKER) == since
+
+
+async def test_a_later_change_does_not_move_the_time_of_a_failure(images):
+    [job] = await images.cancel((await added(images)).id)
+    failed_at, later = job.updated_at, job.updated_at + MINUTE
+
+    await write(images, job, updated_at=later)
+    assert await cancelled_between(images, since=later) == await cancelled_between(images, until=failed_at - MINUTE) == []
+    assert await cancelled_between(images, failed_at, failed_at) == [job.id]
+
+    await write(images, job, fence=job.fence + 1)  # 1.31.0 has retried it, and cancelled it again
+    assert await cancelled_between(images, since=later) == [job.id]
+
+
+async def test_the_true_failure_code_is_stored_and_the_earlier_form_is_read(images):
+    [job] = await images.cancel((await added(images)).id)
+    assert (await images.execute(select(IMAGES.c.failure_code))).scalar_one() == "cancelled"
+
+    job = await write(images, job, failure_code="limit-exceeded", failure_detail=f"cancelled: {CANCELLATION.detail}")
+
+    assert (job.failure, await cancelled_between(images)) == (CANCELLATION, [job.id])
+
+
+@pytest.mark.parametrize("is_unreadable", [True, False])
+async def test_a_remake_keeps_whether_its_file_was_unreadable(images, is_unreadable):
+    job, misleading = await completed(images), "Other words." if is_unreadable else Unreadable("").detail
+    failure = Failure(code=FailureCode.SOURCE_MISSING, detail=misleading, is_unreadable=is_unreadable)
+
+    await images.edit(job.id, lambda edit: edit.change(edit.first, remake_failure=failure))
+
+    assert (await images.job(job.id)).remake_failure == failure
+    assert (await write(images, job, fence=job.fence + 1)).remake_failure.is_unreadable != is_unreadable
