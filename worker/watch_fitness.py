@@ -8,7 +8,7 @@ from uuid import UUID
 
 from common.domain.report import REPORT_EVERY
 from common.errors import BlobNotFound, Full, Unavailable
-from common.observability.telemetry import log
+from common.observability.telemetry import UNFIT, log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.runtime.coalescer import Coalescer
@@ -67,6 +67,7 @@ class FitnessWatcher:
         reporter, before = self._reporter, self._reporter.fault
         fault, reason = await self._find_fault(key)
         reporter.fault, reporter.reaches_store, self._capacity.is_unfit = fault, fault != NO_STORE, fault is not None
+        UNFIT.set(fault is not None)
         if fault != before:
             (log.warning if fault else log.info)(f"this worker {fault or 'is fit again'}", reason=reason)
             # Before it reads its peers' reports, so that two workers don't stand aside for each other.

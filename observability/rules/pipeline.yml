@@ -85,6 +85,16 @@ groups:
             While it receives no messages, it claims jobs from the database. Dead letters and quarantined jobs may wait. Run
             `image-processor doctor` where this worker runs.
           runbook: docs/operations/runbook.md#probes
+      - alert: WorkerStaysUnfit
+        expr: max by (instance) (image_processor_worker_unfit) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The worker {{ $labels.instance }} can't use the object store or its temporary folder"
+          description: >-
+            It leaves its work to fit workers, so pictures fail if only this one has their font, extra or plugin.
+            `image-processor status` and the worker's log say why it is unfit.
+          runbook: docs/operations/runbook.md#probes
       - alert: RabbitMQTakesNothing
         expr: sum by (result) (rate(image_processor_publishes_total{result!="confirmed"}[5m])) > 0
         for: 2m

@@ -398,3 +398,22 @@ tests:
       - expr: ALERTS{alertname="ResultsLost",alertstate="firing"}
         eval_time: 90m
         exp_samples: []
+
+  - name: "WorkerStaysUnfit fires: one of two is unfit"
+    interval: 1m
+    input_series:
+      - { series: 'image_processor_worker_unfit{instance="a"}', values: '1x10' }
+      - { series: 'image_processor_worker_unfit{instance="b"}', values: '0x10' }
+    promql_expr_test:
+      - expr: ALERTS{alertname="WorkerStaysUnfit",alertstate="firing"}
+        eval_time: 6m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="WorkerStaysUnfit",alertstate="firing",severity="warning",instance="a"}', value: 1 }
+  - name: "WorkerStaysUnfit is silent: two short outages"
+    interval: 1m
+    input_series:
+      - { series: 'image_processor_worker_unfit{instance="a"}', values: '1x3 0x2 1x3' }
+    promql_expr_test:
+      - expr: ALERTS{alertname="WorkerStaysUnfit",alertstate="firing"}
+        eval_time: 10m
+        exp_samples: []

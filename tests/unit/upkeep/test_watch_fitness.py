@@ -8,6 +8,7 @@ from datetime import timedelta
 from unittest.mock import AsyncMock, Mock, patch
 
 import pytest
+from prometheus_client import REGISTRY
 
 from common.config.settings import Settings, load
 from common.domain.rendition import ImageStatus
@@ -109,8 +110,10 @@ async def test_an_unfit_worker_leaves_jobs_to_a_fit_one_until_it_recovers(tmp_pa
                 assert (await attempts_at(world, 4, 8), await world.waiting()) == (0, 4)
                 report = world.ports.reports.saved[-1]
                 assert (report.fault, report.reaches_store) == (phrase, fault != "password")
+                assert REGISTRY.get_sample_value("image_processor_worker_unfit") == 1
             await asyncio.sleep(2)
             assert {row.job.status for row in world.images.rows.values()} == {ImageStatus.COMPLETED}
+            assert REGISTRY.get_sample_value("image_processor_worker_unfit") == 0
 
 
 @in_virtual_time
