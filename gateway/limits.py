@@ -19,6 +19,8 @@ MAX_FETCHES = 64
 MAX_FILES, FILES_OF_A_CLIENT = 512, 64
 # While a render process works on one call, the next is on its way.
 CALLS_PER_PROCESS = 2
+# Each call in the workers' queue is polled, and slows that queue down. One that waits in the gateway may hold its original.
+MAX_PASSED_CALLS, PASSED_CALLS_QUEUE = 32, 200
 MIN_WORKING_UPLOADS = 16
 # Nobody sees a client leave while its upload is queued. So after an overload, the oldest may have been abandoned for a while.
 UPLOAD_LOSS_SECONDS = 10.0
@@ -61,6 +63,8 @@ class GatewayLimits:
         self.files_of_client = Limit("downloads of files", Shares(LONG_QUEUE, 0, size_each=FILES_OF_A_CLIENT))
         calls = CALLS_PER_PROCESS * settings.worker_processes
         self.renders = Limit("new pictures by path", Shares(LONG_QUEUE, LONG_QUEUE), Losses(), WorkBound(calls), render_meter)
+        passed = Shares(MAX_PASSED_CALLS, PASSED_CALLS_QUEUE)
+        self.passed_calls = Limit("pictures that only some workers can make", passed, Losses(), meter=render_meter)
         self.new_links = Limit("new pictures by link", Shares(LONG_QUEUE, LONG_QUEUE), Losses(), WorkBound(calls), render_meter)
         self.memory = MemoryBudget(FILES_IN_MEMORY_BYTES)
         self.downloads = Limit("downloads", Shares(MAX_DOWNLOADS, 2 * MAX_DOWNLOADS))

@@ -5,7 +5,7 @@ Nothing here survives a crash.
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
 from typing import Protocol, overload
@@ -23,6 +23,16 @@ from common.ports.renderer import Measured
 MEASURE_SECONDS = 3.0
 # Each call may have its original and its result in memory.
 MAX_CALLS_PER_PROCESS = 8
+
+
+class PassedCallPolicy(Protocol):
+    """Decides in the gateway about a call that a worker has passed on. Its methods run in the task that makes the call."""
+
+    async def may_stay(self) -> bool:
+        """Returns whether the call stays queued. It is asked repeatedly until another worker takes the call. Raises nothing."""
+
+    async def wait_to_resend(self) -> None:
+        """Returns when a call that couldn't stay may be sent again, to workers of every kind. Raises Unavailable."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,6 +62,7 @@ class RenderRequest:
     leeway: Leeway = Leeway.NONE
     stand_in: StandIn | None = None
     tried_by: str = ""
+    if_passed_on: PassedCallPolicy | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -99,6 +110,7 @@ class MeasureRequest:
     original: bytes | Path | RawObject
     page: int = 1
     tried_by: str = ""
+    if_passed_on: PassedCallPolicy | None = field(default=None, compare=False)
 
 
 RenderReply = RenderedPicture | Failure
@@ -133,7 +145,7 @@ class RenderCalls(Protocol):
         """Sends the request to one worker, and returns its reply. If that worker dies or stalls, one more takes it.
 
         The first reply counts. Accounts are served round-robin. A file must stay as it is until this returns. Raises Unavailable if
-        the handler raises it, or if no worker replies in time."""
+        the handler raises it, or if no worker replies in time. A call that `if_passed_on` resends keeps its deadline."""
 
     async def serve(
         self,

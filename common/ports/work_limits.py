@@ -59,6 +59,9 @@ class Slots(TaskQueue, Protocol):
     def waiting(self) -> int:
         """How many requests wait for a slot."""
 
+    def is_free_for(self, account: str) -> bool:
+        """Returns whether the account would get a slot without waiting."""
+
     def slot(self, account: str, *, was_admitted: bool = False) -> AbstractAsyncContextManager[None]:
         """Waits for a slot, and holds it. Raises Unavailable if too many wait, or after too long.
 
@@ -100,6 +103,8 @@ class WorkLimits(Protocol):
     def variant_lookups(self) -> Slots: ...
     @property
     def renders(self) -> Slots: ...
+    @property
+    def passed_calls(self) -> Slots: ...
     @property
     def new_links(self) -> Slots: ...
     @property

@@ -72,7 +72,6 @@ class Limit:
             self._admit()
 
     def is_free_for(self, account: str) -> bool:
-        """Returns whether the account would get a slot without waiting."""
         return self._shares.may_run(account) and (self._work is None or self._work.has_room_for(account))
 
     @asynccontextmanager

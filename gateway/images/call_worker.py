@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Collection
-from contextlib import asynccontextmanager, nullcontext
+from contextlib import AsyncExitStack, asynccontextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple, Protocol
@@ -33,6 +33,7 @@ from common.usecases.fetch_file import mark_is_gone
 from gateway.images.add_rendition import RenditionPolicy, expected_bytes_of
 from gateway.images.check_watermarks import check_marks, sizes_of
 from gateway.images.copy_files import keep_original, located_original
+from gateway.images.passed_call import PassedCall
 
 _VALIDATION = parse(VALIDATION)
 
@@ -107,7 +108,7 @@ async def render_on_worker(
     if isinstance(unpinned, Failure):
         return Render(unpinned, steps, "")
     located = located_original(ports, image) if content is None else nullcontext(content)
-    async with _in_slot(limits, call), located as original:
+    async with _in_slot(ports, limits, call) as if_passed_on, located as original:
 
         async def render(made: Processing) -> Render:
             stand_in = _stand_in(call, image, key_prefix + made.canonical)
@@ -121,6 +122,7 @@ async def render_on_worker(
                 cpu_seconds=call.cpu_seconds,
                 leeway=call.leeway,
                 stand_in=stand_in,
+                if_passed_on=if_passed_on,
             )
             reply = await ports.renders.call(request)
             await _charge(call, reply)
@@ -149,8 +151,9 @@ async def measure_on_worker(
 ) -> MeasureReply:
     """Has a worker measure a PDF's page. Raises Unavailable, and what `located_original` does."""
     located = located_original(ports, pdf) if isinstance(pdf, Upload) else nullcontext(pdf)
-    async with _in_slot(limits, call), located as original:
-        reply = await ports.renders.call(MeasureRequest(account=call.account, original=original, page=page))
+    async with _in_slot(ports, limits, call) as if_passed_on, located as original:
+        request = MeasureRequest(account=call.account, original=original, page=page, if_passed_on=if_passed_on)
+        reply = await ports.renders.call(request)
     await _charge(call, reply)
     return reply
 
@@ -168,11 +171,12 @@ def _stand_in(call: WorkerCall, image: Upload, name: str) -> StandIn | None:
 
 
 @asynccontextmanager
-async def _in_slot(limits: WorkLimits, call: WorkerCall) -> AsyncIterator[None]:
+async def _in_slot(ports: Ports, limits: WorkLimits, call: WorkerCall) -> AsyncIterator[PassedCall]:
     try:
-        async with asyncio.timeout(call.wait_seconds), limits.renders.slot(call.sender, was_admitted=call.was_admitted):
-            with limits.renders.working():
-                yield
+        async with asyncio.timeout(call.wait_seconds), AsyncExitStack() as slot:
+            await slot.enter_async_context(limits.renders.slot(call.sender, was_admitted=call.was_admitted))
+            slot.enter_context(limits.renders.working())
+            yield PassedCall(ports, limits, call.sender, slot)
     except TimeoutError:
         detail = "A worker must read this picture first, and none is free. Try again in a few seconds."
         raise Unavailable("workers", f"no reply to a render call in {call.wait_seconds} s", detail) from None

@@ -92,7 +92,7 @@ class Variants:
         )
         self._facts = facts
         self._reads = Coalescer(self._read, queues=[limits.variant_lookups])
-        self._renders = Coalescer(self._render, queues=[limits.renders])
+        self._renders = Coalescer(self._render, queues=[limits.renders, limits.passed_calls])
         self._storing: set[asyncio.Task[None]] = set()
         self.storage = SourceStorage(ports, policy.max_renditions)
 

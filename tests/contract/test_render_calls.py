@@ -24,6 +24,7 @@ from common.adapters.render_calls.gateway_side import RemoteRenderCalls
 from common.adapters.render_calls.queue import FILE_BUDGET_BYTES, MAX_FILE_BYTES
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.jobs.render_queue import SqlCallQueue
+from common.config.settings import load
 from common.domain.editions import LATEST_EDITION
 from common.domain.image import RawObject
 from common.domain.job import Account
@@ -33,8 +34,12 @@ from common.domain.variant import TRAILER_BYTES, Variant
 from common.errors import PassedOn, Unavailable
 from common.ports.blob_store import Bucket
 from common.ports.render_calls import MeasureRequest, RenderedPicture, RenderRequest, StandIn
+from gateway.admission import Limit, Shares
+from gateway.images.call_worker import WorkerCall, measure_on_worker
+from gateway.limits import GatewayLimits
 from tests.support.brokers import running_valkey
 from tests.support.databases import execute
+from tests.support.fake_reports import a_report
 from tests.support.polling import eventually
 
 NO_REDIS = "redis://127.0.0.1:1"
@@ -485,5 +490,41 @@ async def test_a_call_that_is_passed_on_waits_for_another_kind_and_delays_no_oth
 
     assert await passed == b"pixels"
     assert [each.tried_by for each in other.seen] == ["kind-1 kind-2"]
+    stop.set()
+    await serving
+
+
+@between_processes
+async def test_passed_calls_free_the_gateways_slots_have_a_limit_and_end_when_their_worker_is_gone(stack):
+    live, stop, attempts = [a_report(abilities="the extra pdf")], asyncio.Event(), []
+    measured, failure = Measured(width=1, height=1, pages=1), Failure(code=FailureCode.CORRUPT_IMAGE, detail="No extra.")
+    ports = SimpleNamespace(renders=stack.gateway, reports=SimpleNamespace(live_reports=AsyncMock(return_value=live)))
+    limits = GatewayLimits(load(worker_processes=1))
+    limits.passed_calls = Limit("passed calls", Shares(9, 9, size_each=3, queue_each=2))
+
+    async def handle(request):
+        attempts.append(request.page)
+        if request.page > 1 and live:
+            raise PassedOn("the extra pdf", "kind-1")
+        return measured if request.page == 1 else failure
+
+    def measure(page):
+        return asyncio.create_task(measure_on_worker(ports, limits, WorkerCall("ann", Account("ann")), b"%PDF-", page))
+
+    async def are_resent():
+        return attempts.count(2) >= 6 + 3
+
+    serving = asyncio.create_task(stack.open_calls().serve(handle, 1, stop, kind=lambda: "kind-1"))
+    passed = [measure(2) for _ in range(6)]
+    assert await asyncio.wait_for(measure(1), 20) == measured
+    (refused,), waiting = await asyncio.wait(passed, timeout=20, return_when=asyncio.FIRST_COMPLETED)
+    assert refused.exception().service == "gateway"
+    await eventually(are_resent, "the first check of the workers")
+    await stack.until_waiting(3)
+
+    live.clear()
+
+    assert await asyncio.wait_for(asyncio.gather(*waiting), 20) == [failure] * 5
+    assert (limits.renders.running, limits.passed_calls.running) == (0, 0)
     stop.set()
     await serving

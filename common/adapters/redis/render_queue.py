@@ -80,7 +80,7 @@ elseif operation == 'take' then
     save(1)
     return {{best.id, best.account, read(best.id), best.tried_by or ''}}
 elseif operation == 'release' then
-    if call and not call.worker then call.taken, call.tried_by = nil, ARGV[3] save(1) publish('call') end
+    if call and not call.worker then call.taken, call.tried_by = nil, ARGV[3] save(1) publish('call') publish('reply ' .. id) end
 elseif operation == 'reply' then
     if not call then return 1 end
     local used = ARGV[5] + 0
@@ -100,7 +100,8 @@ elseif operation == 'collect' then
     end
     if call.taken then return {{exists(id .. ':lease') and 'waiting' or 'worker died'}} end
     publish('call')
-    return {{(ARGV[3] == '0' or exists('served')) and 'waiting' or 'no worker reads calls from Redis'}}
+    local state = (call.tried_by or '') == '' and 'waiting' or 'passed on'
+    return {{(ARGV[3] == '0' or exists('served')) and state or 'no worker reads calls from Redis'}}
 elseif operation == 'remove' then
     if call then remove() end
 elseif operation == 'count' then

@@ -12,7 +12,7 @@ from contextvars import Context
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any, overload
+from typing import Any, NamedTuple, overload
 from uuid import UUID, uuid4
 
 from structlog.contextvars import get_contextvars
@@ -43,6 +43,7 @@ from common.ports.render_calls import (
     AnyRequest,
     MeasureReply,
     MeasureRequest,
+    PassedCallPolicy,
     RenderedPicture,
     RenderHandler,
     RenderReply,
@@ -60,6 +61,13 @@ REPORT_VALID_SECONDS = 10.0
 
 Overdue = list[asyncio.Task[AnyReply | Outage | None]]
 """Waits for each of a request's calls whose lease has ended. Its worker may only be slow, so its reply still counts."""
+_STILL_OPEN = (NoReply.WAITING, NoReply.PASSED_ON)
+
+
+class _Withdrawn(NamedTuple):
+    """Says that a call was passed on, and that its policy has taken it out of the queue."""
+
+    policy: PassedCallPolicy
 
 
 class RemoteRenderCalls:
@@ -195,17 +203,29 @@ class RemoteRenderCalls:
         """Sends the request through the queue, and returns its reply or that of an overdue call.
 
         If its lease ends, adds the call to `overdue` and returns None. Raises Unavailable only if the queue has failed."""
+        while isinstance(reply := await self._send(queue, request, overdue, file), _Withdrawn):
+            try:
+                await reply.policy.wait_to_resend()
+            except Unavailable as error:
+                return Outage(service=error.service, reason=error.reason)
+        return reply
+
+    async def _send(
+        self, queue: CallQueue, request: AnyRequest, overdue: Overdue, file: bytes
+    ) -> AnyReply | Outage | _Withdrawn | None:
         account = hashlib.blake2b(repr(request.account).encode(), digest_size=8).hexdigest()
         call_id = uuid4()
         reply: bytes | NoReply = NoReply.WAITING
         try:
             await queue.add(call_id, account, messages.encode(_message_of(request), file), self._timeout_seconds)
-            while reply is NoReply.WAITING:
+            while reply in _STILL_OPEN:
                 if late := next((task.result() for task in overdue if task.done() and task.result()), None):
                     return late
                 reply = await queue.collect(call_id)
+                if reply is NoReply.PASSED_ON and request.if_passed_on and not await request.if_passed_on.may_stay():
+                    return _Withdrawn(request.if_passed_on)
         finally:
-            if reply is NoReply.WAITING:
+            if reply in _STILL_OPEN:
                 self._clean_up(queue.remove(call_id))
         if isinstance(reply, bytes):
             return _reply_in(reply)

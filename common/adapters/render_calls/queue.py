@@ -25,6 +25,7 @@ FILE_BUDGET_BYTES = 16 * 1024 * 1024
 
 class NoReply(Enum):
     WAITING = "waiting"
+    PASSED_ON = "passed on"  # and no other worker has taken it yet
     WORKER_DIED = "worker died"
 
 

@@ -21,6 +21,8 @@ from common.errors import Unavailable
 
 _C = RENDER_CALLS.c
 POLL_SECONDS = 0.05
+# Many calls that were passed on may wait at once, and for long.
+PASSED_ON_POLL_SECONDS = 0.25
 # Every worker polls, because only a gateway may have lost Redis. It does so less often if it has had no call for IN_USE_SECONDS.
 IDLE_POLL_SECONDS = 1.0
 IN_USE_SECONDS = 30.0
@@ -35,6 +37,7 @@ class SqlCallQueue:
     def __init__(self, database: Database) -> None:
         self._database = database
         self._in_use_until = self._tidy_at = 0.0
+        self._passed_on: set[UUID] = set()
         is_it, is_open = _C.id == bindparam("call_id"), _C.reply.is_(None) & (_C.expires_at > func.now())
         lease = {"leased_until": database.after(timedelta(seconds=LEASE_SECONDS))}
         other = RENDER_CALLS.alias().c
@@ -55,7 +58,8 @@ class SqlCallQueue:
         )
         prepared = database.prepared
         self._add = prepared(insert(RENDER_CALLS).values(account=bindparam("caller"), turn=turn, expires_at=database.due()))
-        self._read = prepared(select(_C.reply, (_C.leased_until < func.now()).label("is_lost")).where(is_it))
+        is_passed_on = (_C.leased_until.is_(None) & (_C.tried_by != "")).label("is_passed_on")
+        self._read = prepared(select(_C.reply, (_C.leased_until < func.now()).label("is_lost"), is_passed_on).where(is_it))
         self._remove = prepared(delete(RENDER_CALLS).where(is_it))
         self._tidy = prepared(delete(RENDER_CALLS).where(_C.expires_at < func.now()))
         queued = func.sum(cast(_C.request, Integer)).filter(_C.account == QUEUED, _C.expires_at > func.now())
@@ -74,16 +78,21 @@ class SqlCallQueue:
         await self._database.rows(self._add, values, durable=False)
 
     async def collect(self, call_id: UUID) -> bytes | NoReply:
-        await asyncio.sleep(POLL_SECONDS)
+        await asyncio.sleep(PASSED_ON_POLL_SECONDS if call_id in self._passed_on else POLL_SECONDS)
+        self._passed_on.discard(call_id)
         row = first_or_none(await self._database.rows(self._read, {"call_id": call_id}))
         if row is None:
             raise Unavailable("database", "a render call is gone")
         if row["reply"] is None:
+            if row["is_passed_on"]:
+                self._passed_on.add(call_id)
+                return NoReply.PASSED_ON
             return NoReply.WORKER_DIED if row["is_lost"] else NoReply.WAITING
         await self.remove(call_id)
         return str(row["reply"]).encode()
 
     async def remove(self, call_id: UUID) -> None:
+        self._passed_on.discard(call_id)
         await self._database.rows(self._remove, {"call_id": call_id}, durable=False)
 
     async def count(self) -> int:
