@@ -80,7 +80,8 @@ class BlobStore(Protocol):
     def keys(self, bucket: Bucket, folder: str = "") -> AsyncGenerator[str, None]:
         """Yields all keys, in the order of their bytes. An object that is stored or deleted meanwhile may be included or not.
 
-        `folder`: yields only keys that begin with this and a slash, and doesn't read the others."""
+        `folder`: yields only keys that begin with this and a slash, and doesn't read the others.
+        Raises Unavailable if the bucket is missing. But a folder of results is empty then, so deletions work on a new store."""
 
     def link(self, bucket: Bucket, key: str, content_type: str, disposition: str) -> str | None:
         """Returns a presigned URL that anybody can use for LINK_SECONDS, and whose response has the given type and

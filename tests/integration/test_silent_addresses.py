@@ -202,3 +202,38 @@ async def test_the_issuers_keys_are_fetched():
                 assert await keys.find("old")
         finally:
             await keys.close()
+
+
+@pytest.fixture
+async def three_addresses(monkeypatch):
+    """Yields a store's endpoint, and the connections to its first address, which accepts them and never responds."""
+
+    async def serve(reader, writer):
+        await reader.readuntil(b"\r\n\r\n")
+        writer.write(b"HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n")
+        await writer.drain()
+
+    give_addresses(monkeypatch, NAME, OTHER, "127.0.0.1", "127.0.0.3")
+    ignored = []
+    async with Server(serve) as server, await asyncio.start_server(lambda _, each: ignored.append(each), OTHER, port_of(server)):
+        yield f"{NAME}:{port_of(server)}", ignored
+        for each in ignored:
+            each.close()
+
+
+@pytest.mark.parametrize("step", [1, -1], ids=["sdk first", "transfer first"])
+async def test_the_sdk_and_transfers_tell_each_other_of_a_silent_address(three_addresses, step):
+    endpoint, ignored = three_addresses
+    async with store_at(endpoint, seconds=4) as store:
+        for call in [store.check, lambda: store.delete(Bucket.RAW, "any")][::step]:
+            with suppress(Unavailable):
+                await call()
+    assert len(ignored) == 1
+
+
+async def test_the_first_check_does_not_wait_for_a_silent_address_to_time_out(three_addresses):
+    endpoint, ignored = three_addresses
+    async with store_at(endpoint, seconds=20) as store:
+        await store.check()
+        for each in ignored:
+            each.close()

@@ -120,7 +120,9 @@ class FileBlobStore:
 
     async def keys(self, bucket: Bucket, folder: str = "") -> AsyncGenerator[str, None]:
         root = self._root / bucket
-        await self._call(root.stat)  # perhaps the folder isn't mounted
+        may_be_new = bool(folder) and not self._has_buckets
+        # Perhaps the store isn't mounted. A new one has originals before it has results.
+        await self._call(lambda: (may_be_new and (self._root / Bucket.RAW).is_dir()) or root.stat())
         top, prefix = (self._path_of(bucket, folder), f"{folder}/") if folder else (str(root), "")
         with closing(sorted_files(top)) as names:
             while batch := await self._call(lambda: list(islice(names, LISTED_AT_ONCE))):

@@ -73,7 +73,7 @@ class S3Client:
         self._credentials = credentials
         self._timeout_seconds = timeout_seconds
         self._tls = tls
-        self._proxy, self._order = proxy, AddressOrder()
+        self._proxy, self.order = proxy, AddressOrder()
         self._session: ClientSession | None = None
         self._is_closed = False
 
@@ -131,9 +131,9 @@ class S3Client:
             async with silence_timeout(seconds, payload.progress) if payload else asyncio.timeout(seconds):
                 sent = await self._open_session().request(method, target, headers=signed, data=payload, allow_redirects=False)
         except TimeoutError:
-            self._order.demote(_peer.get())
+            self.order.demote(_peer.get())
             raise
-        self._order.first = _peer.get()
+        self.order.first = _peer.get()
         # Here only the body says whether to try again. S3 may respond with 200 before it has copied, and then fail.
         if sent.status == HTTPStatus.BAD_REQUEST or (COPY_SOURCE in headers and sent.status in _SUCCESSES):
             document = await self.document(S3Response(sent, self._timeout_seconds))
@@ -150,7 +150,7 @@ class S3Client:
         if self._session is None:
             self._session = ClientSession(
                 # Without a cache of addresses, a store that has moved is found at once.
-                connector=_OrderedConnector(self._order, limit=0, ssl=self._tls or True, use_dns_cache=False),
+                connector=_OrderedConnector(self.order, limit=0, ssl=self._tls or True, use_dns_cache=False),
                 timeout=ClientTimeout(total=None),
                 headers={"Accept-Encoding": "identity"},
                 auto_decompress=False,

@@ -83,10 +83,10 @@ class MinioBlobStore:
         self._threads = ThreadPoolExecutor(concurrency, thread_name_prefix="object-store")
         self._writes: set[asyncio.Task[None]] = set()
         tls = trusting(ca_file) if endpoint.startswith("https://") else None
-        self._http = SdkConnections(
-            maxsize=concurrency, timeout=Timeout(total=self._timeout_seconds), retries=RETRIES, ssl_context=tls
-        )
         self._s3 = S3Client(region, self._credentials_for_request, self._timeout_seconds, tls)
+        self._http = SdkConnections(
+            self._s3.order, maxsize=concurrency, timeout=Timeout(total=self._timeout_seconds), retries=RETRIES, ssl_context=tls
+        )
         self._transfers = Transfers(self._s3, self._threads)
         self._credentials = (
             StaticProvider(access_key=access_key, secret_key=secret_key)
@@ -171,6 +171,10 @@ class MinioBlobStore:
         def page() -> list[str]:
             try:
                 return [str(found.object_name) for found in islice(objects, LISTED)]
+            except S3Error as error:
+                if error.code == NO_BUCKET and folder and bucket is Bucket.PROCESSED:
+                    return []
+                raise
             except ValueError as error:
                 raise HTTPError(f"the response is not a list of objects: {error}") from error
 
@@ -212,12 +216,11 @@ class MinioBlobStore:
         await self._call(partial(allow_uploads, partial(self._request_to, url), name, prefix, origins))
 
     async def check(self) -> None:
-        def query() -> None:
-            for name in dict.fromkeys(name for name, _ in self._locations.values()):
-                if not self._has_bucket(name):
-                    self._make(name)
+        def find_missing() -> list[str]:
+            return [name for name in dict.fromkeys(name for name, _ in self._locations.values()) if not self._has_bucket(name)]
 
-        await self._call(query)
+        for name in await self._http.hedge(partial(self._call, find_missing)):
+            await self._call(partial(self._make, name))
 
     def _locate(self, bucket: Bucket, key: str) -> tuple[str, str]:
         name, prefix = self._locations[bucket]
