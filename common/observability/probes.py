@@ -27,7 +27,8 @@ async def ready(request: Request) -> JSONResponse:
     """Whether the program can do its work: `503` if the database or the object store is unavailable.
 
     `checks` has a line for each dependency: "ok", "unavailable" (down or too slow), "full" (its memory or disk has run low),
-    "misconfigured", "not migrated" or "failing" (see the log). The `status` "degraded" means that uploads and reads still work."""
+    "misconfigured", "not migrated" or "failing" (see the log). The `status` "degraded" means that reads still work.
+    So do uploads, unless `fitness` says that the program can't write."""
     dependencies: Dependencies = request.app.state.dependencies
     readiness = await dependencies.readiness(READY_SECONDS)
     status = 200 if readiness.is_ready else 503

@@ -89,6 +89,7 @@ class Ports(Stores):
     recovery: Recovery = field(default_factory=Recovery)  # only a worker keeps it up to date
     shares_blobs: bool = False  # another installation may need the objects, so `blobs.delete` leaves them
     check_free_space: Callable[[], None] | None = None  # on one server: raises Full if its disk is too full for new pictures
+    store_fault: Callable[[], str | None] | None = None  # on one server: says so while its writes fail
     gauge: QueueGauge | None = None
     dead_letters: DeadLetters | None = None
     discovery: IssuerDiscovery | None = None  # only with an issuer other than Keycloak

@@ -50,7 +50,7 @@ class Dependencies:
         judges_tokens: bool = False,
         consumes: bool = False,
         guard: DatabaseGuard | None = None,
-        fault: Callable[[], str | None] = lambda: None,
+        fault: Callable[[], str | None] | None = None,
     ) -> None:
         self._checks: dict[str, Callable[[], Awaitable[None]]] = {
             "database": guard.check if guard else lambda: ports.images.check(),
@@ -62,7 +62,7 @@ class Dependencies:
             self._checks["identity_provider"] = lambda: ports.tokens.check()
         if consumes:
             self._checks["consumer"] = partial(_check_receiving, ports.messages)
-        self._asked_at, self._fault = -math.inf, fault
+        self._asked_at, self._fault = -math.inf, fault or ports.store_fault
         self._tasks: dict[str, asyncio.Task[str]] = {}
         self._last: dict[str, str] = {}
 
@@ -78,7 +78,7 @@ class Dependencies:
         # A copy, because another request may begin the next checks meanwhile.
         tasks = dict(self._tasks)
         await asyncio.wait(tasks.values(), timeout=time_limit_seconds)
-        fitness = {"fitness": fault} if (fault := self._fault()) else {}
+        fitness = {"fitness": fault} if self._fault and (fault := self._fault()) else {}
         return Readiness({name: task.result() if task.done() else "unavailable" for name, task in tasks.items()} | fitness)
 
     async def _run_check(self, name: str, check: Callable[[], Awaitable[None]], time_limit_seconds: float) -> str:

@@ -62,6 +62,7 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
     from common.adapters.shared_bucket import SharedBlobStore
     from common.adapters.sql.accounts.issuer_keys import SqlIssuerKeyStore
     from common.adapters.sql.connections.database import Database
+    from common.adapters.watched_writes import WatchedBlobStore
 
     database = Database(database_url(settings), 1, settings.service_timeout_seconds)
     stack.push_async_callback(database.close)
@@ -76,7 +77,9 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
         tokens, discovery = open_login(settings, stack, SqlIssuerKeyStore(database) if shares_keys else None)
     verifier = with_api_keys(tokens, database, stack)
     is_on_disk = settings.storage_type == "local"
-    reserving = ReservingBlobStore(_blobs(settings, stack), settings.data_dir / "images.db", is_on_disk=is_on_disk)
+    watched = WatchedBlobStore(_blobs(settings, stack))
+    stack.push_async_callback(watched.finish_trial)
+    reserving = ReservingBlobStore(cast(BlobStore, watched), settings.data_dir / "images.db", is_on_disk=is_on_disk)
     blobs = cast(BlobStore, reserving)
     is_shared = settings.storage_type == "s3" and (settings.data_dir / SHARED_BUCKET).exists()
     return Ports(
@@ -84,6 +87,7 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
         blobs=cast(BlobStore, SharedBlobStore(blobs)) if is_shared else blobs,
         shares_blobs=is_shared,
         check_free_space=reserving.check_free_space,
+        store_fault=watched.fault,
         queue=queue,
         messages=queue,
         gauge=queue,
