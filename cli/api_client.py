@@ -127,7 +127,7 @@ async def fetch_token(settings: Settings, url: str, login: IssuerLogin) -> str:
             if login.token_url and error.slug == "not-found":
                 # This is a gateway, not an issuer. It says where tokens are.
                 return await fetch_token(settings, url, replace(login, token_url=None))
-            is_client = isinstance(login, ClientCredentials) or "client" in error.detail.lower()
+            is_client = isinstance(login, ClientCredentials) or error.code in ("invalid_client", "unauthorized_client")
             options = "--client-id and --client-secret" if is_client else "--user and --password"
             advice = f"; check {options}" if error.status in (400, 401, 403) else ""
             raise RequestFailed(f"No token: {error} (asked {url}){advice}") from None

@@ -77,7 +77,8 @@ def quiet_settings(data: Path | None) -> "Settings":
 def run_with_ports(settings: "Settings", work: Callable[["Ports"], Awaitable[T]], *, only_reads: bool = False) -> T:
     """Runs a command's work, on a replica too if it `only_reads`. Raises NotMigrated if the database is at an earlier revision."""
     from common.domain.confirmed_reads import confirmed_reads
-    from common.errors import READ_ONLY, Unavailable
+    from common.domain.diagnosis import Diagnosis
+    from common.errors import Unavailable
     from common.wiring import open_ports
 
     async def session() -> T:
@@ -85,7 +86,7 @@ def run_with_ports(settings: "Settings", work: Callable[["Ports"], Awaitable[T]]
             try:
                 await ports.images.check()
             except Unavailable as error:
-                if not (only_reads and error.reason == READ_ONLY):
+                if not (only_reads and error.diagnosis is Diagnosis.READ_ONLY_DATABASE):
                     raise
             with confirmed_reads(enabled=not only_reads):
                 return await work(ports)

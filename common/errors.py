@@ -6,8 +6,10 @@ status and which problem type belong to an error, and worker/consume.py what a w
 
 import errno
 from collections.abc import Sequence
+from typing import Literal
 from uuid import UUID
 
+from common.domain.diagnosis import Diagnosis
 from common.domain.rendition import Failure, FailureCode
 
 # Which numbers of an OSError mean that a disk is full.
@@ -21,10 +23,6 @@ def readable_size(size_bytes: int) -> str:
         if size_bytes >= unit_bytes:
             return f"{size_bytes / unit_bytes:,.1f}".removesuffix(".0") + f" {unit}"
     return f"{size_bytes} bytes"
-
-
-# The `reason` of the Unavailable with which a database's check refuses a replica.
-READ_ONLY = "it is read-only: a standby, or set to be so"
 
 
 class ImageProcessorError(Exception):
@@ -74,11 +72,24 @@ class UnsupportedOptions(InvalidParameter):
 
 
 class InvalidProcessing(ImageProcessorError):
-    """An unknown or impossible processing step."""
+    """An unknown or impossible processing step. `step`: its name, where one step of a whole processing is to blame."""
+
+    def __init__(self, detail: str, *, step: str = "", code: str | None = None, lacking: str | None = None) -> None:
+        """`step` may have its arguments, as in resize:800. It is put before `detail`."""
+        super().__init__(f"{step}: {detail}" if step else detail, lacking=lacking)
+        self.step, self.code = step.partition(":")[0], code
 
 
 class UnsupportedMedia(ImageProcessorError):
-    """Not an image of an allowed format."""
+    """Not an image of an allowed format.
+
+    `needs_opt_in`: the source's field that would allow it. `before_list`: `detail` without its list of the allowed formats."""
+
+    def __init__(
+        self, detail: str, *, needs_opt_in: str | None = None, before_list: str | None = None, lacking: str | None = None
+    ) -> None:
+        super().__init__(detail, lacking=lacking)
+        self.needs_opt_in, self.before_list = needs_opt_in, before_list
 
 
 class TooLarge(ImageProcessorError):
@@ -111,8 +122,15 @@ class Forbidden(ImageProcessorError):
     """A valid token that lacks the role."""
 
 
+LinkObstacle = Literal["signature", "private-source", "other-source", "presets-only", "address"]
+
+
 class InvalidLink(ImageProcessorError):
-    """A link to a picture whose signature is wrong."""
+    """A link to a picture whose signature is wrong, or that needs one because of another `obstacle`."""
+
+    def __init__(self, detail: str, obstacle: LinkObstacle = "signature") -> None:
+        super().__init__(detail)
+        self.obstacle = obstacle
 
 
 HOW_TO_SIGN = "`image-processor sign URL` signs a source's URL."
@@ -152,9 +170,9 @@ class ImportFailed(ImageProcessorError):
 class OriginFailed(ImageProcessorError):
     """A source's origin that doesn't respond with a file. Only the log and `doctor` show `reason`."""
 
-    def __init__(self, reason: str) -> None:
+    def __init__(self, reason: str, *, needs_login: bool = False) -> None:
         super().__init__("The server that has this picture is unavailable; try again later.")
-        self.reason = reason
+        self.reason, self.needs_login = reason, needs_login
 
 
 class OriginRefused(OriginFailed):
@@ -257,11 +275,23 @@ class FileLost(ImageNotFound):
         super().__init__(detail)
 
 
+class SourceUnknown(FileLost):
+    """A copy whose file is only at an origin that this program's settings lack."""
+
+
 class ImageTrashed(ImageNotFound):
     """An image in the trash, for which its owner wants something new."""
 
     def __init__(self, detail: str = 'This image is in the trash. Restore it first: PATCH it with {"trashed": false}.') -> None:
         super().__init__(detail)
+
+
+class InvalidPath(ImageNotFound):
+    """A path at which no picture can be, whatever the origin has."""
+
+
+class CloudUnknown(ImageNotFound):
+    """A cloud name that no source has."""
 
 
 class AddressUnknown(ImageNotFound):
@@ -303,12 +333,21 @@ class ProcessingFailed(ImageProcessorError):
 class Unavailable(ImageProcessorError):
     """A service that doesn't respond, named by `service`."""
 
-    def __init__(self, service: str, reason: str, detail: str | None = None, *, lacking: str | None = None) -> None:
+    def __init__(
+        self,
+        service: str,
+        reason: str,
+        detail: str | None = None,
+        *,
+        lacking: str | None = None,
+        diagnosis: Diagnosis | None = None,
+    ) -> None:
         """`service` is its role: database, object store, queue, cache or identity provider. Only the log shows `reason`."""
         verb = "are" if service == "workers" else "is"
         super().__init__(detail or f"The {service} {verb} unavailable at the moment; try again in a few seconds.", lacking=lacking)
         self.service = service
         self.reason = reason
+        self.diagnosis = diagnosis
 
 
 class Overloaded(Unavailable):

@@ -12,17 +12,19 @@ from common.dialects import Original
 from common.dialects.imgix.names import OPT_IN
 from common.dialects.imgproxy import option_names as imgproxy_names
 from common.dialects.unsigned_steps import FURTHER_STEPS
-from common.dialects.url_parser import CLOUDINARY, NO_CLOUD, ParsedRequest
+from common.dialects.url_parser import CLOUDINARY, ParsedRequest
 from common.domain.file_types import FILE_TYPES, extension_of
 from common.domain.image import Upload
 from common.domain.link import seconds_left
-from common.domain.source import NO_PICTURE, PREFIX
+from common.domain.source import PREFIX
 from common.errors import (
     AddressUnknown,
+    CloudUnknown,
     ImageNotFound,
     ImageProcessorError,
     InvalidLink,
     InvalidParameter,
+    InvalidPath,
     InvalidProcessing,
     LinkExpired,
     SignatureNeeded,
@@ -132,7 +134,7 @@ class Judge:
             origins += [beginning_of(_unknown_address(outcome) or "")]
             for names, changed in self._remedies(url, trial, outcome):
                 after = self._outcome(changed)
-                if isinstance(after, ParsedRequest) or after.detail != outcome.detail:
+                if isinstance(after, ParsedRequest) or _obstacle(after) != _obstacle(outcome):
                     obstacles, trial, outcome = [*obstacles, *names], changed, after
                     break
             else:
@@ -158,7 +160,7 @@ class Judge:
         """Yields what may be in the way, each with a trial in which it isn't."""
         if (address := _unknown_address(error)) is not None:
             yield [_uncovered(address)] * bool(self._parser.sources), trial.covering(address)
-        if error.detail == NO_CLOUD:
+        if isinstance(error, CloudUnknown):
             yield [f"no source has the cloud {trial.cloud_name}: set a source's `cloudinary_url`"], trial.with_cloud()
         if isinstance(error, InvalidParameter) and trial.cloud_name and error.field.startswith("t_"):
             yield [f"{error.field}: add {error.field[2:]} to PRESETS"], trial.with_preset(error.field[2:])
@@ -194,6 +196,18 @@ def _cloudinary_routes(url: SplitUrl, request: LogEntry, hosts: list[str], advic
     return (*hosts, *[advice] * bool(url.prefix)) if has_cloud else (f"/ → {root} in your proxy",)
 
 
+def _obstacle(error: ImageProcessorError) -> tuple[object, ...]:
+    """Returns what tells one refusal from another. A remedy has helped if this changes."""
+    match error:
+        case SignatureNeeded():
+            return SignatureNeeded, error.names
+        case InvalidLink():
+            return InvalidLink, error.obstacle
+        case InvalidParameter():
+            return type(error), error.field, _unknown_address(error)
+    return type(error), _unknown_address(error)
+
+
 def _reasons(error: ImageProcessorError) -> tuple[str, ...]:
     """Leaves out sizes, so that like refusals are counted together."""
     match error:
@@ -202,11 +216,10 @@ def _reasons(error: ImageProcessorError) -> tuple[str, ...]:
         case SignatureNeeded():
             return tuple(map(_unsigned, error.names))
         case InvalidProcessing():
-            step, colon, _ = error.detail.partition(":")
-            return (f"{step if colon else 'the result'}: beyond this service's limits",)
+            return (f"{error.step or 'the result'}: beyond this service's limits",)
         case LinkExpired():
             return ("has expired; newer URLs may work",)
-        case ImageNotFound() if error.detail == NO_PICTURE:
+        case InvalidPath():
             return ("a path that is too long, names a folder, leaves its source or lies within a private one",)
     return (error.detail,)
 

@@ -12,6 +12,7 @@ from enum import StrEnum
 
 from cli.doctor.try_store import try_store
 from cli.embedded.check_objects import check_objects
+from common.domain.diagnosis import Diagnosis
 from common.errors import Full, ImageProcessorError, NotMigrated, Unavailable
 from common.ports import Ports
 from worker.upkeep.check_originals import ORIGINALS_LOST, are_originals_lost
@@ -104,25 +105,29 @@ ADVICE = {
 
 CONNECTIONS_ADVICE = "Lower POSTGRES_POOL_SIZE, raise PostgreSQL's max_connections, or use PgBouncer."
 RIGHTS_ADVICE = "Does this account have the rights that docs/operations/security.md lists?"
-# Advice by a part of an adapter's reason, which contains what OpenSSL or the service said.
+DIAGNOSES = {
+    Diagnosis.READ_ONLY_DATABASE: "Let POSTGRES_URL lead to the primary server. The programs need no restart after a failover.",
+    Diagnosis.WRONG_VIRTUAL_HOST: "Make the virtual host that RABBITMQ_URL names, with rights in it for its user; "
+    "docs/operations/security.md lists them.",
+    Diagnosis.QUEUE_WITHOUT_NODES: "Start the RabbitMQ nodes that hold this queue. "
+    "docs/operations/brokers.md says how to add members.",
+    Diagnosis.REDIS_CLUSTER: "Name a Redis without cluster mode in REDIS_URL. For failover, use Sentinel: redis+sentinel://.",
+    Diagnosis.SENTINEL_RIGHTS: "Give the sentinels' user the rights `+sentinel|master +sentinel|replicas`.",
+    Diagnosis.SENTINEL_LOGIN: "Give the sentinels' account in REDIS_URL, "
+    "as the parameters sentinel_password and sentinel_username.",
+    Diagnosis.NO_PRIMARY: "Is the name in REDIS_URL the one after `sentinel monitor`? If it is, a failover may be under way.",
+    Diagnosis.KAFKA_LACKS_TLS: "Is this its TLS port, and TLS turned on there? If Kafka has no TLS, set KAFKA_TLS=false.",
+    Diagnosis.KAFKA_NEEDS_TLS: "Set KAFKA_TLS=true, or name a port without TLS in KAFKA_BROKERS.",
+    Diagnosis.KAFKA_NEEDS_SASL: "It probably wants an account. Set KAFKA_USERNAME, KAFKA_PASSWORD and KAFKA_SASL_MECHANISM.",
+}
+# Advice by what OpenSSL or the service said, which an adapter's reason quotes.
 REASONS = {
     **dict.fromkeys(("permission denied", "AccessDenied", "ACCESS_REFUSED - access", "NoPermissionError"), RIGHTS_ADVICE),
     **dict.fromkeys(("too many clients", "remaining connection slots"), CONNECTIONS_ADVICE),
-    "it is read-only": "Let POSTGRES_URL lead to the primary server. The programs need no restart after a failover.",
     "set MINIO_REGION=": "Set MINIO_REGION for the gateways and the workers, and start them again.",
-    "is the virtual host wrong": "Make the virtual host that RABBITMQ_URL names, with rights in it for its user; "
-    "docs/operations/security.md lists them.",
-    "its nodes running": "Start the RabbitMQ nodes that hold this queue. docs/operations/brokers.md says how to add members.",
-    "cluster mode": "Name a Redis without cluster mode in REDIS_URL. For failover, use Sentinel: redis+sentinel://.",
-    "the sentinel refuses a command": "Give the sentinels' user the rights `+sentinel|master +sentinel|replicas`.",
-    "the sentinel refuses": "Give the sentinels' account in REDIS_URL, as the parameters sentinel_password and sentinel_username.",
-    "knows no working primary": "Is the name in REDIS_URL the one after `sentinel monitor`? If it is, a failover may be under way.",
     "CERTIFICATE_VERIFY_FAILED": "Is its certificate by a CA in TLS_CA_FILE, and for the host name in the setting?",
     "WRONG_VERSION_NUMBER": "It responds, but not in TLS: is this its TLS port, and TLS turned on there?",
     "rejected SSL upgrade": "It responds, but has no TLS: is ssl turned on there?",
-    "during the TLS handshake": "Is this its TLS port, and TLS turned on there? If Kafka has no TLS, set KAFKA_TLS=false.",
-    "responds in TLS": "Set KAFKA_TLS=true, or name a port without TLS in KAFKA_BROKERS.",
-    "request without SASL": "It probably wants an account. Set KAFKA_USERNAME, KAFKA_PASSWORD and KAFKA_SASL_MECHANISM.",
     "SaslAuthenticationFailed": "Are KAFKA_USERNAME and KAFKA_PASSWORD right, and is the account made for KAFKA_SASL_MECHANISM?",
     "UnsupportedSaslMechanism": "Set KAFKA_SASL_MECHANISM to one that Kafka has enabled: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512.",
     "IllegalSaslState": "This port has no SASL: name Kafka's SASL port in KAFKA_BROKERS, or unset KAFKA_USERNAME.",
@@ -130,9 +135,9 @@ REASONS = {
 }
 
 
-def advice_on(reason: str) -> str:
-    """Returns advice on what an adapter's reason says, or an empty text."""
-    return next((advice for words, advice in REASONS.items() if words in reason), "")
+def advice_on(reason: str, diagnosis: Diagnosis | None = None) -> str:
+    """Returns advice on what the service said, or else on the adapter's diagnosis, or an empty text."""
+    return next((advice for words, advice in REASONS.items() if words in reason), DIAGNOSES[diagnosis] if diagnosis else "")
 
 
 async def _limited(name: str, examination: Examination, seconds: float, if_unavailable: str) -> Finding:
@@ -154,7 +159,7 @@ def _explained(error: Exception, seconds: float, if_unavailable: str) -> tuple[s
         case Full():
             return error.reason, "Make room: its memory or disk has run low."
         case Unavailable():
-            return error.reason, advice_on(error.reason) or if_unavailable
+            return error.reason, advice_on(error.reason, error.diagnosis) or if_unavailable
         case TimeoutError():
             return f"no response in {seconds:g} s", if_unavailable
         case ImageProcessorError():

@@ -16,11 +16,6 @@ _REFUSALS = {
     "redirect": (Grade.FAILED, "Make the origin the address that it redirects to, or add that host to IMPORT_HOSTS."),
 }
 _BUCKET_REFUSAL = Grade.FAILED, "Give the account s3:GetObject and s3:ListBucket there, or set access_key and secret_key."
-# Keyed by a part of the adapter's reason.
-_REASONS = {
-    "status 401": (Grade.FAILED, "Put the right user and password into the origin, as in https://USER:PASSWORD@HOST/PREFIX/."),
-    "NoSuchBucket": (Grade.FAILED, "Check the bucket's name. If it isn't at MINIO_ENDPOINT, set the source's endpoint and keys."),
-}
 
 
 async def examine_origin(source: Source, origin: Origin, time_limit_seconds: float) -> Finding:
@@ -39,7 +34,7 @@ async def examine_origin(source: Source, origin: Origin, time_limit_seconds: flo
     except OriginRefused as error:
         return _refused(source, error)
     except OriginFailed as error:
-        return _failed(source, error.reason)
+        return _failed(source, error.reason, needs_login=error.needs_login)
     except ImageNotFound:
         advice = f"Put it there, upload it with the key {source.key_prefix}{source.fallback}, or correct the source's fallback."
         return Finding(level=Grade.WARNING, detail=f"{source.origin} doesn't have the fallback {source.fallback}", advice=advice)
@@ -54,14 +49,16 @@ def _refused(source: Source, error: OriginRefused) -> Finding:
     return Finding(level=level, detail=f"{source.origin}: {error.reason}", advice=advice)
 
 
-def _failed(source: Source, reason: str) -> Finding:
+def _failed(source: Source, reason: str, *, needs_login: bool = False) -> Finding:
     if source.is_folder:
         advice = "Is the folder mounted here, with files that this user may read? Gateways need it, and workers don't."
         return Finding(level=Grade.FAILED, detail=reason, advice=advice)
-    if source.is_bucket:
-        known = {words: found for words, found in _REASONS.items() if not words.startswith("status")}
-        usual = "Is the store running? Check the source's endpoint, region and keys; by default they are the object store's."
+    if needs_login:
+        advice = "Put the right user and password into the origin, as in https://USER:PASSWORD@HOST/PREFIX/."
+    elif "NoSuchBucket" in reason:  # S3's code
+        advice = "Check the bucket's name. If it isn't at MINIO_ENDPOINT, set the source's endpoint and keys."
+    elif source.is_bucket:
+        advice = "Is the store running? Check the source's endpoint, region and keys; by default they are the object store's."
     else:
-        known, usual = _REASONS, "Is the web server running, and can this machine reach it at the source's origin?"
-    level, advice = next((found for words, found in known.items() if words in reason), (Grade.FAILED, advice_on(reason) or usual))
-    return Finding(level=level, detail=f"{source.origin}: {reason}", advice=advice)
+        advice = "Is the web server running, and can this machine reach it at the source's origin?"
+    return Finding(level=Grade.FAILED, detail=f"{source.origin}: {reason}", advice=advice_on(reason) or advice)

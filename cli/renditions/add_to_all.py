@@ -12,11 +12,10 @@ from common.domain.image_keys import is_failed_replacement
 from common.domain.job import jobs_of
 from common.domain.processing import Processing
 from common.domain.step_losses import REDACTED, is_redacted
-from common.errors import FileLost, ImageNotFound, InvalidProcessing, OriginFailed, QuotaExceeded, TooManyRenditions
+from common.errors import FileLost, ImageNotFound, InvalidProcessing, OriginFailed, QuotaExceeded, SourceUnknown, TooManyRenditions
 from common.observability.telemetry import about, log
 from common.ports import Ports
 from gateway.images.add_rendition import RenditionPolicy, add_named_rendition
-from gateway.images.copy_files import NO_SOURCE
 
 # How many renditions are added at once.
 AT_ONCE = 8
@@ -66,7 +65,7 @@ async def add_to_all(
                         return "skipped"
                     await add_named_rendition(ports, image, name, steps, Priority.LOW, policy)
             except (FileLost, InvalidProcessing, TooManyRenditions, QuotaExceeded) as error:
-                log.error("rendition refused", detail=OUT_OF_REACH if error.detail == NO_SOURCE else error.detail)
+                log.error("rendition refused", detail=OUT_OF_REACH if isinstance(error, SourceUnknown) else error.detail)
                 return "refused"
             except OriginFailed as error:
                 log.error("rendition refused", detail=OUT_OF_REACH, reason=error.reason)

@@ -24,6 +24,7 @@ from common.errors import (
     NotMigrated,
     OriginFailed,
     RemakePending,
+    SourceUnknown,
     Unreadable,
     WrongConfiguration,
 )
@@ -32,7 +33,6 @@ from common.ports.blob_store import Bucket
 from common.runtime.overlap import overlap
 from common.usecases.fetch_file import stored_sha256
 from common.usecases.read_object import read_object
-from gateway.images.copy_files import NO_SOURCE
 from gateway.overview.summarize import running_workers
 
 AT_ONCE, IDS_IN_QUERY = 16, 200
@@ -128,7 +128,7 @@ class TaskRunner:
             if isinstance(error, Overtaken) or (isinstance(error, ImageNotFound) and not isinstance(error, FileLost)):
                 self._report.skipped.add(OVERTAKEN)
             else:
-                detail = OUT_OF_REACH if isinstance(error, OriginFailed) or error.detail == NO_SOURCE else error.detail
+                detail = OUT_OF_REACH if isinstance(error, OriginFailed | SourceUnknown) else error.detail
                 self._report.fail(task.image, detail, detail)
             return
         if task.processing is None:

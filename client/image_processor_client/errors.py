@@ -2,6 +2,7 @@
 
 import httpx
 
+from image_processor_client import legacy_sentences
 from image_processor_client.resources import Rendition
 
 
@@ -18,7 +19,7 @@ class Refused(ImageProcessorError):
 
     `slug` names it, as in `not-found`; the service's page on errors lists all. `detail` says what to do. `request_id` finds the
     request in the service's log. `send_to`: for a file that is too large, another route that takes larger ones, or None.
-    `code` tells some errors from others with the same slug, as in `unreadable-file`."""
+    `code` tells some errors from others with the same slug, as in `unreadable-file`. From an issuer, it is OAuth's `error`."""
 
     def __init__(self, answer: httpx.Response) -> None:
         try:
@@ -28,15 +29,12 @@ class Refused(ImageProcessorError):
             problem = {}
         self.status = answer.status_code
         self.slug = str(problem.get("type", "")).rpartition(":")[2]
-        self.code: str | None = problem.get("code")
+        self.code: str | None = problem.get("code") or (None if self.slug else problem.get("error"))
         self.detail = str(problem.get("detail") or problem.get("error_description") or answer.text[:300] or answer.reason_phrase)
         self.request_id: str | None = answer.headers.get("X-Request-ID")
         self.send_to: str | None = problem.get("send_to")
         if self.status == 413 and not self.send_to:
-            # Services up to 0.12 name the route only in their text.
-            self.send_to = next(
-                (route for route in ("/api/v1/uploads", "/api/v1/images") if f"(POST {route})" in self.detail), None
-            )
+            self.send_to = legacy_sentences.send_to(self.detail)
         super().__init__(f"{self.status}: {self.detail}")
 
 

@@ -14,6 +14,7 @@ export class Refused extends ImageProcessorError {
     return Object.assign(new Refused(detail), {
       status: answer.status,
       slug: problem.type?.split(":").pop() ?? problem.error ?? null,
+      code: problem.code ?? null,
       requestId: problem.request_id ?? null,
       // Services up to 0.12 name the route only in their text.
       sendTo: problem.send_to ?? (answer.status === 413 ? /\(POST (\/api\/v1\/\w+)\)/.exec(detail)?.[1] : null) ?? null,

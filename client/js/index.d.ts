@@ -390,6 +390,8 @@ export class ImageProcessorError extends Error {}
 export class Refused extends ImageProcessorError {
   status: number
   slug: string | null
+  /** Tells some errors from others with the same slug, as in `unreadable-file`. */
+  code: string | null
   requestId: string | null
   /** For a file that is too large: another route, which takes larger ones. */
   sendTo: string | null

@@ -12,7 +12,7 @@ from common.dialects.imgproxy.info import INFO
 from common.dialects.url_parser import CLOUDINARY, IMGPROXY, PREFIXES, THUMBOR, UNSIGNED, UrlParser
 from common.domain.source import NO_PICTURE, PREFIX, SourcePath, path_in
 from common.domain.source_addresses import locate
-from common.errors import ImageNotFound, InvalidParameter
+from common.errors import InvalidParameter, InvalidPath
 
 
 def file_at(parser: UrlParser, url: str, base_url: str) -> SourcePath:
@@ -27,7 +27,7 @@ def file_at(parser: UrlParser, url: str, base_url: str) -> SourcePath:
                 "url", "names no file. A purge takes no wildcard and no folder, so purge each picture by its own URL"
             )
         if (named := sources.get(name)) is None:
-            raise ImageNotFound(NO_PICTURE)
+            raise InvalidPath(NO_PICTURE)
         if address := proxied_address(within):
             return locate([named, *(each for each in sources.values() if each is not named)], address, is_signed=True)
         return path_in(named, within)
@@ -42,7 +42,7 @@ def file_at(parser: UrlParser, url: str, base_url: str) -> SourcePath:
         signature, _, rest = path.removeprefix(THUMBOR).partition("/")
         options = thumbor.parse(rest, parser.thumbor)
     else:
-        raise ImageNotFound(NO_PICTURE)
+        raise InvalidPath(NO_PICTURE)
     found = locate(sources.values(), options.address, is_signed=True)
     is_unsigned = signature in UNSIGNED or (path.startswith(IMGPROXY) and not parser.imgproxy.keys)
     return found if options.is_file else parser.protected(found, is_signed=not is_unsigned)

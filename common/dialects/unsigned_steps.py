@@ -48,7 +48,9 @@ def check_unsigned(options: UrlOptions, allowed: Collection[str] = (), *, preset
     if names:
         raise SignatureNeeded(names)
     if presets_only and not options.rights.passes_presets_only:
-        raise InvalidLink(f"Without a signature, only presets are allowed here. Name a preset, or sign the URL. {HOW_TO_SIGN}")
+        raise InvalidLink(
+            f"Without a signature, only presets are allowed here. Name a preset, or sign the URL. {HOW_TO_SIGN}", "presets-only"
+        )
 
 
 def signed_only(processing: Processing, allowed: Collection[str]) -> list[str]:

@@ -24,15 +24,14 @@ from common.domain.processing import Processing
 from common.domain.source import NO_PICTURE, PREFIX, Source, SourcePath, path_in
 from common.domain.source_addresses import as_protected, locate, query_of
 from common.domain.step_arguments import printable
-from common.errors import HOW_TO_SIGN, ImageNotFound, InvalidLink, InvalidParameter
+from common.errors import HOW_TO_SIGN, CloudUnknown, ImageNotFound, InvalidLink, InvalidParameter, InvalidPath
 
-__all__ = ["CLOUDINARY", "IMGPROXY", "NO_CLOUD", "PREFIXES", "THUMBOR", "UNSIGNED", "ParsedRequest", "UrlParser"]
+__all__ = ["CLOUDINARY", "IMGPROXY", "PREFIXES", "THUMBOR", "UNSIGNED", "ParsedRequest", "UrlParser"]
 
 IMGPROXY, THUMBOR, CLOUDINARY = "/imgproxy/", "/thumbor/", CLOUD_PREFIX
 PREFIXES = PREFIX, IMGPROXY, THUMBOR, CLOUDINARY
 # What URLs of imgproxy and thumbor have in place of a signature.
 UNSIGNED = ("unsafe", "insecure", "_")
-NO_CLOUD = "No source has this cloud name. Check the name in the URL, and the source's `cloudinary_url`."
 _CACHED_QUERY = 512
 _VERSION = re.compile(r"(?:^|&)(?:v|cb)=([^&]+)")
 _CACHEBUSTER = re.compile(r"/(?:cb|cachebuster)(?::|%3A)([^/]+)")
@@ -142,7 +141,7 @@ class UrlParser:
     def cloud_source(self, url: cloudinary.Url) -> Source:
         """Returns the source that has the URL's cloud. Raises ImageNotFound."""
         if (source := self.clouds.get(url.cloud)) is None:
-            raise ImageNotFound(NO_CLOUD)
+            raise CloudUnknown("No source has this cloud name. Check the name in the URL, and the source's `cloudinary_url`.")
         return source
 
     def cloud_file(self, url: cloudinary.Url) -> SourcePath:
@@ -202,7 +201,9 @@ class UrlParser:
         if not signing.is_signed or signing.holds_for(found.source):
             return found, signing.is_signed
         if not found.source.public:
-            raise InvalidLink("The address lies in another source, which isn't public. Give that source the same imgix_token.")
+            raise InvalidLink(
+                "The address lies in another source, which isn't public. Give that source the same imgix_token.", "other-source"
+            )
         return locate(sources, address, is_signed=False), False
 
     def _by_cloud(self, path: str, query: str) -> ParsedRequest:
@@ -251,7 +252,7 @@ class UrlParser:
                 raise InvalidLink(WRONG_SIGNATURE)
             options = thumbor.parse(rest, self.thumbor)
         else:
-            raise ImageNotFound(NO_PICTURE)
+            raise InvalidPath(NO_PICTURE)
         source_path = locate(self.sources.values(), options.address, is_signed=has_signature)
         if not options.is_file:
             source_path = self.protected(source_path, is_signed=has_signature)
@@ -275,10 +276,10 @@ def _in_cloud(source: Source, public_id: str) -> SourcePath:
     """Takes a percent-encoded public id. Raises ImageNotFound if it leads out of the source, or into another one."""
     found = path_in(source, public_id)
     if source.cloud and found.path.startswith(source.cloud.foreign_paths):
-        raise ImageNotFound(NO_PICTURE)
+        raise InvalidPath(NO_PICTURE)
     return found
 
 
 def _check_public(source: Source) -> None:
     if not source.public:
-        raise InvalidLink(f"This source isn't public, so its URLs need a signature. {HOW_TO_SIGN}")
+        raise InvalidLink(f"This source isn't public, so its URLs need a signature. {HOW_TO_SIGN}", "private-source")

@@ -91,8 +91,9 @@ def check_cost(
         named += [(f"watermark:{mark_id}", each, "Upload a smaller mark.") for mark_id, each in of_marks.items()]
         costliest, highest, advice = max(named, key=itemgetter(1))
         raise InvalidProcessing(
-            f"{costliest}: takes about {highest / 1000:.0f} seconds of the {seconds:.0f} that this processing would need, "
-            f"and the limit is {limit_seconds:g}. {advice}"
+            f"takes about {highest / 1000:.0f} seconds of the {seconds:.0f} that this processing would need, "
+            f"and the limit is {limit_seconds:g}. {advice}",
+            step=costliest,
         )
 
 

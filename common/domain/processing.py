@@ -180,7 +180,7 @@ class Processing:
             try:
                 possible = _sizes_after(step, possible)
             except InvalidProcessing as error:
-                raise InvalidProcessing(f"{step.canonical}: {error.detail}") from None
+                raise InvalidProcessing(error.detail, step=step.canonical) from None
             yield step, possible[0]
 
     def size_after(self, size: Size) -> Size:
@@ -205,9 +205,11 @@ class Processing:
         """Checks that the upload has the page. Raises InvalidProcessing. `pages`: how many a PDF has, if that is known."""
         page = self.page or 1
         if given is not Format.PDF and page > 1:
-            raise InvalidProcessing(f"page:{page}: only a PDF has pages, and this picture is {given.name}. Leave the step out.")
+            raise InvalidProcessing(
+                f"only a PDF has pages, and this picture is {given.name}. Leave the step out.", step=f"page:{page}"
+            )
         if pages and page > pages:
-            raise InvalidProcessing(f"page:{page}: the PDF's last page is {pages}.")
+            raise InvalidProcessing(f"the PDF's last page is {pages}.", step=f"page:{page}")
 
 
 def _sizes_after(step: Step, possible: list[Size]) -> list[Size]:
@@ -253,20 +255,20 @@ def parse(text: str | None, *, keeps_unknown: bool = False) -> Processing:
             detail = error.detail + (" Put | between steps, as in resize:400|format:webp." if is_joined else "")
             shown = printable(readable(part).strip(), 100) or f"step {number}"
             # A worker parses only what a gateway has accepted, so there the step is a plugin that it lacks.
-            raise InvalidProcessing(f"{shown}: {detail}", lacking=abilities.of_plugin(shown.partition(":")[0])) from None
+            raise InvalidProcessing(detail, step=shown, lacking=abilities.of_plugin(shown.partition(":")[0])) from None
     if found.format is Format.SVG and found != Processing(format=Format.SVG):
-        raise InvalidProcessing("format:svg: gives the cleaned file, and takes no other step. Leave them out, or use format:png.")
+        raise InvalidProcessing(
+            "gives the cleaned file, and takes no other step. Leave them out, or use format:png.", step="format:svg"
+        )
     if len(marks := found.marks) > MAX_MARKS:
-        raise InvalidProcessing(f"watermark: a processing may have {MAX_MARKS} different marks.")
+        raise InvalidProcessing(f"a processing may have {MAX_MARKS} different marks.", step="watermark")
     # Workers parse the canonical text. It may be longer than what was written, and `format:auto` adds to it.
     counted = replace(found, background=None, format=None, quality=None, lossless=False, effort=Effort.NORMAL)
     has_texts = found.max_text > MAX_TEXT
     if (marks or has_texts) and len(counted.canonical) > found.max_text - _OUTPUT_TEXT:
-        raise InvalidProcessing(
-            "text: the texts are too long together. Shorten them, or leave one out."
-            if has_texts
-            else "watermark: the processing is too long. Leave some steps out."
-        )
+        if has_texts:
+            raise InvalidProcessing("the texts are too long together. Shorten them, or leave one out.", step="text")
+        raise InvalidProcessing("the processing is too long. Leave some steps out.", step="watermark")
     if any(isinstance(step, PluginStep) for step in found.steps) and len(counted.canonical) > found.max_text - _OUTPUT_TEXT:
         raise InvalidProcessing("With the defaults of its steps, the processing is too long. Leave some steps out.")
     return found.with_faces_first()

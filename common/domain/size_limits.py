@@ -17,10 +17,10 @@ def check_size(processing: Processing, given: Format, size: Size, frames: int, l
     output = processing.output_format(given)
     if output.traits.is_cleaned:
         if given is not output:
-            raise InvalidProcessing(f"format:svg: works for an SVG only, not for {given.name}. Choose another format.")
+            raise InvalidProcessing(f"works for an SVG only, not for {given.name}. Choose another format.", step="format:svg")
         return size
     if processing.lossless and output in (Format.JPEG, Format.AVIF):
-        raise InvalidProcessing(f"quality:lossless: {output.name} always loses something. Add format:webp or format:png.")
+        raise InvalidProcessing(f"{output.name} always loses something. Add format:webp or format:png.", step="quality:lossless")
     output_frames = processing.output_frames(given, frames)
     applied = processing.applied_to(given)
     size = (
@@ -29,8 +29,10 @@ def check_size(processing: Processing, given: Format, size: Size, frames: int, l
     max_pixels = (output.traits.max_moving_pixels if output_frames > 1 else None) or output.max_pixels
     if max(size) > output.max_side or size[0] * size[1] > max_pixels:
         raise InvalidProcessing(
-            f"format:{output.label}: a side may have {output.max_side} pixels and the whole {max_pixels}, and the "
-            f"picture has {size[0]} × {size[1]}. Make it smaller, or choose another format."
+            f"a side may have {output.max_side} pixels and the whole {max_pixels}, and the "
+            f"picture has {size[0]} × {size[1]}. Make it smaller, or choose another format.",
+            step=f"format:{output.label}",
+            code="too-large-for-format",
         )
     return size
 
@@ -62,13 +64,15 @@ def check_step_sizes(processing: Processing, size: Size, output_frames: int, lim
         max_side = MAX_SIDE if isinstance(step, Resize) and (width > size[0] or height > size[1]) else kept_side
         if max(width, height) > max_side or width * height > limits.pixels:
             raise InvalidProcessing(
-                f"{step.canonical}: would make a picture of {width} × {height} pixels; "
-                f"a side may have {max_side} and the whole {limits.pixels / 1e6:g} megapixels. Ask for a smaller one."
+                f"would make a picture of {width} × {height} pixels; "
+                f"a side may have {max_side} and the whole {limits.pixels / 1e6:g} megapixels. Ask for a smaller one.",
+                step=step.canonical,
             )
         if width * height * output_frames > limits.total_pixels:
             raise InvalidProcessing(
-                f"{step.canonical}: would make {output_frames} frames of {width} × {height} pixels; "
-                f"all frames together may have {limits.total_pixels}. Ask for smaller ones."
+                f"would make {output_frames} frames of {width} × {height} pixels; "
+                f"all frames together may have {limits.total_pixels}. Ask for smaller ones.",
+                step=step.canonical,
             )
         size = width, height
     return size

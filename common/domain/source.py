@@ -13,7 +13,7 @@ from common.domain.cloudinary import Cloud
 from common.domain.file_types import extension_of
 from common.domain.image import Upload
 from common.domain.labels import LONGEST_KEY
-from common.errors import ImageNotFound
+from common.errors import InvalidPath
 from common.formats import MEASURED_EXTENSIONS, opt_ins_of
 
 PREFIX = "/s/"
@@ -103,7 +103,7 @@ class Source:
     def key_of(self, path: str) -> str:
         """Returns the key of the image that a decoded path shows. Raises ImageNotFound if it is too long for a key."""
         if len(self.key_prefix) + len(path) > LONGEST_KEY:
-            raise ImageNotFound(NO_PICTURE)
+            raise InvalidPath(NO_PICTURE)
         return self.key_prefix + path
 
 
@@ -162,9 +162,9 @@ def decoded_path(encoded: str) -> str:
     try:
         segments = unquote(encoded, errors="strict").split("/")
     except UnicodeDecodeError:
-        raise ImageNotFound(NO_PICTURE) from None
+        raise InvalidPath(NO_PICTURE) from None
     if not segments[-1] or any(segment in (".", "..") or _UNSAFE.search(segment) for segment in segments):
-        raise ImageNotFound(NO_PICTURE)
+        raise InvalidPath(NO_PICTURE)
     return "/".join(filter(None, segments))
 
 
@@ -173,7 +173,7 @@ def path_in(source: Source, encoded: str, query: str = "") -> SourcePath:
     # A script's address may end with a slash, as in `thumbs/?id=7`.
     path = decoded_path(encoded.removesuffix("/") if query else encoded)
     if source.hides(path):
-        raise ImageNotFound(NO_PICTURE)
+        raise InvalidPath(NO_PICTURE)
     if source.is_web:
         pieces = _SIGNIFICANT.split(encoded)
         written = "".join(piece.upper() if index % 2 else quote(unquote(piece)) for index, piece in enumerate(pieces))

@@ -6,7 +6,7 @@ from string import punctuation
 from urllib.parse import quote, unquote
 
 from common.domain.source import NO_PICTURE, Source, SourcePath, loosely, path_in
-from common.errors import AddressUnknown, ImageNotFound, InvalidLink
+from common.errors import AddressUnknown, ImageNotFound, InvalidLink, InvalidPath
 from common.formats import EXTENSIONS
 
 _WEB = re.compile(r"(https?)://([^/]*?)(?::([0-9]{1,5}))?(/.*)?", re.IGNORECASE | re.DOTALL)
@@ -25,7 +25,7 @@ def locate(sources: Collection[Source], address: str, *, is_signed: bool = False
     query = query_of(address)
     if source.is_bucket and (version := _OBJECT_VERSION.search(query)):
         if not is_signed:
-            raise InvalidLink("An object's version needs a signature, because it may show a picture that was deleted.")
+            raise InvalidLink("An object's version needs a signature, because it may show a picture that was deleted.", "address")
         return path_in(source, rest, f"versionId={quote(unquote(version[1] or version[2]), safe='', errors='replace')}")
     if source.is_web and is_signed:
         return path_in(source, rest, quote(query, safe=punctuation, errors="replace"))
@@ -73,7 +73,7 @@ def as_protected(found: SourcePath, sources: Mapping[str, Source]) -> SourcePath
     """Returns the file of an unsigned address: of two sources with one origin, the protected one's. Raises ImageNotFound."""
     source = sources[twin] if (twin := found.source.protected_twin) else found.source
     if source.hides(found.path):
-        raise ImageNotFound(NO_PICTURE)
+        raise InvalidPath(NO_PICTURE)
     return found._replace(source=source)
 
 

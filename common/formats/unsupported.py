@@ -13,7 +13,6 @@ from common.formats.tiff_directory import Directory
 NAMED_BY = 1024
 """How many of a file's first bytes `refusal_of` looks at."""
 
-_ALLOWED_LIST = f"; allowed: {ALLOWED}."
 _EXPORT = "Export it as JPEG or TIFF, and send that"
 _SAVE = "Save it as PNG or JPEG, and send that"
 _ONE_PAGE = "Save the page you need as PNG or JPEG, and send that"
@@ -71,7 +70,7 @@ def refusal_of(head: bytes) -> UnsupportedMedia:
         return _refusal("a web page (HTML)", "Save the picture itself, not the page that shows it, and send that")
     if _is_a_pictures_name(head):
         return UnsupportedMedia("This is only a file's name. Send the file's bytes; with curl, put @ before the name.")
-    return UnsupportedMedia(f"The file is not an image of an allowed format, whatever its name says{_ALLOWED_LIST}")
+    return _with_list("The file is not an image of an allowed format, whatever its name says")
 
 
 def _is_a_pictures_name(head: bytes) -> bool:
@@ -85,10 +84,9 @@ def allowing(kinds: Iterable[Format]) -> Iterator[None]:
     try:
         yield
     except UnsupportedMedia as error:
-        reason, has_list, _ = error.detail.partition(_ALLOWED_LIST)
-        if not has_list:
+        if error.before_list is None:
             raise
-        raise UnsupportedMedia(f"{reason}; allowed: {', '.join(kind.name for kind in kinds)}.") from None
+        raise _with_list(error.before_list, ", ".join(kind.name for kind in kinds)) from None
 
 
 def refuse_raw(data: FileBytes, directory: Directory) -> None:
@@ -128,4 +126,8 @@ def _raw_kind(data: FileBytes, directory: Directory) -> str | None:
 
 
 def _refusal(name: str, instead: str) -> UnsupportedMedia:
-    return UnsupportedMedia(f"The file is {name}, which is not supported. {instead}{_ALLOWED_LIST}")
+    return _with_list(f"The file is {name}, which is not supported. {instead}")
+
+
+def _with_list(reason: str, allowed: str = ALLOWED) -> UnsupportedMedia:
+    return UnsupportedMedia(f"{reason}; allowed: {allowed}.", before_list=reason)

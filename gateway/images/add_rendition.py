@@ -46,7 +46,9 @@ def check_models(steps: Processing, policy: RenditionPolicy) -> None:
     Raises InvalidProcessing if a rendition would have to wait for models that are known to be missing."""
     if policy.has_face_models and steps.needs_faces and not policy.has_face_models():
         name, instead = ("redact:faces", "name an area") if steps.hides_faces else ("fill:face", "use fill:auto")
-        raise InvalidProcessing(f"{name} needs models that this server lacks. Run `{INSTALL_MODELS}` on it, or {instead}.")
+        raise InvalidProcessing(
+            f"{name} needs models that this server lacks. Run `{INSTALL_MODELS}` on it, or {instead}.", code="missing-face-models"
+        )
 
 
 def expected_bytes(

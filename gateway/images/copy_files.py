@@ -18,7 +18,7 @@ from common.domain import image_keys
 from common.domain.change import Change
 from common.domain.image import Image, RawObject, Upload
 from common.domain.source import DIGEST_MARK, SourcePath, path_of_copy
-from common.errors import BlobNotFound, FileLost, ImageNotFound, OriginFailed
+from common.errors import BlobNotFound, FileLost, ImageNotFound, OriginFailed, SourceUnknown
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket
@@ -186,7 +186,7 @@ async def _fetch_again(ports: Ports, copy: Upload) -> bytes:
     source_path = path_of_copy(ports.sources.values(), copy)
     if source_path is None and DIGEST_MARK not in (copy.key or ""):
         # A command may run without the server's sources. It must not delete their copies.
-        raise FileLost(NO_SOURCE)
+        raise SourceUnknown(NO_SOURCE)
     content = await _read_at_origin(ports, source_path, copy.size_bytes) if source_path else b""
     if hashlib.sha256(content).hexdigest() != copy.sha256:
         log.warning("a copy has lost its file", image_id=str(copy.id))

@@ -21,12 +21,16 @@ def refusal_for(kind: Format) -> str:
     return f"This is a {kind.noun}, and the source shows only pictures. Its operator can set `{kind.traits.opt_in}: true` for it."
 
 
+def _not_shown(kind: Format) -> UnsupportedMedia:
+    return UnsupportedMedia(refusal_for(kind), needs_opt_in=kind.traits.opt_in)
+
+
 def check_shown(source: Source, upload: Upload) -> None:
     """Refuses a file whose opt-in the source lacks.
 
     A copy gets the same error as the origin's file would. An upload is treated as missing."""
     if (kind := MEASURED.get(upload.content_type)) and not kind.is_taken(source.opt_ins):
-        raise UnsupportedMedia(refusal_for(kind)) if upload.is_copy else ImageNotFound(NO_PICTURE)
+        raise _not_shown(kind) if upload.is_copy else ImageNotFound(NO_PICTURE)
 
 
 async def measure_for_source(ports: Ports, limits: WorkLimits, source: Source, content: bytes | Path, kind: Format) -> Measured:
@@ -34,7 +38,7 @@ async def measure_for_source(ports: Ports, limits: WorkLimits, source: Source, c
 
     All visitors share a fetch, so in a public source this is unsigned work."""
     if not kind.is_taken(source.opt_ins):
-        raise UnsupportedMedia(refusal_for(kind))
+        raise _not_shown(kind)
     visitor = Visitor(source, is_signed=not source.public)
     account, bill = visitor.workers_account(source.owner), VisitorBill(ports, visitor, paid=1)
     try:

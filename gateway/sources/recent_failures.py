@@ -46,6 +46,8 @@ def render_failure(source: Source, failure: Failure) -> RecentFailure[Failure]:
 
 def unraised(error: ImageProcessorError) -> ImageProcessorError:
     """Returns a new error of the same kind. One that was raised keeps its traceback in memory."""
+    if isinstance(error, UnsupportedMedia):
+        return UnsupportedMedia(error.detail, needs_opt_in=error.needs_opt_in)
     return type(error)(error.reason if isinstance(error, OriginFailed) else error.detail)
 
 

@@ -16,7 +16,6 @@ from common.ports import Ports
 from common.ports.origin import FilePart, PartRequest
 from common.ports.work_limits import Client, WorkLimits
 from common.runtime.cache import Cache
-from gateway.sources.opt_in_formats import refusal_for
 from gateway.sources.recent_failures import MISSING_SECONDS
 from gateway.sources.unsigned_budget import Visitor, spend_on_path
 
@@ -90,7 +89,7 @@ def advise_files(path: SourcePath, error: UnsupportedMedia | TooLarge) -> ImageP
     if extension not in FILE_TYPES or source.origin is None or source.can_draw(path.path):
         return error
     kind = MEASURED_EXTENSIONS.get(extension)
-    if kind is Format.PDF and isinstance(error, UnsupportedMedia) and error.detail != refusal_for(kind):
+    if kind is Format.PDF and not (isinstance(error, TooLarge) or error.needs_opt_in == kind.traits.opt_in):
         return error  # it is no PDF, whatever its name says
     if extension in source.files:
         advice = f"To get the file, ask for it below /s/{source.name}/, or with imgproxy's raw:1."

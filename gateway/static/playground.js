@@ -205,10 +205,10 @@ async function rendered(processing, signal) {
   return { image: of, processing, sourceUrl, needsSignature, type: blob.type, width, height }
 }
 
-/** @type {(error: Error & { status?: number }, again: () => void) => HTMLElement | undefined} */
-function remedy({ status, message }, again) {
+/** @type {(error: Error & { status?: number, code?: string | null }, again: () => void) => HTMLElement | undefined} */
+function remedy({ status, code }, again) {
   if (status !== 422) return button("Try again", again)
-  if (!message.includes("models install") || offer.presets_only || !known.match(FACES)) return undefined
+  if (code !== "missing-face-models" || offer.presets_only || !known.match(FACES)) return undefined
   return button("Crop automatically instead", () => use(known.replace(FACES, ":fill:auto")))
 }
 

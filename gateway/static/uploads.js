@@ -31,7 +31,7 @@ export async function uploadAnyLength(file, renditions, ...rest) {
   try {
     return await upload(file, renditions, ...rest)
   } catch (error) {
-    if (error.status !== 422 || !error.message.includes("format:webp: a side may have")) throw error
+    if (error.code !== "too-large-for-format") throw error
     const own = renditions.map(([name, steps]) => [name, steps.includes(":fill") ? steps : steps.replace("|format:webp", "")])
     if (own.join() === renditions.join()) throw error
     return upload(file, own, ...rest)

@@ -147,7 +147,9 @@ test("a form that is too large goes where the problem says, whatever its words a
   const ofOldService = { detail: "Send it as a direct upload (POST /api/v1/uploads), which takes 50 MB." }
   for (problem of [{ detail: "Any words.", send_to: "/api/v1/uploads" }, ofOldService]) assert.equal((await upload()).id, "direct")
   problem = { detail: "Too many pixels, also for a direct upload." }
-  await assert.rejects(upload(), { status: 413, sendTo: null })
+  await assert.rejects(upload(), { status: 413, sendTo: null, code: null })
+  problem = { detail: "Any words.", code: "some-code" }
+  await assert.rejects(upload(), { code: "some-code" })
 })
 
 test("a direct upload goes to the address by which the client knows the service", async (t) => {

@@ -390,3 +390,4 @@ def test_token_finds_the_service_that_push_finds(stack, tmp_path):
     assert stack.http.get("/api/v1/images", headers={"Authorization": f"Bearer {token}"}).status_code == 200
     wrong = run_command("token", "--user", "nobody", "--url", stack.url.removeprefix("http://"), cwd=tmp_path)
     assert f"(asked {stack.url}); check --user" in wrong.stderr
+    assert "check --client-id" in run_command("token", "--client-id", "unknown", "--url", stack.url, cwd=tmp_path).stderr

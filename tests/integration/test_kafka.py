@@ -167,7 +167,7 @@ async def test_a_refused_connection_says_why(connect, protocol, given, words, ad
     with pytest.raises(Unavailable) as caught:
         await connect(protocol, **given).check()
     assert words in caught.value.reason
-    assert advice in advice_on(caught.value.reason)
+    assert advice in advice_on(caught.value.reason, caught.value.diagnosis)
     assert "not-to-be-told" not in caught.value.reason
 
 

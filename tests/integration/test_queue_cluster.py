@@ -165,8 +165,12 @@ async def test_a_queue_without_a_majority_fails_the_check_and_is_not_received_fr
     async with Node(url) as node, opened(at(url, node.address), 5) as queue, consuming(queue):
 
         async def names_the_queue():
-            reason = await refusal(queue.check())
-            return "images.low can't be used" in reason and "Start the RabbitMQ nodes" in advice_on(reason)
+            try:
+                await queue.check()
+            except Unavailable as error:
+                advice = advice_on(error.reason, error.diagnosis)
+                return "images.low can't be used" in error.reason and "Start the RabbitMQ nodes" in advice
+            return False
 
         # A real cluster still lets such a queue be declared, and cancels no consumer.
         node.ignores = lambda frame: frame.name in ("Basic.Get", "Basic.Consume") and frame.queue == "images.low"

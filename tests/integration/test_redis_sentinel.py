@@ -165,7 +165,7 @@ def url_with_rights(sentinel, rights, **parts):
 async def advice_for(url):
     with pytest.raises(Unavailable) as failed:
         await check(url)
-    return advice_on(failed.value.reason)
+    return advice_on(failed.value.reason, failed.value.diagnosis)
 
 
 @pytest.mark.parametrize("rights", ["+sentinel|master +sentinel|replicas", "+ping +sentinel|masters +sentinel|slaves"])

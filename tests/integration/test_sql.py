@@ -21,6 +21,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.images import rows as image_rows
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.schema.migrate import upgrade
+from common.domain.diagnosis import Diagnosis
 from common.domain.ids import uuid7
 from common.domain.image import Image
 from common.domain.job import Job, image_of, jobs_of
@@ -205,6 +206,7 @@ async def test_a_database_that_takes_no_writes_is_unavailable(postgres_url: str,
             with pytest.raises(Unavailable, match="database") as outage:
                 await store.check()
             assert "read-only" in outage.value.reason
+            assert outage.value.diagnosis is Diagnosis.READ_ONLY_DATABASE
 
 
 async def test_a_missing_database_is_unavailable(database: str) -> None:

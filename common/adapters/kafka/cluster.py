@@ -17,6 +17,7 @@ from aiokafka.errors import KafkaConnectionError, KafkaError, TopicAlreadyExists
 from aiokafka.protocol.metadata import MetadataRequest
 
 from common.adapters.broker_messages import DEAD
+from common.domain.diagnosis import Diagnosis
 from common.domain.image import Priority
 from common.errors import Unavailable, WrongConfiguration
 from common.observability.telemetry import log
@@ -84,15 +85,18 @@ class Cluster:
         except ConnectionResetError as error:
             if self.tls is None:
                 raise
-            raise Unavailable("queue", f"{host}:{port} closed the connection during the TLS handshake") from error
+            reason = f"{host}:{port} closed the connection during the TLS handshake"
+            raise Unavailable("queue", reason, diagnosis=Diagnosis.KAFKA_LACKS_TLS) from error
         except KafkaConnectionError as error:
             cause = error.__cause__
             if isinstance(cause, SSLError):
                 raise Unavailable("queue", f"{host}:{port}: {cause}") from error
             if isinstance(cause, asyncio.IncompleteReadError) and (cause.expected or 0) >> 16 == TLS_ALERT:
-                raise Unavailable("queue", f"Kafka at {host}:{port} responds in TLS") from error
+                reason = f"Kafka at {host}:{port} responds in TLS"
+                raise Unavailable("queue", reason, diagnosis=Diagnosis.KAFKA_NEEDS_TLS) from error
             if connection is not None and self.account is None:
-                raise Unavailable("queue", f"Kafka at {host}:{port} closed the connection after a request without SASL") from error
+                reason = f"Kafka at {host}:{port} closed the connection after a request without SASL"
+                raise Unavailable("queue", reason, diagnosis=Diagnosis.KAFKA_NEEDS_SASL) from error
             raise
         finally:
             if connection is not None:

@@ -116,7 +116,9 @@ class Connection:
             await asyncio.wait([self._connecting], timeout=RETRY_SECONDS if self._error else self._cluster.time_limit_seconds)
         if self._clients is None:
             error = self._error or Unavailable("queue", "no response before the timeout")
-            raise Unavailable("queue", error.reason if isinstance(error, Unavailable) else error.detail)
+            if isinstance(error, Unavailable):
+                raise Unavailable("queue", error.reason, diagnosis=error.diagnosis)
+            raise Unavailable("queue", error.detail)
         return self._clients
 
     async def _hold(self, connecting: asyncio.Future[None]) -> None:

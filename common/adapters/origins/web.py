@@ -156,7 +156,7 @@ class WebOrigin:
         if status == HTTPStatus.FORBIDDEN:
             raise refusal("403", reason, self._missing)
         if status not in expected:
-            raise OriginFailed(reason)
+            raise OriginFailed(reason, needs_login=status == HTTPStatus.UNAUTHORIZED)
 
     @asynccontextmanager
     async def _get(self, url: str, headers_for: Callable[[str], dict[str, str]]) -> AsyncIterator[Response]:

@@ -23,6 +23,7 @@ from yarl import URL
 from common.adapters import addresses
 from common.adapters.rabbitmq.lenient_decoding import accept_any_properties
 from common.adapters.rabbitmq.topology import declare
+from common.domain.diagnosis import Diagnosis
 from common.errors import Unavailable, WrongConfiguration
 from common.observability.telemetry import log
 from common.runtime.amqp_urls import node_urls
@@ -102,7 +103,8 @@ def translated() -> Iterator[None]:
         raise Unavailable("queue", "no response before the timeout") from error
     except InvalidFrameError as error:
         # aiormq raises this, without the broker's reason, if the broker refuses the virtual host.
-        raise Unavailable("queue", "the broker refused the connection: is the virtual host wrong?") from error
+        reason = "the broker refused the connection: is the virtual host wrong?"
+        raise Unavailable("queue", reason, diagnosis=Diagnosis.WRONG_VIRTUAL_HOST) from error
     except CONNECTION_EXCEPTIONS as error:
         raise Unavailable("queue", f"{type(error).__name__}: {error}") from error
     except asyncio.CancelledError:
@@ -170,7 +172,8 @@ class Session:
                     for suspect in queues:
                         await self._check_queue(suspect)
         except Unavailable as error:
-            raise Unavailable("queue", f"{suspect} can't be used: are its nodes running? ({error.reason:.200})") from error
+            reason = f"{suspect} can't be used: are its nodes running? ({error.reason:.200})"
+            raise Unavailable("queue", reason, diagnosis=Diagnosis.QUEUE_WITHOUT_NODES) from error
 
     async def _check_queue(self, name: str) -> None:
         try:

@@ -154,7 +154,7 @@ class RabbitMqQueue:
         if self._connecting is not None:
             await asyncio.wait([self._connecting], timeout=None if self._error is None else RETRY_SECONDS)
         if self._session is None:
-            raise Unavailable("queue", _reason(self._error))
+            raise _outage(self._error)
         return self._session
 
     async def _connect(self) -> None:
@@ -190,10 +190,10 @@ async def _check_not_blocked(session: Session) -> None:
         raise Full("queue", "the broker takes no messages now: its memory or disk runs low")
 
 
-def _reason(error: Unavailable | WrongConfiguration | None) -> str:
-    if error is None:
-        return "the connection was closed"
-    return error.reason if isinstance(error, Unavailable) else error.detail
+def _outage(error: Unavailable | WrongConfiguration | None) -> Unavailable:
+    if isinstance(error, Unavailable):
+        return Unavailable("queue", error.reason, diagnosis=error.diagnosis)
+    return Unavailable("queue", error.detail if error else "the connection was closed")
 
 
 def _message(job: JobMessage, headers: Mapping[str, str | int]) -> Message:

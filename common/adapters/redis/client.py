@@ -7,10 +7,12 @@ from pathlib import Path
 from typing import Any
 
 from redis.asyncio import Connection, Redis
+from redis.asyncio.sentinel import MasterNotFoundError
 from redis.exceptions import MasterDownError, NoScriptError, ReadOnlyError, RedisError, ResponseError
 
 from common.adapters.redis.cluster_mode import CLUSTER_MODE, shows_cluster_mode
-from common.adapters.redis.connections import RedisServers
+from common.adapters.redis.connections import RedisServers, SentinelError
+from common.domain.diagnosis import Diagnosis
 from common.errors import Unavailable
 
 SERVICE = "cache"
@@ -79,8 +81,7 @@ class RedisClient(Redis):
             # The SDK handles this one: it loads the script.
             raise response
         if isinstance(response, Exception):
-            reason = f"{type(response).__name__}: {str(response) or 'no response in time'}"
-            raise Unavailable(self._service, CLUSTER_MODE if shows_cluster_mode(response) else reason) from response
+            raise _outage(self._service, response) from response
         return response
 
     async def _send(self) -> list[Any]:
@@ -160,3 +161,13 @@ class RedisClient(Redis):
                 if cached:
                     await self.connection_pool.release(cached)
                 await self.connection_pool.disconnect(inuse_connections=False)
+
+
+def _outage(service: str, error: Exception) -> Unavailable:
+    if shows_cluster_mode(error):
+        return Unavailable(service, CLUSTER_MODE, diagnosis=Diagnosis.REDIS_CLUSTER)
+    reason = f"{type(error).__name__}: {str(error) or 'no response in time'}"
+    cause = error.__cause__ or error  # the SDK wraps the errors of a connect
+    if isinstance(cause, MasterNotFoundError):
+        return Unavailable(service, reason, diagnosis=Diagnosis.NO_PRIMARY)
+    return Unavailable(service, reason, diagnosis=cause.diagnosis if isinstance(cause, SentinelError) else None)

@@ -18,6 +18,7 @@ from redis.exceptions import AuthenticationError, NoPermissionError, RedisError,
 
 from common.adapters.addresses import Address, Addresses
 from common.adapters.redis.url import Host, read_url
+from common.domain.diagnosis import Diagnosis
 
 CONNECTIONS = 32
 # With version 3 of the protocol, the SDK doesn't notice that a cached connection is dead.
@@ -25,6 +26,14 @@ CONNECTIONS = 32
 # Its own time limit would cost a task for each write and a timer for each response. Callers limit whole round trips.
 _DEFAULTS: dict[str, Any] = {"max_connections": CONNECTIONS, "protocol": 2, "driver_info": None, "socket_timeout": None}
 Opened = tuple[Address, socket.socket]
+
+
+class SentinelError(RedisError):
+    """A sentinel that refuses the account or a command."""
+
+    def __init__(self, reason: str, diagnosis: Diagnosis) -> None:
+        super().__init__(reason)
+        self.diagnosis = diagnosis
 
 
 class RedisServers:
@@ -73,7 +82,8 @@ class RedisServers:
             ) from None
         except (AuthenticationError, ResponseError) as error:
             refused = "a command" if isinstance(error, NoPermissionError) else "the request"
-            raise RedisError(f"the sentinel refuses {refused}, at {address.host}:{address.port}: {error}") from None
+            diagnosis = Diagnosis.SENTINEL_RIGHTS if isinstance(error, NoPermissionError) else Diagnosis.SENTINEL_LOGIN
+            raise SentinelError(f"the sentinel refuses {refused}, at {address.host}:{address.port}: {error}", diagnosis) from None
         except RedisError as error:
             # As an error of the network, it doesn't hide what another sentinel has responded.
             raise ConnectionError(f"no sentinel responds: {error}") from None

@@ -12,7 +12,7 @@ from urllib.parse import quote, unquote
 from common.dialects.cloudinary.parameters import is_transformation
 from common.domain.cloudinary import Cloud
 from common.domain.source import NO_PICTURE
-from common.errors import ImageNotFound, InvalidParameter
+from common.errors import InvalidParameter, InvalidPath
 from common.formats import EXTENSIONS
 
 MAX_CHARACTERS, MAX_TRANSFORMATIONS = 8_192, 30
@@ -64,7 +64,7 @@ def split(path: str) -> Url:
     # The last segment of this form is a name for search engines, which the signature doesn't cover.
     target = "/".join(folders if kind == "images/" else [*folders, name])
     if not (target and name):
-        raise ImageNotFound(NO_PICTURE)
+        raise InvalidPath(NO_PICTURE)
     signed_text = "/".join([*chain, f"{target}.{extension}" if extension else target])
     target = _address(target) if is_fetch else target
     return Url(cloud, is_fetch, signature, tuple(map(unquote, chain)), version, target, extension.lower(), signed_text)

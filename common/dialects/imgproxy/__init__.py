@@ -188,7 +188,7 @@ def _read_address(segments: list[str], config: Config, *, may_decrypt: bool) -> 
     if not config.encryption_key:
         return "", ""
     if not may_decrypt:
-        raise InvalidLink("An encrypted address needs a valid signature, made with IMGPROXY_KEY and IMGPROXY_SALT.")
+        raise InvalidLink("An encrypted address needs a valid signature, made with IMGPROXY_KEY and IMGPROXY_SALT.", "address")
     content, extension = _address_and_extension(["".join(segments[1:])])
     return _whole(_decrypted(config.encryption_key, content), config.base_url), extension
 

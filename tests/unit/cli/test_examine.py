@@ -10,8 +10,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from cli.doctor.examine import Finding, Grade, examine
+from cli.doctor.examine import Finding, Grade, advice_on, examine
 from common.adapters.memory import MemoryQueue
+from common.domain.diagnosis import Diagnosis
 from common.domain.rendition import ImageStatus
 from common.errors import Full, NotMigrated, Unavailable
 from common.ports.blob_store import Bucket
@@ -218,3 +219,7 @@ async def test_pictures_beside_an_empty_database_get_a_warning(world):
     world.images.rows.clear()
 
     assert (await found_in(world))["pictures"].level is Grade.WARNING
+
+
+def test_every_diagnosis_has_advice_whatever_the_reason_says():
+    assert all(advice_on("any words", diagnosis) for diagnosis in Diagnosis)

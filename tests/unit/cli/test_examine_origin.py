@@ -59,3 +59,9 @@ async def test_a_silent_origin_has_failed():
     found = await examine_origin(shop(), AsyncMock(check=asyncio.Event().wait), 0.01)
 
     assert (found.level, found.detail) == (Grade.FAILED, "https://example.com/: no response in 0.01 s")
+
+
+async def test_advice_on_a_login_does_not_depend_on_the_reasons_words():
+    origin = AsyncMock(check=AsyncMock(side_effect=OriginFailed("any words", needs_login=True)))
+
+    assert "USER:PASSWORD" in (await examine_origin(shop(), origin, 5)).advice

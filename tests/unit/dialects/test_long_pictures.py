@@ -72,8 +72,10 @@ def test_nothing_is_enlarged_beyond_the_limit_and_formats_keep_theirs(steps):
 
 
 def test_avif_is_refused_at_a_length_that_browsers_do_not_decode():
-    with pytest.raises(InvalidProcessing, match="format:avif: a side may have 32768"):
+    with pytest.raises(InvalidProcessing, match="format:avif: a side may have 32768") as refused:
         check_size(parse("resize:360|format:avif"), Format.PNG, (400, 40_000), 1, Limits())
+
+    assert (refused.value.code, refused.value.step) == ("too-large-for-format", "format")
 
 
 def test_the_estimate_after_a_trim_counts_the_whole_length():

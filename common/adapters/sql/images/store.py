@@ -25,10 +25,11 @@ from common.adapters.sql.sources.findings import this_moment
 from common.adapters.sql.sources.new_copies import CopyBatch
 from common.domain import image_keys
 from common.domain.change import Change
+from common.domain.diagnosis import Diagnosis
 from common.domain.image import IdempotencyKey, Image
 from common.domain.job import Job, image_of, jobs_of
 from common.domain.rendition import Rendered
-from common.errors import READ_ONLY, IdempotencyMismatch, NotMigrated, Unavailable
+from common.errors import IdempotencyMismatch, NotMigrated, Unavailable
 from common.ports.image_store import AddedImage, ChangedImage, OpenSnapshot
 
 _C = IMAGES.c
@@ -166,7 +167,7 @@ class SqlImageStore:
                 f"The database is not migrated (found {found or 'nothing'}, need {need}); run: image-processor migrate"
             )
         if is_read_only:
-            raise Unavailable("database", READ_ONLY)
+            raise Unavailable("database", "it is read-only: a standby, or set to be so", diagnosis=Diagnosis.READ_ONLY_DATABASE)
 
     async def oldest_snapshot(self) -> OpenSnapshot | None:
         return await oldest_snapshot(self._db)
