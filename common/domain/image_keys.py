@@ -67,11 +67,31 @@ def takes_key(image: Upload, holder: Upload, *, is_later: bool) -> bool:
     return not confirms(image, holder) if image.copy else is_later
 
 
-def has_lost_target(image: Upload, holder: Upload | None) -> bool:
-    """Whether the picture that an upload was to replace has left the key, other than to another of its replacements.
+def has_lost_target(image: Upload, holder: Upload | None, accepted: Sequence[UUID]) -> bool:
+    """Whether the picture that an upload was to replace has left the key, other than to an earlier replacement.
 
-    A retry then gives the upload no key, so that it can't publish a picture where the owner has removed one."""
-    return not image.is_copy and (holder is None or image.replaces not in (holder.id, holder.replaces))
+    A retry then gives the upload no key, so that it can't publish a picture where the owner has removed one.
+    `accepted`: those of `rival_ids` that still have a row, in the order in which they were accepted."""
+    if image.is_copy:
+        return False
+    return holder is None or image.replaces is None or not _is_or_succeeds(holder, image.replaces, accepted)
+
+
+def rival_ids(image: Upload, holder: Upload | None) -> set[UUID]:
+    """Returns the ids whose order decides about the key: of both images, and of those that they were to replace."""
+    return {one for each in (image, holder) if each for one in (each.id, each.replaces) if one}
+
+
+def _is_or_succeeds(holder: Upload, target_id: UUID, accepted: Sequence[UUID]) -> bool:
+    """Version 3 succeeds version 2 even if it `replaces` version 1, which it does if 2 was still waiting when 3 came."""
+    if target_id in (holder.id, holder.replaces):
+        return True
+    if holder.replaces is None or holder.is_copy:
+        return False
+    chain = [holder.replaces, target_id, holder.id]
+    positions = [accepted.index(each) for each in chain if each in accepted]
+    # Ids sort by the gateways' clocks, which may differ. But they still tell the order after a version is deleted or moved.
+    return chain == sorted(chain) or (target_id in accepted and positions == sorted(positions))
 
 
 def is_failed_replacement(image: Image) -> bool:

@@ -718,7 +718,8 @@ class FakeJobStore:
         if upload.copy and (upload.copy.purged_at or not self._db.counts(Finding.of_copy(upload))):
             return [self._db.leave_without_key(upload, holder)]
         was_retried = any(each.job.is_retried and each.job.asked_by is AskedBy.UPLOAD for each in self._db.rows_of(image_id))
-        if was_retried and keys.has_lost_target(upload, holder):
+        accepted = sorted(keys.rival_ids(upload, holder) & self._db.rows.keys(), key=lambda each: self._db.rows[each].accepted)
+        if was_retried and keys.has_lost_target(upload, holder, accepted):
             return [self._db.leave_without_key(upload, holder)]
         held = holder and self._db.rows[holder.id]
         if holder and not keys.takes_key(upload, holder, is_later=row.accepted > held.accepted):

@@ -162,12 +162,12 @@ async def _end_replacement(db: Database, connection: AsyncConnection, image_id: 
     holder = await lock_holder(db, connection, image.owner, image.wanted_key)
     if image.copy and (image.copy.purged_at or not await record_finding(db, connection, Finding.of_copy(image))):
         return [await leave_without_key(db, connection, image, holder)]
-    if image_keys.has_lost_target(image, holder) and await _was_retried(connection, image_id):
+    accepted = select(_C.id, _ACCEPTED_AT).where(_C.id.in_(image_keys.rival_ids(image, holder))).order_by(_ACCEPTED_AT)
+    times = {row[0]: row[1] for row in await connection.execute(accepted)}
+    if image_keys.has_lost_target(image, holder, list(times)) and await _was_retried(connection, image_id):
         return [await leave_without_key(db, connection, image, holder)]
     heir, changed = image_keys.with_labels(image, holder), []
     if holder is not None:
-        accepted = await connection.execute(select(_C.id, _ACCEPTED_AT).where(_C.id.in_([image_id, holder.id])))
-        times = {row[0]: row[1] for row in accepted}
         is_later = times[image_id] > times[holder.id]
         if not image_keys.takes_key(image, holder, is_later=is_later):
             if is_later and image_keys.confirms(image, holder):
