@@ -11,16 +11,21 @@ from PIL import Image
 from prometheus_client import REGISTRY
 
 from common.adapters.rate_limiter import WindowRateLimiter
+from common.domain.job_selection import JobSelection
 from common.domain.processing import parse
+from common.domain.rendition import FailureCode
 from common.domain.variant import SMALL_BYTES
 from common.ports.blob_store import Bucket
 from common.ports.web_client import Download
+from common.usecases.retry_jobs import retry_page
 from gateway.cloudinary import transform_file, upload_picture
+from gateway.jobs.cancel_jobs import cancel_page
 from tests.support.fake_cloud import API, BLUE, RED, SECRET, SVG, cloud, refusal, signed
 from tests.support.fake_cloud import same_second as same_second
 from tests.support.gateway import unavailable
 from tests.support.origins import FakeOrigin
 from tests.support.pictures import coloured_pdf, photo_jpeg, png
+from tests.support.polling import eventually
 
 DAMAGED = photo_jpeg(640, 480)[:8000] + b"\xff\xd9"
 
@@ -175,6 +180,23 @@ async def test_overwrite_with_the_same_bytes_changes_the_labels():
         first = await shop.upload(public_id="a", tags="old", context="a=1")
         second = await shop.upload(public_id="a", tags="new", context="b=2")
         assert (second["asset_id"], second["tags"], second["context"]) == (first["asset_id"], ["new"], {"custom": {"b": "2"}})
+
+
+@pytest.mark.usefixtures("same_second")
+async def test_no_undo_brings_back_an_overwrite_that_is_cancelled_while_its_request_waits():
+    async with cloud() as shop:
+        shop.worker.cancel()
+        first = await shop.upload(public_id="a")
+        overwriting = asyncio.create_task(shop.post(signed({"public_id": "a"}), BLUE))
+
+        async def cancel():
+            return (await cancel_page(shop.world.ports, JobSelection(state="cancellable"), None))[0]
+
+        await eventually(cancel, "the overwrite's job")
+
+        assert refusal(await overwriting)[0] == 400
+        assert await retry_page(shop.world.ports, JobSelection(state="failed", code=FailureCode.CANCELLED), None) == (0, None)
+        assert (len(await shop.images()), await shop.colour(first["secure_url"])) == (1, "red")
 
 
 @pytest.mark.usefixtures("same_second")
