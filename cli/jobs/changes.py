@@ -53,12 +53,13 @@ def retry(
         FailureCode | None, typer.Option("--code", metavar="CODE", help="only this error; default: any but cancelled")
     ] = None,
     failed_since: Annotated[datetime | None, time_option(help="only failures since then, such as 2027-01-31T14:00Z")] = None,
+    failed_until: Annotated[datetime | None, time_option(help="only failures up to then")] = None,
     data: DATA = None,
 ) -> None:
     """Retry failed or delayed jobs now."""
     from common.usecases.retry_jobs import retry_page
 
-    selection = JobSelection(state=state.value, owner=owner, code=code, failed_since=failed_since)
+    selection = JobSelection(state=state.value, owner=owner, code=code, failed_since=failed_since, failed_until=failed_until)
     jobs = run_with_ports(quiet_settings(data), partial(_all_pages, retry_page, selection))
     typer.echo(f"{counted(jobs, f'{state.value} job')} queued again.")
 
@@ -78,14 +79,21 @@ def cancel(
     if not (yes or dry_run or sys.stdin.isatty()):
         raise WrongUsage("There is no terminal to ask on: add --yes, or --dry-run to count the jobs.")
     settings = quiet_settings(data)
-    selection = jobs_to_cancel(owner, tag, since, until, run_with_ports(settings, lambda ports: ports.upkeep.now()))
+    selection = jobs_to_cancel(owner, tag, since, until, run_with_ports(settings, _database_time))
     jobs = run_with_ports(settings, partial(_all_pages, partial(cancel_page, dry_run=True), selection))
     typer.echo(f"{counted(jobs, 'job')} to cancel.")
     if jobs and not dry_run and (yes or typer.confirm("Cancel them?")):
-        undo = ["--code=cancelled", f"--owner={owner}", f"--failed-since={selection.existing_at:%Y-%m-%dT%H:%M:%S.%f%z}"]
-        # Printed first, so that an interrupted run can be undone too.
-        typer.echo(f"To undo this: image-processor jobs retry {shlex.join([*undo, f'--data={data}'] if data else undo)}")
+        undo = ["image-processor", "jobs", "retry", *([f"--data={data}"] if data else []), "--code=cancelled", f"--owner={owner}"]
+        # Read again, because somebody else may have cancelled jobs while the question was open.
+        undo.append(f"--failed-since={run_with_ports(settings, _database_time).isoformat()}")
+        typer.echo(f"If this run is interrupted, undo it with: {shlex.join(undo)}")
         typer.echo(f"{counted(run_with_ports(settings, partial(_all_pages, cancel_page, selection)), 'job')} cancelled.")
+        undo.append(f"--failed-until={run_with_ports(settings, _database_time).isoformat()}")
+        typer.echo(f"To undo this: {shlex.join(undo)}")
+
+
+async def _database_time(ports: "Ports") -> datetime:
+    return await ports.upkeep.now()
 
 
 async def _all_pages(page: Page, selection: JobSelection, ports: "Ports") -> int:

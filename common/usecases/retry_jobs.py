@@ -21,7 +21,10 @@ async def retry_page(ports: Ports, selection: JobSelection, before: UUID | None)
     """Retries up to MAX_JOBS jobs. Returns their number, and the next call's `before` if more may follow.
 
     A pass goes from the newest id to the oldest, so it ends, and never meets a job twice. Raises InvalidParameter."""
-    if selection.state == "delayed" and (selection.code or selection.failed_since):
+    since, until = selection.failed_since, selection.failed_until
+    if since and until and until < since:
+        raise InvalidParameter("failed_until", "must not be earlier than failed_since")
+    if selection.state == "delayed" and (selection.code or since or until):
         raise InvalidParameter("state", "a delayed job hasn't failed, so leave out the code and the time of the failure")
     ids, last = await ports.catalog.job_ids(selection, before=before, limit=MAX_JOBS)
     return await end_pauses(ports, ids) if selection.state == "delayed" else len([_ async for _ in retry_jobs(ports, ids)]), last

@@ -50,6 +50,7 @@ class CancellationResource(RetriesResource):
     """Says how many `jobs` this call has cancelled or counted. `next_cursor` is null at the end."""
 
     started_at: datetime = Field(description="when the first call began; a retry takes it as `failed_since`")
+    ended_at: datetime = Field(description="when this call ended; a retry takes that of the last call as `failed_until`")
 
 
 def jobs_router() -> APIRouter:
@@ -69,9 +70,10 @@ async def cancel_jobs(caller: Caller, gateway: InGateway, request: Request) -> R
         start, before = (await gateway.ports.upkeep.now(), None) if body.cursor is None else json_in(body.cursor, _PASS, query)
         selection = jobs_to_cancel(body.owner, body.tag, body.since, body.until, start)
         jobs, last = await cancel_page(gateway.ports, selection, before, dry_run=body.dry_run)
+        end = await gateway.ports.upkeep.now()  # failures have the database's time, and this gateway's may differ
     gateway.overview.invalidate()
     cursor = cursor_of_text(_PASS.dump_json((start, last)).decode(), query) if last else None
-    return json_response(CancellationResource(jobs=jobs, next_cursor=cursor, started_at=start), status=202)
+    return json_response(CancellationResource(jobs=jobs, next_cursor=cursor, started_at=start, ended_at=end), status=202)
 
 
 async def job_page(

@@ -7,18 +7,21 @@ from datetime import UTC, datetime
 from random import Random
 
 import pytest
-from sqlalchemy import select, update
+from sqlalchemy import func, select, text, update
 
 from common.adapters.sql.events.tables import EVENTS
 from common.adapters.sql.images.tables import IMAGES
 from common.domain.rendition import AskedBy
-from tests.contract.keyed_images import COPY, TWO, add, holder, on_postgres, on_sql, replacing
+from tests.contract.keyed_images import COPY, TWO, add, end, holder, on_postgres, on_sql, replacing
 from tests.support.builders import cause, rendition_of, several
 from tests.support.gateway import ADMIN, ALICE, running, slug
 from tests.support.image_stores import ERROR, HOUR, PAST, RESULT, added, claimed, completed, due, failed, queued
 from tests.support.polling import eventually
 
 CANCEL, RETRY = "/api/v1/cancellations", "/api/v1/retries"
+# The trigger of events takes this lock for an image with several jobs.
+EVENT_LOCK = 7_240_115
+WAITING = text("SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'advisory'")
 
 
 @pytest.fixture
@@ -86,7 +89,7 @@ async def test_readers_and_earlier_releases_see_one_usual_failure(world, images)
     assert (await world.http.get(path, headers=ALICE)).json()["error"]["code"] == "cancelled"
     assert [(each.code, each.jobs) for each in (await images.figures()).failures] == [("cancelled", 3)]
     assert list((await images.execute(select(EVENTS.c.type))).scalars()) == ["image.failed"]
-    assert set((await images.execute(select(IMAGES.c.failure_code))).scalars()) == {"limit-exceeded"}
+    assert set((await images.execute(select(IMAGES.c.failure_code))).scalars()) == {"cancelled"}
     assert (await world.http.post(f"{path}/retry", headers=ALICE)).json()["status"] == "queued"
 
 
@@ -123,6 +126,28 @@ async def test_a_pass_keeps_its_start_and_its_undo_leaves_earlier_batches(world,
     assert await total(world, RETRY) == await total(world, RETRY, code="cancelled", owner="bob") == 0
     assert await total(world, RETRY, code="cancelled", failed_since=first["started_at"]) == 6
     assert await cancelled(images) == {earlier.id}
+
+
+@on_sql
+async def test_an_undo_of_several_pages_leaves_later_batches(world, images, monkeypatch):
+    monkeypatch.setattr("gateway.jobs.cancel_jobs.MAX_JOBS", 2)
+    monkeypatch.setattr("common.usecases.retry_jobs.MAX_JOBS", 2)
+    for _ in range(3):
+        await added(images)
+    last = await page(world, CANCEL, cursor=(await page(world, CANCEL))["next_cursor"])
+    later = await added(images)
+    await total(world, CANCEL)
+
+    assert await total(world, RETRY, code="cancelled", failed_since=last["started_at"], failed_until=last["ended_at"]) == 3
+    assert await cancelled(images) == {later.id}
+
+
+@pytest.mark.parametrize(("field", "value"), [("state", "delayed"), ("failed_since", "2027-01-02T00:00Z")])
+async def test_a_retry_refuses_an_end_that_no_job_can_match(field, value):
+    async with running() as world:
+        response = await world.http.post(RETRY, headers=ADMIN, json={field: value, "failed_until": "2027-01-01T00:00Z"})
+
+    assert (response.status_code, field in response.json()["detail"]) == (422, True)
 
 
 async def test_a_retry_ends_pauses_but_no_lease(world, images, monkeypatch):
@@ -168,6 +193,27 @@ async def test_a_locked_job_is_waited_for_without_holding_the_others(images):
 
 
 @on_postgres
+async def test_batches_that_meet_two_images_in_opposite_orders_do_not_deadlock(images):
+    first, middle, last = [(await images.add(several(*TWO), HOUR)).image for _ in range(3)]
+    backwards = [rendition_of(each, "flip", asked_by=AskedBy.NAME) for each in (last, first)]
+    for each in backwards:
+        await images.add_rendition(each, "own", HOUR, 5)
+        await images.execute(update(IMAGES).where(IMAGES.c.id == each.id).values(asked_by=AskedBy.UPLOAD))
+    batches = []
+
+    async def all_wait():
+        return (await images.execute(WAITING)).scalar() == len(batches)
+
+    async with images.transaction() as connection:
+        await connection.execute(select(func.pg_advisory_xact_lock(EVENT_LOCK, func.hashtext(str(middle.id)))))
+        for jobs in [first, middle, last], backwards:
+            batches.append(asyncio.create_task(images.cancel(*(job.id for job in jobs))))
+            await eventually(all_wait, "the batch to wait for a lock")
+
+    assert [len(jobs) for jobs in await asyncio.gather(*batches)] == [3, 2]
+
+
+@on_postgres
 async def test_a_retry_locks_only_failed_jobs_so_it_cannot_deadlock_with_a_replacement(images):
     ending, lost = await claimed(images), await failed(images)
     async with images.transaction() as connection:
@@ -203,9 +249,27 @@ async def test_each_job_ends_once_while_cancels_race_claims_retries_and_replacem
             else:
                 ends[(await images.complete(job.id, job.fence, RESULT)).job.id] += 1
 
-    for _ in range(12):
-        actions = dice.sample([upload, cancel, cancel, retry, work, work], 6)
-        await asyncio.gather(*(action(Random(dice.random())) for action in actions))
+    async def complete(image):
+        ids = [each.id for each in image.renditions]
+        retries.update(job.id for job in await images.retry_failed(*ids))
+        await images.end_pauses(*ids)
+        ends.update([(await end(images, job))[0].id for job in await images.all_jobs([image.id]) if not job.is_finished])
+
+    async def race(*actions):
+        await asyncio.gather(*(action(Random(dice.random())) for action in dice.sample(actions, len(actions))))
+
+    for _ in range(3):
+        # A chain of three: the first gets the key after the second is accepted, and before the third is.
+        await upload(dice)
+        await upload(dice)
+        await complete(uploads[-2])
+        await race(upload, cancel, cancel, retry, work, work)
+        await race(cancel, cancel, retry, work, work)
+        for each in uploads[-2:]:
+            await complete(each)
+        assert await holder(images) == uploads[-1].id
+        for _ in range(3):
+            await race(upload, cancel, cancel, retry, work, work)
     ends.update(job.id for job in await images.cancel(*job_ids()))
 
     assert retries

@@ -39,6 +39,7 @@ class RetriesRequest(BaseModel):
     owner: Annotated[str, PRINTABLE] | None = Field(None, description="only this account's jobs")
     code: Code | None = Field(None, description="only jobs that failed with this error; default: any but `cancelled`")
     failed_since: Time | None = Field(None, description="only jobs that failed at this time or later")
+    failed_until: Time | None = Field(None, description="only jobs that failed at this time or earlier")
     cursor: str | None = Field(None, description="the `next_cursor` of the last call; repeat that call's other fields")
 
 
@@ -75,7 +76,9 @@ async def retry_failed_jobs(caller: Caller, gateway: InGateway, request: Request
     # Without the defaults, so that earlier releases make the same cursor.
     query = [f"{name}={value}" for name, value in body.model_dump(exclude={"code", "cursor"}, exclude_defaults=True).items()]
     code, before = (body.code, None) if body.cursor is None else _continued(body.cursor, body.code, query)
-    selection = JobSelection(state=body.state, owner=body.owner, code=code, failed_since=body.failed_since)
+    selection = JobSelection(
+        state=body.state, owner=body.owner, code=code, failed_since=body.failed_since, failed_until=body.failed_until
+    )
     async with gateway.limits.searches.slot(caller.subject):
         jobs, last = await retry_all(gateway.ports, caller, selection, before)
     gateway.overview.invalidate()
