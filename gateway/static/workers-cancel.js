@@ -6,19 +6,19 @@ import { plural } from "./words.js"
 import { onPress, part, reasonOf, showRows, write } from "./workers-rows.js"
 
 /**
- * `jobs` counts those that are cancelled, and `since` is when that began. `cursor` is set while some are left to cancel.
- * @typedef {{ owner: string, text: string, total: number, jobs: number, since?: string, cursor?: string | null }} Cancellation
- * @typedef {{ jobs: number, next_cursor: string | null, started_at?: string }} Page
+ * `jobs` counts those that are cancelled, between `since` and `until` by the database's clock. `cursor` is set while some are left to cancel.
+ * @typedef {{ owner: string, text: string, total: number, jobs: number, since?: string, until?: string, cursor?: string | null }} Cancellation
+ * @typedef {{ jobs: number, next_cursor: string | null, started_at?: string, ended_at?: string }} Page
  */
 
 /**
- * The latest of each account. The tab stores them, so Undo is still there after a look at the pictures.
+ * By the names of their rows. The tab stores them, so Undo is still there after a look at the pictures.
  * @type {Map<string, Cancellation>}
  */
 const cancellations = new Map(JSON.parse(sessionStorage.getItem("cancellations") ?? "[]"))
 /**
- * By account, the progress of a running cancellation or its undoing, from 0 to 1.
- * @type {Map<string, number>}
+ * The progress of a running cancellation or its undoing, from 0 to 1.
+ * @type {Map<Cancellation, number>}
  */
 const running = new Map()
 
@@ -39,8 +39,14 @@ export async function* pagesOf(route, body, cursor) {
 }
 
 /** @param {string} owner */
+const isBusy = (owner) => [...running.keys()].some((batch) => batch.owner === owner)
+
+/** @param {string} owner */
+const sayBusy = (owner) => say(`The jobs of ${owner} are still being changed. Wait until that ends.`)
+
+/** @param {string} owner */
 export async function askAndCancel(owner) {
-  if (running.has(owner)) return say(`The jobs of ${owner} are still being changed. Wait until that ends.`)
+  if (isBusy(owner)) return sayBusy(owner)
   let total = 0
   for await (const { jobs, next_cursor } of pagesOf("cancellations", { owner, dry_run: true })) {
     total += jobs
@@ -53,11 +59,27 @@ export async function askAndCancel(owner) {
   if (await confirmed(question, `Cancel ${plural(total, "job")}`, "Keep them")) await run({ owner, text: "Cancelling …", total, jobs: 0 }, cancel)
 }
 
+/**
+ * Ends the account's interrupted cancellations where this one begins, so that no two overlap. Drops those with nothing to undo.
+ * @param {Cancellation} batch
+ */
+function closeEarlier(batch) {
+  for (const [name, earlier] of cancellations) {
+    if (earlier === batch || earlier.owner !== batch.owner) continue
+    earlier.until ??= batch.since
+    earlier.cursor = null
+    if (!earlier.jobs) cancellations.delete(name)
+  }
+}
+
 /** @param {Cancellation} batch */
 async function* cancel(batch) {
   const { owner, total } = batch
-  for await (const { jobs, next_cursor, started_at } of pagesOf("cancellations", { owner }, batch.cursor)) {
+  for await (const { jobs, next_cursor, started_at, ended_at } of pagesOf("cancellations", { owner }, batch.cursor)) {
     batch.since ??= started_at
+    closeEarlier(batch)
+    // An interrupted one has no end, because a call whose response was lost may have cancelled more.
+    if (!next_cursor) batch.until = ended_at
     batch.cursor = next_cursor
     batch.jobs += jobs
     batch.text = `${plural(batch.jobs, "job")} cancelled${next_cursor ? " so far" : ""}.`
@@ -69,7 +91,7 @@ async function* cancel(batch) {
 async function* undo(batch) {
   let queued = 0
   batch.cursor = null
-  for await (const { jobs, next_cursor } of pagesOf("retries", { owner: batch.owner, code: "cancelled", failed_since: batch.since })) {
+  for await (const { jobs, next_cursor } of pagesOf("retries", { owner: batch.owner, code: "cancelled", failed_since: batch.since, failed_until: batch.until })) {
     queued += jobs
     batch.text = `${plural(queued, "job")} queued again${next_cursor ? " so far" : ""}.`
     yield queued / batch.jobs
@@ -77,22 +99,29 @@ async function* undo(batch) {
   batch.jobs = 0
 }
 
+/** @param {Cancellation} batch */
+const nameOf = (batch) => [...cancellations].find(([, each]) => each === batch)?.[0] ?? `${batch.owner} ${Date.now()}`
+
 /** @type {(batch: Cancellation, steps: (batch: Cancellation) => AsyncGenerator<number>) => Promise<void>} */
 async function run(batch, steps) {
-  cancellations.set(batch.owner, batch)
-  running.set(batch.owner, 0)
+  if (isBusy(batch.owner)) return sayBusy(batch.owner)
+  cancellations.set(nameOf(batch), batch)
+  running.set(batch, 0)
   showCancellations()
-  part(`#cancellations [data-name="${CSS.escape(batch.owner)}"] p`).focus()
+  const status = part(`#cancellations [data-name="${CSS.escape(nameOf(batch))}"] p`)
+  status.focus({ preventScroll: true })
+  // The buttons appear below it, and the summary above it may shrink.
+  if (steps === cancel) status.scrollIntoView({ block: "center" })
   try {
     for await (const share of steps(batch)) {
-      running.set(batch.owner, share)
+      running.set(batch, share)
       showCancellations()
     }
   } catch (error) {
     const stopped = steps === undo ? "Undo stopped before the end" : `Stopped after ${plural(batch.jobs, "job")}`
     batch.text = `${stopped}. ${reasonOf(error)}`
   }
-  running.delete(batch.owner)
+  running.delete(batch)
   showCancellations()
 }
 
@@ -105,18 +134,19 @@ export function showCancellations() {
 /** @type {(row: HTMLElement, batch: Cancellation) => void} */
 function showCancellation(row, batch) {
   const { owner, text, jobs, since, cursor } = batch
-  const isRunning = running.has(owner)
-  write(row, { bdi: owner, "p span": text })
-  Object.assign(part("progress", row), { hidden: !isRunning, value: running.get(owner) ?? 0 })
+  const isRunning = running.has(batch)
+  const began = since ? `Cancelled at ${new Date(since).toLocaleTimeString()}` : ""
+  write(row, { bdi: owner, "p span": text, small: began })
+  Object.assign(part("progress", row), { hidden: !isRunning, value: running.get(batch) ?? 0 })
   part(".answers", row).hidden = isRunning
   part(".continue", row).hidden = Boolean(since && !cursor)
   part(".undo", row).hidden = !jobs
-  for (const button of row.querySelectorAll("button")) button.ariaLabel = `${button.textContent}: ${owner}`
+  for (const button of row.querySelectorAll("button")) button.ariaLabel = `${button.textContent}: ${owner}. ${began}`
   onPress(part(".continue", row), () => (cursor ? run(batch, cancel) : askAndCancel(owner)))
   onPress(part(".undo", row), () => run(batch, undo))
   part(".dismiss", row).onclick = () => {
     part("#accounts h3").focus()
-    cancellations.delete(owner)
+    cancellations.delete(nameOf(batch))
     showCancellations()
   }
 }

@@ -178,14 +178,14 @@ def test_a_list_has_pages_and_shows_any_text(page, gateway):
 
 def test_a_long_cancellation_shows_progress_and_survives_an_error_and_a_reload(page, gateway):
     """The 1,250 jobs are made up."""
-    held, started_at = [], "2026-01-01T10:00:00.123456Z"
+    held, started_at, ended_at = [], "2026-01-01T10:00:00.123456Z", "2026-01-01T10:00:09.123456Z"
 
     def respond(route):
         body = route.request.post_data_json
         if not body.get("cursor"):
-            route.fulfill(json={"jobs": 1000, "next_cursor": "more", "started_at": started_at})
+            route.fulfill(json={"jobs": 1000, "next_cursor": "more", "started_at": started_at, "ended_at": started_at})
         elif body.get("dry_run") or held:
-            route.fulfill(json={"jobs": 250, "next_cursor": None, "started_at": started_at})
+            route.fulfill(json={"jobs": 250, "next_cursor": None, "started_at": started_at, "ended_at": ended_at})
         else:
             held.append(route)
 
@@ -205,7 +205,71 @@ def test_a_long_cancellation_shows_progress_and_survives_an_error_and_a_reload(p
     with page.expect_request("**/retries") as undone:
         button(page, "Undo").click()
 
-    assert undone.value.post_data_json == {"owner": "shop", "code": "cancelled", "failed_since": started_at}
+    assert undone.value.post_data_json == {
+        "owner": "shop",
+        "code": "cancelled",
+        "failed_since": started_at,
+        "failed_until": ended_at,
+    }
     expect(page.locator("#cancellations")).to_contain_text("1,250 jobs queued again.")
     button(page, "Dismiss").click()
     expect(page.locator("#cancellations")).to_be_hidden()
+
+
+def assert_uncovered(control):
+    control.page.wait_for_function(
+        """(it) => {
+          const { x, width, top, bottom } = it.getBoundingClientRect()
+          return [top + 1, bottom - 1].every((y) => document.elementFromPoint(x + width / 2, y) === it)
+        }""",
+        arg=control.element_handle(),
+    )
+
+
+@pytest.mark.parametrize(("listed", "anchoring"), [("waiting", "auto"), ("waiting", "none"), ("failed", "auto")])
+def test_undo_stays_in_sight_on_a_phone_while_the_list_changes(page, gateway, listed, anchoring):
+    for number in range(6):
+        gateway.add("shop", f"{number}.jpg")
+    page.set_viewport_size({"width": 320, "height": 660})
+    page.goto(f"{gateway.url}/?view=workers&jobs={listed}")
+    page.evaluate("(it) => { document.body.style.overflowAnchor = it }", anchoring)  # Safari has none
+    expect(page.locator("#job-list li")).to_have_count(6 if listed == "waiting" else 0)
+
+    button(page, "Cancel waiting jobs: shop").click()
+    button(page, "Cancel 6 jobs").click()
+
+    expect(page.locator("#job-list li")).to_have_count(0 if listed == "waiting" else 6)
+    assert_uncovered(button(page, "Undo"))
+
+
+@pytest.mark.parametrize("is_interrupted", [False, True])
+def test_each_cancellation_has_an_undo_of_its_own(page, gateway, is_interrupted):
+    def lose_second_page(route):
+        body = route.request.post_data_json
+        if body.get("dry_run"):
+            route.continue_()
+        elif body.get("cursor"):
+            route.fetch(post_data={"owner": "shop"})
+            route.fulfill(status=403, json={"detail": "Lost."})
+        else:
+            route.fulfill(json=route.fetch(post_data=body | {"dry_run": True}).json() | {"next_cursor": "more"})
+
+    if is_interrupted:
+        page.route("**/cancellations", lose_second_page, times=3)
+    page.set_viewport_size({"width": 320, "height": 660})
+    page.goto(f"{gateway.url}/?view=workers&jobs=waiting&owner=shop")
+    for count, name in enumerate(["a.jpg", "b.jpg"], 1):
+        gateway.add("shop", name)
+        page.locator("#cancel-listed").click()
+        button(page, "Cancel 1 job").click()
+        expect(button(page, "Undo")).to_have_count(count)
+        assert_uncovered(button(page, "Undo").last)
+    expect(button(page, "Continue")).to_be_hidden()
+    gateway.add("shop", "later.jpg")
+    gateway.http.post("/api/v1/cancellations", json={"owner": "shop"}, headers=gateway.as_user("admin")).raise_for_status()
+    page.reload()
+
+    for left, waiting in (1, {"a.jpg"}), (0, {"a.jpg", "b.jpg"}):
+        button(page, "Undo").first.click()
+        expect(page.get_by_text("1 job queued again.")).to_have_count(2 - left)
+        assert gateway.names("waiting") == waiting
