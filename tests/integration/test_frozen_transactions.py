@@ -3,7 +3,9 @@
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
+from urllib.parse import urlsplit
 
+import asyncpg
 import pytest
 from sqlalchemy import func, select
 
@@ -22,7 +24,7 @@ def url(request, database, tmp_path):
         yield url
 
 
-async def test_a_frozen_program_loses_its_lock_and_recovers(database):
+async def freeze_and_recover(url, database):
     async def freeze():
         async with store.database.transaction() as connection:
             await connection.exec_driver_sql(LOCK)
@@ -30,7 +32,7 @@ async def test_a_frozen_program_loses_its_lock_and_recovers(database):
                 errors.append(thread.submit(asyncio.run, execute(database, f"SET lock_timeout = '10s'; {LOCK}")).exception())
 
     errors = []
-    async with opened(database, 1, 1.5) as store:
+    async with opened(url, 1, 1.5) as store:
         with patient(store):
             await store.database.execute(TIMEOUTS)
         with pytest.raises(Unavailable):
@@ -38,6 +40,25 @@ async def test_a_frozen_program_loses_its_lock_and_recovers(database):
         assert errors == [None]
         with patient(store):
             assert (await store.database.execute(select(1))).scalar() == 1
+
+
+async def test_a_frozen_program_loses_its_lock_and_recovers(database):
+    await freeze_and_recover(database, database)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_pooled", [False, True], ids=["direct", "pooler"])
+async def test_a_longer_transaction_timeout_of_the_role_keeps_no_lock(database, tmp_path, is_pooled):
+    try:
+        await execute(database, f"ALTER ROLE CURRENT_USER IN DATABASE {urlsplit(database).path[1:]} SET transaction_timeout = '1h'")
+    except asyncpg.UndefinedObjectError:
+        pytest.skip("transaction_timeout came with PostgreSQL 17")
+    with through_pgbouncer(database, tmp_path) if is_pooled else nullcontext(database) as url:
+        await freeze_and_recover(url, database)
+        async with opened(url, 1) as store:
+            async with store.database.transaction() as connection:
+                await connection.exec_driver_sql(LOCK)
+            assert (await store.database.execute(select(func.current_setting("transaction_timeout")))).scalar() == "1h"
 
 
 async def test_the_timeouts_end_with_the_transaction(url):

@@ -30,7 +30,9 @@ _KEEPALIVES = """
 PROBE_SECONDS = 5
 # These end with the transaction, and stricter ones stay. Statements end first, or a frozen program's waiting transactions would
 # each inherit its lock. A session isn't idle between preparing a statement and executing it: that needs PostgreSQL 17's timeout.
+# BEGIN has already started the timer of a role's longer `transaction_timeout`. A new value doesn't restart it, but 0 stops it.
 _TIMEOUTS = """
+    SELECT set_config('transaction_timeout', '0', true) WHERE current_setting('transaction_timeout', true)::interval > '{1:.0f}ms';
     SELECT set_config(name, value, true) FROM (VALUES ('statement_timeout', '{0:.0f}ms'),
         ('idle_in_transaction_session_timeout', '{1:.0f}ms'), ('transaction_timeout', '{1:.0f}ms')) AS timeouts (name, value)
     WHERE current_setting(name, true)::interval NOT BETWEEN '1ms' AND value::interval"""
