@@ -18,9 +18,12 @@ from uuid import UUID
 
 import asyncpg
 import pytest
+from sqlalchemy import select
 
 from common.adapters.sql.images.folders import FEW_KEYS, NEXT_IMAGES
 from common.adapters.sql.images.search_index import COMMON_HITS
+from common.adapters.sql.jobs.claim import trading_turns
+from common.adapters.sql.jobs.scheduler import OF_ACCOUNT, ONE, account_name, new_turn
 from common.domain.change import Change
 from common.domain.ids import uuid7
 from common.domain.image import IdempotencyKey
@@ -102,7 +105,8 @@ def _rows_read(lines: list[str]) -> list[float]:
     found, inside = [], False
     for line in lines:
         if "->" in line or line == lines[0]:
-            inside = " Scan " in line and "(never executed)" not in line
+            # `one_row` is InIndexOrder's constant, which is in no table.
+            inside = " Scan " in line and "(never executed)" not in line and " one_row" not in line
             if inside:
                 actual = line.rpartition("(actual ")[2]
                 found.append(float(actual.partition("rows=")[2].split()[0]) * float(actual.partition("loops=")[2].rstrip(")")))
@@ -552,7 +556,22 @@ async def test_an_owners_due_images_are_found_without_reading_those_of_another(e
     assert found.rows_read <= 20, found.plan
 
 
+async def select_new_turn(store: SqlStores, owner: str) -> None:
+    """Executes the part of an upload that reads. `explained` leaves the INSERT out."""
+    turn = select(new_turn(OF_ACCOUNT, ONE, is_postgres=store.database.is_postgres).label("turn"))
+    await store.database.rows(store.database.prepared(turn), {"of_account": account_name(Account(owner))})
+
+
+async def trade_turns(store: SqlStores, owner: str, turn: int) -> None:
+    trade = {"of_account": account_name(Account(owner)), "of_turn": turn}
+    await store.database.rows(store.database.prepared(trading_turns()), trade)
+
+
 OF_TURNS: dict[str, Call] = {
+    "add's turn": lambda store: select_new_turn(store, "owner-0"),
+    "add's turn, of an idle account": lambda store: select_new_turn(store, "idle"),
+    "trade": lambda store: trade_turns(store, "owner-0", 19_000),
+    "trade, of an idle account": lambda store: trade_turns(store, "idle", 19_000),
     "claim_next": lambda store: store.claim_next(HOUR),
     "claim_next, of an account": lambda store: store.claim_next(HOUR, Account("owner-0")),
     "claim_next, of an idle account": lambda store: store.claim_next(HOUR, Account("nobody")),
@@ -579,16 +598,14 @@ async def test_turns_are_given_and_claimed_without_reading_a_backlog(empty: str,
     if is_known:
         await execute(empty, "VACUUM ANALYZE images")
 
-    many = []
-    for name, call in OF_TURNS.items():
-        # While its statistics say that no job waits, PostgreSQL may choose any index of waiting jobs for a claim.
-        # That lasts until autovacuum's next visit: see migrations/versions/0015_fresh_statistics.py.
-        if is_known or not name.startswith("claim_next"):
-            many += [f"{name}: {each.plan}" for each in await explained(empty, call) if each.rows_read > 20]
-    [accounts] = await explained(empty, lambda store: store.next_accounts())
+    for plans in ("custom", "generic"):
+        url, many = f"{empty}?plan_cache_mode=force_{plans}_plan", []
+        for name, call in OF_TURNS.items():
+            many += [f"{name}: {each.plan}" for each in await explained(url, call) if each.rows_read > 20]
+        [accounts] = await explained(url, lambda store: store.next_accounts())
 
-    assert not many, "\n".join(many)
-    assert accounts.rows_read <= 2 * NEXT_TURNS, accounts.plan
+        assert not many, "\n".join(many)
+        assert accounts.rows_read <= 2 * NEXT_TURNS, accounts.plan
 
 
 async def test_a_backlog_does_not_make_postgres_plan_each_upload_and_claim_again(empty: str) -> None:
@@ -712,6 +729,23 @@ async def test_due_webhooks_are_found_without_reading_the_deliveries_of_a_delete
     await execute(empty, "ANALYZE")
     for name in ("due_webhooks", "due_work"):
         [found] = await explained(empty, methodcaller(name))
+        assert found.rows_read <= 10, found.plan
+
+
+async def test_a_delivery_is_taken_without_reading_a_backlog_that_came_after_analyze(empty: str) -> None:
+    async with opened(empty, 1) as store:
+        webhook = Webhook(id=uuid7(), owner="alice", url="https://example.com", secret="", types=(), created_at=datetime.now(UTC))
+        await store.add_webhook(webhook, 1)
+    deliveries = """INSERT INTO deliveries (webhook_id, event_id, type, image_id, row_id, owner, created_at, due_at)
+        SELECT id, gen_random_uuid(), 'image.deleted', id, id, owner, now(), now() - n * interval '1 s'
+        FROM webhooks, generate_series(1, 1000) AS n"""
+    await execute(empty, deliveries)
+    await execute(empty, "UPDATE deliveries SET due_at = NULL, status = 'delivered'")
+    await execute(empty, "VACUUM ANALYZE deliveries, webhooks")
+    await execute(empty, deliveries.replace("1000", "50000"))
+    calls = methodcaller("due_webhooks"), methodcaller("take_delivery", webhook.id, HOUR), methodcaller("backlog")
+    for plans, call in product(("custom", "generic"), calls):
+        *_, found = await explained(f"{empty}?plan_cache_mode=force_{plans}_plan", call)
         assert found.rows_read <= 10, found.plan
 
 

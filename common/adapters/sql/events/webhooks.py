@@ -11,6 +11,8 @@ from sqlalchemy import ColumnElement, Select, and_, case, delete, func, insert, 
 from common.adapters.sql.columns import Row, first_as
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.events.tables import DELIVERIES, KNOWN_EVENTS, WEBHOOKS
+from common.adapters.sql.index_order import InIndexOrder
+from common.adapters.sql.jobs.scheduler import ONE
 from common.domain.event import Event, EventType
 from common.domain.webhook import Delivery, DeliveryStatus, Webhook
 from common.errors import TooManyWebhooks
@@ -84,9 +86,8 @@ class SqlWebhookStore:
 
     async def take_delivery(self, webhook_id: UUID, hold: timedelta) -> Delivery | None:
         now = self._db.current_time()
-        due = select(_D.event_id).where(_D.webhook_id == webhook_id, _D.due_at <= now, _is_known).order_by(_D.due_at).limit(1)
         # A CTE, because PostgreSQL may execute a subquery several times.
-        oldest = due.with_for_update(skip_locked=True).cte("oldest")
+        oldest = _first_due(self._db, webhook_id).with_for_update(skip_locked=True).cte("oldest")
         taken = update(DELIVERIES).where(_is(webhook_id, select(oldest.c.event_id).scalar_subquery()))
         taken = taken.values(attempts=_D.attempts + 1, last_attempt_at=now, due_at=self._db.after(hold)).returning(DELIVERIES)
         return first_as(_delivery, (await self._db.execute(taken)).mappings())
@@ -124,9 +125,13 @@ class SqlWebhookStore:
 
 
 def select_due_webhooks(database: Database) -> Select[Any]:
-    due = select(_D.event_id).where(_D.webhook_id == _W.id, _D.due_at <= database.current_time(), _is_known)
     # With EXISTS, PostgreSQL may read the deliveries of all webhooks, also of deleted ones.
-    return select(WEBHOOKS).where(_W.enabled, due.order_by(_D.due_at).limit(1).scalar_subquery().is_not(None))
+    return select(WEBHOOKS).where(_W.enabled, _first_due(database, _W.id).scalar_subquery().is_not(None))
+
+
+def _first_due(database: Database, webhook_id: UUID | ColumnElement[UUID]) -> Select[Any]:
+    of_webhook = select(_D.event_id).select_from(InIndexOrder(DELIVERIES)).where(_D.webhook_id == webhook_id)
+    return of_webhook.where(_D.due_at <= database.current_time(), _is_known).order_by(_D.due_at).limit(ONE)
 
 
 def _is(webhook_id: UUID, event_id: Any) -> ColumnElement[bool]:

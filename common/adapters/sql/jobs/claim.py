@@ -15,7 +15,7 @@ from sqlalchemy import CTE, ColumnElement, Select, Update, bindparam, func, sele
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.tables import IMAGES
-from common.adapters.sql.jobs.scheduler import ACCOUNT, OF_ACCOUNT, ONE, URGENCY, lowest_turn, waiting
+from common.adapters.sql.jobs.scheduler import ACCOUNT, OF_ACCOUNT, ONE, URGENCY, by_turn, lowest_turn, waiting
 from common.adapters.sql.jobs.states import (
     JOB_ID,
     NOT_QUARANTINED,
@@ -40,7 +40,7 @@ def claiming_next(db: Database, *, of_account: bool) -> Update:
 def _next_job_id(*, of_account: bool) -> ColumnElement[UUID]:
     """Returns the id of the job with the lowest turn, or of a more urgent job of its account. Locks the row."""
     described = waiting(_C.id, ACCOUNT.label("account"), URGENCY.label("urgency"))
-    lowest = _first("lowest", (described.where(ACCOUNT == OF_ACCOUNT) if of_account else described).order_by(_C.turn, _C.id))
+    lowest = _first("lowest", by_turn(described, OF_ACCOUNT) if of_account else described.order_by(_C.turn, _C.id))
 
     def of_lowest(name: str) -> ColumnElement[Any]:
         return select(lowest.c[name]).scalar_subquery()
@@ -81,5 +81,5 @@ def claiming_others(db: Database) -> Update:
 def trading_turns() -> Update:
     """Gives the turn of a job that went first to the job whose turn it has used."""
     turn = bindparam("of_turn", type_=_C.turn.type)
-    passed = _first("passed", waiting(_C.id).where(ACCOUNT == OF_ACCOUNT, _C.turn < turn).order_by(_C.turn, _C.id))
+    passed = _first("passed", by_turn(waiting(_C.id), OF_ACCOUNT).where(_C.turn < turn))
     return update(IMAGES).where(_C.id == select(passed.c.id).scalar_subquery()).values(turn=turn)

@@ -9,6 +9,7 @@ from typing import Any
 from sqlalchemy import ColumnElement, Integer, Select, Text, bindparam, func, literal_column, select, text
 
 from common.adapters.sql.images.tables import IMAGES
+from common.adapters.sql.index_order import IndexColumns, InIndexOrder, LeadingKey
 from common.domain.job import Account
 from common.ports.job_store import NEXT_TURNS
 
@@ -39,7 +40,15 @@ def account_name(account: Account) -> str:
 
 
 def waiting(*columns: ColumnElement[Any]) -> Select[Any]:
-    return select(*columns).select_from(IMAGES).where(WAITING).correlate(None)
+    """Selects waiting jobs. The caller adds a limit, and an order that only one index has."""
+    return select(*columns).select_from(InIndexOrder(IMAGES)).where(WAITING).correlate(None)
+
+
+def by_turn(jobs: Select[Any], account: ColumnElement[str], *, last_first: bool = False) -> Select[Any]:
+    """Narrows `waiting` jobs to those of one account, in the order of their turns."""
+    is_of_account = ACCOUNT.bool_op("=")(LeadingKey(account))
+    order = (column.desc() if last_first else column for column in (ACCOUNT, _C.turn, _C.id))
+    return jobs.where(is_of_account).order_by(IndexColumns(*order))
 
 
 def lowest_turn() -> ColumnElement[int]:
@@ -48,7 +57,7 @@ def lowest_turn() -> ColumnElement[int]:
 
 def new_turn(account: ColumnElement[str], cost: ColumnElement[int], *, is_postgres: bool) -> ColumnElement[int]:
     """Returns the turn of a job that begins to wait: the lowest waiting turn or its account's last one, plus its cost."""
-    last = waiting(_C.turn).where(account == ACCOUNT).order_by(_C.turn.desc()).limit(ONE).scalar_subquery()
+    last = by_turn(waiting(_C.turn), account, last_first=True).limit(ONE).scalar_subquery()
     larger = func.greatest if is_postgres else func.max
     return larger(func.coalesce(lowest_turn(), 0), func.coalesce(last, 0)) + cost
 

@@ -19,9 +19,10 @@ from common.adapters.sql.images.conversions import to_job
 from common.adapters.sql.images.rows import mark_rows_deleted
 from common.adapters.sql.images.search_index import select_index
 from common.adapters.sql.images.tables import IMAGES, IN_TRASH, KEY_LIFE, KEYS
+from common.adapters.sql.index_order import InIndexOrder
 from common.adapters.sql.jobs.backlog import count_backlog
 from common.adapters.sql.jobs.dispatch import earliest_due
-from common.adapters.sql.jobs.scheduler import lowest_turn
+from common.adapters.sql.jobs.scheduler import ONE, lowest_turn
 from common.adapters.sql.jobs.tables import CHORES
 from common.adapters.sql.sources.pins import IS_PINNED
 from common.adapters.sql.sources.tables import VARIANTS
@@ -148,7 +149,8 @@ class SqlUpkeep:
         columns.append(earliest_due(deleted=False).label("due"))
         # Of each webhook the first, which an index finds, because millions may wait.
         is_undelivered = (DELIVERIES.c.webhook_id == WEBHOOKS.c.id) & DELIVERIES.c.due_at.is_not(None)
-        oldest = select(func.min(DELIVERIES.c.created_at)).where(is_undelivered).correlate(WEBHOOKS).scalar_subquery()
+        times = select(DELIVERIES.c.created_at).select_from(InIndexOrder(DELIVERIES)).where(is_undelivered)
+        oldest = times.order_by(DELIVERIES.c.created_at).limit(ONE).correlate(WEBHOOKS).scalar_subquery()
         columns.append(select(func.min(oldest)).where(WEBHOOKS.c.enabled).scalar_subquery().label("undelivered"))
         found = (await self._db.scan(select(*columns))).mappings().one()
 
