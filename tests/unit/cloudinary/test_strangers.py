@@ -201,7 +201,7 @@ async def test_request_takes_the_owners_slot_only_once_it_is_proven(signs_first,
 
     async def slowly():
         yield body[: body.index(RED) + 20]
-        held.update(shop.gateway.limits.uploads._running.held)
+        held.update(shop.gateway.limits.uploads._shares.running.of)
         yield body[body.index(RED) + 20 :]
 
     async with cloud() as shop:

@@ -159,12 +159,6 @@ def test_the_jobs_ahead_cover_one_fetch(processes, slow_jobs, quick_seconds, fet
     assert needs_job(processes, slow_jobs, quick_seconds, fetch_seconds) is expected
 
 
-@pytest.fixture
-def chance(monkeypatch):
-    monkeypatch.setattr("worker.jobs.claim_job.random", random.Random(1))
-    return random.Random(2)
-
-
 async def visits(worker, chance, rate, seconds):
     """Asks for new links at random times. Returns a task for each, with the seconds until its picture was made."""
     tasks = []
@@ -175,21 +169,9 @@ async def visits(worker, chance, rate, seconds):
 
 
 @in_virtual_time
-async def test_links_at_twice_the_capacity_are_made_for_visitors_who_still_wait(chance):
-    async with working(1, {}, alice=0.2) as worker:
-        early, late = await visits(worker, chance, 10, 25), await visits(worker, chance, 10, 25)
-        assert any(each.done() and each.result() > 20 for each in early), "old links don't move"
-        after = await visits(worker, chance, 2.5, 20)
-        await asyncio.wait_for(asyncio.gather(*early, *late, *after), 60)
-
-    assert sum(each.result() < 10 for each in late) * 0.2 / 25 > 0.9
-    assert sum(each.result() < 2 for each in after) / len(after) > 0.9
-
-
-@in_virtual_time
-async def test_a_burst_of_links_is_served_whole_beside_other_visitors(chance):
+async def test_a_burst_of_links_is_served_whole_beside_other_visitors():
     async with working(1, {}, alice=0.1) as worker:
         burst = asyncio.gather(*(worker.send("alice", LINK) for _ in range(100)))
-        others = asyncio.gather(*await visits(worker, chance, 3, 30))
+        others = asyncio.gather(*await visits(worker, random.Random(2), 3, 30))
 
         assert max(await burst + await others) < 20

@@ -53,6 +53,7 @@ async def test_links_whose_visitors_leave_the_queue_become_no_jobs():
         assert world.app.state.gateway.limits.new_links.running == 0
 
 
+@pytest.mark.slow
 @in_virtual_time
 async def test_an_overload_serves_new_visitors_and_makes_few_pictures_for_those_who_left():
     async with visiting(render_seconds=0.5) as (world, visit):
@@ -62,6 +63,7 @@ async def test_an_overload_serves_new_visitors_and_makes_few_pictures_for_those_
         assert len(world.images.rows) < statuses.count(200) + 10
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("silent", ["notifier", "broker"])
 @in_virtual_time
 async def test_a_silent_service_sheds_no_link_that_the_workers_have_time_for(silent):

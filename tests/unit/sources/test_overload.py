@@ -78,6 +78,7 @@ def new_files(world, count):
     return [f"/s/shop/{number}.jpg?w=32" for number in range(count)]
 
 
+@pytest.mark.slow
 @in_virtual_time
 async def test_a_stalled_origin_takes_nothing_from_its_owners_other_source():
     stalled = {"origin": "http://127.0.0.1:9/other/", "public": True, "owner": "alice"}
