@@ -107,6 +107,7 @@ CONNECTIONS_ADVICE = "Lower POSTGRES_POOL_SIZE, raise PostgreSQL's max_connectio
 RIGHTS_ADVICE = "Does this account have the rights that docs/operations/security.md lists?"
 DIAGNOSES = {
     Diagnosis.READ_ONLY_DATABASE: "Let POSTGRES_URL lead to the primary server. The programs need no restart after a failover.",
+    Diagnosis.WRONG_REGION: "Set MINIO_REGION for the gateways and the workers, and start them again.",
     Diagnosis.WRONG_VIRTUAL_HOST: "Make the virtual host that RABBITMQ_URL names, with rights in it for its user; "
     "docs/operations/security.md lists them.",
     Diagnosis.QUEUE_WITHOUT_NODES: "Start the RabbitMQ nodes that hold this queue. "
@@ -124,7 +125,6 @@ DIAGNOSES = {
 REASONS = {
     **dict.fromkeys(("permission denied", "AccessDenied", "ACCESS_REFUSED - access", "NoPermissionError"), RIGHTS_ADVICE),
     **dict.fromkeys(("too many clients", "remaining connection slots"), CONNECTIONS_ADVICE),
-    "set MINIO_REGION=": "Set MINIO_REGION for the gateways and the workers, and start them again.",
     "CERTIFICATE_VERIFY_FAILED": "Is its certificate by a CA in TLS_CA_FILE, and for the host name in the setting?",
     "WRONG_VERSION_NUMBER": "It responds, but not in TLS: is this its TLS port, and TLS turned on there?",
     "rejected SSL upgrade": "It responds, but has no TLS: is ssl turned on there?",

@@ -7,6 +7,7 @@ class Diagnosis(Enum):
     """`image-processor doctor` has advice for each."""
 
     READ_ONLY_DATABASE = auto()
+    WRONG_REGION = auto()
     WRONG_VIRTUAL_HOST = auto()
     QUEUE_WITHOUT_NODES = auto()
     REDIS_CLUSTER = auto()

@@ -3,13 +3,15 @@
 Earlier programs change a row without these columns. So each group has a time or a fence that shows whether it still counts.
 """
 
+from typing import Any
+
 import sqlalchemy as sa
 from alembic import op
 
 revision = "0049"
 down_revision = "0048"
 
-COLUMNS = {
+COLUMNS: dict[str, sa.types.TypeEngine[Any]] = {
     "cause_code": sa.Text(),
     "tried_by": sa.Text(),
     "cause_at": sa.DateTime(timezone=True),

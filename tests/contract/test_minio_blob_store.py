@@ -178,6 +178,7 @@ async def test_a_wrong_region_is_named(operation, answer, folder):
             await operation(store, folder)
 
     assert raised.value.reason.endswith("not in us-east-1; set MINIO_REGION=eu-west-1")
+    assert raised.value.diagnosis.name == "WRONG_REGION"
 
 
 def sends_half(then: Handler) -> Handler:

@@ -21,6 +21,7 @@ from urllib3 import Retry
 from urllib3.exceptions import HTTPError, MaxRetryError
 
 from common.adapters.http_retries import BACKOFF_SECONDS, JITTER_SECONDS, MAX_RETRIES
+from common.domain.diagnosis import Diagnosis
 from common.errors import Archived, BlobNotFound, StoreFault, Unavailable
 
 NO_OBJECT = "NoSuchKey"
@@ -79,7 +80,8 @@ def translated(error: Exception, region: str, timeout_seconds: float) -> BlobNot
     if code == "InvalidObjectState":
         return Archived(reason)
     is_fault = code in FAULT_CODES or isinstance(error, ClientPayloadError | ServerDisconnectedError)
-    return (StoreFault if is_fault else Unavailable)("object store", reason)
+    diagnosis = Diagnosis.WRONG_REGION if _other_region(error, region) else None
+    return (StoreFault if is_fault else Unavailable)("object store", reason, diagnosis=diagnosis)
 
 
 def reason_of(error: Exception, region: str, setting: str = "MINIO_REGION=") -> str:
@@ -90,16 +92,19 @@ def reason_of(error: Exception, region: str, setting: str = "MINIO_REGION=") -> 
         # asyncio's own text for a refused connection doesn't say so.
         why = os.strerror(cause.errno) if isinstance(cause, ConnectionError) and cause.errno else cause
         return f"no connection to {error.host}:{error.port}: {type(cause).__name__}: {why}"
-    if isinstance(error, S3Error):
-        right = _region_in(error.response.status, error.response.headers, error.response.data or b"")
-        reason = f"{error.code}: {error.message}"
-    elif isinstance(error, ErrorResponse):
-        right, reason = error.region, str(error)
-    else:
-        return f"{type(error).__name__}: {error}"
-    if right and right != region:
+    if right := _other_region(error, region):
         return f"the bucket is in the region {right}, not in {region}; set {setting}{right}"
-    return reason
+    if isinstance(error, S3Error):
+        return f"{error.code}: {error.message}"
+    return str(error) if isinstance(error, ErrorResponse) else f"{type(error).__name__}: {error}"
+
+
+def _other_region(error: Exception, region: str) -> str | None:
+    """Returns the bucket's region, if the error says that it isn't this one."""
+    named = error.region if isinstance(error, ErrorResponse) else None
+    if isinstance(error, S3Error):
+        named = _region_in(error.response.status, error.response.headers, error.response.data or b"")
+    return None if named == region else named
 
 
 def _region_in(status: int, headers: Mapping[str, str], body: bytes) -> str | None:
