@@ -658,6 +658,17 @@ OF_A_BACKLOG: dict[str, Call] = {
 }
 
 
+async def test_due_jobs_are_taken_without_reading_a_backlog_that_came_after_analyze(empty: str) -> None:
+    retries = _MANY_ROWS.replace("'', to_timestamp(1700000000 + n)", "'', NULL").replace("n % 200", "0")
+    await execute(empty, retries.replace("100000", "5000").replace("n % 1000 = 7", "n > 3000"))
+    await execute(empty, "UPDATE images SET status = 'completed', result_key = 'a/1', due_at = NULL WHERE status = 'queued'")
+    await execute(empty, "VACUUM ANALYZE images")
+    await execute(empty, retries.replace("1, 100000", "5001, 25000").replace("n % 1000 = 7", "true"))
+    for plans, call in product(("custom", "generic"), OF_A_BACKLOG.values()):
+        for found in await explained(f"{empty}?plan_cache_mode=force_{plans}_plan", call):
+            assert found.rows_read <= 100, found.plan
+
+
 # Source: PostgreSQL's manual, "The Autovacuum Daemon". It looks only once a minute, which is too long for a test.
 _CHANGES_UNTIL_ANALYZE = """
 WITH own (name, setting) AS (SELECT options.* FROM pg_class, pg_options_to_table(reloptions) AS options WHERE relname = 'images'),

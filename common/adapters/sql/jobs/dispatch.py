@@ -11,6 +11,7 @@ from sqlalchemy import (
     Integer,
     Select,
     Text,
+    any_,
     bindparam,
     case,
     false,
@@ -27,6 +28,7 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import PreparedStatement
 from common.adapters.sql.images.conversions import to_job
 from common.adapters.sql.images.tables import IMAGES
+from common.adapters.sql.index_order import InIndexOrder
 from common.adapters.sql.jobs import scheduler
 from common.adapters.sql.jobs.mark_queued import PublishedBatch
 from common.adapters.sql.jobs.states import (
@@ -46,6 +48,7 @@ from common.domain.job import Job
 from common.domain.rendition import AskedBy, ImageStatus
 
 _C = IMAGES.c
+_IN_ORDER = InIndexOrder(IMAGES)
 # `due_at`, but null for a job that waits with a message. It is the text of the indexes in
 # migrations/versions/0041_remakes.py. A mere condition would let the planner walk the backlog in `images_owner_due`.
 DISPATCH_AT = literal_column(
@@ -60,7 +63,7 @@ def earliest_due(*, deleted: bool) -> ColumnElement[datetime]:
     """Returns the time from which `take_due` finds a job."""
     # Unlike EXISTS, the first in an index's order is read from that index, whatever the statistics say.
     times = select(_C.due_at).where(_IS_INDEXED, _C.deleted == (true() if deleted else false()))
-    return times.order_by(DISPATCH_AT).limit(scheduler.ONE).scalar_subquery()
+    return times.select_from(_IN_ORDER).order_by(DISPATCH_AT).limit(scheduler.ONE).scalar_subquery()
 
 
 class SqlDispatchStore:
@@ -116,7 +119,7 @@ class SqlDispatchStore:
         is_paused = _IS_INDEXED & (_C.deleted == false()) & (self._db.after(longer_than) < DISPATCH_AT)
         is_paused &= (JOB_STATUS == ImageStatus.QUEUED) & _C.queued_at.is_(None) & MET_OUTAGE
         is_paused &= _C.outages.between(1, _C.attempts)
-        first = select(_C.id).where(is_paused).order_by(DISPATCH_AT).limit(limit)
+        first = select(_C.id).select_from(_IN_ORDER).where(is_paused).order_by(DISPATCH_AT).limit(limit)
         uncounted = {"attempts": _C.attempts - 1, "outages": _C.outages - 1, "version": _C.version + 1}
         return len(await self._change(first, is_paused, due_at=self._db.current_time(), **uncounted))
 
@@ -171,7 +174,7 @@ class SqlDispatchStore:
         order = _C.owner, DISPATCH_AT, _C.id
         # With `=`, SQLite would sort all that is due in `images_dispatch_at`.
         is_due = self._is_due() & (_C.deleted != bindparam("skipped", type_=Boolean))
-        later = select(_C.owner).where(is_due, _C.owner > bindparam("after_owner", type_=Text))
+        later = select(_C.owner).select_from(_IN_ORDER).where(is_due, _C.owner > bindparam("after_owner", type_=Text))
         owner = select(later.order_by(*order).limit(1).cte("next_owner")).scalar_subquery()
         # With `=`, PostgreSQL may go through all that is due, if nearly all of it has the same owner.
         return self._taking_due(select(_C.id).where(is_due, _C.owner.between(owner, owner)).order_by(*order))
@@ -181,10 +184,13 @@ class SqlDispatchStore:
 
     def _taking_due(self, ids: Select[Any]) -> PreparedStatement:
         # A CTE, because PostgreSQL may execute a subquery more than once, and lock other rows each time.
-        due = ids.limit(bindparam("at_most", type_=Integer)).with_for_update(skip_locked=True).cte("due")
+        due = ids.select_from(_IN_ORDER).limit(bindparam("at_most", type_=Integer)).with_for_update(skip_locked=True).cte("due")
+        # With IN, PostgreSQL may join the ids with the whole table.
+        due_ids = select(due.c.id).scalar_subquery()
+        is_taken = _C.id == any_(func.array(due_ids)) if self._db.is_postgres else _C.id.in_(due_ids)
         return self._db.prepared(
             update(IMAGES)
-            .where(_C.id.in_(select(due.c.id)))
+            .where(is_taken)
             .values(
                 **queued_where(self._db, JOB_STATUS == ImageStatus.PROCESSING),
                 **crash_columns(self._db),
