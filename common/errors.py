@@ -78,6 +78,7 @@ class InvalidProcessing(ImageProcessorError):
         """`step` may have its arguments, as in resize:800. It is put before `detail`."""
         super().__init__(f"{step}: {detail}" if step else detail, lacking=lacking)
         self.step, self.code = step.partition(":")[0], code
+        self.step_with_arguments = step
 
 
 class UnsupportedMedia(ImageProcessorError):

@@ -1160,7 +1160,7 @@ metadata:
   labels:
     app.kubernetes.io/name: migrate
     app.kubernetes.io/part-of: image-processor
-  name: migrate-1.33.0
+  name: migrate-1-33-0
   namespace: image-processor-dev
 spec:
   backoffLimit: 20

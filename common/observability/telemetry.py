@@ -162,7 +162,7 @@ CHILDREN_USED = _counter(
     "image_processor_children_used_total", "Renders by whether their process was reused or new", process=["reused", "new"]
 )
 UNFIT = Gauge(
-    "image_processor_worker_unfit", "1 while this worker can't use its store or temporary folder", multiprocess_mode="livemax"
+    "image_processor_worker_unfit", "1 while this worker can't use its store or temporary folder", multiprocess_mode="livesum"
 )
 IN_PROGRESS = Gauge("image_processor_in_progress", "Images being processed now", multiprocess_mode="livesum")
 DISPATCHED = _counter(

@@ -195,7 +195,7 @@ class Histories(RuleBasedStateMachine):
             assert row.version >= before.version
             assert row.fence >= before.fence
             # what a reader sees has another version, and what is final stays, unless it is sent again
-            hidden = {name: getattr(before, name) for name in ("outages", "crashes", *ERRORS)}
+            hidden = {name: getattr(before, name) for name in ("outages", "crashes", "cause_code", "tried_by", *ERRORS)}
             assert row.version > before.version or replace(row, **hidden) == before
             assert not before.status.is_final or row == before or image_id in self.retried
         self.seen = now

@@ -93,7 +93,7 @@ async def ending_errors(ports: Ports, policy: ProcessPolicy, job: Job, on_outage
     except PassedOn as error:
         await pass_on(ports, job, policy.retry, error)
     except InvalidProcessing as error:
-        detail = f"A worker lacks {error.lacking or 'a plugin'}, or is too old for these steps."
+        detail = f"A worker lacks a plugin, or is too old for {error.step_with_arguments or 'a step'}."
         await postpone(ports, job, policy.retry, Cause(DelayCode.MISSING_ABILITY, detail))
     except (Unreadable, Archived) as error:
         await wait_for_readable(ports, job, policy.retry, error)
