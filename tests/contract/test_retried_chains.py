@@ -74,3 +74,22 @@ async def test_no_retry_gets_the_key_of_a_removed_picture(images, how):
     await images.change(unrelated.id, None, RESTORE)
     await end(images, fourth)
     assert await holder(images) == unrelated.id
+
+
+@pytest.mark.parametrize("is_restored", [False, True])
+async def test_a_deleted_pictures_retry_does_not_displace_a_version_that_took_the_free_key(images, is_restored):
+    await add(images, "a")
+    second, third = [await replacing(images, each) for each in "bc"]
+    await end(images, second)
+    if is_restored:
+        await end(images, third)
+        await images.change(third.id, None, TRASH)
+        await images.change(second.id, None, Change(key=KEY, sets_key=True))
+    await end(images, fourth := await replacing(images, "d"), well=False)
+    await remove(images, second, "deleted")
+    await (images.change(third.id, None, RESTORE) if is_restored else end(images, third))
+
+    await images.retry_failed(fourth.id)
+    await end(images, fourth)
+
+    assert await holder(images) == third.id

@@ -129,6 +129,13 @@ class FakeDatabase:
         self.set_copy(image_id, replace(self.rows[image_id].job.upload.copy, validator=HIDDEN_VALIDATOR))
         return self.whole(self.rows[image_id].job)
 
+    def withdraw_failed(self, owner, key, arriving_id=None):
+        wanting = [self.whole(job) for job in self.firsts(owner) if job.upload.wanted_key == key]
+        failed = [each for each in wanting if each.status is ImageStatus.FAILED and not each.copy]
+        if arriving_id:
+            failed = [each for each in failed if arriving_id not in (each.id, each.replaces)]
+        return [self.leave_without_key(each, None) for each in failed]
+
     def waiting_upload(self, owner, key):
         wanting = [self.whole(job) for job in self.firsts(owner) if job.upload.wanted_key == key and not job.upload.copy]
         return next((image for image in reversed(wanting) if image.status is not ImageStatus.FAILED), None)
@@ -353,10 +360,10 @@ class FakeImageStore:
                 moving.check_arrival(changed, holder, is_move=is_move, is_pinned=has_work, is_readable=change.is_readable)
             if holder:
                 affected.append(self._db.leave_without_key(holder, changed))
+            else:
+                affected += self._db.withdraw_failed(image.owner, changed.key, image.id)
         if image.key and changed.key != image.key:
-            wanting = [self._db.whole(job) for job in self._db.firsts(image.owner) if job.upload.wanted_key == image.key]
-            failed = [each for each in wanting if each.status is ImageStatus.FAILED and not each.copy]
-            affected += [self._db.leave_without_key(each, None) for each in failed]
+            affected += self._db.withdraw_failed(image.owner, image.key)
         if is_move:
             first.accepted = next(self._db.accepted)
             affected += self._move_versions(image, moving.own_key(changed))
@@ -728,6 +735,8 @@ class FakeJobStore:
             return [self._db.leave_without_key(upload, holder)]
         heir = replace(keys.with_labels(upload, holder), key=upload.wanted_key, wanted_key=None)
         changed = [self._db.leave_without_key(holder, heir)] if holder else []
+        if not (holder or upload.copy):
+            changed += self._db.withdraw_failed(upload.owner, upload.wanted_key)
         return [*changed, self._db.set_upload(row, heir)]
 
     async def claim(self, job_id: UUID, lease: timedelta) -> Job | None:

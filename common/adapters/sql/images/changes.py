@@ -67,6 +67,8 @@ async def _apply(db: Database, connection: AsyncConnection, image: Image, change
             image_keys.check_arrival(changed, holder, is_move=is_move, is_pinned=pinned, is_readable=change.is_readable)
         if holder:
             affected.append(await leave_without_key(db, connection, holder, changed))
+        else:
+            affected += await withdraw_failed(db, connection, image.owner, changed.key, image.id)
     if image.key and changed.key != image.key:
         affected += await withdraw_failed(db, connection, image.owner, image.key)
     if is_move:

@@ -177,6 +177,8 @@ async def _end_replacement(db: Database, connection: AsyncConnection, image_id: 
     else:
         # The holder has gone meanwhile, so caches may have the path's 404.
         await write_invalidation(db, connection, image.owner, image_id, [image.wanted_key])
+        if not image.is_copy:
+            changed += await withdraw_failed(db, connection, image.owner, image.wanted_key)
     return [*changed, await _give_key(db, connection, image_id, image.wanted_key, **label_columns(heir))]
 
 
@@ -185,12 +187,19 @@ async def _was_retried(connection: AsyncConnection, image_id: UUID) -> bool:
     return any(job.is_retried and job.asked_by is AskedBy.UPLOAD for job in jobs)
 
 
-async def withdraw_failed(db: Database, connection: AsyncConnection, owner: str, key: str) -> list[Image]:
-    """Turns the failed uploads that want a locked key into earlier versions, and returns them."""
+async def withdraw_failed(
+    db: Database, connection: AsyncConnection, owner: str, key: str, arriving_id: UUID | None = None
+) -> list[Image]:
+    """Turns the failed uploads that want a locked key into earlier versions, and returns them.
+
+    A deletion doesn't lock the key, so an image that takes a free key calls this too. Replacements of `arriving_id` stay."""
     wants_it = (_WANTS_KEY, _C.wanted_key == key, _C.owner.concat("") == owner, _C.copy_checked_at.is_(None))
     rows = await connection.execute(select(IMAGES).where(*wants_it).with_for_update())
     waiting = await whole_images(connection, [to_job(row) for row in rows.mappings()])
-    return [await leave_without_key(db, connection, each, None) for each in waiting if each.status is ImageStatus.FAILED]
+    failed = [each for each in waiting if each.status is ImageStatus.FAILED]
+    if arriving_id:
+        failed = [each for each in failed if arriving_id not in (each.id, each.replaces)]
+    return [await leave_without_key(db, connection, each, None) for each in failed]
 
 
 async def leave_without_key(db: Database, connection: AsyncConnection, image: Image, heir: Upload | None) -> Image:
