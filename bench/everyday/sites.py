@@ -31,7 +31,9 @@ class System(StrEnum):
 
 @dataclass(frozen=True)
 class Site:
-    """`origin_port`: where the source STALLED expects its origin. `sent_links`: those of the current scenario."""
+    """One commit's running system, to which scenarios send their traffic.
+
+    `origin_port`: where the source STALLED expects its origin. `sent_links`: those of the current scenario."""
 
     command: Command
     folder: Path
@@ -47,7 +49,7 @@ class Site:
 
 
 def check_services() -> None:
-    """Raises NotRunning."""
+    """Checks that the full stack's services are up. Raises NotRunning."""
     server_processes(load(api_keys_only=True))
 
 
