@@ -27,6 +27,7 @@ from tests.support.manifests import (
     shown,
     variables_of,
 )
+from tests.support.observability import run_promtool
 
 PROMETHEUS_ADAPTER = K8S / "components" / "backlog-hpa" / "prometheus-adapter-values.yaml"
 
@@ -131,11 +132,46 @@ def test_the_backlog_that_the_plain_autoscaler_reads_is_the_one_that_workers_exp
 
     assert external["metric"]["name"] == rule["name"]["as"] == BACKLOG._name
     assert rule["seriesQuery"].partition("{")[0] == BACKLOG._name
-    # the same from every worker, so the maximum, a state; and each state is work
-    assert rule["metricsQuery"] == f"sum(max by (status) ({BACKLOG._name}{{<<.LabelMatchers>>}}))"
     assert BACKLOG._labelnames == ("status",)
     measured = {labels[0] for labels in BACKLOG._metrics}
     assert measured == {status for status in ImageStatus if not status.is_final}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("pods", "workers"),
+    [
+        # Each pod's workers wanted (_ if it lacks the gauge), and its backlog in each of two states.
+        pytest.param([(3.5, 0), (3.25, 0)], 3.5, id="busy without a backlog"),
+        pytest.param([(0, 75), (0, 75)], 0, id="delayed jobs"),
+        pytest.param([("_", 75), ("_", 75)], 5, id="old workers"),
+        pytest.param([("_", 75), (2, 75)], 2, id="old and new workers"),
+        pytest.param([("_", 75), ("NaN", "NaN")], 5, id="the first new worker starts"),
+        pytest.param([(3, "NaN")], 3, id="the database is unavailable"),
+        pytest.param([("NaN", "NaN")], None, id="nobody has measured"),
+    ],
+)
+def test_the_adapter_counts_the_backlog_only_without_workers_wanted(pods, workers, tmp_path):
+    target = autoscalers("prod with backlog-hpa")["worker"][0]["spec"]["metrics"][0]["external"]["target"]["averageValue"]
+    [rule] = yaml.safe_load(PROMETHEUS_ADAPTER.read_text())["rules"]["external"]
+    query = rule["metricsQuery"].replace("<<.LabelMatchers>>", 'namespace="ours"')
+    exported = {f'namespace="ours",pod="worker-{number}"': values for number, values in enumerate(pods)}
+    exported |= {'namespace="ours",pod="gateway"': ("NaN", "NaN"), 'namespace="other"': (9, 900)}
+    series = {}
+    for labels, (wanted, backlog) in exported.items():
+        series[f"image_processor_workers_wanted{{{labels}}}"] = wanted
+        series |= {f'{BACKLOG._name}{{{labels},status="{status}"}}': backlog for status in ("uploaded", "queued")}
+    expected = [] if workers is None else [{"labels": "{}", "value": workers}]
+    case = {
+        "interval": "1m",
+        "input_series": [{"series": name, "values": str(value)} for name, value in series.items()],
+        "promql_expr_test": [{"expr": f"({query}) / {target}", "eval_time": "0m", "exp_samples": expected}],
+    }
+    (tmp_path / "case.yml").write_text(yaml.safe_dump({"tests": [case]}))
+
+    code, said = run_promtool("test", "rules", tmp_path / "case.yml")
+
+    assert code == 0, said
 
 
 def test_the_script_that_reads_what_keda_reads_asks_for_the_same() -> None:

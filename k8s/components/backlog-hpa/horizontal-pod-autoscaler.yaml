@@ -11,7 +11,8 @@ spec:
     - type: External
       external:
         metric: { name: image_processor_backlog }
-        # Images a worker. At 100 to 300 ms for a photo, the last of them waits for some seconds.
+        # The rule in prometheus-adapter-values.yaml serves 30 for each worker that is wanted. Its earlier version serves the backlog,
+        # which gives one worker for each 30 jobs.
         target: { type: AverageValue, averageValue: "30" }
   behavior:
     scaleUp:

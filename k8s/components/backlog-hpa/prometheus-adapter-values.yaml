@@ -1,5 +1,5 @@
 # For the Helm chart prometheus-community/prometheus-adapter:
-#   helm install prometheus-adapter prometheus-community/prometheus-adapter -n monitoring -f k8s/components/backlog-hpa/prometheus-adapter-values.yaml
+#   helm upgrade --install prometheus-adapter prometheus-community/prometheus-adapter -n monitoring -f k8s/components/backlog-hpa/prometheus-adapter-values.yaml
 prometheus:
   url: http://prometheus.monitoring.svc
   port: 9090
@@ -11,6 +11,9 @@ rules:
       resources:
         overrides:
           namespace: { resource: namespace }
-      # Every worker exports the same number, the whole system's: the maximum of them, and only then the sum over the states. A worker that
-      # cannot measure it says NaN, as gateways do, and a maximum passes over that.
-      metricsQuery: sum(max by (status) (image_processor_backlog{<<.LabelMatchers>>}))
+      # Serves 30, the autoscaler's target, for each worker that is wanted. The backlog counts only if no worker has that gauge (1.31.0
+      # and earlier). Both share one name, because an autoscaler with two metrics takes the higher, and never shrinks while one is missing.
+      # Every worker exports the whole system's numbers, hence `max`. `>= 0` drops the NaN of gateways and of workers that are starting.
+      metricsQuery: >-
+        30 * max(image_processor_workers_wanted{<<.LabelMatchers>>} >= 0)
+        or sum(max by (status) (image_processor_backlog{<<.LabelMatchers>>} >= 0))
