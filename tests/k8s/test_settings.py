@@ -292,9 +292,15 @@ def test_the_http_route_takes_the_place_of_the_ingress_with_the_same_paths() -> 
     paths = of_kind(rendered("prod"), "Ingress")[0]["spec"]["rules"][0]["http"]["paths"]
 
     matched = {(match["path"]["type"].removeprefix("Path"), match["path"]["value"]) for match in rule["matches"]}
-    assert matched == {(each["pathType"], each["path"]) for each in paths}
+    assert matched == {(each["pathType"].replace("ImplementationSpecific", "Exact"), each["path"]) for each in paths}
     assert rule["backendRefs"] == [{"name": "gateway", "port": named(documents, "Service", "gateway")["spec"]["ports"][0]["port"]}]
     assert rule["timeouts"] == {"request": "0s"}
+
+
+def test_ingress_paths_with_a_dot_pass_the_strict_validation_of_ingress_nginx() -> None:
+    paths = of_kind(rendered("prod"), "Ingress")[0]["spec"]["rules"][0]["http"]["paths"]
+
+    assert all(("." in each["path"]) == (each["pathType"] == "ImplementationSpecific") for each in paths)
 
 
 def test_the_ingress_has_every_path_of_the_api_and_nothing_of_its_operators() -> None:

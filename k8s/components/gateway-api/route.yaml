@@ -3,7 +3,7 @@ kind: HTTPRoute
 metadata:
   name: gateway
 spec:
-  # Your cluster's Gateway, and its listener with the certificate.
+  # Your cluster's Gateway, and its listener with the certificate. The listener's `allowedRoutes` must admit this namespace.
   parentRefs:
     - { name: public, namespace: gateway-system, sectionName: https }
   hostnames: [images.example.com]

@@ -1,4 +1,5 @@
 # What to scrape, for the Prometheus Operator. Elsewhere the annotations of the pods say it; they go, so that nothing is scraped twice.
+# kube-prometheus-stack ignores the monitors without its `release` label (docs/operations/observability.md).
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

@@ -60,7 +60,8 @@ spec:
             pathType: Prefix
             backend: { service: { name: gateway, port: { name: http } } }
           - path: /openapi.json
-            pathType: Exact
+            # ingress-nginx 1.12.0 to 1.12.5, 1.13.0 and 1.13.1 refuse a dot in a path of the other types.
+            pathType: ImplementationSpecific
             backend: { service: { name: gateway, port: { name: http } } }
           - path: /health
             pathType: Exact
