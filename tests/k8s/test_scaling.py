@@ -116,13 +116,16 @@ def test_keda_counts_the_lag_of_the_workers_group_in_each_topic() -> None:
 
 
 @pytest.mark.parametrize("name", ["prod", "prod with kafka-broker", "prod with redis-broker and gateway-api"])
-def test_keda_reads_waiting_render_calls_from_the_workers_metrics(name):
+def test_keda_runs_as_many_workers_as_their_gauge_wants(name):
     trigger = autoscalers(name)["worker"][0]["spec"]["triggers"][-1]
     [service] = [each for each in of_kind(rendered(name), "Service") if name_of(each) == "worker"]
     address = f"worker.{service['metadata']['namespace']}.svc:{service['spec']['ports'][0]['port']}"
 
     assert trigger["metadata"]["url"] == f"http://{address}/metrics"
-    assert trigger["metadata"]["valueLocation"] == f'{BACKLOG._name}{{status="{ImageStatus.QUEUED}"}}'
+    assert (trigger["metadata"]["valueLocation"], trigger["metadata"]["targetValue"]) == ("image_processor_workers_wanted", "1")
+    assert trigger["metricType"] == "AverageValue"
+    # The highest trigger decides, and the backlog includes delayed jobs.
+    assert BACKLOG._name not in str(autoscalers(name)["worker"])
     assert "authenticationRef" not in trigger
 
 

@@ -19,7 +19,7 @@ spec:
   maxReplicaCount: 10
   pollingInterval: 15
   fallback:
-    # RabbitMQ does not say how much there is: as many as there are.
+    # A trigger that fails asks for the workers that run. The others can still add more.
     failureThreshold: 3
     behavior: currentReplicas
     replicas: 2
@@ -53,10 +53,12 @@ spec:
         # Messages a worker. At 100 to 300 ms for a photo, the last of them waits for some seconds.
         value: "30"
       authenticationRef: { name: rabbitmq }
-    # Requests for new pictures by path have no message. Each worker's metric counts them for the whole system, with the queued images.
+    # Every worker exports the whole system's number, so any may respond. It covers pictures by path, which have no message.
+    # Workers of 1.31.0 and earlier lack it: the trigger then fails, and only the broker's adds workers.
     - type: metrics-api
+      metricType: AverageValue
       metadata:
         url: http://worker.image-processor.svc:3001/metrics
         format: prometheus
-        valueLocation: image_processor_backlog{status="queued"}
-        targetValue: "30"
+        valueLocation: image_processor_workers_wanted
+        targetValue: "1"
