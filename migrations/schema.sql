@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0049, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0050, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns, and common/domain/sentinels.py the values with a second meaning.
 
 CREATE TABLE api_keys (
@@ -440,6 +440,10 @@ CREATE TABLE worker_reports (
     abilities text,
     claims text,
     pid integer,
+    load double precision,
+    renders_per_second double precision,
+    calls bigint,
+    calls_since timestamp with time zone,
     CONSTRAINT worker_reports_pkey PRIMARY KEY (id, minute)
 );
 

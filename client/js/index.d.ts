@@ -290,6 +290,8 @@ export class Client {
 export interface Overview {
   summary: { state: "keeping-up" | "busy" | "stalled" | "no-workers"; text: string; advice: string | null }
   workers: { id: string; name: string; host: string; version: string; processes: number; busy: number; is_sandboxed: boolean; reaches_store: boolean | null; fault: string | null; differences: string[]; started_at: string; seen_at: string }[]
+  /** Null while no worker reports. */
+  workers_wanted: number | null
   jobs: { waiting: number; running: number; delayed: number; failed: number; oldest_wait_seconds: number }
   accounts: { account: string; waiting: number }[]
   failures: { code: string; jobs: number; images: number }[]

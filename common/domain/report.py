@@ -10,6 +10,8 @@ from uuid import UUID
 REPORT_EVERY = timedelta(seconds=5)
 # A worker that has missed three reports counts as killed.
 GONE_AFTER = 3.5 * REPORT_EVERY
+# The time constant of a report's moving averages.
+AVERAGE_SECONDS = 45
 MINUTES_SHOWN = 60
 ACCOUNTS_SHOWN = 10
 # Longer than they are shown, because a minute's figures are the difference from the report before.
@@ -25,12 +27,17 @@ class ListedState(StrEnum):
 
 @dataclass(slots=True)
 class Tally:
-    """Counts a worker's jobs and variants since its start. `waiting`: the backlog, if it was measured since the last report."""
+    """Counts a worker's jobs and variants since its start. `waiting`: the backlog, if it was measured since the last report.
+
+    `calls`: the render calls of all gateways that waited for a process at the last measurement.
+    `calls_since`: since when each measurement has found some."""
 
     completed: int = 0
     failed: int = 0
     variants: int = 0
     waiting: int = 0
+    calls: int = 0
+    calls_since: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -40,7 +47,8 @@ class Report:
     `number` grows with each report. `busy` and `jobs_per_second` describe the last seconds.
     `reaches_store` is None if the worker hasn't checked that. `fault`: why it is unfit, as a phrase that follows its host's name.
     `abilities`: see `Renderer.abilities`. `claims`: each of its jobs' `claim_id`, with spaces between them.
-    Reports of releases before 1.31.0 have nothing from `fault` on."""
+    `load`, the number of busy processes, and `renders_per_second` are moving averages that begin at 0, as Unix's load does.
+    Reports of 1.31.0 have nothing from `load` on, and earlier ones nothing from `fault` on."""
 
     id: UUID
     number: int
@@ -61,6 +69,10 @@ class Report:
     abilities: str | None = None
     pid: int | None = None
     claims: str | None = None
+    load: float | None = None
+    renders_per_second: float | None = None
+    calls: int | None = None
+    calls_since: datetime | None = None
 
     @property
     def why_unfit(self) -> str | None:

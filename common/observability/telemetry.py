@@ -195,6 +195,8 @@ DISPATCH_LAG_SECONDS = _unknown(
     _system_wide("image_processor_dispatch_lag_seconds", "For how long the most overdue image has been due")
 )
 QUEUE_DEPTH = _unknown(_system_wide("image_processor_queue_depth", "Messages that wait in a queue", ["queue"]), *Priority, "dead")
+# This one is 0 while the database is unavailable, because autoscalers need a number.
+WORKERS_WANTED = _unknown(_system_wide("image_processor_workers_wanted", "Workers that the busy and the waiting work need"))
 UNDELIVERED_SECONDS = _unknown(
     _system_wide("image_processor_webhook_undelivered_seconds", "Age of the oldest event that a webhook is still to get")
 )

@@ -16,12 +16,13 @@ from common.domain.variant import VariantId
 class Backlog:
     """How much waits: the number of images with each unfinished status, and how many seconds ago the oldest of them was uploaded.
     `overdue_seconds`: how long the most overdue image has been due; 0 if none is. `undelivered_seconds`: the age of the oldest
-    event that an enabled webhook is still to get, or 0."""
+    event that an enabled webhook is still to get, or 0. `claimable`: how many jobs a worker could take now."""
 
     images: dict[ImageStatus, int]
     oldest_seconds: dict[ImageStatus, float]
     overdue_seconds: float
     undelivered_seconds: float = 0.0
+    claimable: int = 0
     is_exact: bool = True
 
 

@@ -13,7 +13,7 @@ from common.ports import Ports
 from common.ports.report_store import FailureCount, JobCounts, Minute
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
-from gateway.overview.summarize import Summary, differences, running_workers, summarize
+from gateway.overview.summarize import Summary, differences, running_workers, summarize, workers_wanted
 
 # At least the page's pause between two requests, so that more pages cause no more queries.
 CACHE_SECONDS = 5.0
@@ -45,10 +45,13 @@ class WaitingAccount(BaseModel):
 
 
 class Overview(BaseModel):
-    """The workers and their jobs. A job is one rendition. `minutes` has the last 60, and ends with the running one."""
+    """The workers and their jobs. A job is one rendition. `minutes` has the last 60, and ends with the running one.
+
+    `workers_wanted`: how many workers the busy and the waiting work need. It is null while no worker reports."""
 
     summary: Summary
     workers: list[WorkerResource]
+    workers_wanted: int | None
     jobs: JobCounts
     accounts: list[WaitingAccount]
     failures: list[FailureCount]
@@ -70,6 +73,7 @@ async def read_overview(ports: Ports, *, is_one_process: bool) -> Overview:
             )
             for each, own in differences(figures).items()
         ],
+        workers_wanted=workers_wanted(figures),
         jobs=figures.jobs,
         accounts=[WaitingAccount(account=name, waiting=jobs) for name, jobs in figures.accounts.items()],
         failures=figures.failures,

@@ -1,18 +1,22 @@
 """Decide which workers run, and say in one sentence whether they keep up."""
 
+import math
+from collections.abc import Collection
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Literal
 
 from common.domain.report import GONE_AFTER, REPORT_EVERY, Report
+from common.domain.scaling import BACKLOG_SECONDS, IDLE_BELOW, Need, estimate_need
 from common.ports.report_store import Figures
 
-# Jobs are a backlog if one has waited so long, or if there are so many for each process.
-BACKLOG_SECONDS, BACKLOG_PER_PROCESS = 5, 10
+# Jobs are a backlog if one has waited BACKLOG_SECONDS, or if there are so many for each process.
+BACKLOG_PER_PROCESS = 10
 # `busy` needs two reports to show new work, so a shorter wait says nothing about idle workers.
 STALLED_AFTER = 4 * REPORT_EVERY
-IDLE_BELOW = 0.3
-LONG_DELAY = timedelta(minutes=1)
+LONG_DELAY = LONG_WAIT = timedelta(minutes=1)
+# A large import needs hundreds of workers, and people paste commands. So one names at most this many, or twice the running ones.
+MAX_ADVISED = 8
 
 _DOCTOR = "Check the services with `image-processor doctor`, and read the log."
 _DELAYED = f"`image-processor jobs list --state delayed` shows the jobs. {_DOCTOR}"
@@ -22,8 +26,8 @@ _START = {
     True: "The worker is part of `image-processor serve` or `standalone`. Start that, or read its log if it runs.",
 }
 _ADD = {
-    False: "The workers are busy. Add some, as with `docker compose up -d --scale worker={}`.",
-    True: "The server is busy. Raise WORKER_PROCESSES if it has idle cores, or give it more cores.",
+    False: "The workers are busy. Add some, as with `docker compose up -d --scale worker={}`. Each needs a free core.",
+    True: "The server is busy. Raise WORKER_PROCESSES. Each process needs a free core, so the server may need more cores.",
 }
 
 
@@ -41,6 +45,16 @@ def running_workers(figures: Figures) -> dict[Report, datetime]:
     return {each: at for each, at in figures.reports.items() if not each.has_stopped and abs(figures.now - at) < GONE_AFTER}
 
 
+def workers_wanted(figures: Figures) -> int | None:
+    """Returns how many workers are needed, or None if none reports."""
+    return max(1, math.ceil(_need(figures).workers)) if running_workers(figures) else None
+
+
+def _need(figures: Figures) -> Need:
+    workers = running_workers(figures)
+    return estimate_need(workers, figures.jobs.waiting + max((each.calls or 0 for each in workers), default=0))
+
+
 def differences(figures: Figures) -> dict[Report, dict[str, str]]:
     """Returns the abilities of each running worker that another lacks."""
     workers = running_workers(figures)
@@ -51,6 +65,8 @@ def differences(figures: Figures) -> dict[Report, dict[str, str]]:
 def summarize(figures: Figures, *, is_one_process: bool) -> Summary:
     """Says whether the workers keep up, in what they differ, and which are unfit."""
     summary = _summarize_jobs(figures, is_one_process=is_one_process)
+    if _has_waited_long(figures):
+        summary = _with_shortage(summary, figures, is_one_process=is_one_process)
     if names := sorted({name for each in differences(figures).values() for name in each}):
         summary = replace(summary, text=f"{summary.text}; the workers differ in {', '.join(names)}")
     unfit = [each for each in running_workers(figures) if each.why_unfit]
@@ -70,7 +86,7 @@ def _summarize_jobs(figures: Figures, *, is_one_process: bool) -> Summary:
     if not workers:
         return Summary("no-workers", f"No worker is running{also}", _START[is_one_process])
     processes = sum(each.processes for each in workers) or 1
-    is_busy = sum(each.busy * each.processes for each in workers) / processes >= IDLE_BELOW
+    is_busy = _busy_share(workers) >= IDLE_BELOW
     is_idle = not is_busy and all(at - each.started_at >= 2 * REPORT_EVERY for each, at in workers.items())
     if is_idle and jobs.oldest_wait_seconds >= STALLED_AFTER.total_seconds():
         return Summary("stalled", f"{jobs.waiting:,} waiting, although the workers are mostly idle{also}", _DOCTOR)
@@ -84,6 +100,30 @@ def _summarize_jobs(figures: Figures, *, is_one_process: bool) -> Summary:
     rate = rate or figures.minutes[-2].completed / 60  # slow jobs don't end every few seconds
     forecast = f", done in {_roughly(jobs.waiting / rate)}" if rate else ""
     return Summary("busy", f"{jobs.waiting:,} waiting{forecast}{also}", _ADD[is_one_process].format(2 * len(workers)))
+
+
+def _has_waited_long(figures: Figures) -> bool:
+    """Whether work has waited for a minute. No single render call waits that long, so their queue's age counts."""
+    calls_since = min((each.calls_since for each in running_workers(figures) if each.calls_since), default=figures.now)
+    return max(timedelta(seconds=figures.jobs.oldest_wait_seconds), figures.now - calls_since) >= LONG_WAIT
+
+
+def _with_shortage(summary: Summary, figures: Figures, *, is_one_process: bool) -> Summary:
+    """Adds how many workers are needed, or on one server how many processes, if fewer run."""
+    workers, need = running_workers(figures), _need(figures)
+    if is_one_process:
+        unit, running, needed = "processes", sum(each.processes for each in workers), math.ceil(need.processes)
+    else:
+        unit, running, needed = "workers", len(workers), math.ceil(need.workers)
+    if needed <= running or _busy_share(workers) < IDLE_BELOW:
+        return summary
+    text = "New pictures are waiting" if summary.state == "keeping-up" else summary.text
+    advice = _ADD[is_one_process].format(min(needed, max(MAX_ADVISED, 2 * running)))
+    return Summary("busy", f"{text}; about {needed:,} {unit} are needed", advice)
+
+
+def _busy_share(workers: Collection[Report]) -> float:
+    return sum(each.busy * each.processes for each in workers) / (sum(each.processes for each in workers) or 1)
 
 
 def _delay(figures: Figures, at_least: timedelta) -> str | None:

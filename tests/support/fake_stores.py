@@ -279,6 +279,9 @@ class FakeDatabase:
     def is_due(self, row: Row) -> bool:
         return row.due is not None and row.due <= self.clock() and not row.waits_with_message
 
+    def may_be_claimed(self, row: Row) -> bool:
+        return bool(row.queued_at) or row.job.status is ImageStatus.UPLOADED or self.is_due(row)
+
     def queue(self, row: Row, due_in: timedelta) -> Job:
         if row.job.status is not ImageStatus.QUEUED:
             return self.update(row, due_in, status=ImageStatus.QUEUED)
@@ -743,7 +746,7 @@ class FakeJobStore:
         row = self._db.seen(job_id)
         if row is None or row.job.status.is_final:
             return None
-        return self._claim(row, lease) if row.queued_at or row.job.status is ImageStatus.UPLOADED or self._db.is_due(row) else None
+        return self._claim(row, lease) if self._db.may_be_claimed(row) else None
 
     async def claim_others(self, job: Job, lease: timedelta) -> list[Job]:
         return [self._claim(row, lease) for row in self._db.others_waiting(job)]
@@ -1047,6 +1050,7 @@ class FakeUpkeep:
             images={status: sum(row.job.status is status for row in waiting) for status in unfinished},
             oldest_seconds={status: oldest(status) for status in unfinished},
             overdue_seconds=(now - min(due)).total_seconds() if due else 0.0,
+            claimable=sum(map(self._db.may_be_claimed, waiting)),
         )
 
     async def now(self) -> datetime:

@@ -1,11 +1,13 @@
 """Shares a worker's render processes between accounts, for jobs and for gateways' requests alike."""
 
 import asyncio
+import math
 from collections import deque
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from common.domain.job import Account
+from common.domain.report import AVERAGE_SECONDS
 
 
 class RenderSlots:
@@ -18,11 +20,17 @@ class RenderSlots:
         self._holders: list[Account] = []
         self._waiting: dict[Account, deque[asyncio.Event]] = {}
         self._busy_seconds = self._counted_at = 0.0
+        self._load = self._grants_per_second = 0.0
 
     def busy_seconds(self) -> float:
         """Returns for how long slots have been held in all, including those that are held now. The spare one doesn't count."""
         self._count_time()
         return self._busy_seconds
+
+    def averages(self) -> tuple[float, float]:
+        """Returns the moving averages of the slots that are held, and of those that are granted in a second."""
+        self._count_time()
+        return self._load, self._grants_per_second
 
     @asynccontextmanager
     async def slot(self, account: Account) -> AsyncIterator[None]:
@@ -43,7 +51,11 @@ class RenderSlots:
 
     def _count_time(self) -> None:
         now = asyncio.get_running_loop().time()
-        self._busy_seconds += min(len(self._holders), self.count) * (now - self._counted_at)
+        held, seconds = min(len(self._holders), self.count), now - self._counted_at
+        self._busy_seconds += held * seconds
+        decay = math.exp(-seconds / AVERAGE_SECONDS)
+        self._load = held + (self._load - held) * decay
+        self._grants_per_second *= decay
         self._counted_at = now
 
     def _grant(self) -> None:
@@ -52,6 +64,7 @@ class RenderSlots:
             queue = self._waiting[account] = self._waiting.pop(account)
             self._count_time()
             self._holders.append(account)
+            self._grants_per_second += 1 / AVERAGE_SECONDS
             queue[0].set()
             self._dequeue(account, queue[0])
 

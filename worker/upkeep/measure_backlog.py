@@ -1,9 +1,11 @@
-"""Measure the whole system: how much waits, for how long, and in which queue. Every worker measures the same."""
+"""Measure the whole system: how much waits, for how long, and how many workers it needs. Every worker measures the same."""
 
 import math
 
 from common.domain.image import Priority
 from common.domain.rendition import ImageStatus
+from common.domain.report import GONE_AFTER
+from common.domain.scaling import estimate_need
 from common.errors import Unavailable
 from common.observability.telemetry import (
     BACKLOG,
@@ -12,6 +14,7 @@ from common.observability.telemetry import (
     QUEUE_DEPTH,
     UNDELIVERED_SECONDS,
     UNFINISHED,
+    WORKERS_WANTED,
     log,
 )
 from common.ports import Ports
@@ -27,8 +30,10 @@ async def measure(ports: Ports) -> int:
     try:
         backlog = await ports.upkeep.backlog()
         render_calls = await ports.renders.waiting()
+        await _measure_need(ports, backlog.claimable, render_calls)
     except Unavailable as error:
         log.debug("backlog not measured", reason=error.reason)
+        WORKERS_WANTED.set(0)
         UNDELIVERED_SECONDS.set(math.nan)
         DISPATCH_LAG_SECONDS.set(math.nan)
         for status in UNFINISHED:
@@ -52,3 +57,12 @@ async def measure(ports: Ports) -> int:
     for queue in QUEUES:
         QUEUE_DEPTH.labels(queue).set(depths.get(queue, math.nan))
     return 0 if unfinished is None else max(0, sum(depths.get(queue, 0) for queue in Priority) - unfinished)
+
+
+async def _measure_need(ports: Ports, jobs: int, render_calls: int) -> None:
+    """Sets the wanted workers. The waiting calls go into the next report, because the overview reads only the database."""
+    workers, tally = await ports.reports.live_reports(GONE_AFTER), ports.tally
+    # The calls include those that are being rendered.
+    tally.calls = max(0, render_calls - sum(each.processes for each in workers))
+    tally.calls_since = (tally.calls_since or await ports.upkeep.now()) if tally.calls else None
+    WORKERS_WANTED.set(estimate_need(workers, jobs + tally.calls).workers)

@@ -73,6 +73,7 @@ class Reporter:
         self._samples.append((asyncio.get_running_loop().time(), self._slots.busy_seconds(), tally.completed + tally.failed))
         seconds, busy_seconds, jobs = (last - first for first, last in zip(self._samples[0], self._samples[-1], strict=True))
         counts, tally.waiting = asdict(tally), 0
+        load, renders_per_second = self._slots.averages()
         self._number += 1
         return Report(
             id=self.id,
@@ -90,5 +91,7 @@ class Reporter:
             abilities=self._renderer.abilities(),
             pid=os.getpid(),
             claims=" ".join(self._claim_ids()),
+            load=round(load, 4),
+            renders_per_second=round(renders_per_second, 4),
             **counts,
         )

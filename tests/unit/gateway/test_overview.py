@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from gateway.overview.summarize import summarize
+from gateway.overview.summarize import summarize, workers_wanted
 from tests.support.fake_reports import a_report, ago, figures_of
 from tests.support.gateway import ADMIN, ALICE, running
 
@@ -52,6 +52,35 @@ def test_a_long_delay_is_named_with_its_reason(workers, waiting, seconds, text):
     assert summarize(figures, is_one_process=False).text == text
 
 
+@pytest.mark.parametrize(("workers", "wanted"), [(BUSY, 5), (IDLE, 1), (KILLED, None)])
+def test_wanted_workers_are_rounded_up(workers, wanted):
+    assert workers_wanted(figures_of(workers, 412)) == wanted
+
+
+@pytest.mark.parametrize(
+    ("figures", "is_one_process", "ending", "advice"),
+    [
+        (figures_of(BUSY, 412, 60), False, "2 minutes; about 5 workers are needed", "--scale worker=5`"),
+        (figures_of(BUSY, 412, 60), True, "2 minutes; about 10 processes are needed", "WORKER_PROCESSES"),
+        (figures_of(BUSY, 412, 59), False, "2 minutes", "--scale worker=2`"),
+        (figures_of(BUSY, 120_000, 60), False, "about 1,002 workers are needed", "--scale worker=8`"),
+        (figures_of({a_report(busy=0.5): ago(2)}, 1, 60), False, "1 waiting", "--scale worker=2`"),
+        (
+            figures_of({a_report(busy=1, calls=100, calls_since=ago(60)): ago(2)}),
+            False,
+            "New pictures are waiting; about 3 workers are needed",
+            "--scale worker=3`",
+        ),
+    ],
+)
+def test_a_shortage_is_named_after_a_minute(figures, is_one_process, ending, advice):
+    summary = summarize(figures, is_one_process=is_one_process)
+
+    assert (summary.state, summary.text.endswith(ending)) == ("busy", True), summary
+    assert advice in summary.advice
+    assert "needs a free core" in summary.advice
+
+
 async def test_admins_share_one_read_and_others_are_refused(monkeypatch):
     monkeypatch.setattr("gateway.overview.read_overview.CACHE_SECONDS", 3600)
     async with running() as world:
@@ -59,7 +88,7 @@ async def test_admins_share_one_read_and_others_are_refused(monkeypatch):
             responses = await asyncio.gather(*(world.http.get("/api/v1/overview", headers=headers) for _ in range(5)))
             assert {each.status_code for each in responses} == {status}
 
-        assert set(responses[0].json()) == {"summary", "workers", "jobs", "accounts", "failures", "minutes"}
+        assert set(responses[0].json()) == {"summary", "workers", "workers_wanted", "jobs", "accounts", "failures", "minutes"}
         assert world.ports.reports.reads == 1
 
         await world.http.post("/api/v1/retries", json={}, headers=ADMIN)

@@ -66,6 +66,17 @@ async def test_waiting_render_calls_count_in_the_backlog_but_hide_no_surplus(wor
     assert value("backlog", status="queued") == 6
 
 
+async def test_waiting_calls_want_workers_and_go_into_the_report(world):
+    ports = replace(world.ports, renders=MemoryRenderCalls())
+    await ports.reports.save_report(a_report(processes=1, busy=0.7))
+    began = world.now
+    for calls, wanted, since in ((61, 2, began), (121, 3, began), (1, 1, None)):
+        ports.renders.report_queued(calls)
+        await measure(ports)
+        assert (value("workers_wanted"), ports.tally.calls, ports.tally.calls_since) == (wanted, calls - 1, since)
+        world.let_pass(timedelta(seconds=15))
+
+
 async def test_an_old_count_makes_no_message_surplus(world, monkeypatch):
     old = replace(await world.images.backlog(), is_exact=False)
 
@@ -132,10 +143,12 @@ async def test_what_is_in_the_queues(world: World) -> None:
 
 async def test_an_unavailable_store_leaves_no_stale_metrics(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     await world.submit()
+    await world.ports.reports.save_report(a_report(busy=1))
     await measure(world.ports)
 
     monkeypatch.setattr(world.images, "backlog", unavailable)
     await measure(world.ports)
+    assert value("workers_wanted") == 0
     assert math.isnan(value("backlog", status="queued"))
     assert math.isnan(value("oldest_seconds", status="queued"))
     assert math.isnan(value("dispatch_lag_seconds"))

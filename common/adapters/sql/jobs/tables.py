@@ -59,6 +59,10 @@ class WorkerReportRow(SQLModel, table=True):
     abilities: str | None = Field(sa_type=Text)
     claims: str | None = Field(sa_type=Text)
     pid: int | None = None
+    load: float | None = None
+    renders_per_second: float | None = None
+    calls: int | None = Field(sa_type=BigInteger)
+    calls_since: datetime | None = Field(sa_type=UtcDateTime)
 
 
 class BacklogCountRow(SQLModel, table=True):

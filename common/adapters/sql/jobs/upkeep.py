@@ -160,6 +160,7 @@ class SqlUpkeep:
         return Backlog(
             images={status: counted.jobs(status) for status in _UNFINISHED},
             oldest_seconds={status: counted.oldest_seconds(status, found["now"]) for status in _UNFINISHED},
+            claimable=sum(each.jobs for each in counted.groups if each.state == "waiting"),
             is_exact=counted.is_exact,
             overdue_seconds=seconds_since("due"),
             undelivered_seconds=seconds_since("undelivered"),

@@ -1,0 +1,48 @@
+"""How many workers the whole system needs. Autoscalers and the overview go by this one rule."""
+
+from collections.abc import Collection
+from dataclasses import dataclass
+
+from common.domain.report import AVERAGE_SECONDS, Report
+
+# Waits grow quickly when processes are busier than this, and a new worker takes a while to start.
+TARGET_BUSY = 0.7
+CLEAR_WITHIN_SECONDS = 60
+DEFAULT_RENDER_SECONDS = 1.0
+IDLE_BELOW = 0.3
+# Work that takes the workers this long to clear is a backlog.
+BACKLOG_SECONDS = 5
+
+
+@dataclass(frozen=True, slots=True)
+class Need:
+    """The render `processes` that are needed, and how many `workers` of the present average size have them."""
+
+    processes: float
+    workers: float
+
+
+def estimate_need(workers: Collection[Report], waiting: int) -> Need:
+    """Returns the busy processes divided by TARGET_BUSY, plus those that would clear the `waiting` jobs and calls in a minute.
+
+    `workers`: the last reports of the running workers. Unfit ones don't count, because they may only be repeating failed work."""
+    fit = [each for each in workers if not each.why_unfit]
+    processes = sum(each.processes for each in fit)
+    if not processes:
+        return Need(0, 0)
+    busy_now = sum(each.busy * each.processes for each in fit)
+    # If work waits beside idle processes, it waits for something else, such as the store.
+    waiting_seconds = waiting * _render_seconds(fit) if busy_now >= IDLE_BELOW * processes else 0
+    # The average keeps the number steady, but is too slow once there is a backlog.
+    busy = sum(each.busy * each.processes if each.load is None else each.load for each in fit)
+    if waiting_seconds >= BACKLOG_SECONDS * processes:
+        busy = max(busy, busy_now)
+    needed = busy / TARGET_BUSY + waiting_seconds / CLEAR_WITHIN_SECONDS
+    return Need(round(needed, 2), round(needed * len(fit) / processes, 2))
+
+
+def _render_seconds(workers: Collection[Report]) -> float:
+    """Returns the mean time of the recent renders. The default counts as one of them."""
+    seconds = AVERAGE_SECONDS * sum(each.load or 0 for each in workers)
+    renders = AVERAGE_SECONDS * sum(each.renders_per_second or 0 for each in workers)
+    return (seconds + DEFAULT_RENDER_SECONDS) / (renders + 1)
