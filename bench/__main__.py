@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from bench import installed
-from bench.commands import Out, everyday, quality, rendering, service
+from bench.commands import Out, autoscale, everyday, quality, rendering, service
 from bench.results import fill
 
 app = typer.Typer(
@@ -55,6 +55,7 @@ COMMANDS: tuple[Callable[..., None], ...] = (
     service.files,
     service.pipeline,
     service.fleet,
+    autoscale.autoscale,
     service.spike,
     everyday.everyday,
     service.size,

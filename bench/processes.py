@@ -87,6 +87,11 @@ def command(pid: int) -> list[str]:
         return []
 
 
+def is_in_sleep_call(pid: int) -> bool:
+    """Returns whether its main thread is in a call such as `time.sleep`. Waiting for input doesn't count."""
+    return "nanosleep" in _read(pid, "wchan")
+
+
 def listening(port: int) -> int | None:
     """Returns the process that listens on this local port, or None if this user can't see one. If several share the socket,
     returns the oldest."""

@@ -12,19 +12,24 @@ WIN, LOSS, INK = "#2b7bba", "#e08214", "#222"
 def ratio_chart(title: str, bars: dict[str, float], dots: dict[str, float]) -> str:
     """Returns a line for each of `bars`, the lowest first. `dots` may have a second ratio for the same labels."""
     bottom = TOP + LINE * len(bars)
-    parts = ['<rect width="100%" height="100%" fill="#fff"/>', _text(WIDTH / 2, 22, title, "middle")]
+    parts = [text(WIDTH / 2, 22, title, "middle")]
     for ratio, label in TICKS.items():
         parts.append(f'<path d="M{_x(ratio)} {TOP - 4}V{bottom}" stroke="{INK if ratio == 1 else "#ddd"}"/>')
-        parts.append(_text(_x(ratio), TOP - 10, f"{label} ×", "middle"))
+        parts.append(text(_x(ratio), TOP - 10, f"{label} ×", "middle"))
     for number, (label, ratio) in enumerate(sorted(bars.items(), key=lambda bar: bar[1])):
         y = TOP + LINE * number + LINE // 2
-        parts.append(_text(LABELS_END - 38, y + 4, label, "end") + _text(LABELS_END, y + 4, f"{ratio:.2f}", "end"))
+        parts.append(text(LABELS_END - 38, y + 4, label, "end") + text(LABELS_END, y + 4, f"{ratio:.2f}", "end"))
         parts.append(f'<path d="M{MIDDLE} {y}H{_x(ratio)}" stroke="{WIN if ratio < 1 else LOSS}" stroke-width="13"/>')
         if label in dots:
             parts.append(f'<circle cx="{_x(dots[label])}" cy="{y}" r="3.5" fill="{INK}" stroke="#fff"/>')
-    size = f'width="{WIDTH}" height="{bottom + 10}" viewBox="0 0 {WIDTH} {bottom + 10}"'
+    return svg(bottom + 10, parts)
+
+
+def svg(height: int, parts: list[str]) -> str:
+    """Returns a white picture with these elements."""
+    size = f'width="{WIDTH}" height="{height}" viewBox="0 0 {WIDTH} {height}"'
     head = f'<svg xmlns="http://www.w3.org/2000/svg" {size} font-family="Arial, sans-serif" font-size="12" fill="{INK}">'
-    return "\n".join([head, *parts, "</svg>\n"])
+    return "\n".join([head, '<rect width="100%" height="100%" fill="#fff"/>', *parts, "</svg>\n"])
 
 
 def _x(ratio: float) -> int:
@@ -32,5 +37,5 @@ def _x(ratio: float) -> int:
     return round(MIDDLE + PIXELS_PER_DOUBLING * math.log2(min(max(ratio, 0.1), 5)))
 
 
-def _text(x: float, y: float, text: str, anchor: str) -> str:
-    return f'<text x="{x:g}" y="{y:g}" text-anchor="{anchor}">{escape(text)}</text>'
+def text(x: float, y: float, label: str, anchor: str) -> str:
+    return f'<text x="{x:g}" y="{y:g}" text-anchor="{anchor}">{escape(label)}</text>'

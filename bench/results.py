@@ -34,12 +34,18 @@ def show(console: Console, out: Path, name: str, findings: list[Table | str]) ->
     (out / f"{name}.md").write_text("\n\n".join(paragraphs) + "\n", encoding="utf-8")
 
 
-def write_results(out: Path, name: str, rows: list[dict[str, Any]], *, x: str, y: str, by: str, chart: Peer = PLOT) -> str:
-    """`x`, `y` and `by` are columns: for each value of `by` one series. Returns a line that names the files."""
+def write_rows(out: Path, name: str, rows: list[dict[str, Any]]) -> Path:
+    """Writes the rows as JSON, with the date and the machine."""
     out.mkdir(parents=True, exist_ok=True)
     path = out / f"{name}.json"
     about = {"benchmark": name, "at": datetime.now(UTC).isoformat(), "python": platform.python_version(), "machine": _machine()}
     path.write_text(json.dumps(about | {"rows": rows}, indent=1) + "\n", encoding="utf-8")
+    return path
+
+
+def write_results(out: Path, name: str, rows: list[dict[str, Any]], *, x: str, y: str, by: str, chart: Peer = PLOT) -> str:
+    """`x`, `y` and `by` are columns: for each value of `by` one series. Returns a line that names the files."""
+    path = write_rows(out, name, rows)
     if not chart.is_installed:
         return f"{path} (no plot: scripts/bench peers installs matplotlib)"
     plot = out / f"{name}.svg"

@@ -7,6 +7,8 @@ belong to images of the benchmark's database. Not for use in a running event loo
 import asyncio
 import os
 import shutil
+import subprocess
+import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime, timedelta
@@ -180,6 +182,28 @@ def own_redis(folder: Path) -> Iterator[str]:
         yield f"redis://127.0.0.1:{port}/0"
     finally:
         server.kill()
+
+
+@contextmanager
+def own_postgres(folder: Path) -> Iterator[str]:
+    """Starts a PostgreSQL server with enough connections for dozens of workers, and returns its URL. Its log goes to `folder`."""
+    if not (initdb := shutil.which("initdb", path=services_path())):
+        raise NotRunning("PostgreSQL isn't installed; scripts/services up --native")
+    programs, port, as_user = Path(initdb).parent, str(free_port()), []
+    with tempfile.TemporaryDirectory(prefix="bench-") as data:
+        if os.geteuid() == 0:  # PostgreSQL refuses to run as root
+            as_user = ["setpriv", "--reuid=nobody", "--keep-groups"]
+            shutil.chown(data, "nobody")
+        options = ["--no-sync", "--username=postgres", "--auth=trust", "--encoding=UTF8", "--locale=C"]
+        subprocess.run([*as_user, initdb, *options, data], check=True, stdout=subprocess.DEVNULL, cwd=data)
+        options = ["-D", data, "-k", data, "-h", "127.0.0.1", "-p", port, "--fsync=off", "--max_connections=500"]
+        server = Process(options, {}, folder / "postgres.log", [*as_user, str(programs / "postgres")])
+        try:
+            probe = [str(programs / "pg_isready"), "--quiet", "-h", "127.0.0.1", "-p", port, "-U", "postgres"]
+            wait_until(lambda: subprocess.call(probe) == 0, f"PostgreSQL to start; its log: {server.log}", 60)
+            yield f"postgresql://postgres@127.0.0.1:{port}/postgres"
+        finally:
+            server.stop()
 
 
 @contextmanager

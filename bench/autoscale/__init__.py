@@ -1,0 +1,1 @@
+"""Workers under Kubernetes' real autoscaler. bench/README.md has the method."""
