@@ -12,7 +12,7 @@ from common.adapters.redis_streams.streams import key_of
 from common.config.settings import Settings
 from common.domain.image import Priority
 from common.domain.rendition import ImageStatus
-from common.observability.telemetry import BACKLOG
+from common.observability.telemetry import BACKLOG, WORKERS_WANTED
 from tests.support.manifests import (
     ALL,
     CHOICES,
@@ -122,7 +122,7 @@ def test_keda_runs_as_many_workers_as_their_gauge_wants(name):
     address = f"worker.{service['metadata']['namespace']}.svc:{service['spec']['ports'][0]['port']}"
 
     assert trigger["metadata"]["url"] == f"http://{address}/metrics"
-    assert (trigger["metadata"]["valueLocation"], trigger["metadata"]["targetValue"]) == ("image_processor_workers_wanted", "1")
+    assert (trigger["metadata"]["valueLocation"], trigger["metadata"]["targetValue"]) == (WORKERS_WANTED._name, "1")
     assert trigger["metricType"] == "AverageValue"
     # The highest trigger decides, and the backlog includes delayed jobs.
     assert BACKLOG._name not in str(autoscalers(name)["worker"])
@@ -162,7 +162,7 @@ def test_the_adapter_counts_the_backlog_only_without_workers_wanted(pods, worker
     exported |= {'namespace="ours",pod="gateway"': ("NaN", "NaN"), 'namespace="other"': (9, 900)}
     series = {}
     for labels, (wanted, backlog) in exported.items():
-        series[f"image_processor_workers_wanted{{{labels}}}"] = wanted
+        series[f"{WORKERS_WANTED._name}{{{labels}}}"] = wanted
         series |= {f'{BACKLOG._name}{{{labels},status="{status}"}}': backlog for status in ("uploaded", "queued")}
     expected = [] if workers is None else [{"labels": "{}", "value": workers}]
     case = {
