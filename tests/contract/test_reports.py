@@ -54,6 +54,14 @@ async def test_expired_reports_go_without_moving_their_work_to_a_later_minute(im
     assert sum(each.completed for each in (await images.figures()).minutes) == 5
 
 
+async def test_a_report_keeps_its_load_and_calls(images):
+    report = a_report(load=1.5, renders_per_second=0.5, calls=40, calls_since=await images.now())
+
+    await images.save_report(report)
+
+    assert await images.live_reports(HOUR) == [report]
+
+
 async def test_jobs_are_counted_by_whether_a_worker_could_take_them(images):
     await added(images, updated_at=await images.now() - HOUR / 2)
     await queued(images)
@@ -67,6 +75,7 @@ async def test_jobs_are_counted_by_whether_a_worker_could_take_them(images):
     figures = await images.figures()
 
     assert (figures.jobs.waiting, figures.jobs.running, figures.jobs.delayed) == (4, 1, 1)
+    assert (await images.backlog()).claimable == 4
     assert 1800 <= figures.jobs.oldest_wait_seconds < 1900
     assert [figures.minutes[n].waiting for n in (0, 45, 59)] == [0, 1, 5]
     assert done.updated_at <= figures.delayed_since <= figures.now
