@@ -30,13 +30,13 @@ def estimate_need(workers: Collection[Report], waiting: int) -> Need:
     processes = sum(each.processes for each in fit)
     if not processes:
         return Need(0, 0)
-    busy_now = sum(each.busy * each.processes for each in fit)
-    # If work waits beside idle processes, it waits for something else, such as the store.
-    waiting_seconds = waiting * _render_seconds(fit) if busy_now >= IDLE_BELOW * processes else 0
+    # If work waits while all workers are idle, it waits for something else, such as the store.
+    is_moving = any(each.busy >= IDLE_BELOW or each.jobs_per_second for each in fit)
+    waiting_seconds = waiting * _render_seconds(fit) if is_moving else 0
     # The average keeps the number steady, but is too slow once there is a backlog.
     busy = sum(each.busy * each.processes if each.load is None else each.load for each in fit)
     if waiting_seconds >= BACKLOG_SECONDS * processes:
-        busy = max(busy, busy_now)
+        busy = max(busy, sum(each.busy * each.processes for each in fit))
     needed = busy / TARGET_BUSY + waiting_seconds / CLEAR_WITHIN_SECONDS
     return Need(round(needed, 2), round(needed * len(fit) / processes, 2))
 

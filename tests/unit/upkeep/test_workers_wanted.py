@@ -22,6 +22,8 @@ NEEDS = {
     "a busy moment": ([worker(1, load=0.35)], 1, 0.5),
     "nothing was timed, as by 1.31.0": ([a_report(processes=1, busy=0.7)], 120, 3),
     "work waits beside idle workers": ([worker(0), worker(0)], 5000, 0),
+    "most have just started": ([worker(1), worker(0), worker(0), worker(0)], 600, 1 / 0.7 + 10),
+    "a far store": ([worker(0.21, jobs_per_second=0.21)], 600, 10.3),
     "results can't be stored": ([worker(1, fault="can't write to the object store")], 5000, 0),
     "no report": ([], 5000, 0),
 }
