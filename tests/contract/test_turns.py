@@ -264,3 +264,13 @@ async def test_published_images_become_queued_unless_they_are_claimed(images):
     await eventually(are_queued, "the images to be queued")
     assert await images.job(held.id) == held
     assert await due(images) == []
+
+
+@pytest.mark.parametrize("images", ["postgres"], indirect=True)
+async def test_a_job_without_a_turn_is_claimed_while_the_waiting_one_is_locked(images):
+    waiting, due = await added(images), await added(images)
+    await images.execute(update(IMAGES).where(IMAGES.c.id == due.id).values(turn=None))
+
+    async with images.transaction() as other_worker:
+        await other_worker.execute(select(IMAGES.c.id).where(IMAGES.c.id == waiting.id).with_for_update())
+        assert (await images.claim_next(HOUR, otherwise=due.id)).id == due.id

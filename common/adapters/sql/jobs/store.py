@@ -60,7 +60,7 @@ class SqlJobStore:
         if row is None:
             return None
         job = to_job(row)
-        if row["lowest_turn"] is not None and row["lowest_turn"] < row["turn"]:
+        if None not in (row["lowest_turn"], row["turn"]) and row["lowest_turn"] < row["turn"]:
             with suppress(Unavailable):  # the claim counts for more than one turn's fairness
                 trade = {"of_account": row["account"], "of_turn": row["turn"]}
                 await self._db.rows(self._trading_turns, trade)
