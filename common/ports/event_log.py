@@ -34,6 +34,11 @@ class EventLog(Protocol):
         Raises EventsExpired if the position isn't one of these events, or if the next one is older than `keep_for`, because others
         between them may be gone."""
 
+    async def restore_order(self) -> None:
+        """Puts old events before new ones, if the database has moved to another server. Otherwise it is one quick query.
+
+        The methods that read do that too. If there are many events, they raise Unavailable until all are in order."""
+
     async def forget_events(self, keep_for: timedelta, limit: int) -> int:
         """Deletes up to `limit` events that are older than `keep_for`, and returns how many.
 

@@ -65,6 +65,7 @@ class Explained:
 async def explained(url: str, call: Call, *, without: str | None = None) -> list[Explained]:
     """For each of the call's statements; `without` this index."""
     async with opened(url, 1) as store:
+        await store.restore_order()  # a process's first check reads more events than its later ones
         ran = recorded(store)
         await call(store)
     # An event reads nothing, and its id is taken by now.

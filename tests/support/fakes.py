@@ -47,6 +47,9 @@ class FakeEventLog:
             raise EventsExpired("The next event is old.")
         return following
 
+    async def restore_order(self):
+        pass
+
     async def forget_events(self, keep_for: timedelta, limit: int) -> int:
         old = [event for event in self.events if _is_old(event, keep_for)]
         last = {(event.owner, event.type): event for event in old}

@@ -46,6 +46,7 @@ class UpkeepPolicy:
 async def do_chores(ports: Ports, policy: UpkeepPolicy) -> None:
     """Does the chores that are due, except the sweep. If an outage ends a chore, it is done again when it is due next."""
     try:
+        await ports.events.restore_order()
         # Stored data may hold a replacement that a worker before revision 0021 has completed without passing the key on.
         while replaced := await ports.keys.finish_replacements(REPLACEMENTS_AT_ONCE):
             await announce_images(ports, replaced)

@@ -9,16 +9,17 @@ from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import Column, Connection, Select, delete, func, insert, literal_column, select, text, tuple_
+from sqlalchemy import Column, Select, delete, func, insert, literal_column, select, text, tuple_
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.connections.database import Database
+from common.adapters.sql.events.moved_events import EventOrder
 from common.adapters.sql.events.tables import EVENTS
 from common.domain.cache_tags import key_digest
 from common.domain.event import DEFAULT_TYPES, NO_IMAGE, Event, EventType
 from common.domain.ids import uuid7
 from common.domain.job import Job
-from common.errors import EventsExpired
+from common.errors import EventsExpired, Unavailable
 from common.ports.event_log import BEGINNING
 
 _C = EVENTS.c
@@ -30,13 +31,22 @@ _IS_INVALIDATION, _IS_OUTCOME = text("type = 'image.invalidated'"), text("type <
 
 class SqlEventLog:
     def __init__(self, database: Database) -> None:
-        self._db = database
+        self._db, self._order = database, EventOrder(database)
+
+    async def restore_order(self) -> None:
+        while not await self._order.restore():
+            pass
+
+    async def _require_order(self) -> None:
+        if not await self._order.restore():
+            raise Unavailable("database", "it has moved to another server, and its events are being put in order")
 
     async def add_invalidation(self, owner: str, image_id: UUID | None, keys: Sequence[str]) -> None:
         async with self._db.transaction() as connection:
             await write_invalidation(self._db, connection, owner, image_id or NO_IMAGE, keys)
 
     async def latest_event(self, owner: str | None, types: Collection[EventType] = DEFAULT_TYPES) -> UUID:
+        await self._require_order()
         latest = (
             self._visible(_of_types(select(_C.id), types), owner).order_by(*(column.desc() for column in _order(owner))).limit(1)
         )
@@ -45,6 +55,7 @@ class SqlEventLog:
     async def events_after(
         self, position: UUID, owner: str | None, limit: int, keep_for: timedelta, types: Collection[EventType] = DEFAULT_TYPES
     ) -> Sequence[Event]:
+        await self._require_order()
         is_old = (_C.created_at <= self._db.after(-keep_for)).label("is_old")
         following = _of_types(select(EVENTS, is_old), types).order_by(*_order(owner)).limit(limit)
         async with self._db.connected() as connection:
@@ -129,15 +140,6 @@ def _of_types(events: Select[Any], types: Collection[EventType]) -> Select[Any]:
 
 def _order(owner: str | None) -> list[Column[Any]]:
     return [_C.position, _C.id] if owner is None else [_C.owner, _C.position, _C.id]
-
-
-def renumber_restored_events(connection: Connection) -> None:
-    """A database that was restored on another PostgreSQL server may have events with the numbers of transactions to come. This puts
-    them before all new events, in the same order."""
-    connection.exec_driver_sql("""
-        UPDATE events SET position = events.position - latest.position FROM (SELECT max(position) AS position FROM events) AS latest
-        WHERE latest.position >= pg_snapshot_xmax(pg_current_snapshot())::text::bigint
-    """)
 
 
 def _expired() -> EventsExpired:

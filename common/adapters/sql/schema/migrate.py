@@ -16,7 +16,7 @@ from sqlalchemy import Connection, inspect, text
 from sqlalchemy.ext.asyncio import AsyncEngine
 
 from common.adapters.sql.connections.engine import connected, open_engine
-from common.adapters.sql.events.log import renumber_restored_events
+from common.adapters.sql.events.moved_events import move_batch
 from common.adapters.sql.schema.migration_sessions import exclusive_upgrade, logging_progress, remove_timeouts
 from common.errors import NotMigrated
 
@@ -58,7 +58,11 @@ async def _upgrade_postgres(engine: AsyncEngine) -> None:
     async with exclusive_upgrade(engine), connected(engine, None) as connection, logging_progress(engine):
         await remove_timeouts(connection)
         await connection.run_sync(_run_revisions)
-        await connection.run_sync(renumber_restored_events)
+        is_in_order = False
+        while not is_in_order:
+            await connection.exec_driver_sql("BEGIN ISOLATION LEVEL READ COMMITTED")
+            is_in_order = await move_batch(connection)
+            await connection.exec_driver_sql("COMMIT")
 
 
 def _run_revisions(connection: Connection) -> None:
