@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0050, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0051, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns, and common/domain/sentinels.py the values with a second meaning.
 
 CREATE TABLE api_keys (
@@ -336,6 +336,13 @@ CREATE TABLE render_calls (
     expires_at timestamp with time zone NOT NULL,
     tried_by text,
     CONSTRAINT render_calls_pkey PRIMARY KEY (id)
+);
+
+CREATE TABLE retention_clock (
+    id bigint NOT NULL,
+    ran_at timestamp with time zone NOT NULL,
+    paused_at timestamp with time zone,
+    CONSTRAINT retention_clock_pkey PRIMARY KEY (id)
 );
 
 CREATE TABLE retired_results (

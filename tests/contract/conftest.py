@@ -44,6 +44,7 @@ TABLES = [
     "quotas",
     "worker_reports",
     "backlog_counts",
+    "retention_clock",
     "retired_results",
     "total_changes",
     "totals",

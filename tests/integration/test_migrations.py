@@ -98,6 +98,7 @@ async def test_up_down_and_up_again(migrated: str) -> None:
         "quotas",
         "worker_reports",
         "backlog_counts",
+        "retention_clock",
         "retired_results",
         "total_changes",
         "totals",

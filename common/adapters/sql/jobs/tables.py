@@ -18,6 +18,16 @@ class ChoreRow(SQLModel, table=True):
     due_at: datetime = Field(sa_type=UtcDateTime)
 
 
+class RetentionClockRow(SQLModel, table=True):
+    """The only row has a single server's `RetentionClock`."""
+
+    __tablename__ = "retention_clock"
+
+    id: int = Field(primary_key=True, sa_type=BigInteger)
+    ran_at: datetime = Field(sa_type=UtcDateTime)
+    paused_at: datetime | None = Field(sa_type=UtcDateTime)
+
+
 class RenderCallRow(SQLModel, table=True):
     """A render call that Redis doesn't carry. `leased_until` is null until a worker takes it."""
 
@@ -79,4 +89,5 @@ class BacklogCountRow(SQLModel, table=True):
 BACKLOG_COUNTS: Table = SQLModel.metadata.tables["backlog_counts"]
 RENDER_CALLS: Table = SQLModel.metadata.tables["render_calls"]
 CHORES: Table = SQLModel.metadata.tables["chores"]
+RETENTION_CLOCK: Table = SQLModel.metadata.tables["retention_clock"]
 WORKER_REPORTS: Table = SQLModel.metadata.tables["worker_reports"]

@@ -32,6 +32,7 @@ _NOT_COPIED = frozenset(
         "purges",
         "recent_erasures",
         "render_calls",
+        "retention_clock",
         # Triggers fill these two, with other rows than on SQLite.
         "total_changes",
         "totals",
