@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import httpx
 import pytest
 
-from tests.support.docker_engine import ROOT
+from tests.support.docker_engine import ROOT, docker
 from tests.support.polling import wait_until
 
 pytestmark = pytest.mark.timeout(1200)
@@ -33,7 +33,7 @@ def backup(stack, tmp_path_factory):
     return SimpleNamespace(folder=folder, image=image, password=password, result=result, position=position)
 
 
-def assert_is_back(stack, backup):
+def assert_is_back(stack, backup, later=()):
     user = {"Authorization": f"Bearer {stack.token('ImageProcessor', 'api-gateway-client', 'administrator', backup.password)}"}
     assert stack.wait_for(user, [backup.image["id"]]) == [backup.image]
     assert stack.http.get(backup.image["links"]["original"], headers=user).content == PHOTO
@@ -48,7 +48,8 @@ def assert_is_back(stack, backup):
     def told():
         return [event["data"]["id"] for event in events(stack, user, after=backup.position)["items"]]
 
-    wait_until(lambda: told()[-2:] == [backup.image["id"], new["id"]], "the events from before and after")
+    expected = [backup.image["id"], *later, new["id"]]
+    wait_until(lambda: told()[-len(expected) :] == expected, "the events from before and after")
 
 
 def test_only_its_owner_can_read_a_backup(backup):
@@ -89,3 +90,32 @@ def test_it_replaces_a_stack_that_has_other_passwords(stack, backup):
     succeeds(stack.script("restore", "--replace", backup.folder))
 
     assert_is_back(stack, backup)
+
+
+def sql(stack, statement):
+    return stack.compose("exec", "-T", "postgres", "psql", "-U", "postgres", "-d", "image_processor", "-Atc", statement).strip()
+
+
+def test_it_moves_to_postgresql_18_and_keeps_the_old_volume(stack, backup, tmp_path):
+    told = [event["data"]["id"] for event in events(stack, stack.as_user(), after=backup.position)["items"]]
+    stack.compose("stop")
+    stack.up("postgres", "minio")
+    # The new server lacks this role, as after a change of accounts.
+    sql(stack, "CREATE ROLE former; GRANT SELECT ON images TO former")
+    images = sql(stack, "SELECT count(*) FROM images")
+    succeeds(stack.script("backup", tmp_path))
+    stack.files.append("compose/postgres-18.yml")
+    stack.environment["COMPOSE_FILE"] = ":".join(stack.files)
+    try:
+        succeeds(stack.script("restore", tmp_path))
+
+        assert sql(stack, "SHOW server_version").startswith("18.")
+        assert_is_back(stack, backup, later=told[told.index(backup.image["id"]) + 1 :])
+        assert "add --replace" in stack.script("restore", tmp_path).stderr
+    finally:
+        stack.compose("down")
+        stack.files.pop()
+        del stack.environment["COMPOSE_FILE"]
+        docker("volume", "rm", "--force", f"{stack.project}_postgres-18")
+        stack.up()
+    assert sql(stack, "SELECT count(*) FROM images") == images

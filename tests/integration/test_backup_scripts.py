@@ -15,6 +15,7 @@ case "$*" in
     *" config") shift; exec "$REAL_COMPOSE" "$@" ;;
     *"copy()"*) printf picture > "$HERE/last night/objects/one" ;;
     *" secrets check") [ -z "$NO_CERTIFICATE" ] ;;
+    *" pg_restore "*keycloak*) [ -z "$REFUSED_DUMP" ] ;;
     *" down") touch "$HERE/changed" ;;
     *) echo something ;;
 esac
@@ -72,3 +73,15 @@ def test_a_restore_without_the_certificate_changes_nothing(script, tmp_path):
     assert "/etc/shop/chain.pem" in script("restore", "--replace", status=1, NO_CERTIFICATE="1")
     assert not (tmp_path / "changed").exists()
     assert not (tmp_path / "env").exists()
+
+
+def test_a_dump_that_postgresql_refuses_leaves_the_stack_running(script, tmp_path):
+    script("backup")
+    said = script("restore", "--replace", status=1, REFUSED_DUMP="1")
+    assert not (tmp_path / "changed").exists()
+    assert "keycloak.dump" in said
+
+
+def test_a_restore_says_that_old_secrets_are_back(script):
+    script("backup")
+    assert "scripts/rotate" in script("restore", "--replace")

@@ -79,9 +79,9 @@ async def doctor(url):
 
 
 def restore_by_the_manual(source, option, target, folder):
-    restore = "\n".join(re.findall(r"^ +(pg_restore .*)", MANUAL.read_text(), re.MULTILINE))
+    restore = "\n".join(re.findall(r"^ +(pg_restore .*) &&", MANUAL.read_text(), re.MULTILINE))
     script = f'pg_dump --format=custom {option} --file=image_processor.dump "$1"\n'
-    script += restore.replace("--dbname=image_processor", '--dbname="$2"')
+    script += restore.replace("--dbname=image_processor_restoring", '--dbname="$2"')
     environment = os.environ | {"PATH": f"{Path(service_program('pg_restore')).parent}:{os.environ['PATH']}"}
     subprocess.run(["sh", "-ec", script, "restore", source, target], cwd=folder, env=environment, check=True)
 

@@ -210,4 +210,4 @@ def composed(*files: str) -> Iterator[tuple[str, Document]]:
     """Returns the services of compose files with their names."""
     for file in files or sorted(path.name for path in ROOT.glob("docker-compose*.yml")):
         with_default_images = re.sub(r"\$\{\w+_IMAGE:-(.*)\}", r"\1", (ROOT / file).read_text())
-        yield from yaml.load(with_default_images, yaml.CSafeLoader)["services"].items()
+        yield from yaml.load(with_default_images.replace(" !override", ""), yaml.CSafeLoader)["services"].items()

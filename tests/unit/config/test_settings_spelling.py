@@ -92,7 +92,8 @@ def test_a_misspelt_variable_is_named_once_with_the_nearest_and_without_its_valu
 
 
 def test_the_variables_of_compose_are_no_misspellings(warned):
-    names = {name for file in ROOT.glob("docker-compose*.yml") for name in re.findall(r"\$\{([A-Z0-9_]+)", file.read_text())}
+    files = [*ROOT.glob("docker-compose*.yml"), ROOT / "compose/postgres-18.yml"]
+    names = {name for file in files for name in re.findall(r"\$\{([A-Z0-9_]+)", file.read_text())}
     others = [name for name in names if not {name.lower(), name.lower().removesuffix("_file")} & set(Settings.model_fields)]
     Path(".env").write_text("".join(f"{name}=1\n" for name in others))
 
