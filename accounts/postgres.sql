@@ -15,6 +15,7 @@ GRANT CONNECT ON DATABASE image_processor TO image_processor_app;
 \connect image_processor
 SET ROLE image_processor;
 GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO image_processor_app;
+GRANT USAGE, SELECT ON ALL SEQUENCES IN SCHEMA public TO image_processor_app;
 -- The same for the tables that migrations make later.
 ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT SELECT, INSERT, UPDATE, DELETE ON TABLES TO image_processor_app;
 ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT USAGE, SELECT ON SEQUENCES TO image_processor_app;
