@@ -4,6 +4,10 @@ import asyncio
 from collections import Counter
 from datetime import timedelta
 
+import pytest
+from sqlalchemy import select, update
+
+from common.adapters.sql.images.tables import IMAGES
 from common.domain.cost import estimated_seconds
 from common.domain.image import Priority
 from common.domain.job import CRASHES_BEFORE_QUARANTINE, Account, jobs_of
