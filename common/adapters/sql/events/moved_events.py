@@ -53,7 +53,7 @@ class EventOrder:
             self._checked_from = _LAST_MOVED
             return await self.restore()
         if found.copied_by is None:
-            self._checked_from = found.highest or _LAST_MOVED
+            self._checked_from = _LAST_MOVED if found.highest is None else found.highest
             return True
         async with self._db.transaction() as connection:
             return await move_batch(connection)
