@@ -15,7 +15,9 @@ import httpx
 import typer
 
 from cli.api_client import is_service
+from cli.doctor.certificates import tls_endpoints
 from cli.doctor.examine import Examination, Finding, Grade, advice_on, examine
+from cli.doctor.examine_ageing import examine_ageing
 from cli.doctor.examine_machine import examine_packages, examine_sandbox, extras_here
 from cli.doctor.examine_origin import examine_origin
 from cli.doctor.examine_uploads import examine_upload_link
@@ -78,6 +80,7 @@ async def run_doctor(settings: Settings, *, as_json: bool) -> bool:
         if settings.mode == "distributed":
             more.append(("link key", partial(examine_link_keys, settings, ports)))
         found = await examine(ports, SECONDS, *more, without=without, other_advice=advice)
+        found += await examine_ageing(ports, tls_endpoints(settings), SECONDS / 3)
     for gap in protection_gaps(settings.named_sources.values()):
         found.append(Finding(what="protections", level=Grade.WARNING, detail=gap.detail, advice=gap.advice))
     for finding in found:

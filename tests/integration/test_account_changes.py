@@ -42,14 +42,15 @@ def test_the_first_role_is_removed_without_a_superuser(settings):
     administrator = f"postgresql://{name}_admin:{login}/postgres"
     manual = (ACCOUNTS.parent / "docs/operations/security.md").read_text()
     [steps] = re.findall(r"```sql\n([^`]*DROP OWNED[^`]*)```", manual)
+    table = "CREATE TABLE things (id serial); INSERT INTO things VALUES (7);"
     psql(superuser, f"CREATE ROLE {name}_admin LOGIN CREATEROLE CREATEDB PASSWORD '{PASSWORD}'")
     try:
-        psql(administrator, text_of("postgres.sql", name) + "CREATE TABLE things (id serial); INSERT INTO things VALUES (7);")
+        psql(administrator, text_of("postgres.sql", name) + table)
         psql(administrator, text_of("postgres.sql", name).replace("_app", "_app_2"))
 
         psql(administrator, steps.replace("image_processor", name))
 
-        assert psql(superuser, f"SELECT to_regrole('{name}_app') IS NULL") == "t"
+        assert f"{name}_app" not in psql(superuser, "SELECT rolname FROM pg_roles").split()
         second = f"postgresql://{name}_app_2:{login}/{name}"
         assert psql(second, "INSERT INTO things DEFAULT VALUES; SELECT sum(id) FROM things") == "8"
     finally:

@@ -12,8 +12,10 @@ from urllib.parse import urlsplit
 from uuid import uuid4
 
 import pytest
+from cryptography import x509
 from PIL import Image
 
+from cli.doctor.certificates import read_certificate, tls_endpoints
 from common.adapters.keycloak import RemoteJwks
 from common.adapters.minio import MinioBlobStore
 from common.adapters.rabbitmq import RabbitMqQueue
@@ -211,6 +213,15 @@ async def test_the_doctor_says_what_is_wrong_with_a_certificate(servers: TlsServ
     for what in ("database", "object store", "queue", "cache", "identity provider", "issuer"):
         assert "CERTIFICATE_VERIFY_FAILED" in found[what]["detail"], found[what]
         assert "TLS_CA_FILE" in found[what]["advice"], found[what]
+
+
+async def test_the_doctor_reads_each_services_certificate(servers: TlsServers) -> None:
+    settings = Settings(**{name.lower(): value for name, value in servers.environment().items()})
+    issued = x509.load_pem_x509_certificate(servers.certificate.read_bytes())
+
+    found = {each.service: await read_certificate(each) for each in tls_endpoints(settings)}
+
+    assert found == dict.fromkeys(("database", "cache", "queue", "object store"), issued)
 
 
 async def test_tokens_are_fetched_over_tls(servers: TlsServers, at: Callable[[str], dict[str, str]]) -> None:

@@ -1031,6 +1031,9 @@ class FakeUpkeep:
     async def probe_standby(self, seconds):
         return None
 
+    async def database_with_changed_collation(self):
+        return None
+
     async def has_search_index(self):
         return True
 

@@ -597,6 +597,7 @@ PORTS: dict[str, type] = {
 }
 READ_ONLY = {
     *("upkeep.due_work", "upkeep.estimated_rows", "upkeep.connection_usage", "images.oldest_snapshot"),
+    "upkeep.database_with_changed_collation",
     "upkeep.has_search_index",
     *("images.check", "blobs.check", "queue.check", "cache.check", "cache.version"),
     *("upkeep.backlog", "catalog.usage", "catalog.page", "blobs.link", "notifier.subscribe", "upkeep.probe_standby"),

@@ -1,0 +1,66 @@
+"""Warns of faults that come with time: API keys and certificates that expire, and a changed collation."""
+
+import asyncio
+from collections.abc import Awaitable, Iterable
+from datetime import UTC, datetime, timedelta
+
+from cli.doctor.certificates import Endpoint, read_certificate
+from cli.doctor.examine import Finding, Grade
+from common.ports import Ports
+
+NOTICE = timedelta(days=14)
+# A key that a monthly job uses still counts as in use.
+IN_USE = timedelta(days=31)
+
+
+def is_ending(start: datetime, end: datetime, now: datetime) -> bool:
+    """Returns whether at most 14 days and at most a fifth of the life are left."""
+    return end - now <= min(NOTICE, (end - start) / 5)
+
+
+async def examine_ageing(ports: Ports, endpoints: Iterable[Endpoint], time_limit_seconds: float) -> list[Finding]:
+    """Returns only warnings. Leaves out a service that can't be asked."""
+
+    async def limited(examination: Awaitable[list[Finding]]) -> list[Finding]:
+        try:
+            return await asyncio.wait_for(examination, time_limit_seconds)
+        except Exception:  # noqa: BLE001 - the service's own examination reports its failure, and decides the exit code
+            return []
+
+    examinations = [_api_keys(ports), _collation(ports), *map(_certificate, endpoints)]
+    return [finding for found in await asyncio.gather(*map(limited, examinations)) for finding in found]
+
+
+async def _api_keys(ports: Ports) -> list[Finding]:
+    now, found = datetime.now(UTC), []
+    advice = "Make another key for that account and role with `image-processor keys add`, and give it to the application."
+    for key in await ports.api_keys.all_api_keys():
+        is_in_use = key.last_used_on is not None and now.date() - key.last_used_on <= IN_USE
+        if is_in_use and key.expires_at and now < key.expires_at and is_ending(key.created_at, key.expires_at, now):
+            detail = f"{key.name} (account {key.account}, last used on {key.last_used_on}) {_expiry(key.expires_at, now)}"
+            found.append(Finding(what="API key", level=Grade.WARNING, detail=detail, advice=advice))
+    return found
+
+
+async def _certificate(endpoint: Endpoint) -> list[Finding]:
+    certificate, now = await read_certificate(endpoint), datetime.now(UTC)
+    if not certificate or not is_ending(certificate.not_valid_before_utc, certificate.not_valid_after_utc, now):
+        return []
+    detail = f"the certificate of {endpoint} {_expiry(certificate.not_valid_after_utc, now)}"
+    advice = "Renew it, and make that service load it. If its CA changes, first add the new one to TLS_CA_FILE."
+    return [Finding(what="certificate", level=Grade.WARNING, detail=detail, advice=advice)]
+
+
+def _expiry(end: datetime, now: datetime) -> str:
+    return f"{'expires' if now < end else 'expired'} on {end:%Y-%m-%d at %H:%M} UTC"
+
+
+async def _collation(ports: Ports) -> list[Finding]:
+    if not (name := await ports.upkeep.database_with_changed_collation()):
+        return []
+    detail = "PostgreSQL's library for sorting text has changed, so indexes may miss rows"
+    advice = (
+        f"In that database, as its owner, run `REINDEX DATABASE CONCURRENTLY {name}`, "
+        f"and then `ALTER DATABASE {name} REFRESH COLLATION VERSION`."
+    )
+    return [Finding(what="collation", level=Grade.WARNING, detail=detail, advice=advice)]
