@@ -6,7 +6,7 @@ import os
 import re
 from collections.abc import Mapping
 from difflib import get_close_matches
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import get_args
 
@@ -14,7 +14,10 @@ from pydantic import SecretStr
 from pydantic_settings import BaseSettings, EnvSettingsSource, InitSettingsSource, PydanticBaseSettingsSource
 
 from common.errors import WrongConfiguration
+from common.runtime.logins import FileSecret
 
+# The files of these may be rewritten while the program runs.
+LOGINS = ("postgres_url", "redis_url", "rabbitmq_url", "kafka_password", "minio_access_key", "minio_secret_key")
 # One or several hosts, each with or without a port.
 _HOST = r"(?:\[[0-9A-Fa-f:.]+\]|[^:@,\[\]]*)(?::[0-9]{1,5})?"
 _AUTHORITY = re.compile(rf"(?:.*@)?{_HOST}(?:,{_HOST})*", re.DOTALL)
@@ -71,11 +74,19 @@ def secret_files(settings_cls: type[BaseSettings], variables: PydanticBaseSettin
             continue
         if name in given:
             raise WrongConfiguration(f"{name.upper()}_FILE", f"set this or {name.upper()}, not both")
-        try:
-            secrets[name] = Path(path).expanduser().read_text(encoding=encoding_of(path)).rstrip("\r\n")
-        except (OSError, UnicodeDecodeError, RuntimeError) as error:
-            raise WrongConfiguration(f"{name.upper()}_FILE", f"cannot read {path}: {error}") from None
+        variable = f"{name.upper()}_FILE"
+        text = _read(variable, path)
+        file = Path(path).expanduser().absolute()
+        # A pipe can be read only once.
+        secrets[name] = FileSecret.of(text, variable, partial(_read, variable, file)) if name in LOGINS and file.is_file() else text
     return InitSettingsSource(settings_cls, init_kwargs=secrets)
+
+
+def _read(variable: str, path: str | Path) -> str:
+    try:
+        return Path(path).expanduser().read_text(encoding=encoding_of(path)).rstrip("\r\n")
+    except (OSError, UnicodeError, RuntimeError) as error:
+        raise WrongConfiguration(variable, f"cannot read {path}: {error}") from None
 
 
 def encoding_of(path: str | Path | None) -> str:

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, Self
 from uuid import UUID
 
-from pydantic import ValidationError, ValidationInfo, field_validator, model_validator
+from pydantic import SecretStr, ValidationError, ValidationInfo, ValidatorFunctionWrapHandler, field_validator, model_validator
 from pydantic_settings import BaseSettings, PydanticBaseSettingsSource, SettingsConfigDict
 
 from common.config.events import EventSettings
@@ -27,6 +27,7 @@ from common.config.origin_access import has_only_own_files
 from common.config.pictures import PictureSettings
 from common.config.services import BrokerSettings, DatabaseSettings
 from common.config.setting_files import (
+    LOGINS,
     check_authority,
     config_file,
     encoding_of,
@@ -44,6 +45,7 @@ from common.domain.link import link_path
 from common.domain.principal import subject_of
 from common.errors import WrongConfiguration
 from common.runtime.amqp_urls import node_urls
+from common.runtime.logins import FileSecret
 from common.runtime.plugins import load_plugins
 
 # The last was the key in an example for Kubernetes.
@@ -113,6 +115,15 @@ class Settings(
     def _normalize(cls, value: object, info: ValidationInfo) -> object:
         name = info.field_name or ""
         return understood(name, cls.model_fields[name].annotation, value)
+
+    @field_validator(*LOGINS, mode="wrap")
+    @classmethod
+    def _keep_file(cls, value: object, validate: ValidatorFunctionWrapHandler) -> object:
+        """Lets a secret remember its file. The other validators return plain text."""
+        given, secret = value.get_secret_value() if isinstance(value, SecretStr) else value, validate(value)
+        if secret and isinstance(given, FileSecret):
+            return SecretStr(FileSecret.of(secret.get_secret_value(), given.variable, given.read))
+        return secret
 
     @model_validator(mode="after")
     def _schemes_and_passwords(self) -> Self:

@@ -18,6 +18,7 @@ from common.adapters.redis import RedisClient, RedisStatusCache, RedisStatusNoti
 from common.adapters.redis.render_queue import RedisCallQueue
 from common.config.settings import load
 from common.errors import Unavailable
+from common.runtime.logins import FileSecret
 from common.wiring import open_broker, open_ports
 from tests.support.deliveries import consuming, until, until_one_gets_through
 from tests.support.polling import eventually, wait_until
@@ -225,3 +226,8 @@ async def test_cluster_mode_fails_the_check_and_programs_warn_at_their_start(sta
         async with open_ports(load(redis_url=url), **program):
             await until(lambda: warnings, "the warning", 30)
         assert "cluster mode" in warnings.pop()
+
+
+async def test_sentinel_password_is_read_again(servers):
+    *_, sentinels = servers
+    await check(FileSecret.of(url_of(sentinels, password="former"), "REDIS_URL_FILE", lambda: url_of(sentinels)))

@@ -7,13 +7,14 @@ import asyncio
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass, field
+from functools import cached_property
 from ssl import SSLContext, SSLError
 from typing import Any
 
 from aiokafka import AIOKafkaConsumer, TopicPartition
 from aiokafka.admin import AIOKafkaAdminClient, NewTopic
 from aiokafka.conn import collect_hosts, create_conn
-from aiokafka.errors import KafkaConnectionError, KafkaError, TopicAlreadyExistsError, for_code
+from aiokafka.errors import KafkaConnectionError, KafkaError, SaslAuthenticationFailed, TopicAlreadyExistsError, for_code
 from aiokafka.protocol.metadata import MetadataRequest
 
 from common.adapters.broker_messages import DEAD
@@ -21,6 +22,7 @@ from common.domain.diagnosis import Diagnosis
 from common.domain.image import Priority
 from common.errors import Unavailable, WrongConfiguration
 from common.observability.telemetry import log
+from common.runtime.logins import Login
 
 CLOSE_SECONDS = 2.0
 # A NAT may forget a connection after two idle minutes, and aiokafka has no keepalive. Event Hubs recommends the metadata's age.
@@ -34,13 +36,17 @@ CONFIGURATION = {"retention.ms": str(24 * 60 * 60 * 1000), "cleanup.policy": "de
 DEFAULT_REPLICATION = -1
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class SaslAccount:
     """`mechanism`: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512."""
 
     username: str
     password: str = field(repr=False)
     mechanism: str
+
+    @cached_property
+    def login(self) -> Login:
+        return Login(self.username, self.password)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -71,6 +77,10 @@ class Cluster:
                 await self._raise_the_reason()
                 raise
             yield client
+        except SaslAuthenticationFailed:
+            if self.account:
+                self.account.login.renew()  # for the next client
+            raise
         finally:
             # The stop goes on in its task: one that is cancelled halfway leaves connections open.
             await asyncio.wait([asyncio.create_task(_stop(client))], timeout=CLOSE_SECONDS)
@@ -117,7 +127,7 @@ class Cluster:
             "security_protocol": f"SASL_{protocol}",
             "sasl_mechanism": self.account.mechanism,
             "sasl_plain_username": self.account.username,
-            "sasl_plain_password": self.account.password,
+            "sasl_plain_password": renewed[1] if (renewed := self.account.login.renewed) else self.account.password,
         }
 
 

@@ -30,6 +30,7 @@ from common.adapters.minio.response import S3Response
 from common.adapters.minio.signing import signed_headers
 from common.adapters.slow_line import Line, silence_timeout
 from common.ports.blob_store import CHUNK_BYTES
+from common.runtime.logins import Login
 
 # An error, or the result of a copy, is much shorter.
 _LONGEST_DOCUMENT_BYTES = 64 * 1024
@@ -63,6 +64,7 @@ class S3Client:
         proxy: str | None = None,
         *,
         is_origin: bool = False,
+        login: Login | None = None,
     ) -> None:
         """Prepares a client, which connects at its first request.
 
@@ -70,7 +72,7 @@ class S3Client:
         self.uplink, self.downlink = Line(2 * timeout_seconds), Line(2 * timeout_seconds)
         self._is_origin = is_origin
         self._region = region
-        self._credentials = credentials
+        self._credentials, self._login = credentials, login or Login()
         self._timeout_seconds = timeout_seconds
         self._tls = tls
         self._proxy, self.order = proxy, AddressOrder()
@@ -90,6 +92,9 @@ class S3Client:
         self, method: str, url: SplitResult, headers: Mapping[str, str], body: ObjectBody | None = None
     ) -> S3Response:
         """Returns a successful response, which the caller releases. Raises one of `retries.FAILURES`."""
+        return await self._login.attempt(partial(self._request, method, url, headers, body), retries.refuses_login)
+
+    async def _request(self, method: str, url: SplitResult, headers: Mapping[str, str], body: ObjectBody | None) -> S3Response:
         if body:
             headers = {**headers, "Content-Length": str(body.size_bytes), "Content-MD5": body.md5}
         sent = await self._retries.request(partial(self._send, method, url, headers, body))

@@ -1,4 +1,4 @@
-"""Credentials from AWS's standard chain: environment, web identity, profile, container role, instance role.
+"""Credentials from the settings, or from AWS's standard chain: environment, web identity, profile, container role, instance role.
 
 botocore finds and renews them, as it does for AWS's own tools. The providers of the MinIO SDK don't read `~/.aws/config`, renew
 only ten seconds before the end, and ask the metadata address even with AWS_EC2_METADATA_DISABLED.
@@ -8,9 +8,10 @@ import threading
 from typing import Any
 
 from minio.credentials.credentials import Credentials
-from minio.credentials.providers import Provider
+from minio.credentials.providers import Provider, StaticProvider
 
 from common.errors import Unavailable
+from common.runtime.logins import Login
 
 NONE_FOUND = (
     "no AWS credentials in the environment, a profile, or a role of this container or instance; "
@@ -20,8 +21,21 @@ NONE_FOUND = (
 _RENEWAL_SECONDS = 15 * 60 + 5
 
 
+class ConfiguredKeys(StaticProvider):
+    """The keys of the settings, or newer ones from their files."""
+
+    def __init__(self, access_key: str, secret_key: str) -> None:
+        super().__init__(access_key=access_key, secret_key=secret_key)
+        self.login = Login(access_key, secret_key)
+
+    def retrieve(self) -> Credentials:
+        keys = self.login.renewed
+        return Credentials(access_key=keys[0], secret_key=keys[1]) if keys else super().retrieve()
+
+
 class AwsCredentials(Provider):
     def __init__(self, region: str, timeout_seconds: float) -> None:
+        self.login = Login()  # without files, because botocore renews these
         self._region = region
         self._timeout_seconds = timeout_seconds
         self._searching = threading.Lock()

@@ -69,6 +69,12 @@ RETRIES = Retry(
 ELSEWHERE = (HTTPStatus.MOVED_PERMANENTLY, HTTPStatus.TEMPORARY_REDIRECT, HTTPStatus.BAD_REQUEST)
 
 
+def refuses_login(error: Exception) -> bool:
+    """Goes by the status, because stores differ in their codes for wrong keys, and a response to HEAD has none."""
+    status = error.response.status if isinstance(error, S3Error) else error.status if isinstance(error, ErrorResponse) else None
+    return status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN)
+
+
 def translated(error: Exception, region: str, timeout_seconds: float) -> BlobNotFound | Unavailable:
     if isinstance(error, ErrorResponse) and error.code == NO_OBJECT:
         return BlobNotFound("The object store has no such object.")

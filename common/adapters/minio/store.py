@@ -34,9 +34,9 @@ from urllib3.exceptions import HTTPError
 from common.adapters.minio.addressing import base_url
 from common.adapters.minio.client import S3Client
 from common.adapters.minio.cors import allow_uploads
-from common.adapters.minio.credentials import AwsCredentials
+from common.adapters.minio.credentials import AwsCredentials, ConfiguredKeys
 from common.adapters.minio.response import S3Response
-from common.adapters.minio.retries import FAILURES, NO_BUCKET, RETRIES, ErrorResponse, translated
+from common.adapters.minio.retries import FAILURES, NO_BUCKET, RETRIES, ErrorResponse, refuses_login, translated
 from common.adapters.minio.sdk_connections import SdkConnections
 from common.adapters.minio.signing import presigned_get, presigned_put, signed_headers
 from common.adapters.minio.transfers import Transfers
@@ -83,16 +83,14 @@ class MinioBlobStore:
         self._threads = ThreadPoolExecutor(concurrency, thread_name_prefix="object-store")
         self._writes: set[asyncio.Task[None]] = set()
         tls = trusting(ca_file) if endpoint.startswith("https://") else None
-        self._s3 = S3Client(region, self._credentials_for_request, self._timeout_seconds, tls)
+        self._credentials: ConfiguredKeys | AwsCredentials = (
+            ConfiguredKeys(access_key, secret_key) if access_key and secret_key else AwsCredentials(region, self._timeout_seconds)
+        )
+        self._s3 = S3Client(region, self._credentials_for_request, self._timeout_seconds, tls, login=self._credentials.login)
         self._http = SdkConnections(
             self._s3.order, maxsize=concurrency, timeout=Timeout(total=self._timeout_seconds), retries=RETRIES, ssl_context=tls
         )
         self._transfers = Transfers(self._s3, self._threads)
-        self._credentials = (
-            StaticProvider(access_key=access_key, secret_key=secret_key)
-            if access_key and secret_key
-            else AwsCredentials(region, self._timeout_seconds)
-        )
         self._renewal: Future[Credentials] | None = None
         self._url = _base_url("MINIO_ENDPOINT", endpoint, region, addressing_style)
         self._public_url = (
@@ -296,7 +294,9 @@ class MinioBlobStore:
         # These calls are rare, and urllib3 would reuse a connection however long it was idle.
         self._http.clear()
         try:
-            result = await self._run(partial(run_to_end, self._threads, call))
+            result = await self._run(
+                lambda: self._credentials.login.attempt(partial(run_to_end, self._threads, call), refuses_login)
+            )
         except Unavailable:
             self._http.connection_pool_kw["retries"] = RETRIES.new(total=0)
             raise

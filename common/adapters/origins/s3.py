@@ -13,7 +13,7 @@ from minio.credentials.credentials import Credentials
 
 from common.adapters.minio.addressing import base_url
 from common.adapters.minio.client import S3Client
-from common.adapters.minio.credentials import AwsCredentials
+from common.adapters.minio.credentials import AwsCredentials, ConfiguredKeys
 from common.adapters.minio.response import S3Response
 from common.adapters.minio.retries import FAILURES, NO_OBJECT, ErrorResponse, reason_of
 from common.adapters.origins import ask_for_missing_file, refusal, time_limit
@@ -59,7 +59,9 @@ class S3Origin:
         self._bucket, self._prefix = location
         self._time_limit_seconds = time_limit_seconds
         self._hidden = tuple(prefix.casefold() for prefix in hidden)
-        self._account = Credentials(access_key=keys[0], secret_key=keys[1]) if keys else AwsCredentials(region, time_limit_seconds)
+        self._account: ConfiguredKeys | AwsCredentials = (
+            ConfiguredKeys(*keys) if keys else AwsCredentials(region, time_limit_seconds)
+        )
         self._tls = trusting_also(ca_file) if self._url.is_https else None
         self._missing = missing
         self._line = Line(time_limit_seconds)
@@ -153,7 +155,9 @@ class S3Origin:
     def _client_of(self, region: str) -> S3Client:
         if region not in self._clients:
             proxy = None if self._is_own_store else proxy_for(self._address(region).geturl())
-            self._clients[region] = S3Client(region, self._credentials, self._time_limit_seconds, self._tls, proxy, is_origin=True)
+            self._clients[region] = S3Client(
+                region, self._credentials, self._time_limit_seconds, self._tls, proxy, is_origin=True, login=self._account.login
+            )
         return self._clients[region]
 
     async def _chunks(self, response: S3Response, note_move: Callable[[], None] = lambda: None) -> AsyncGenerator[bytes, None]:
@@ -165,8 +169,8 @@ class S3Origin:
             raise self._failure(error) from error
 
     async def _credentials(self) -> Credentials:
-        if isinstance(self._account, Credentials):
-            return self._account
+        if isinstance(self._account, ConfiguredKeys):
+            return self._account.retrieve()
         if credentials := self._account.retrieve_nowait():
             return credentials
         return await asyncio.to_thread(self._account.retrieve)

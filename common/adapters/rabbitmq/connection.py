@@ -17,7 +17,7 @@ from aio_pika import Connection, Message
 from aio_pika.abc import AbstractChannel
 from aio_pika.connection import make_url
 from aio_pika.exceptions import CONNECTION_EXCEPTIONS
-from aiormq.exceptions import ChannelAccessRefused, InvalidFrameError
+from aiormq.exceptions import AuthenticationError, ChannelAccessRefused, InvalidFrameError, ProbableAuthenticationError
 from yarl import URL
 
 from common.adapters import addresses
@@ -27,6 +27,7 @@ from common.domain.diagnosis import Diagnosis
 from common.errors import Unavailable, WrongConfiguration
 from common.observability.telemetry import log
 from common.runtime.amqp_urls import node_urls
+from common.runtime.logins import Account, Login, account_in
 
 # Without a response the client closes the connection after 3 * (this + 1) seconds, and the broker after two heartbeats.
 HEARTBEAT_SECONDS = 5
@@ -51,6 +52,7 @@ class BrokerAddress:
     `urls`: one for each node. `declares`: whether this program declares the exchanges and queues, or an operator has."""
 
     urls: list[URL]
+    logins: dict[URL, Login]
     declares: bool = True
     _ranks: dict[URL | str, float] = field(default_factory=dict)
 
@@ -66,7 +68,18 @@ class BrokerAddress:
 
 def broker_at(text: str, ca_file: Path | None = None, *, declares: bool = True) -> BrokerAddress:
     """Reads the broker's URL. `ca_file`: see common/runtime/connections.py. Raises WrongConfiguration."""
-    return BrokerAddress([_node_at(each, ca_file) for each in node_urls(text)], declares)
+    urls = [_node_at(each, ca_file) for each in node_urls(text)]
+    return BrokerAddress(urls, {url: Login(text, parse=partial(_account_of, node)) for node, url in enumerate(urls)}, declares)
+
+
+def _account_of(node: int, text: str) -> Account:
+    """Each node may have its own account. If the text has fewer nodes by now, the last one's counts."""
+    urls = node_urls(text)
+    return account_in(urls[min(node, len(urls) - 1)])
+
+
+def _refuses_login(error: Exception) -> bool:
+    return isinstance(error.__cause__, AuthenticationError | ProbableAuthenticationError)
 
 
 def _node_at(text: str, ca_file: Path | None) -> URL:
@@ -234,7 +247,13 @@ async def _connect_to_any(broker: BrokerAddress, name: str) -> tuple[URL, str, C
     """Returns the first connection on which the login succeeds, with its node's URL and address."""
 
     async def try_address(url: URL, ip: str) -> tuple[URL, str, Connection]:
-        connection = Connection(url.with_host(ip), client_properties={"connection_name": name})
+        return await broker.logins[url].attempt(partial(log_in, url, ip), _refuses_login)
+
+    async def log_in(url: URL, ip: str) -> tuple[URL, str, Connection]:
+        target = url.with_host(ip)
+        if account := broker.logins[url].renewed:
+            target = target.with_user(account[0]).with_password(account[1])
+        connection = Connection(target, client_properties={"connection_name": name})
         if url.scheme == "amqps":
             connection.kwargs["server_hostname"] = url.host
         with translated():

@@ -17,8 +17,9 @@ from redis.asyncio.sentinel import MasterNotFoundError
 from redis.exceptions import AuthenticationError, NoPermissionError, RedisError, ResponseError
 
 from common.adapters.addresses import Address, Addresses
-from common.adapters.redis.url import Host, read_url
+from common.adapters.redis.url import Host, read_url, sentinel_account_in
 from common.domain.diagnosis import Diagnosis
+from common.runtime.logins import Login, account_in
 
 CONNECTIONS = 32
 # With version 3 of the protocol, the SDK doesn't notice that a cached connection is dead.
@@ -41,6 +42,8 @@ class RedisServers:
 
     def __init__(self, variable: str, url: str, ca_file: Path | None) -> None:
         self._url = read_url(variable, url)
+        self._options = self._url.options | {"login": Login(url, parse=account_in)}
+        self._sentinel_options = self._url.sentinel_login | {"login": Login(url, parse=sentinel_account_in)}
         self._addresses = Addresses(self._url.hosts)
         trust: dict[str, Any] = {"ssl_ca_certs": str(ca_file)} if ca_file else {}
         self._tls = None if self._url.tls is None else SSLConnection(**trust | self._url.tls).ssl_context
@@ -58,17 +61,17 @@ class RedisServers:
                     await on_failover()
             return await _open_any(addresses)
 
-        return self._pool(open_primary, self._url.options)
+        return self._pool(open_primary, self._options)
 
     async def with_replicas(self) -> dict[Host, BlockingConnectionPool]:
         """Returns a pool for the primary, and one for each replica that the sentinels know, even if it is down."""
         hosts = self._url.hosts
         if self._url.primary_name:
             hosts = await self._addresses.connect(partial(self._ask_sentinel, with_replicas=True), lambda _: None)
-        return {host: self._pool(partial(_open_any, Addresses([host])), self._url.options) for host in hosts}
+        return {host: self._pool(partial(_open_any, Addresses([host])), self._options) for host in hosts}
 
     async def _ask_sentinel(self, address: Address, *, with_replicas: bool = False) -> list[Host]:
-        name, pool = self._url.primary_name, self._pool(partial(_open, address), self._url.sentinel_login)
+        name, pool = self._url.primary_name, self._pool(partial(_open, address), self._sentinel_options)
         sentinel = Redis(connection_pool=pool)
         try:
             primary = await _primary_state(sentinel, name)
@@ -93,7 +96,7 @@ class RedisServers:
     def _pool(self, open_socket: Callable[[], Awaitable[Opened]], options: dict[str, Any]) -> BlockingConnectionPool:
         if "path" in options:
             # REDIS_ADMIN_URL may be unix://.
-            return BlockingConnectionPool(connection_class=UnixDomainSocketConnection, **_DEFAULTS | options)
+            return BlockingConnectionPool(connection_class=UnixDomainSocketConnection, **_DEFAULTS | self._url.options)
         host, port = self._url.hosts[0]
         options = _DEFAULTS | options | {"host": host, "port": port, "open_socket": open_socket, "ssl_context": self._tls}
         return BlockingConnectionPool(connection_class=_Connection, **options)
@@ -103,10 +106,22 @@ class _Connection(Connection):
     """Overrides two private methods, because the SDK has no public way to be given a socket."""
 
     def __init__(
-        self, *, open_socket: Callable[[], Awaitable[Opened]], ssl_context: RedisSSLContext | None, **options: Any
+        self, *, open_socket: Callable[[], Awaitable[Opened]], ssl_context: RedisSSLContext | None, login: Login, **options: Any
     ) -> None:
         super().__init__(**options)
         self._open_socket, self.ssl_context = open_socket, ssl_context
+        self._login = login
+
+    async def connect_check_health(self, *arguments: Any, **named: Any) -> None:
+        """Connects and logs in. The SDK opens every connection through this method."""
+        connect = super().connect_check_health
+
+        async def log_in() -> None:
+            if account := self._login.renewed:
+                self.username, self.password = account[0] or self.username, account[1]
+            await connect(*arguments, **named)
+
+        await self._login.attempt(log_in, lambda error: isinstance(error, AuthenticationError))
 
     async def _connect(self) -> None:
         tls = self.ssl_context.get() if self.ssl_context else None

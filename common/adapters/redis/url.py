@@ -10,6 +10,7 @@ from redis.asyncio.connection import SSLConnection, parse_url
 
 from common.errors import WrongConfiguration
 from common.observability.telemetry import log
+from common.runtime.logins import Account
 
 # The SDK's other options can't be written as text, or change the responses that the adapters expect.
 _USABLE = re.compile(
@@ -51,6 +52,13 @@ def read_url(variable: str, url: str) -> RedisUrl:
     login = {argument: options.pop(parameter) for parameter, argument in _SENTINEL_LOGIN.items() if parameter in options}
     tls = {key: options.pop(key) for key in list(options) if key.startswith("ssl_")}
     return RedisUrl(hosts, name, options, tls if options.pop("connection_class", None) is SSLConnection else None, login)
+
+
+def sentinel_account_in(url: str) -> Account:
+    """Returns the sentinels' account. Unlike `read_url`, it takes any text and logs nothing."""
+    asked = parse_qsl(url.strip().partition("?")[2].replace("+", "%2B"))
+    login = {_SENTINEL_LOGIN[name]: value for name, value in asked if name in _SENTINEL_LOGIN}
+    return login.get("username", ""), login.get("password", "")
 
 
 def _sentinel_host(text: str) -> Host:

@@ -92,8 +92,15 @@ class Connector:
 
     async def _open(self, **arguments: Any) -> Any:
         url = self._url
+
+        async def log_in() -> Any:
+            user, password = url.login.renewed or (None, None)
+            return await self._hosts.connect(
+                url.connect_seconds, connection_class=_LimitedConnection, user=user or None, password=password, **arguments
+            )
+
         try:
-            connection = await self._hosts.connect(url.connect_seconds, connection_class=_LimitedConnection, **arguments)
+            connection = await url.login.attempt(log_in, _refuses_login)
         except TimeoutError as error:
             raise Unavailable("database", f"no connection in {url.connect_seconds} s") from error
         except asyncpg.PostgresError as error:
@@ -109,6 +116,11 @@ class Connector:
 def socket_of(connection: Any) -> Any:
     """asyncpg has no public way to a connection's socket."""
     return connection._transport.get_extra_info("socket")
+
+
+def _refuses_login(error: Exception) -> bool:
+    """PgBouncer reports a wrong password as a violation of the protocol."""
+    return isinstance(error, asyncpg.InvalidAuthorizationSpecificationError | asyncpg.ProtocolViolationError)
 
 
 def _refuses_a_parameter(error: asyncpg.PostgresError) -> bool:

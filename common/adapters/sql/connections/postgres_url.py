@@ -16,6 +16,7 @@ from asyncpg import connect_utils
 
 from common.errors import WrongConfiguration
 from common.runtime.connections import trusting
+from common.runtime.logins import Login, account_in
 
 VERIFYING = ("verify-ca", "verify-full")
 ENCRYPTING = ("require", *VERIFYING)
@@ -52,6 +53,7 @@ class PostgresUrl:
     `hosts`: names and ports, or none if asyncpg has to find the server. `target`: the `target_session_attrs`, if any."""
 
     dsn: str
+    login: Login
     hosts: list[tuple[str, int]]
     target: str | None
     tls: ssl.SSLContext | None
@@ -74,6 +76,7 @@ def read_url(url: str, ca_file: Path | None) -> PostgresUrl:
     is_pooled, prepares = _take_switch(asked, "pgbouncer"), _take_switch(asked, "prepared_statements")
     return PostgresUrl(
         dsn=f"{server}?{urlencode(asked, safe='/', quote_via=quote)}" if asked else server,
+        login=Login(url, parse=account_in),
         hosts=_hosts(server, asked),
         target=asked.get("target_session_attrs") or os.environ.get("PGTARGETSESSIONATTRS"),
         tls=tls,
