@@ -17,7 +17,7 @@ from common.errors import BlobNotFound, Unavailable
 from common.ports.blob_store import Bucket
 from common.wiring import database_url, open_blobs, open_broker
 from tests.conftest import require_services
-from tests.integration.test_accounts import PASSWORD, make_minio_user, make_rabbitmq_user, make_redis_user, make_roles
+from tests.support.service_accounts import PASSWORD, make_minio_user, make_rabbitmq_user, make_redis_user, make_roles
 
 pytestmark = pytest.mark.slow
 
