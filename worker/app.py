@@ -215,6 +215,7 @@ def upkeep_policy(settings: Settings) -> UpkeepPolicy:
         paces_sweep="sweep_interval_seconds" not in settings.model_fields_set,
         grace=timedelta(seconds=settings.sweep_grace_seconds),
         keep_for=settings.retention.keep_for,
+        has_one_clock=settings.is_one_process,
         trash_for=settings.retention.trash_for,
         keep_events_for=timedelta(days=settings.event_days),
         preset_marks=frozenset(mark_id for preset in presets for mark_id in preset.marks),

@@ -20,6 +20,7 @@ from cli.doctor.examine import Examination, Finding, Grade, advice_on, examine
 from cli.doctor.examine_ageing import examine_ageing
 from cli.doctor.examine_machine import examine_packages, examine_sandbox, extras_here
 from cli.doctor.examine_origin import examine_origin
+from cli.doctor.examine_retention import examine_retention
 from cli.doctor.examine_uploads import examine_upload_link
 from cli.embedded.served_folder import LINK_KEY
 from cli.embedded.server_settings import IN_CONTAINER
@@ -79,6 +80,8 @@ async def run_doctor(settings: Settings, *, as_json: bool) -> bool:
             more.append(("direct uploads", partial(examine_upload_link, ports.blobs, settings.tls_ca_file, SECONDS / 2, pages)))
         if settings.mode == "distributed":
             more.append(("link key", partial(examine_link_keys, settings, ports)))
+        if settings.is_one_process:
+            more.append(("retention", partial(examine_retention, ports.upkeep)))
         found = await examine(ports, SECONDS, *more, without=without, other_advice=advice)
         found += await examine_ageing(ports, tls_endpoints(settings), SECONDS / 3)
     for gap in protection_gaps(settings.named_sources.values()):

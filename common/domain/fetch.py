@@ -9,6 +9,7 @@ from typing import Self, cast
 from uuid import UUID
 
 from common.domain.image import OriginCopy, Upload
+from common.domain.wrong_clock import is_far_ahead
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -35,7 +36,8 @@ class Finding:
         copy = cast(OriginCopy, holder.copy)
         if holder.sha256 == self.sha256:
             return OriginCopy(validator=self.validator, checked_at=self.began)
-        if copy.purged_at or copy.is_hidden or copy.checked_at >= self.began:
+        is_newer = copy.checked_at >= self.began and not is_far_ahead(copy.checked_at, self.began)
+        if copy.purged_at or copy.is_hidden or is_newer:
             return copy
         if holder.id == self.known_id:
             # It stays until the new bytes prove readable. With its old validator, unreadable ones are fetched again later.

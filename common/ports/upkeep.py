@@ -10,6 +10,9 @@ from uuid import UUID
 from common.domain.job import Job
 from common.domain.rendition import ImageStatus
 from common.domain.variant import VariantId
+from common.domain.wrong_clock import RetentionClock
+
+TRASH_CHORE = "trash"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -71,6 +74,14 @@ class Upkeep(Protocol):
         """Returns True to one caller in each period of length `every`, so that one of many workers does the chore.
 
         If the next time is more than two periods away, it comes from a wrong clock or an earlier setting, and is ignored."""
+
+    async def retention_clock(self) -> RetentionClock | None:
+        """Returns the state that was set last, or None for a new database.
+
+        Earlier releases set none. For their data, `ran_at` is when the chore TRASH_CHORE was due next."""
+
+    async def set_retention_clock(self, clock: RetentionClock) -> None:
+        """Replaces the state. Only a single server calls this, so there is one writer."""
 
     async def estimated_rows(self) -> int:
         """Returns about how many jobs and variants there are."""

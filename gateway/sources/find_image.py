@@ -10,6 +10,7 @@ from common.domain.cloudinary import is_overwritten
 from common.domain.image import Upload
 from common.domain.principal import VISITORS
 from common.domain.source import NO_PICTURE, SourcePath
+from common.domain.wrong_clock import is_far_ahead
 from common.errors import ImageNotFound, OriginFailed, RateLimited, TooLarge, Unavailable, UnsupportedMedia
 from common.observability.telemetry import log
 from common.observability.timings import Timings
@@ -133,8 +134,12 @@ class PathImages:
         copy, record = upload.copy, self._records.path(path)
         if copy is None or (time.monotonic() < record.paused_until and not record.is_untried(version)):
             return False
-        is_stale = time.time() + self._skew_seconds >= copy.checked_at.timestamp() + path.source.max_age_seconds
+        now = self._database_time()
+        is_stale = (now - copy.checked_at).total_seconds() >= path.source.max_age_seconds or is_far_ahead(copy.checked_at, now)
         return is_stale or copy.purged_at is not None or record.is_new(version)
+
+    def _database_time(self) -> datetime:
+        return datetime.fromtimestamp(time.time() + self._skew_seconds, UTC)
 
     async def _look_up(self, key: tuple[SourcePath, str, Visitor]) -> list[tuple[SourcePath, PathState]]:
         asked, version, visitor = key
@@ -143,7 +148,7 @@ class PathImages:
             await wait_to_look_up(self._limits.path_lookups, visitor, self._limits.reads)
         for path in await self._resolver.candidates(asked, version):
             if upload := self._cached(path, version):
-                return [*found, (path, PathState(upload, datetime.fromtimestamp(time.time() + self._skew_seconds, UTC)))]
+                return [*found, (path, PathState(upload, self._database_time()))]
             found.append((path, await self._read_state(path, visitor.account)))
         return found
 
@@ -155,7 +160,7 @@ class PathImages:
                 state = await self._ports.paths.look_up(path.source.owner, path.key)
         self._skew_seconds = state.now.timestamp() - time.time()
         if state.purged_at:
-            self._records.note_purge(path, state.purged_at, state.holder)
+            self._records.note_purge(path, state.purged_at, state.holder, state.now)
         return state._replace(holder=self._records.set_image(path, state.holder))
 
     async def _image_at(
@@ -246,5 +251,5 @@ class PathImages:
                 record.versions = with_version(record.versions, shared.version)
             else:
                 record.tried_versions = with_version(record.tried_versions, shared.version)
-            if record.known_at is None or record.known_at <= shared.state.now:
+            if record.known_at is None or record.known_at <= shared.state.now or is_far_ahead(record.known_at, shared.state.now):
                 record.known_at, record.failure, record.paused_until = shared.state.now, failure, time.monotonic() + pause_seconds

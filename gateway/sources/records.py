@@ -30,6 +30,7 @@ from uuid import UUID
 from common.domain.image import Upload
 from common.domain.rendition import Failure, Measured
 from common.domain.source import SourcePath
+from common.domain.wrong_clock import is_far_ahead
 from common.ports import Ports
 from common.ports.status_cache import CACHED_SECONDS
 from common.runtime.cache import Cache
@@ -173,10 +174,10 @@ class Records:
                 record.image = _CachedImage(upload, time.monotonic() + CACHED_SECONDS, has_changed, subscription)
         return upload
 
-    def note_purge(self, path: SourcePath, purged_at: datetime, holder: Upload | None) -> None:
+    def note_purge(self, path: SourcePath, purged_at: datetime, holder: Upload | None, now: datetime) -> None:
         """Forgets the failures from before the path's last purge, which any gateway may have made."""
         with self.changing_path(path) as record:
-            if record.known_at is None or record.known_at < purged_at:
+            if record.known_at is None or record.known_at < purged_at or is_far_ahead(record.known_at, now):
                 record.known_at, record.failure, record.paused_until = purged_at, None, 0
                 if holder:
                     self._images.discard(holder.id)

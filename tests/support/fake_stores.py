@@ -24,13 +24,14 @@ from common.domain.rendition import CANCELLATION, AskedBy, Cause, DelayCode, Fai
 from common.domain.search_text import searched_form, searched_words
 from common.domain.ticket import LATE_UPLOADS, TicketUsage
 from common.domain.variant import MAX_DAYS_AHEAD, VariantId, least_used, shows_whole_picture
+from common.domain.wrong_clock import RetentionClock
 from common.errors import IdempotencyMismatch, QuotaExceeded, TooManyRenditions
 from common.ports.catalog import PAGE_ROWS, ListFilter
 from common.ports.image_store import AddedImage, ChangedImage
 from common.ports.job_store import NEXT_TURNS, EndedJob
 from common.ports.path_store import Committed, PathState
 from common.ports.rendition_store import DELETION_GRACE
-from common.ports.upkeep import Backlog, DueWork
+from common.ports.upkeep import TRASH_CHORE, Backlog, DueWork
 from common.ports.variant_store import Freed, Recorded
 from tests.support.fake_reports import FakeReportStore
 from tests.support.stores import AllStores
@@ -104,6 +105,7 @@ class FakeDatabase:
         self.variants: dict[VariantId, _Variant] = {}
         self.purges: dict[str, datetime] = {}
         self.fetches: dict[tuple[str, str], tuple[datetime, str]] = {}
+        self.last_retention = None
         self.chores: dict[str, datetime] = {}
 
     def holder(self, owner, key):
@@ -1017,6 +1019,13 @@ class FakeUpkeep:
             return False
         self._db.chores[name] = self._db.clock() + every
         return True
+
+    async def retention_clock(self):
+        due_at = self._db.chores.get(TRASH_CHORE)
+        return self._db.last_retention or (due_at and RetentionClock(due_at))
+
+    async def set_retention_clock(self, clock):
+        self._db.last_retention = clock
 
     async def estimated_rows(self):
         return len(self._db.rows) + len(self._db.variants)

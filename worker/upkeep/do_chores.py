@@ -5,15 +5,17 @@ import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
 from common.domain.erasure import KEEP_ERASURES_FOR
 from common.domain.image import TRASH_DAYS
+from common.domain.wrong_clock import CHECK_CLOCK, RetentionClock
 from common.errors import Full, Unavailable
 from common.observability.telemetry import ROWS_WITHOUT_OBJECT, SWEEPS, log
 from common.ports import Ports
 from common.ports.path_store import FETCHES_KEPT, PURGES_KEPT
+from common.ports.upkeep import TRASH_CHORE
 from common.usecases.announce import announce_images
 from worker.upkeep.check_originals import ORIGINALS_LOST, are_originals_lost
 from worker.upkeep.expire_images import empty_trash, expire_images
@@ -32,7 +34,8 @@ KEEP_TICKETS_FOR = timedelta(days=7)
 class UpkeepPolicy:
     """`grace`: how long an object must be superfluous before the sweep removes it. `keep_for`: None keeps images for ever.
     `preset_marks`: the images that presets and DEFAULT_PROCESSING use as watermarks, which never expire.
-    `paces_sweep`: a large library is swept less often than `sweep_every`."""
+    `paces_sweep`: a large library is swept less often than `sweep_every`.
+    `has_one_clock`: the database runs in this process, so its clock can't confirm the time."""
 
     sweep_every: timedelta
     grace: timedelta
@@ -41,6 +44,7 @@ class UpkeepPolicy:
     trash_for: timedelta = timedelta(days=TRASH_DAYS)
     preset_marks: frozenset[UUID] = frozenset()
     paces_sweep: bool = False
+    has_one_clock: bool = False
 
 
 async def do_chores(ports: Ports, policy: UpkeepPolicy) -> None:
@@ -50,10 +54,10 @@ async def do_chores(ports: Ports, policy: UpkeepPolicy) -> None:
         # Stored data may hold a replacement that a worker before revision 0021 has completed without passing the key on.
         while replaced := await ports.keys.finish_replacements(REPLACEMENTS_AT_ONCE):
             await announce_images(ports, replaced)
-        if policy.keep_for is not None and await ports.upkeep.claim_chore("expire", min(EXPIRE_EVERY, policy.keep_for)):
-            await expire_images(ports, policy.keep_for, policy.preset_marks)
-        if await ports.upkeep.claim_chore("trash", min(EXPIRE_EVERY, policy.trash_for)):
-            await empty_trash(ports, policy.trash_for)
+        if policy.has_one_clock:
+            await _delete_unless_paused(ports, policy)
+        else:
+            await _delete_old_images(ports, policy, datetime.now(UTC))
         if await ports.upkeep.claim_chore("events", EXPIRE_EVERY):
             for forget in (ports.events.forget_events, ports.upkeep.forget_deliveries):
                 while await forget(policy.keep_events_for, FORGOTTEN_AT_ONCE) == FORGOTTEN_AT_ONCE:
@@ -68,6 +72,28 @@ async def do_chores(ports: Ports, policy: UpkeepPolicy) -> None:
                 log.error(ORIGINALS_LOST, advice="To list the lost files, run: image-processor verify")
     except Unavailable as error:
         log.warning("upkeep postponed", service=error.service, reason=error.reason)
+
+
+async def _delete_unless_paused(ports: Ports, policy: UpkeepPolicy) -> None:
+    """Deletes old images, unless the clock has just jumped far ahead."""
+    now, stored = await ports.upkeep.now(), await ports.upkeep.retention_clock()
+    clock = stored.at(now) if stored else RetentionClock(now)
+    if clock != stored:
+        await ports.upkeep.set_retention_clock(clock)
+    if reason := clock.pause_reason(now):
+        if await ports.upkeep.claim_chore("clock warning", EXPIRE_EVERY):
+            log.warning("deletions paused", reason=reason, advice=CHECK_CLOCK)
+    elif await _delete_old_images(ports, policy, now):
+        await ports.upkeep.set_retention_clock(RetentionClock(now))
+
+
+async def _delete_old_images(ports: Ports, policy: UpkeepPolicy, now: datetime) -> bool:
+    """Applies retention and empties the trash as of `now`, even if the clock jumps meanwhile. Returns whether the trash was due."""
+    if policy.keep_for is not None and await ports.upkeep.claim_chore("expire", min(EXPIRE_EVERY, policy.keep_for)):
+        await expire_images(ports, policy.keep_for, policy.preset_marks, now=now)
+    if is_due := await ports.upkeep.claim_chore(TRASH_CHORE, min(EXPIRE_EVERY, policy.trash_for)):
+        await empty_trash(ports, policy.trash_for, now=now)
+    return is_due
 
 
 async def sweep_if_due(ports: Ports, policy: UpkeepPolicy, pause: Callable[[float], Awaitable[bool]]) -> None:

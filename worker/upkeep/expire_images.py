@@ -15,12 +15,12 @@ from common.usecases.announce import announce
 BATCH = 100
 
 
-async def expire_images(ports: Ports, age: timedelta, exempt: Container[UUID] = ()) -> int:
+async def expire_images(ports: Ports, age: timedelta, exempt: Container[UUID] = (), *, now: datetime | None = None) -> int:
     """Deletes images that were uploaded longer than `age` ago, except those in `exempt`, and returns how many.
 
     Raises Unavailable if the database is unavailable; what was marked until then is deleted all the same."""
     # By the database's clock and by this process's, so that one wrong clock deletes nothing.
-    uploaded_before = min(await ports.upkeep.now(), datetime.now(UTC)) - age
+    uploaded_before = min(await ports.upkeep.now(), now or datetime.now(UTC)) - age
     count = 0
     after: UUID | None = None
     while jobs := [job for job in await ports.upkeep.scan(after, BATCH) if job.created_at < uploaded_before]:
@@ -45,10 +45,10 @@ async def _is_final(ports: Ports, job: Job) -> bool:
     return image is not None and all(each.status.is_final for each in image.renditions)
 
 
-async def empty_trash(ports: Ports, age: timedelta) -> None:
+async def empty_trash(ports: Ports, age: timedelta, *, now: datetime | None = None) -> None:
     """Deletes images that were trashed longer than `age` ago. Raises Unavailable if the database is unavailable."""
     # By the database's clock and by this process's, so that one wrong clock deletes nothing.
-    before = min(await ports.upkeep.now(), datetime.now(UTC)) - age
+    before = min(await ports.upkeep.now(), now or datetime.now(UTC)) - age
     while image_ids := await ports.upkeep.trashed_before(before, BATCH):
         for image_id in image_ids:
             if jobs := await ports.upkeep.purge(image_id, before):

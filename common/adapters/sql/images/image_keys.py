@@ -4,8 +4,9 @@ A transaction that gives a key to an image takes the key's lock first, then that
 The rows of sources/findings.py come last.
 """
 
+from datetime import datetime
 from functools import cached_property
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import UUID
 
 from sqlalchemy import ARRAY, Text, Update, bindparam, func, or_, select, text, union, update
@@ -20,13 +21,14 @@ from common.adapters.sql.images.conversions import label_columns, to_job, to_upl
 from common.adapters.sql.images.rows import ROWS_OF_IMAGE, discard, locked_image, whole_images
 from common.adapters.sql.images.tables import IMAGES, IN_TRASH
 from common.adapters.sql.images.trash_and_versions import HAS_FORMER_KEY
-from common.adapters.sql.sources.findings import record_finding
+from common.adapters.sql.sources.findings import record_finding, this_moment
 from common.adapters.sql.sources.pins import IS_PINNED, is_in_use, is_pinned
 from common.adapters.sql.sources.tables import LINKED_COPIES
 from common.domain import image_keys
 from common.domain.fetch import Finding
 from common.domain.image import HIDDEN_VALIDATOR, Image, Upload
 from common.domain.rendition import AskedBy, ImageStatus
+from common.domain.wrong_clock import is_far_ahead
 from common.ports.job_store import EndedJob
 
 _C = IMAGES.c
@@ -47,6 +49,13 @@ _LOCKING_HOLDER = (
 )
 # Rows from before revision 0021 have no `accepted_at`.
 _ACCEPTED_AT = func.coalesce(_C.accepted_at, _C.created_at)
+
+
+class _Acceptance(NamedTuple):
+    """Sorts images by their acceptance. A time that is far ahead comes first, because the clock has been corrected since."""
+
+    is_after_correction: bool
+    time: datetime
 
 
 class SqlImageKeyStore:
@@ -162,8 +171,7 @@ async def _end_replacement(db: Database, connection: AsyncConnection, image_id: 
     holder = await lock_holder(db, connection, image.owner, image.wanted_key)
     if image.copy and (image.copy.purged_at or not await record_finding(db, connection, Finding.of_copy(image))):
         return [await leave_without_key(db, connection, image, holder)]
-    accepted = select(_C.id, _ACCEPTED_AT).where(_C.id.in_(image_keys.rival_ids(image, holder))).order_by(_ACCEPTED_AT)
-    times = {row[0]: row[1] for row in await connection.execute(accepted)}
+    times = await _rank_rivals(db, connection, image, holder)
     if image_keys.has_lost_target(image, holder, list(times)) and await _was_retried(connection, image_id):
         return [await leave_without_key(db, connection, image, holder)]
     heir, changed = image_keys.with_labels(image, holder), []
@@ -171,7 +179,7 @@ async def _end_replacement(db: Database, connection: AsyncConnection, image_id: 
         is_later = times[image_id] > times[holder.id]
         if not image_keys.takes_key(image, holder, is_later=is_later):
             if is_later and image_keys.confirms(image, holder):
-                await connection.execute(update(IMAGES).where(_C.id == holder.id).values(accepted_at=times[image_id]))
+                await connection.execute(update(IMAGES).where(_C.id == holder.id).values(accepted_at=times[image_id].time))
             return [await leave_without_key(db, connection, image, holder)]
         changed.append(await leave_without_key(db, connection, holder, heir))
     else:
@@ -180,6 +188,16 @@ async def _end_replacement(db: Database, connection: AsyncConnection, image_id: 
         if not image.is_copy:
             changed += await withdraw_failed(db, connection, image.owner, image.wanted_key)
     return [*changed, await _give_key(db, connection, image_id, image.wanted_key, **label_columns(heir))]
+
+
+async def _rank_rivals(db: Database, connection: AsyncConnection, image: Image, holder: Image | None) -> dict[UUID, _Acceptance]:
+    """Returns when the rivals for a key were accepted, the earliest first."""
+    accepted = select(_C.id, _ACCEPTED_AT, this_moment(db)).where(_C.id.in_(image_keys.rival_ids(image, holder)))
+    ranks = {each: _Acceptance(not is_far_ahead(time, now), time) for each, time, now in await connection.execute(accepted)}
+    if image.replaces in ranks and not ranks[image.id].is_after_correction:
+        # The target came before its replacement, and so before the correction too.
+        ranks[image.replaces] = ranks[image.replaces]._replace(is_after_correction=False)
+    return dict(sorted(ranks.items(), key=lambda each: each[1]))
 
 
 async def _was_retried(connection: AsyncConnection, image_id: UUID) -> bool:

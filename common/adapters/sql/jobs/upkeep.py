@@ -23,14 +23,15 @@ from common.adapters.sql.index_order import InIndexOrder
 from common.adapters.sql.jobs.backlog import count_backlog
 from common.adapters.sql.jobs.dispatch import earliest_due
 from common.adapters.sql.jobs.scheduler import ONE, lowest_turn
-from common.adapters.sql.jobs.tables import CHORES
+from common.adapters.sql.jobs.tables import CHORES, RETENTION_CLOCK
 from common.adapters.sql.schema.collation import database_with_changed_collation
 from common.adapters.sql.sources.pins import IS_PINNED
 from common.adapters.sql.sources.tables import VARIANTS
 from common.domain.job import Job
 from common.domain.rendition import ImageStatus
 from common.domain.variant import VariantId
-from common.ports.upkeep import Backlog, DueWork, Standby
+from common.domain.wrong_clock import RetentionClock
+from common.ports.upkeep import TRASH_CHORE, Backlog, DueWork, Standby
 
 _C = IMAGES.c
 _UNFINISHED = (ImageStatus.UPLOADED, ImageStatus.QUEUED, ImageStatus.PROCESSING)
@@ -105,6 +106,17 @@ class SqlUpkeep:
             .returning(CHORES.c.name)
         )
         return (await self._db.execute(claiming)).one_or_none() is not None
+
+    async def retention_clock(self) -> RetentionClock | None:
+        if row := (await self._db.execute(select(RETENTION_CLOCK))).first():
+            return RetentionClock(row.ran_at, row.paused_at)
+        due_at = (await self._db.execute(select(CHORES.c.due_at).where(CHORES.c.name == TRASH_CHORE))).scalar()
+        return RetentionClock(due_at) if due_at else None
+
+    async def set_retention_clock(self, clock: RetentionClock) -> None:
+        times = {"ran_at": clock.ran_at, "paused_at": clock.paused_at}
+        adding = self._db.insert(RETENTION_CLOCK).values(id=1, **times)
+        await self._db.execute(adding.on_conflict_do_update(index_elements=[RETENTION_CLOCK.c.id], set_=times))
 
     async def estimated_rows(self) -> int:
         return int((await self._db.scan(_ESTIMATED_ROWS if self._db.is_postgres else _COUNTED_ROWS)).scalar_one())

@@ -1,0 +1,45 @@
+"""What the stores do about a clock that is a year ahead, or that was."""
+
+from datetime import UTC, datetime, timedelta
+
+from sqlalchemy import update
+
+from common.adapters.sql.images.tables import IMAGES
+from common.domain.wrong_clock import RetentionClock
+from tests.contract.keyed_images import add, end, holder, on_sql, replacing
+from tests.support.image_stores import HOUR
+
+YEAR = timedelta(days=365)
+
+
+async def accepted_next_year(images, image):
+    await images.execute(update(IMAGES).where(IMAGES.c.id == image.id).values(accepted_at=datetime.now(UTC) + YEAR))
+    return image
+
+
+async def test_the_retention_clock_starts_from_the_chore_of_earlier_releases(upkeep):
+    assert await upkeep.retention_clock() is None
+    now = await upkeep.now()
+    await upkeep.claim_chore("trash", HOUR)
+    assert now < (await upkeep.retention_clock()).ran_at < now + 2 * HOUR
+    for clock in (RetentionClock(now, now + YEAR), RetentionClock(now - HOUR)):
+        await upkeep.set_retention_clock(clock)
+        assert await upkeep.retention_clock() == clock
+
+
+@on_sql
+async def test_an_image_from_next_year_is_replaced(images):
+    await accepted_next_year(images, await add(images, "a"))
+    await end(images, newer := await replacing(images, "b", "resize:10"))
+    assert await holder(images) == newer.id
+
+
+@on_sql
+async def test_a_replacement_from_next_year_beats_its_target_but_no_later_upload(images):
+    await add(images, "a")
+    first, second = [await accepted_next_year(images, await replacing(images, each, "resize:10")) for each in "bc"]
+    await end(images, first)
+    assert await holder(images) == first.id
+    await end(images, newest := await replacing(images, "d", "resize:10"))
+    await end(images, second)
+    assert await holder(images) == newest.id

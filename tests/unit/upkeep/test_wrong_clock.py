@@ -1,0 +1,58 @@
+"""A single server pauses retention and the trash when its clock jumps ahead."""
+
+from dataclasses import replace
+from datetime import timedelta
+from unittest.mock import patch
+
+import pytest
+
+from cli.doctor.examine import Grade
+from cli.doctor.examine_retention import examine_retention
+from common.config.settings import Settings
+from common.domain.change import Change
+from common.domain.rendition import ImageStatus
+from tests.support.world import World
+from worker.app import upkeep_policy
+from worker.upkeep.do_chores import do_chores
+
+DAY = timedelta(days=1)
+POLICY = upkeep_policy(Settings.model_construct(mode="embedded", retention_days=3, trash_days=2))
+
+
+@pytest.mark.parametrize(
+    ("paused_days", "deleting_day"),
+    [([365, 365.9], 366), ([], 7), ([14, 14.04], 28), ([365], 4), ([365], 20), ([365, 364.9], 366)],
+    ids=["a year ahead", "a week off", "fortnightly", "corrected", "corrected late", "set back a little"],
+)
+@pytest.mark.parametrize("is_upgrade", [False, True])
+async def test_a_gap_pauses_deletions_once(tmp_path, paused_days, deleting_day, is_upgrade):
+    world = World(tmp_path)
+    start, images = world.now, [await world.image_in(ImageStatus.COMPLETED) for _ in range(2)]
+    await world.images.change(images[0].id, None, Change(trashed=True))
+    await do_chores(world.ports, replace(POLICY, has_one_clock=not is_upgrade))
+
+    async def run_on(day):
+        world.now = start + day * DAY
+        with patch("worker.upkeep.do_chores.log") as log:
+            await do_chores(world.ports, POLICY)
+        kept = [each for each in images if await world.images.get(each.id)]
+        return len(kept), log.warning.called, (await examine_retention(world.ports.upkeep)).level
+
+    for day in paused_days:
+        assert await run_on(day) == (2, True, Grade.WARNING)
+    assert await run_on(deleting_day) == (0, False, Grade.OK)
+    assert await run_on(deleting_day + 8) == (0, True, Grade.WARNING)
+
+
+async def test_a_jump_after_the_check_deletes_nothing(tmp_path):
+    world = World(tmp_path)
+    image = await world.image_in(ImageStatus.COMPLETED)
+    await world.images.change(image.id, None, Change(trashed=True))
+
+    with (
+        patch.object(world.ports.upkeep, "retention_clock", side_effect=lambda: world.let_pass(365 * DAY)),
+        patch("worker.upkeep.expire_images.datetime", now=lambda _: world.now),
+    ):
+        await do_chores(world.ports, POLICY)
+
+    assert await world.images.get(image.id)
