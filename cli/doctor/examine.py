@@ -89,7 +89,12 @@ async def examine(
 
 
 # If one of these has failed, the examination's own failure says nothing new.
-NEEDS = {"pictures": ("database", "object store"), "direct uploads": ("object store",), "link key": ("database",)}
+NEEDS = {
+    "pictures": ("database", "object store"),
+    "direct uploads": ("object store",),
+    "link key": ("database",),
+    "retention": ("database",),
+}
 
 
 # By the name of the examination, for a service that doesn't respond.
