@@ -171,6 +171,21 @@ async def test_a_refused_connection_says_why(connect, protocol, given, words, ad
     assert "not-to-be-told" not in caught.value.reason
 
 
+async def test_a_rewritten_password_is_taken_after_a_refusal(connect, tmp_path, monkeypatch):
+    file = tmp_path / "password"
+    file.write_text("outdated")
+    monkeypatch.setenv("KAFKA_PASSWORD_FILE", str(file))
+    queue = connect("SASL_SSL", kafka_username="app", kafka_sasl_mechanism="SCRAM-SHA-256")
+    file.write_text(PASSWORD)
+
+    with pytest.raises(Unavailable):
+        await queue.check()
+
+    async with consuming(queue) as arrived:
+        jobs = await send(queue)
+        await until(lambda: jobs[0] in arrived, "the job")
+
+
 async def test_a_certificate_for_another_host_is_refused(connect, secured):
     with pytest.raises(Unavailable) as caught:
         await connect("SSL", kafka_brokers=secured["SSL"]["kafka_brokers"].replace("127.0.0.1", "localhost")).check()
