@@ -30,6 +30,7 @@ class ParsedRequest:
     `mark_paths`: the file of each of the options' marks. `fallback`: the request for the options' `fallback`.
     `shows_faces`: a signed URL has turned off the face parameter of its source's `defaults`.
     `replaces_hiding`: a signed URL's `steps` take the place of the `redact` steps in those `defaults`.
+    `has_old_key`: another signing key than the first signed the URL.
     `simpler`: returns the request with fewer of the parameters that follow an `&amp;`, or without extras, for a picture
     that they don't fit."""
 
@@ -42,6 +43,7 @@ class ParsedRequest:
     shows_faces: bool = False
     replaces_hiding: bool = False
     simpler: "Callable[[], ParsedRequest] | None" = None
+    has_old_key: bool = False
 
     @property
     def source(self) -> Source:

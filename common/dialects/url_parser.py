@@ -184,7 +184,7 @@ class UrlParser:
         options = read_file_options(source_path, signing.query) or read(
             self, source_path.source, signing.query, is_signed=is_signed
         )
-        request = ParsedRequest(source_path, options, is_signed, "&".join(filter(None, versions)))
+        request = ParsedRequest(source_path, options, is_signed, "&".join(filter(None, versions)), has_old_key=signing.has_old_key)
         if not (is_signed and source_path.source.is_protected) or options.is_file:
             return request
         faces = protections_of(source_path.source.defaults).faces

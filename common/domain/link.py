@@ -26,12 +26,15 @@ AUTO = "format:auto"
 
 @dataclass(frozen=True, slots=True)
 class Link:
-    """A parsed link. `picks_format`: it has `format:auto`, which `steps` leaves out."""
+    """A parsed link. `picks_format`: it has `format:auto`, which `steps` leaves out.
+
+    `has_old_key`: another signing key than the first signed it."""
 
     image_id: UUID
     steps: Processing
     picks_format: bool
     expires_at: datetime | None
+    has_old_key: bool = False
 
 
 def link_path(key: bytes, image_id: UUID, processing: str, expires_at: datetime | None = None, *, private: bool = False) -> str:

@@ -70,6 +70,7 @@ CACHE_LOST_INVALIDATIONS = Counter(
 )
 LOST_NOTIFICATIONS = Counter("image_processor_lost_notifications_total", "Failed notifications of final states to waiting readers")
 LOST_RESULTS = Counter("image_processor_lost_results_total", "Results that requests found missing or damaged")
+OLD_KEY_LINKS = Counter("image_processor_old_key_links_total", "Requests signed with one of LINK_KEYS other than the first")
 WAITS = _counter(
     "image_processor_waits_total",
     "Reads that waited for a final state, by how that ended",

@@ -46,10 +46,11 @@ def verify_link(keys: tuple[bytes, ...], path: str) -> Link:
 
     Only valid links are cached. They may expire later, so the caller has to check that again."""
     signature, slash, signed = path.removeprefix(PREFIX).partition("/")
-    if not is_signed(keys, signature, slash + signed):
+    has_old_key = not is_signed(keys[:1], signature, slash + signed)
+    if has_old_key and not is_signed(keys[1:], signature, slash + signed):
         raise InvalidLink("The link's signature is wrong. A link can't be changed; make another one instead.")
     given_id, _, steps = signed.partition("/")
     text, expires_at = without_end(steps)
     seconds_left(expires_at)
     # A picture that is stored needs no plugin.
-    return Link(image_id_of(given_id), *parse_linked(text, keeps_unknown=True), expires_at)
+    return Link(image_id_of(given_id), *parse_linked(text, keeps_unknown=True), expires_at, has_old_key)

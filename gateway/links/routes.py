@@ -8,6 +8,7 @@ from pydantic import BaseModel, ConfigDict, Field, StrictBool
 from common.domain.link import PREFIX, Link, is_private
 from common.domain.principal import visitors_of
 from common.errors import ImageNotFound, ResultLost
+from common.observability.telemetry import OLD_KEY_LINKS
 from gateway.auth import Caller
 from gateway.http.json_bodies import describes_json, json_body
 from gateway.http_client import HttpClient
@@ -86,6 +87,8 @@ async def show_picture(request: Request) -> Response:
     gateway = await gateway_of(request)
     # The server has removed the percent-encoding, which proxies may change.
     link, client = verify_link(gateway.settings.signing_keys, request.scope["path"]), HttpClient(request)
+    if link.has_old_key:
+        OLD_KEY_LINKS.inc()
 
     async def send_again() -> Response:
         return await _send(request, gateway, link, await gateway.links.find(client, link))

@@ -22,6 +22,7 @@ class Signing(NamedTuple):
     query: str
     is_signed: bool = False
     token: str | None = None
+    has_old_key: bool = False
 
     def holds_for(self, source: Source) -> bool:
         """A link key signs for all sources, but imgix's token only for those that have it."""
@@ -44,7 +45,8 @@ def read_signing(source: Source, within: str, query: str, link_keys: tuple[bytes
     for covered in dict.fromkeys(("&".join(before + untracked), "&".join(before + after))):
         signed = f"/{within}?{covered}" if covered else f"/{within}"
         if covered == "&".join(before) and not untracked and is_signed(link_keys, signature, root + signed):
-            return Signing(covered, is_signed=True)
+            has_old_key = len(link_keys) > 1 and not is_signed(link_keys[:1], signature, root + signed)
+            return Signing(covered, is_signed=True, has_old_key=has_old_key)
         # imgix's clients sign the path from their host's root, which may or may not be the source's.
         if token is not None and any(imgix.is_signed(token, signature, each) for each in (signed, root + signed)):
             return Signing(covered, is_signed=True, token=token)

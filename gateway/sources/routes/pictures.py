@@ -13,6 +13,7 @@ from common.domain.file_types import extension_of
 from common.domain.filenames import safe_name
 from common.domain.source import PREFIX
 from common.errors import ImageNotFound
+from common.observability.telemetry import OLD_KEY_LINKS
 from gateway.auth import CallerOrReader
 from gateway.http.filenames import content_disposition
 from gateway.http.negotiation import require_json
@@ -112,6 +113,8 @@ async def show_by_path(request: Request) -> Response:
     path, query = request.scope["raw_path"].decode(errors="replace"), request.scope["query_string"].decode(errors="replace")
     parse = _parse_cached if len(path) + len(query) <= CACHED_CHARACTERS else _parse
     parsed, path_tag = parse(gateway.settings.url_parser, path, query)
+    if parsed.has_old_key:
+        OLD_KEY_LINKS.inc()
     client = HttpClient(request, gateway.settings.proxy_networks)
     timings = request.scope["state"]["timings"] = client.timings
     timings.source, timings.is_public = parsed.source.name, parsed.source.public
