@@ -29,7 +29,8 @@ trap 'rm -f "$file"' EXIT
 
 mc mb --ignore-existing minio/raw-images minio/processed-images
 mc admin policy create minio image-processor "$file"
-mc admin user add minio image_processor_app "${app_minio_password:?}"
+# Other users of the machine can read a command line.
+printf '%s\n' image_processor_app "${app_minio_password:?}" | mc admin user add minio
 # To attach a policy twice is an error.
 case $(mc admin user info minio image_processor_app) in
     *image-processor*) ;;

@@ -3,6 +3,8 @@
 #   make          what the service `secrets` does at each start
 #   check         fails if the TLS certificate or its key is missing, and changes nothing
 #   show [NAME]   prints them all, or one
+#   names         prints their names
+# The other commands are steps of scripts/rotate.
 # /secrets holds one file a password; /for/SERVICE is what that service sees as /run/secrets, or a copy of its configuration.
 set -eu
 
@@ -49,12 +51,13 @@ check() {
 
 random() { head -c 24 /dev/urandom | od -An -v -tx1 | tr -d ' \n'; }
 
+# store NAME VALUE: replaces a file of /secrets in one step
+store() { (umask 077 && printf '%s' "$2" > "/secrets/$1.new" && sync "/secrets/$1.new" && mv "/secrets/$1.new" "/secrets/$1"); }
+
 make() {
     passwords=
     for name in $NAMES; do
-        if [ ! -s "/secrets/$name" ]; then
-            (umask 077 && random > "/secrets/$name.new" && mv "/secrets/$name.new" "/secrets/$name")
-        fi
+        [ -s "/secrets/$name" ] || store "$name" "$(random)"
         value=$(cat "/secrets/$name")
         # They become part of URLs and configuration files.
         case $value in
@@ -66,7 +69,7 @@ make() {
 }
 
 # A file of accounts/, with the passwords that it names as in ${app_redis_password}
-filled() { sed "$passwords" "/accounts/$1"; }
+filled() { echo "$passwords" | sed -f /dev/stdin "/accounts/$1"; }
 
 # The realm's file as Keycloak imports it here: with one administrator in place of the demo users, whose password everybody knows.
 # The web page may log in from the gateway's port.
@@ -146,6 +149,48 @@ copy_configuration() {
     (umask 022 && cd /for/grafana-provisioning && mkdir -p alerting plugins)
 }
 
+# Gives each secret a new value, once. NAME.retiring keeps the old one until `finish`, and so marks a change as unfinished.
+renew() {
+    for name in "$@"; do
+        value=$(cat "/secrets/$name")
+        [ -e "/secrets/$name.retiring" ] || store "$name.retiring" "$value"
+        [ "$value" = "$(cat "/secrets/$name.retiring")" ] || continue
+        if [ "$name" = link_keys ]; then store "$name" "$value,$(random)"; else store "$name" "$(random)"; fi
+    done
+}
+
+# Moves the new link key from the end to the front, where it signs.
+promote_key() {
+    [ "${link_keys%,*}" != "$(cat /secrets/link_keys.retiring)" ] || store link_keys "${link_keys##*,},${link_keys%,*}"
+}
+
+drop_old_keys() {
+    case $link_keys in *,*) store dropped_keys.retiring "${link_keys#*,}" ;; esac
+    store link_keys "${link_keys%%,*}"
+}
+
+# update FUNCTION [ARGUMENT…]: checks the secrets, changes them, and hands them out
+update() {
+    check
+    make
+    "$@"
+    make
+    hand_out
+}
+
+# Prints one line with all values, old and new. None has a character that JSON escapes.
+json() {
+    separator='{'
+    for name in $NAMES dropped_keys; do
+        for file in "$name" "$name.retiring"; do
+            [ -e "/secrets/$file" ] || continue
+            printf '%s"%s":"%s"' "$separator" "$file" "$(cat "/secrets/$file")"
+            separator=,
+        done
+    done
+    echo '}'
+}
+
 case ${1:-} in
     make)
         check
@@ -154,6 +199,14 @@ case ${1:-} in
         copy_configuration
         ;;
     check) check ;;
+    names) echo "$NAMES" ;;
+    renew) update "$@" ;;
+    promote-key) update promote_key ;;
+    drop-old-keys) update drop_old_keys ;;
+    has-old-keys) grep -q , /secrets/link_keys || [ -e /secrets/dropped_keys.retiring ] ;;
+    unfinished) for name in $NAMES; do [ ! -e "/secrets/$name.retiring" ] || echo "$name"; done ;;
+    finish) shift && for name in "$@"; do rm -f "/secrets/$name.retiring"; done ;;
+    json) json ;;
     show)
         for name in ${2:-$NAMES}; do
             [ -r "/secrets/$name" ] || die "there is no $name; the stack makes its passwords when it first starts"
@@ -161,5 +214,5 @@ case ${1:-} in
             echo
         done
         ;;
-    *) die "unknown command ${1:-}; there are make, check and show [NAME]" ;;
+    *) die "unknown command ${1:-}; there are make, check, names and show [NAME]" ;;
 esac

@@ -39,6 +39,12 @@ class Realm:
     def send(self, method: str, path: str, body: JSON | list[JSON] | None = None) -> None:
         self._keycloak.ask(method, self._path + path, body)
 
+    def end_sessions(self, user_id: str) -> None:
+        """Logs a user out everywhere. Keycloak lists offline tokens as consents."""
+        for consent in self._keycloak.ask("GET", f"{self._path}/users/{user_id}/consents"):
+            self.send("DELETE", f"/users/{user_id}/consents/{quote(consent['clientId'], safe='')}")
+        self.send("POST", f"/users/{user_id}/logout")
+
 
 def add_user(realm: Realm, given: argparse.Namespace) -> tuple[str, dict[str, str]]:
     """Returns the user's id and credentials."""
@@ -49,6 +55,7 @@ def add_user(realm: Realm, given: argparse.Namespace) -> tuple[str, dict[str, st
     _check_reset(f"user {name}", exists=user is not None, reset=given.reset)
     if user:
         realm.send("PUT", f"/users/{user['id']}/reset-password", credential)
+        realm.end_sessions(user["id"])
     else:
         # Keycloak refuses the login of a user without an e-mail address and both names.
         email = given.email or (name if "@" in name else f"{name}@users.invalid")

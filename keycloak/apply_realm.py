@@ -28,6 +28,10 @@ class SetupError(Exception):
     """The text says in one line what the operator has to change."""
 
 
+class LoginRefused(SetupError):
+    """Keycloak doesn't accept this user with this password."""
+
+
 class Keycloak:
     """The admin REST API."""
 
@@ -42,15 +46,17 @@ class Keycloak:
             except OSError as error:  # An SSLError is one, too.
                 raise SetupError(f"TLS_CA_FILE: cannot read {ca_file}: {error.strerror or error}") from None
 
-    def log_in(self, admin: str, password: str) -> None:
+    def log_in(self, admin: str, password: str, realm: str = "master") -> None:
         self._headers = {"Accept": "application/json"}
         form = {"grant_type": "password", "client_id": "admin-cli", "username": admin, "password": password}
-        status, response = self._send("POST", "/realms/master/protocol/openid-connect/token", urlencode(form).encode())
+        status, response = self._send("POST", f"/realms/{realm}/protocol/openid-connect/token", urlencode(form).encode())
         if status in (400, 401):
-            raise SetupError(f"{self.url} does not accept {admin} as an administrator: set KEYCLOAK_ADMIN, KEYCLOAK_ADMIN_PASSWORD")
+            raise LoginRefused(
+                f"{self.url} does not accept {admin} as an administrator: set KEYCLOAK_ADMIN, KEYCLOAK_ADMIN_PASSWORD"
+            )
         if status != 200 or "access_token" not in response:
             raise SetupError(f"{self.url} responded with {status} to a login: is KEYCLOAK_URL Keycloak's address?")
-        self._login = admin, password
+        self._login = admin, password, realm
         self._headers |= {"Authorization": f"Bearer {response['access_token']}", "Content-Type": "application/json"}
 
     def ask(self, method: str, path: str, body: Any = None) -> Any:

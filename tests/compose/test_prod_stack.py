@@ -312,7 +312,7 @@ def test_what_was_accepted_is_there_after_down_and_up(stack: ProductionStack, pi
     assert (stack.content(stack.as_user(), image_id), stack.secret("minio_password")) == before
 
 
-def test_passwords_are_changed_as_the_documentation_says(stack: ProductionStack, pictures: list[bytes]) -> None:
+def test_passwords_can_still_be_changed_by_hand(stack: ProductionStack, pictures: list[bytes]) -> None:
     # given
     names = [name for name in PASSWORDS if name.startswith("app_") or name == "owner_database_password"]
     before = {stack.secret(name) for name in names}

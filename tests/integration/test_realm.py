@@ -276,8 +276,11 @@ def test_one_command_adds_a_login_whose_tokens_are_for_the_gateway(spare_realm, 
     assert CLIENT in claims["aud"]
     assert ("admin" in claims["realm_access"]["roles"]) == is_admin
 
+    session = log_in(printed).json()
     _, replaced = add(keycloak_url, kind, name, "--reset")
 
+    if kind == "user":
+        assert spare_realm.token(grant_type="refresh_token", refresh_token=session["refresh_token"]).is_client_error
     assert log_in(printed).is_client_error
     assert claims_of(log_in(replaced).json()["access_token"])["sub"] == claims["sub"]
 

@@ -19,7 +19,8 @@ def run_secrets(folder: Path, command: str, checkout: Path = ROOT, **variables: 
     places |= {name: checkout / name for name in ("accounts", "nginx", "observability")}
     script = re.sub(rf"(?<![\w/])/({'|'.join(places)})\b", lambda found: str(places[found[1]]), SCRIPT)
     environment = {"PATH": os.environ["PATH"]} | variables
-    return subprocess.run(["sh", "-s", command], input=script, env=environment, capture_output=True, text=True, timeout=30)
+    shell = ["sh", "-s", *command.split()]
+    return subprocess.run(shell, input=script, env=environment, capture_output=True, text=True, timeout=30)
 
 
 def make_secrets(folder: Path, checkout: Path = ROOT) -> dict[str, str]:
