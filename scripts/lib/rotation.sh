@@ -100,8 +100,18 @@ add_recovery_user() {
     start keycloak
 }
 
+# Asking for its readiness makes a gateway fetch the keys for tokens, so it can check them while Keycloak restarts.
+fetch_token_keys() {
+    local gateway
+    for gateway in $(containers gateway); do
+        docker exec -e 'no_proxy=*' "$gateway" python -c \
+            'from urllib.request import urlopen; urlopen("http://127.0.0.1:3000/health/ready", timeout=10)' 2> /dev/null || true
+    done
+}
+
 change_keycloak() {
     local status=0
+    if changes "keycloak_database_password|$KEYCLOAK_USERS"; then fetch_token_keys; fi
     change_role keycloak_database_password keycloak
     if changes keycloak_database_password && has keycloak; then restart keycloak; fi
     changes "$KEYCLOAK_USERS" || return 0

@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from threading import Event
 from types import SimpleNamespace
+from uuid import uuid4
 
 import httpx
 import pytest
@@ -42,22 +43,24 @@ def log_in(stack, name, password):
 def traffic(stack):
     """Uploads meanwhile, and then checks that each accepted image is completed."""
     accepted, stop = [], Event()
+    # A token could expire meanwhile.
+    api_key = stack.compose("exec", "-T", "gateway", "image-processor", "keys", "add", f"traffic-{uuid4().hex[:8]}")
+    user = {"Authorization": f"Bearer {api_key.strip()}"}
 
-    def upload(user):
-        while not stop.wait(1):
+    def upload():
+        while not stop.wait(2):
             with suppress(httpx.TransportError):
                 response = stack.http.post("/api/v1/upload", headers=user, files={"image": ("a.jpg", PHOTO)})
                 if response.status_code == 202:
                     accepted.append(response.json()["id"])
 
     with ThreadPoolExecutor(1) as threads:
-        uploads = threads.submit(upload, stack.as_user())
+        uploads = threads.submit(upload)
         try:
             yield
         finally:
             stop.set()
         uploads.result()
-    user = stack.as_user()
     assert {image["status"] for image in stack.wait_for(user, accepted, 280)} == {"completed"}
     assert len({stack.content(user, image_id) for image_id in accepted}) == 1
 
@@ -89,7 +92,7 @@ def test_killed_rotation_is_finished_by_the_next_run(stack, before):
     sessions = {name: log_in(stack, name, before.secrets[name]).json()["refresh_token"] for name in USERS}
 
     with traffic(stack):
-        kill_rotation_at(stack, "Restarting: redis")
+        kill_rotation_at(stack, "Restarting: gateway")
         output = output_of(stack.script("rotate", "--all", "--yes"))
 
     after = secrets_of(stack)
