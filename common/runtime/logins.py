@@ -1,4 +1,4 @@
-"""Logins whose files a secret manager may rewrite. A file is read again only after its service has refused the login."""
+"""Logins whose files a secret manager may rewrite. A new value is taken only after its service has refused the login."""
 
 import logging
 import re
@@ -51,17 +51,22 @@ class Login:
         return await call()
 
     def renew(self) -> None:
-        """Reads the files again. Keeps the account if they hold none, as while they are being written."""
+        """Takes the account that the files hold now, if it is another one."""
+        if found := self.read_newer():
+            self.renewed = found
+            logger.warning("a login was refused, so the new one in %s is used", self._variables)
+
+    def read_newer(self) -> Account | None:
+        """Reads the files. Returns None if they hold the present account, or none, as while they are being written."""
         if not self._variables:
-            return
+            return None
         try:
             texts = [each.read() if isinstance(each, FileSecret) else each for each in self._secrets]
         except WrongConfiguration:
-            return
+            return None
         user, password = found = self._parse(*texts)
-        if all(texts) and password and (user + password).isprintable() and found != (self.renewed or self._parse(*self._secrets)):
-            self.renewed = found
-            logger.warning("a login was refused, so the new one in %s is used", self._variables)
+        is_whole = all(texts) and password and (user + password).isprintable()
+        return found if is_whole and found != (self.renewed or self._parse(*self._secrets)) else None
 
 
 def account_in(url: str) -> Account:

@@ -6,6 +6,7 @@ import logging
 from contextlib import ExitStack, aclosing, asynccontextmanager
 from uuid import uuid4
 
+import httpx
 import pytest
 from sqlalchemy import select
 
@@ -17,6 +18,7 @@ from common.errors import BlobNotFound, Unavailable
 from common.ports.blob_store import Bucket
 from common.wiring import database_url, open_blobs, open_broker
 from tests.conftest import require_services
+from tests.support.polling import eventually
 from tests.support.service_accounts import PASSWORD, make_minio_user, make_rabbitmq_user, make_redis_user, make_roles
 
 pytestmark = pytest.mark.slow
@@ -100,3 +102,18 @@ def test_refused_login_is_read_again(settings, tmp_path, monkeypatch, variable, 
         asyncio.run(rotate(made))
     assert f"{variable}_FILE" in log.getvalue()
     assert not [each for each in (PASSWORD[:8], "the-former-one", "a-wrong-one") if each in log.getvalue()]
+
+
+async def test_links_get_a_rewritten_key_without_any_other_request(settings, tmp_path, monkeypatch):
+    file = tmp_path / "secret"
+    file.write_text("the-former-one")
+    monkeypatch.delenv("MINIO_SECRET_KEY", raising=False)
+    monkeypatch.setenv("MINIO_SECRET_KEY_FILE", str(file))
+    public = Settings(minio_public_endpoint=f"http://{settings.minio_endpoint}")
+    async with open_blobs(public) as blobs, httpx.AsyncClient(trust_env=False) as http:
+        file.write_text(settings.minio_secret_key.get_secret_value())
+
+        async def is_accepted():
+            return (await http.get(blobs.link(Bucket.PROCESSED, f"{uuid4()}/1", "image/png", "inline"))).status_code == 404
+
+        await eventually(is_accepted, "a link with the new key")

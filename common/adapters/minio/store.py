@@ -13,6 +13,7 @@ and the object isn't lost.
 """
 
 import asyncio
+import time
 from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -22,6 +23,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, TypeVar
 from urllib.parse import SplitResult, quote
+from uuid import UUID
 
 from minio import Minio
 from minio.credentials.credentials import Credentials
@@ -53,6 +55,7 @@ LISTED = 1000
 # An object up to this size doesn't wait for larger ones on a full line.
 SMALL_BYTES = 32 * 1024
 MADE_MEANWHILE = ("BucketAlreadyOwnedByYou", "BucketAlreadyExists")
+READ_KEYS_SECONDS = 2.0
 
 
 class MinioBlobStore:
@@ -81,7 +84,7 @@ class MinioBlobStore:
         self._timeout_seconds = timeout_seconds / 2
         self._free = asyncio.Semaphore(concurrency)
         self._threads = ThreadPoolExecutor(concurrency, thread_name_prefix="object-store")
-        self._writes: set[asyncio.Task[None]] = set()
+        self._tasks: set[asyncio.Task[None]] = set()
         tls = trusting(ca_file) if endpoint.startswith("https://") else None
         self._credentials: ConfiguredKeys | AwsCredentials = (
             ConfiguredKeys(access_key, secret_key) if access_key and secret_key else AwsCredentials(region, self._timeout_seconds)
@@ -92,6 +95,7 @@ class MinioBlobStore:
         )
         self._transfers = Transfers(self._s3, self._threads)
         self._renewal: Future[Credentials] | None = None
+        self._read_keys_at = 0.0
         self._url = _base_url("MINIO_ENDPOINT", endpoint, region, addressing_style)
         self._public_url = (
             _base_url("MINIO_PUBLIC_ENDPOINT", public_endpoint, region, addressing_style) if public_endpoint else None
@@ -110,8 +114,8 @@ class MinioBlobStore:
         set_style()
 
     async def close(self) -> None:
-        if self._writes:
-            await asyncio.wait(self._writes)
+        if self._tasks:
+            await asyncio.wait(self._tasks)
         await self._s3.close()
         await asyncio.to_thread(self._threads.shutdown)
         self._http.clear()
@@ -233,11 +237,30 @@ class MinioBlobStore:
     def _credentials_for_link(self) -> Credentials | None:
         """A link ends with the credentials that signed it. This runs on the event loop, so it doesn't wait for new ones."""
         if isinstance(self._credentials, StaticProvider):
+            self._try_outdated_keys()
             return self._credentials.retrieve()
         credentials = self._credentials.lasting(LINK_SECONDS)
         if credentials is None and (self._renewal is None or self._renewal.done()):
             self._renewal = self._threads.submit(self._credentials.retrieve)
         return credentials
+
+    def _try_outdated_keys(self) -> None:
+        """Sends a request if the keys' files have changed. Only a link's holder would otherwise learn of a refusal."""
+
+        async def request() -> None:
+            with suppress(BlobNotFound, Unavailable):
+                await self.head(Bucket.RAW, str(UUID(int=0)), 1)
+
+        if time.monotonic() >= self._read_keys_at:
+            self._read_keys_at = time.monotonic() + READ_KEYS_SECONDS
+            if self._credentials.login.read_newer():
+                self._start(request())
+
+    def _start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        """Starts a task that `close` waits for."""
+        self._tasks.add(task := asyncio.create_task(work))
+        task.add_done_callback(self._tasks.discard)
+        return task
 
     async def _credentials_for_request(self) -> Credentials:
         if isinstance(self._credentials, StaticProvider):
@@ -304,13 +327,7 @@ class MinioBlobStore:
         return result
 
     async def _write(self, write: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        def start() -> Coroutine[Any, Any, None]:
-            task = asyncio.create_task(write())
-            self._writes.add(task)
-            task.add_done_callback(self._writes.discard)
-            return wait_to_end(task)
-
-        await self._run(start)
+        await self._run(lambda: wait_to_end(self._start(write())))
 
     async def _run(self, call: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Runs the call when a slot is free, and translates its errors."""
