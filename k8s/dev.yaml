@@ -408,7 +408,7 @@ spec:
         envFrom:
         - configMapRef:
             name: settings-g5564h2t6c
-        image: image-processor-api:1.34.0
+        image: image-processor-api:1.35.0
         lifecycle:
           preStop:
             exec:
@@ -529,7 +529,7 @@ spec:
         envFrom:
         - configMapRef:
             name: settings-g5564h2t6c
-        image: image-processor-worker:1.34.0
+        image: image-processor-worker:1.35.0
         livenessProbe:
           failureThreshold: 6
           httpGet:
@@ -1160,7 +1160,7 @@ metadata:
   labels:
     app.kubernetes.io/name: migrate
     app.kubernetes.io/part-of: image-processor
-  name: migrate-1-34-0
+  name: migrate-1-35-0
   namespace: image-processor-dev
 spec:
   backoffLimit: 20
@@ -1177,7 +1177,7 @@ spec:
         env:
         - name: POSTGRES_URL_FILE
           value: /run/secrets/image-processor-migrate/postgres_url
-        image: image-processor-api:1.34.0
+        image: image-processor-api:1.35.0
         name: migrate
         resources:
           limits:
