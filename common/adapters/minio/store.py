@@ -44,7 +44,7 @@ from common.adapters.minio.signing import presigned_get, presigned_put, signed_h
 from common.adapters.minio.transfers import Transfers
 from common.adapters.slow_line import silence_timeout
 from common.adapters.threads import THREADS, run_to_end, wait_to_end
-from common.errors import Unavailable, WrongConfiguration
+from common.errors import BlobNotFound, Unavailable, WrongConfiguration
 from common.ports.blob_store import CHUNK_BYTES, LINK_SECONDS, Blob, Bucket, Head, UploadLink
 from common.runtime.connections import trusting
 
