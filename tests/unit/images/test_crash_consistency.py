@@ -599,6 +599,7 @@ READ_ONLY = {
     *("upkeep.due_work", "upkeep.estimated_rows", "upkeep.connection_usage", "images.oldest_snapshot"),
     "upkeep.database_with_changed_collation",
     "upkeep.has_search_index",
+    "upkeep.retention_clock",
     *("images.check", "blobs.check", "queue.check", "cache.check", "cache.version"),
     *("upkeep.backlog", "catalog.usage", "catalog.page", "blobs.link", "notifier.subscribe", "upkeep.probe_standby"),
     *(
@@ -636,6 +637,8 @@ APART |= {"keys.mark_linked"}
 APART |= {"blobs.sync"}
 # If this is lost, the image's next new variant lends its placeholder.
 APART |= {"images.lend_placeholders"}
+# This touches no image. If it is lost, the next round of chores sets it.
+APART |= {"upkeep.set_retention_clock"}
 
 
 def test_no_call_is_forgotten() -> None:
