@@ -1,0 +1,39 @@
+"""The audit trail: who deleted an image, or made a key."""
+
+from dataclasses import dataclass
+from datetime import datetime
+from enum import StrEnum
+from uuid import UUID
+
+
+class Action(StrEnum):
+    IMAGE_DELETE = "image.delete"
+    IMAGE_TRASH = "image.trash"
+    IMAGE_RESTORE = "image.restore"
+    IMAGE_MOVE = "image.move"
+    IMAGE_REPLACE = "image.replace"
+    KEY_ADD = "key.add"
+    KEY_REVOKE = "key.revoke"
+    WEBHOOK_ADD = "webhook.add"
+    WEBHOOK_CHANGE = "webhook.change"
+    WEBHOOK_DELETE = "webhook.delete"
+    JOBS_CANCEL = "jobs.cancel"
+    QUOTA_SET = "quota.set"
+    ACCOUNT_ERASE = "account.erase"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AuditEntry:
+    """One change. `account` is the one that was affected. `action` is an Action, or one of a later version.
+
+    `actor`: `user:SUB`, `key:NAME`, `ticket:ID`, `source:NAME` or `command`.
+    `actor_account`: the account that the actor spoke for, by which an erasure finds the entry. The API doesn't show it."""
+
+    id: UUID
+    at: datetime
+    actor: str
+    actor_account: str | None
+    action: str
+    account: str
+    target: str | None
+    request_id: str | None
