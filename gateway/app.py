@@ -21,6 +21,7 @@ from common.usecases.check_dependencies import Dependencies
 from common.usecases.guard_database import DatabaseGuard
 from gateway.accounts.routes import accounts_router
 from gateway.archives.routes import archives_router
+from gateway.audit.routes import audit_router
 from gateway.await_database import AwaitDatabase
 from gateway.cloudinary.routes.api import cloudinary_router
 from gateway.events.routes import events_router
@@ -73,6 +74,7 @@ ROUTERS = (
     accounts_router,
     overview_router,
     jobs_router,
+    audit_router,
     sources_router,
     purges_router,
     cloudinary_router,

@@ -1,4 +1,4 @@
-"""Settings for events and webhooks."""
+"""Settings for events, webhooks and the audit trail."""
 
 import re
 
@@ -9,6 +9,9 @@ _HOST = re.compile(r"[A-Za-z0-9._-]+")
 
 class EventSettings(BaseModel, title="Events", defer_build=True):
     event_days: float = Field(7, gt=0, le=36_500, description="days for which events are kept")
+    audit_days: float = Field(
+        90, ge=0, le=36_500, description="days for which the audit trail is kept; 0 records nothing, and removes all entries"
+    )
     webhook_hosts: list[str] = Field(
         [],
         description="hosts to which webhooks may go over http or in a private network; default: none",

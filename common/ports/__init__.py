@@ -15,6 +15,7 @@ from common.domain.report import Tally
 from common.domain.source import Source
 from common.ports.account_store import AccountStore
 from common.ports.api_key_store import ApiKeyStore, KnownApiKeys
+from common.ports.audit_log import AuditLog
 from common.ports.blob_store import BlobStore
 from common.ports.broker import DeadLetters, JobQueue, JobSource, QueueGauge
 from common.ports.catalog import Catalog
@@ -67,6 +68,7 @@ class Stores:
     accounts: AccountStore
     quotas: QuotaStore
     reports: ReportStore
+    audit: AuditLog
 
 
 @dataclass(frozen=True, kw_only=True)

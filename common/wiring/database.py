@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 def sql_stores(database: Database) -> Stores:
     """Composes the stores on one database. The caller closes the database."""
-    from common.adapters.sql.accounts import api_keys, tickets
+    from common.adapters.sql.accounts import api_keys, audit, tickets
     from common.adapters.sql.accounts.quotas import SqlQuotaStore
     from common.adapters.sql.accounts.store import SqlAccountStore
     from common.adapters.sql.events import log, webhooks
@@ -46,6 +46,7 @@ def sql_stores(database: Database) -> Stores:
         accounts=SqlAccountStore(database),
         quotas=SqlQuotaStore(database),
         reports=reports.SqlReportStore(database),
+        audit=audit.SqlAuditLog(database),
     )
 
 

@@ -107,6 +107,7 @@ SUMMARIES = {
     "folder_page_": "List folders",
     "account_page_": "List accounts",
     "job_page_": "List jobs",
+    "audit_page_": "List the audit trail",
     "read_all_": "List webhooks",
     "create_api_v1_webhooks": "Create webhook",
     "read_one_": "Read webhook",

@@ -42,6 +42,7 @@ TABLES = [
     "erasures",
     "recent_erasures",
     "quotas",
+    "audit_entries",
     "worker_reports",
     "backlog_counts",
     "retention_clock",

@@ -96,6 +96,7 @@ async def test_up_down_and_up_again(migrated: str) -> None:
         "erasures",
         "recent_erasures",
         "quotas",
+        "audit_entries",
         "worker_reports",
         "backlog_counts",
         "retention_clock",

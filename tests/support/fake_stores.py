@@ -33,6 +33,7 @@ from common.ports.path_store import Committed, PathState
 from common.ports.rendition_store import DELETION_GRACE
 from common.ports.upkeep import TRASH_CHORE, Backlog, DueWork
 from common.ports.variant_store import Freed, Recorded
+from tests.support.fake_audit import FakeAuditLog
 from tests.support.fake_reports import FakeReportStore
 from tests.support.stores import AllStores
 
@@ -1134,4 +1135,5 @@ class FakeStores(AllStores):
             accounts=FakeAccountStore(),
             quotas=NoQuotas(),
             reports=FakeReportStore(),
+            audit=FakeAuditLog(),
         )

@@ -79,6 +79,22 @@ class QuotaRow(SQLModel, table=True):
     max_stored_bytes: int = Field(sa_type=BigInteger)
 
 
+class AuditEntryRow(SQLModel, table=True):
+    """An AuditEntry."""
+
+    __tablename__ = "audit_entries"
+
+    id: UUID = Field(primary_key=True)
+    at: datetime = Field(sa_type=UtcDateTime)
+    actor: str = Field(sa_type=Text)
+    actor_account: str | None = Field(sa_type=Text)
+    action: str = Field(sa_type=Text)
+    account: str = Field(sa_type=Text)
+    target: str | None = Field(sa_type=Text)
+    request_id: str | None = Field(sa_type=Text)
+
+
+AUDIT_ENTRIES: Table = SQLModel.metadata.tables["audit_entries"]
 QUOTAS: Table = SQLModel.metadata.tables["quotas"]
 TICKETS: Table = SQLModel.metadata.tables["tickets"]
 ISSUER_KEYS: Table = SQLModel.metadata.tables["issuer_keys"]

@@ -1,0 +1,59 @@
+"""The audit trail. See AuditLog in common/ports/audit_log.py."""
+
+from collections.abc import Sequence
+from dataclasses import asdict
+from datetime import datetime
+from itertools import product
+from typing import Any
+
+from sqlalchemy import ColumnElement, Select, delete, insert, literal, select, tuple_
+
+from common.adapters.sql.accounts.tables import AUDIT_ENTRIES
+from common.adapters.sql.connections.database import Database
+from common.adapters.sql.index_order import LeadingKey
+from common.domain.audit import AuditEntry
+from common.ports.audit_log import AuditFilter, AuditPosition
+
+_A = AUDIT_ENTRIES.c
+
+
+class SqlAuditLog:
+    def __init__(self, database: Database) -> None:
+        self._db = database
+
+    async def add_entries(self, entries: Sequence[AuditEntry]) -> None:
+        if entries:
+            await self._db.execute(insert(AUDIT_ENTRIES).values([asdict(entry) for entry in entries]))
+
+    async def list_entries(self, only: AuditFilter, before: AuditPosition | None, limit: int) -> Sequence[AuditEntry]:
+        named = {"target": only.targets, "account": only.accounts, "actor": only.actors}
+        filters = {name: values for name, values in named.items() if values}
+        found: list[AuditEntry] = []
+        for query in _select_matches(filters):
+            rows = await self._db.scan(query.where(*_in_period(only, before)).limit(limit))
+            found += [AuditEntry(**row) for row in rows.mappings()]
+        return sorted(found, key=lambda entry: (entry.at, entry.id), reverse=True)[:limit]
+
+    async def forget_entries(self, before: datetime, limit: int) -> int:
+        oldest = select(_A.id).where(_A.at < before).order_by(_A.at).limit(limit)
+        return (await self._db.execute(delete(AUDIT_ENTRIES).where(_A.id.in_(oldest)))).rowcount
+
+
+def _select_matches(filters: dict[str, frozenset[str]]) -> list[Select[Any]]:
+    """Returns queries that together find all matches. Each reads one range of an index: with IN, all matches would be sorted."""
+    # A target has few entries, so its index is the best. The concatenation hides the others from the planner.
+    indexed = ["target"] if "target" in filters else list(filters)
+    others = [_A[name].concat("").in_(values) for name, values in filters.items() if name not in indexed]
+    query = select(AUDIT_ENTRIES).where(*others).order_by(*(_A[name].desc() for name in (*indexed, "at", "id")))
+    choices = [[_A[name] == (LeadingKey(value) if name == indexed[0] else value) for value in filters[name]] for name in indexed]
+    return [query.where(*conditions) for conditions in product(*choices)]
+
+
+def _in_period(only: AuditFilter, before: AuditPosition | None) -> list[ColumnElement[bool]]:
+    """Returns the conditions on the time. Only the earlier end is among them, because SQLite may search by either."""
+    conditions = [_A.at >= only.since] if only.since else []
+    if before and (only.until is None or before[0] < only.until):
+        conditions.append(tuple_(_A.at, _A.id) < tuple_(literal(before[0], _A.at.type), literal(before[1], _A.id.type)))
+    elif only.until:
+        conditions.append(_A.at < only.until)
+    return conditions

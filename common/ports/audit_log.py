@@ -1,0 +1,34 @@
+"""The port to the audit trail. An erasure changes it through AccountStore."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Protocol
+from uuid import UUID
+
+from common.domain.audit import AuditEntry
+
+# An entry's time and id, by which entries are ordered.
+AuditPosition = tuple[datetime, UUID]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AuditFilter:
+    """An entry must have one value of each set that isn't empty. `since` is inclusive, and `until` exclusive."""
+
+    accounts: frozenset[str] = frozenset()
+    actors: frozenset[str] = frozenset()
+    targets: frozenset[str] = frozenset()
+    since: datetime | None = None
+    until: datetime | None = None
+
+
+class AuditLog(Protocol):
+    async def add_entries(self, entries: Sequence[AuditEntry]) -> None:
+        """Stores up to 4,000 entries with one statement."""
+
+    async def list_entries(self, only: AuditFilter, before: AuditPosition | None, limit: int) -> Sequence[AuditEntry]:
+        """Returns the entries before that position, newest first."""
+
+    async def forget_entries(self, before: datetime, limit: int) -> int:
+        """Removes up to `limit` entries from before that time, and returns how many."""

@@ -1,0 +1,70 @@
+"""List the audit trail, for the API and for `image-processor audit`. The names and types of an entry are part of the contract."""
+
+from contextlib import suppress
+from datetime import datetime
+from uuid import UUID
+
+from pydantic import BaseModel, Field
+
+from common.domain.principal import Principal
+from common.errors import Forbidden, InvalidParameter
+from common.ports.audit_log import AuditFilter, AuditLog, AuditPosition
+
+_ACTOR_KINDS = ("user", "key", "ticket", "source")
+
+
+class AuditEntryResource(BaseModel, from_attributes=True):
+    """One change, and who made it."""
+
+    id: UUID
+    at: datetime
+    actor: str = Field(description="`user:SUB`, `key:NAME`, `ticket:ID`, `source:NAME` or `command`")
+    action: str = Field(description="such as `image.delete`; later versions may add others")
+    account: str = Field(description="the account that was affected")
+    target: str | None = Field(description="the id of an image or a webhook, or the name of an API key")
+    request_id: str | None
+
+
+def check_may_read(caller: Principal) -> None:
+    if not caller.is_admin:
+        raise Forbidden("Only the role admin may read the audit trail.")
+
+
+def audit_filter(
+    account: str | None, actor: str | None, target: str | None, since: datetime | None, until: datetime | None
+) -> AuditFilter:
+    """Returns the filter for what somebody has typed. Raises InvalidParameter."""
+    if since and until and until < since:
+        raise InvalidParameter("until", "must not be earlier than `since`")
+    return AuditFilter(accounts=_spellings(account), actors=_actors(actor), targets=_spellings(target), since=since, until=until)
+
+
+async def list_entries(
+    audit: AuditLog, only: AuditFilter, before: AuditPosition | None, limit: int
+) -> tuple[list[AuditEntryResource], AuditPosition | None]:
+    """Returns a page of entries, and the position of its last one if more follow."""
+    entries = await audit.list_entries(only, before, limit + 1)
+    page = [AuditEntryResource.model_validate(entry) for entry in entries[:limit]]
+    return page, (page[-1].at, page[-1].id) if len(entries) > limit else None
+
+
+def _spellings(text: str | None) -> frozenset[str]:
+    """Returns the values that a text may stand for. It is one of them, because a subject may be a UUID in capitals."""
+    if text is None:
+        return frozenset()
+    values = {text, text.strip()}
+    with suppress(ValueError):
+        values.add(str(UUID(text.strip())))
+    return frozenset(values)
+
+
+def _actors(text: str | None) -> frozenset[str]:
+    """Returns the actors that a text may stand for. A name without a prefix may be of any kind."""
+    if text is None:
+        return frozenset()
+    if text.strip().lower() == "command":
+        return frozenset({"command"})
+    kind, _, name = text.lstrip().partition(":")
+    if name and kind.lower() in _ACTOR_KINDS:
+        return frozenset(f"{kind.lower()}:{each}" for each in _spellings(name))
+    return frozenset(f"{kind}:{each}" for kind in _ACTOR_KINDS for each in _spellings(text))

@@ -1,0 +1,68 @@
+"""The route by which an admin reads the audit trail."""
+
+from typing import Annotated
+from uuid import UUID
+
+from fastapi import APIRouter, Query, Request, Response
+from pydantic import BaseModel, TypeAdapter
+
+from common.ports.audit_log import AuditPosition
+from gateway.audit.list_entries import AuditEntryResource, audit_filter, check_may_read, list_entries
+from gateway.auth import Caller
+from gateway.http.negotiation import require_json
+from gateway.images.routes.retries import Time
+from gateway.problems import DOCUMENTED
+from gateway.requests.cursors import cursor_of_text, json_in
+from gateway.requests.parameters import PRINTABLE, Cursor, Limit
+from gateway.responses.reading import add_read, json_response
+from gateway.state import InGateway
+
+AUDIT = "/api/v1/audit"
+_POSITION: TypeAdapter[AuditPosition] = TypeAdapter(tuple[Time, UUID])
+
+Account = Annotated[str | None, PRINTABLE, Query(description="only changes to this account")]
+# Longer than a subject, because of the prefix.
+Actor = Annotated[
+    str | None, Query(max_length=300, pattern=r"^[^\x00-\x1f\x7f]+$", description="only this actor, with or without its prefix")
+]
+Target = Annotated[str | None, PRINTABLE, Query(description="the id of an image or a webhook, or the name of an API key")]
+Since = Annotated[Time | None, Query(description="only changes at this time or later")]
+Until = Annotated[Time | None, Query(description="only changes before this time")]
+
+
+class AuditPage(BaseModel):
+    """`next_cursor` is null at the end."""
+
+    items: list[AuditEntryResource]
+    next_cursor: str | None
+
+
+def audit_router() -> APIRouter:
+    router = APIRouter(tags=["System"], responses=DOCUMENTED)
+    add_read(router, AUDIT, audit_page, response_model=AuditPage)
+    return router
+
+
+async def audit_page(
+    caller: Caller,
+    gateway: InGateway,
+    request: Request,
+    *,
+    account: Account = None,
+    actor: Actor = None,
+    target: Target = None,
+    since: Since = None,
+    until: Until = None,
+    limit: Limit = 100,
+    cursor: Cursor = None,
+) -> Response:
+    """Who deleted an image, made a key, or changed an account, newest first. For admins."""
+    require_json(request.headers)
+    check_may_read(caller)
+    only = audit_filter(account, actor, target, since, until)
+    query = AUDIT, account, actor, target, str(since), str(until)
+    before = None if cursor is None else json_in(cursor, _POSITION, *query)
+    async with gateway.limits.searches.slot(caller.subject):
+        items, last = await list_entries(gateway.ports.audit, only, before, limit)
+    next_cursor = cursor_of_text(_POSITION.dump_json(last).decode(), *query) if last else None
+    return json_response(AuditPage(items=items, next_cursor=next_cursor))
