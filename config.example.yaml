@@ -237,6 +237,9 @@
 ## days for which events are kept
 # event_days: 7
 
+## days for which the audit trail is kept; 0 records nothing, and removes all entries
+# audit_days: 90
+
 ## hosts to which webhooks may go over http or in a private network; default: none
 # webhook_hosts:
 

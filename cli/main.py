@@ -12,7 +12,7 @@ from typing import Annotated
 
 import typer
 
-from cli import client_commands, face_models, legacy_commands, webhooks
+from cli import audit, client_commands, face_models, legacy_commands, webhooks
 from cli.accounts import command as accounts
 from cli.client_commands import OUT, PROCESSING
 from cli.copying import command as copying
@@ -38,6 +38,7 @@ app.add_typer(command.app, name="failed")
 app.add_typer(jobs.app, name="jobs")
 app.add_typer(keys.app, name="keys")
 app.add_typer(accounts.app, name="accounts")
+app.command()(audit.audit)
 app.add_typer(face_models.app, name="models")
 app.add_typer(renditions.app, name="renditions")
 app.command()(renditions.verify)

@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0051, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0052, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns, and common/domain/sentinels.py the values with a second meaning.
 
 CREATE TABLE api_keys (
@@ -11,6 +11,30 @@ CREATE TABLE api_keys (
     last_used_on date,
     CONSTRAINT api_keys_pkey PRIMARY KEY (name)
 );
+
+CREATE TABLE audit_entries (
+    id uuid NOT NULL,
+    at timestamp with time zone NOT NULL,
+    actor text NOT NULL,
+    actor_account text,
+    action text NOT NULL,
+    account text NOT NULL,
+    target text,
+    request_id text,
+    CONSTRAINT audit_entries_pkey PRIMARY KEY (id)
+);
+
+CREATE INDEX audit_by_account ON audit_entries USING btree (account, at, id);
+
+CREATE INDEX audit_by_account_and_actor ON audit_entries USING btree (account, actor, at, id);
+
+CREATE INDEX audit_by_actor ON audit_entries USING btree (actor, at, id);
+
+CREATE INDEX audit_by_actor_account ON audit_entries USING btree (actor_account);
+
+CREATE INDEX audit_by_target ON audit_entries USING btree (target, at, id);
+
+CREATE INDEX audit_by_time ON audit_entries USING btree (at, id);
 
 CREATE TABLE backlog_counts (
     id integer NOT NULL,

@@ -218,6 +218,7 @@ def upkeep_policy(settings: Settings) -> UpkeepPolicy:
         has_one_clock=settings.is_one_process,
         trash_for=settings.retention.trash_for,
         keep_events_for=timedelta(days=settings.event_days),
+        keep_audit_for=timedelta(days=settings.audit_days),
         preset_marks=frozenset(mark_id for preset in presets for mark_id in preset.marks),
     )
 

@@ -15,7 +15,7 @@ from bench import pipeline as pipelines
 from bench import server as one_server
 from bench import simulation as simulations
 from bench.commands import Out
-from bench.size import backlog, job_lists, library, update
+from bench.size import audit, backlog, job_lists, library, update
 from bench.spike import report as spikes
 from bench.spike.targets import Kind, System
 
@@ -31,13 +31,20 @@ class PipelinePart(StrEnum):
 
 
 class Subject(StrEnum):
+    AUDIT = "audit"
     BACKLOG = "backlog"
     JOBS = "jobs"
     LIBRARY = "library"
     UPDATE = "update"
 
 
-SUBJECTS = {Subject.BACKLOG: backlog.run, Subject.JOBS: job_lists.run, Subject.LIBRARY: library.run, Subject.UPDATE: update.run}
+SUBJECTS = {
+    Subject.AUDIT: audit.run,
+    Subject.BACKLOG: backlog.run,
+    Subject.JOBS: job_lists.run,
+    Subject.LIBRARY: library.run,
+    Subject.UPDATE: update.run,
+}
 
 
 def pipeline(
@@ -155,7 +162,9 @@ def size(
     quick: Annotated[bool, typer.Option("--quick", help="few rows: whether it works, not how fast")] = False,
     out: Out = Path("bench-results"),
 ) -> None:
-    """What gets slower: `backlog` and `jobs` have a million waiting jobs, `library` as many images, and `update` changes a size."""
+    """What gets slower with a million waiting jobs (`backlog`, `jobs`), images (`library`) or entries (`audit`).
+
+    `update` changes a size."""
     for subject in only or Subject:
         SUBJECTS[subject](out, rows, quick=quick)
 

@@ -72,7 +72,9 @@ async def erase_and_wait(client: AsyncClient, name: str, *, asks: bool) -> None:
             "and not the login name. Find it with `image-processor accounts list`, or as the user's id at your identity provider."
         ) from None
     images = f"{counted(account['images'], 'image')} ({readable_size(account['stored_bytes'])})"
-    typer.echo(f"This deletes all of {printable(name)} for good: {images}, and its tickets, webhooks, API keys and events.")
+    typer.echo(
+        f"This deletes all of {printable(name)} for good: {images}, and its tickets, webhooks, API keys, events and audit entries."
+    )
     await _print_unattributed_webhooks(client)
     if asks and not await _confirm():
         raise RequestFailed("Nothing was deleted.")

@@ -5,6 +5,8 @@ from datetime import datetime
 from enum import StrEnum
 from uuid import UUID
 
+from common.domain.principal import pseudonym
+
 
 class Action(StrEnum):
     IMAGE_DELETE = "image.delete"
@@ -37,3 +39,9 @@ class AuditEntry:
     account: str
     target: str | None
     request_id: str | None
+
+
+def erased_actor(actor: str, account: str) -> str:
+    """Returns what stays of an actor when the account is erased: its kind, and the log's hash of the person or the account."""
+    kind, _, name = actor.partition(":")
+    return f"{kind}:{pseudonym(name if kind == 'user' else account)}"

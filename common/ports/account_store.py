@@ -16,7 +16,7 @@ class AccountStore(Protocol):
         """Returns up to `limit` accounts that have images, also in the trash, in the database's order of texts."""
 
     async def has_data(self, account: str) -> bool:
-        """Whether the account has an image, ticket, webhook, API key, quota, or an event other than `image.deleted`."""
+        """Whether the account has an image, ticket, webhook, API key, quota, audit entry or event other than `image.deleted`."""
 
     async def begin_erasure(self, account: str) -> None:
         """Records the erasure unless it is under way, and removes the account's API keys, in one transaction.
@@ -43,13 +43,16 @@ class AccountStore(Protocol):
     async def remove_records(self, account: str, limit: int) -> int:
         """Removes and counts up to `limit` rows of one kind: API or idempotency keys, quotas, webhooks, deliveries or events.
 
-        The events `image.deleted` stay. So do the deliveries that tell other webhooks of a deletion, and hold only ids."""
+        The events `image.deleted` stay. So do the deliveries that tell other webhooks of a deletion, and hold only ids.
+        Audit entries about the account go too. Those that it made elsewhere get an `erased_actor`, and also count."""
 
     async def wipe_free_space(self) -> None:
         """Makes removed rows unreadable in the files of a database that this program keeps itself. Writers wait meanwhile."""
 
     async def end_erasure(self, account: str, began_at: datetime) -> None:
-        """Ends the erasure that began at that time. A digest of the name and the time stay, for `check_writer`."""
+        """Ends the erasure that began at that time. A digest of the name and the time stay, for `check_writer`.
+
+        It also erases the audit entries that have arrived since `remove_records`."""
 
     async def check_writer(self) -> None:
         """Checks that the running request hasn't overlapped its account's erasure, or raises AccountErasing.

@@ -11,6 +11,7 @@ from cli.embedded.settings import only_user_of
 from common.adapters.sql.schema.migrate import upgrade
 from tests.support.commands import run_command
 from tests.support.data_folders import LINK_KEY, DataFolder, files_in, query
+from tests.support.fake_audit import an_entry
 
 
 @pytest.fixture
@@ -51,6 +52,14 @@ def test_second_backup_copies_new_pictures_and_removes_deleted_ones(data, target
     assert ids_in(target) == {kept.hex, new.hex}
     assert (target / "link.key").read_text().strip() == LINK_KEY
     assert [name for name in ("link.key", "images.db", "blobs") if (target / name).stat().st_mode & 0o77] == []
+
+
+def test_backup_keeps_the_audit_trail(data, target):
+    data.run(lambda _, ports: ports.audit.add_entries([an_entry()]))
+
+    assert back_up(data, target).returncode == 0
+
+    assert query(target, "SELECT actor FROM audit_entries") == [("user:alice",)]
 
 
 def test_lost_copy_fails_a_backup_only_if_it_has_the_owners_work(data, target):

@@ -48,7 +48,7 @@ def test_a_truncated_picture_is_noticed(script, tmp_path):
 
 def test_only_a_stack_with_the_backups_settings_is_replaced(script, tmp_path):
     script("backup")
-    for name in ("COMPOSE_PROJECT_NAME", "S3_BUCKET_NAME", "S3_PREFIX", "RETENTION_DAYS", "TRASH_DAYS"):
+    for name in ("COMPOSE_PROJECT_NAME", "S3_BUCKET_NAME", "S3_PREFIX", "RETENTION_DAYS", "TRASH_DAYS", "AUDIT_DAYS"):
         (tmp_path / "env").write_text(f"RETENTION_DAYS=30\n{name}=7\n")
         assert f"{name} is 7" in script("restore", "--replace", status=1)
     assert not (tmp_path / "changed").exists()

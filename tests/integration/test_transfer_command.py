@@ -18,12 +18,14 @@ from common.config.settings import Settings
 from common.domain.change import Change
 from common.domain.event import ALL_TYPES
 from common.errors import WrongConfiguration
+from common.ports.audit_log import AuditFilter
 from common.ports.blob_store import Bucket
 from common.ports.event_log import BEGINNING
 from gateway.images.delete_image import delete_image
 from tests.support.commands import run_command
 from tests.support.data_folders import LINK_KEY, DataFolder, files_in, query
 from tests.support.databases import opened
+from tests.support.fake_audit import an_entry
 from tests.support.webhooks import webhook
 from tests.support.world import ALICE
 from worker.upkeep.sweep import sweep
@@ -75,6 +77,8 @@ def data(tmp_path):
 def test_transfer_copies_everything_and_leaves_the_folder(data, stack):
     data.run(lambda _, ports: ports.webhooks.add_webhook(webhook(), 1))
     data.run(lambda _, ports: ports.quotas.set_quota("alice", 1 << 40))
+    entry = an_entry()
+    data.run(lambda _, ports: ports.audit.add_entries([entry]))
     first, second, unfinished = data.add(b"first"), data.add(b"second"), data.add(b"third", is_processed=False)
     data.run(lambda _, ports: ports.images.change(second, None, Change(key="c.jpg", sets_key=True, trashed=True)))
     assert run_command("keys", "add", "backend", "--data", str(data.path), cwd=data.path.parent).returncode == 0
@@ -108,6 +112,7 @@ def test_transfer_copies_everything_and_leaves_the_folder(data, stack):
             assert await stores.get(first) == await ports.images.get(first)
             assert await stores.get(second) == await ports.images.get(second)
             assert (await stores.get(second)).trashed_key == "c.jpg"
+            assert entry in await stores.list_entries(AuditFilter(), None, 10)
             events = BEGINNING, None, 10, timedelta(days=1), ALL_TYPES
             assert await stores.events_after(*events) == await ports.events.events_after(*events)
 

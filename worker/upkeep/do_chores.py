@@ -1,4 +1,4 @@
-"""Do the periodic chores: the sweep, and deleting old images, events, tickets and fetches. One of the workers does each."""
+"""Do the periodic chores: the sweep, and deleting old images, audit entries, events, tickets and fetches. One worker does each."""
 
 import math
 import time
@@ -34,6 +34,7 @@ KEEP_TICKETS_FOR = timedelta(days=7)
 class UpkeepPolicy:
     """`grace`: how long an object must be superfluous before the sweep removes it. `keep_for`: None keeps images for ever.
     `preset_marks`: the images that presets and DEFAULT_PROCESSING use as watermarks, which never expire.
+    `keep_audit_for`: None keeps audit entries for ever.
     `paces_sweep`: a large library is swept less often than `sweep_every`.
     `has_one_clock`: the database runs in this process, so its clock can't confirm the time."""
 
@@ -42,6 +43,7 @@ class UpkeepPolicy:
     keep_for: timedelta | None
     keep_events_for: timedelta
     trash_for: timedelta = timedelta(days=TRASH_DAYS)
+    keep_audit_for: timedelta | None = None
     preset_marks: frozenset[UUID] = frozenset()
     paces_sweep: bool = False
     has_one_clock: bool = False
@@ -57,7 +59,7 @@ async def do_chores(ports: Ports, policy: UpkeepPolicy) -> None:
         if policy.has_one_clock:
             await _delete_unless_paused(ports, policy)
         else:
-            await _delete_old_images(ports, policy, datetime.now(UTC))
+            await _apply_retention(ports, policy, datetime.now(UTC))
         if await ports.upkeep.claim_chore("events", EXPIRE_EVERY):
             for forget in (ports.events.forget_events, ports.upkeep.forget_deliveries):
                 while await forget(policy.keep_events_for, FORGOTTEN_AT_ONCE) == FORGOTTEN_AT_ONCE:
@@ -75,7 +77,7 @@ async def do_chores(ports: Ports, policy: UpkeepPolicy) -> None:
 
 
 async def _delete_unless_paused(ports: Ports, policy: UpkeepPolicy) -> None:
-    """Deletes old images, unless the clock has just jumped far ahead."""
+    """Deletes old images and audit entries, unless the clock has just jumped far ahead."""
     now, stored = await ports.upkeep.now(), await ports.upkeep.retention_clock()
     clock = stored.at(now) if stored else RetentionClock(now)
     if clock != stored:
@@ -83,17 +85,26 @@ async def _delete_unless_paused(ports: Ports, policy: UpkeepPolicy) -> None:
     if reason := clock.pause_reason(now):
         if await ports.upkeep.claim_chore("clock warning", EXPIRE_EVERY):
             log.warning("deletions paused", reason=reason, advice=CHECK_CLOCK)
-    elif await _delete_old_images(ports, policy, now):
+    elif await _apply_retention(ports, policy, now):
         await ports.upkeep.set_retention_clock(RetentionClock(now))
 
 
-async def _delete_old_images(ports: Ports, policy: UpkeepPolicy, now: datetime) -> bool:
+async def _apply_retention(ports: Ports, policy: UpkeepPolicy, now: datetime) -> bool:
     """Applies retention and empties the trash as of `now`, even if the clock jumps meanwhile. Returns whether the trash was due."""
     if policy.keep_for is not None and await ports.upkeep.claim_chore("expire", min(EXPIRE_EVERY, policy.keep_for)):
         await expire_images(ports, policy.keep_for, policy.preset_marks, now=now)
     if is_due := await ports.upkeep.claim_chore(TRASH_CHORE, min(EXPIRE_EVERY, policy.trash_for)):
         await empty_trash(ports, policy.trash_for, now=now)
+        if policy.keep_audit_for is not None:
+            await _expire_audit_entries(ports, policy.keep_audit_for, now)
     return is_due
+
+
+async def _expire_audit_entries(ports: Ports, age: timedelta, now: datetime) -> None:
+    # By the database's clock and by this process's, so that one wrong clock deletes nothing.
+    before = min(await ports.upkeep.now(), now) - age
+    while await ports.audit.forget_entries(before, FORGOTTEN_AT_ONCE) == FORGOTTEN_AT_ONCE:
+        pass
 
 
 async def sweep_if_due(ports: Ports, policy: UpkeepPolicy, pause: Callable[[float], Awaitable[bool]]) -> None:

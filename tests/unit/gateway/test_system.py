@@ -52,6 +52,7 @@ OPERATIONS = {
     ("post", "/api/v1/cancellations"),
     ("get", "/api/v1/overview"),
     ("get", "/api/v1/jobs"),
+    ("get", "/api/v1/audit"),
     ("get", "/api/v1/usage"),
     ("get", "/api/v1/accounts"),
     ("get", "/api/v1/accounts/{account}"),

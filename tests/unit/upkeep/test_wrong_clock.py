@@ -11,12 +11,13 @@ from cli.doctor.examine_retention import examine_retention
 from common.config.settings import Settings
 from common.domain.change import Change
 from common.domain.rendition import ImageStatus
+from tests.support.fake_audit import an_entry
 from tests.support.world import World
 from worker.app import upkeep_policy
 from worker.upkeep.do_chores import do_chores
 
 DAY = timedelta(days=1)
-POLICY = upkeep_policy(Settings.model_construct(mode="embedded", retention_days=3, trash_days=2))
+POLICY = upkeep_policy(Settings.model_construct(mode="embedded", retention_days=3, trash_days=2, audit_days=3))
 
 
 @pytest.mark.parametrize(
@@ -29,6 +30,7 @@ async def test_a_gap_pauses_deletions_once(tmp_path, paused_days, deleting_day, 
     world = World(tmp_path)
     start, images = world.now, [await world.image_in(ImageStatus.COMPLETED) for _ in range(2)]
     await world.images.change(images[0].id, None, Change(trashed=True))
+    await world.ports.audit.add_entries([an_entry(at=start)])
     await do_chores(world.ports, replace(POLICY, has_one_clock=not is_upgrade))
 
     async def run_on(day):
@@ -36,10 +38,10 @@ async def test_a_gap_pauses_deletions_once(tmp_path, paused_days, deleting_day, 
         with patch("worker.upkeep.do_chores.log") as log:
             await do_chores(world.ports, POLICY)
         kept = [each for each in images if await world.images.get(each.id)]
-        return len(kept), log.warning.called, (await examine_retention(world.ports.upkeep)).level
+        return len(kept + world.ports.audit.entries), log.warning.called, (await examine_retention(world.ports.upkeep)).level
 
     for day in paused_days:
-        assert await run_on(day) == (2, True, Grade.WARNING)
+        assert await run_on(day) == (3, True, Grade.WARNING)
     assert await run_on(deleting_day) == (0, False, Grade.OK)
     assert await run_on(deleting_day + 8) == (0, True, Grade.WARNING)
 

@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 from sqlalchemy import ColumnElement, Table, bindparam, delete, exists, func, or_, select, tuple_, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
+from common.adapters.sql.accounts.audit_erasure import erase_entries, is_in_trail
 from common.adapters.sql.accounts.tables import API_KEYS, ERASURES, QUOTAS, RECENT_ERASURES, TICKETS
 from common.adapters.sql.accounts.tickets import to_ticket
 from common.adapters.sql.connections.database import Database
@@ -23,6 +24,7 @@ _C, _D, _W = IMAGES.c, DELIVERIES.c, WEBHOOKS.c
 _TELLS_OF_DELETION = _D.type.in_([EventType.IMAGE_DELETED, EventType.IMAGE_INVALIDATED])
 # Millions may wait for a dead receiver, too many for one transaction. The rest stop when the webhook goes.
 _MAX_CANCELLED_DELIVERIES = 20_000
+_LATE_ENTRIES_AT_ONCE = 1000
 
 
 class SqlAccountStore:
@@ -46,7 +48,7 @@ class SqlAccountStore:
             TICKETS.c.owner == account,
             *(records[each] for each in (API_KEYS, QUOTAS, WEBHOOKS, EVENTS)),
         ]
-        return await self._is_true(or_(*(exists().where(each) for each in conditions)))
+        return await self._is_true(or_(*(exists().where(each) for each in conditions), is_in_trail(account)))
 
     async def begin_erasure(self, account: str) -> None:
         new = self._db.insert(ERASURES).values(account=account, began_at=self._db.current_time())
@@ -81,6 +83,9 @@ class SqlAccountStore:
         await self._db.execute(delete(TICKETS).where(TICKETS.c.id.in_([ticket.id for ticket in tickets])))
 
     async def remove_records(self, account: str, limit: int) -> int:
+        async with self._db.transaction() as connection:
+            if await connection.scalar(select(_is_erasing(account))) and (count := await erase_entries(connection, account, limit)):
+                return count
         for table, condition in _records_of(account).items():
             # The search may read many rows, so it doesn't hold SQLite's write lock.
             found = await self._db.scan(select(*table.primary_key).where(condition, _is_erasing(account)).limit(limit))
@@ -98,6 +103,9 @@ class SqlAccountStore:
         ending = delete(ERASURES).where(ERASURES.c.account == account, ERASURES.c.began_at == began_at)
         async with self._db.transaction() as connection:
             if (await connection.execute(ending)).rowcount:
+                # Admins and the members of shared libraries may have acted since `remove_records`.
+                while await erase_entries(connection, account, _LATE_ENTRIES_AT_ONCE):
+                    pass
                 await self._remember(connection, account)
 
     async def check_writer(self) -> None:

@@ -1,0 +1,39 @@
+"""`image-processor audit`, on a data folder."""
+
+import json
+from datetime import UTC, datetime
+from unittest.mock import patch
+
+import pytest
+from typer.testing import CliRunner
+
+from cli.main import app
+from tests.support.data_folders import DataFolder
+from tests.support.fake_audit import an_entry
+
+OLD = an_entry(at=datetime(2026, 1, 1, tzinfo=UTC), actor="user:[red]\x1b[2J\n\x9b", account="team", target=None)
+NEW = an_entry()
+
+
+@pytest.fixture
+def audit(tmp_path):
+    data = DataFolder(tmp_path / "data")
+    data.run(lambda _, ports: ports.audit.add_entries([OLD, NEW]))
+    return lambda *options: CliRunner().invoke(app, ["audit", "--data", str(data.path), *options], catch_exceptions=False)
+
+
+def test_a_terminal_gets_no_control_characters(audit):
+    with patch("cli.audit.sys", **{"stdout.isatty.return_value": True}):
+        table, line = audit().stdout, audit("--json", "--account", "team").stdout.strip()
+
+    assert table.splitlines()[2].split() == ["2026-01-01", "00:00:00Z", "user:[red]�[2J��", "image.delete", "team", "-"]
+    assert line.isprintable()
+    assert json.loads(line)["actor"] == OLD.actor
+
+
+def test_options_select_entries(audit):
+    for option in ("--actor=alice", f"--target={NEW.target.upper()}", "--since=2026-01-01T00:01Z", "--limit=1"):
+        assert json.loads(audit(option).stdout)["id"] == str(NEW.id)
+    advice = audit("--limit=1").stderr.split()[-2:]
+    assert json.loads(audit(*advice).stdout)["id"] == str(OLD.id)
+    assert [audit(option).exit_code for option in ("--actor=", "--target=\udcff", "--since=yesterday")] == [2, 2, 2]
