@@ -95,6 +95,9 @@ data:
       "loginWithEmailAllowed": true,
       "resetPasswordAllowed": false,
       "accessCodeLifespanLogin": 300,
+      "adminEventsEnabled": true,
+      "adminEventsDetailsEnabled": false,
+      "attributes": { "adminEventsExpiration": "7776000" },
       "requiredActions": [
         { "alias": "UPDATE_PASSWORD", "providerId": "UPDATE_PASSWORD", "name": "Update Password", "enabled": true, "priority": 30 },
         { "alias": "UPDATE_PROFILE", "providerId": "UPDATE_PROFILE", "name": "Update Profile", "enabled": true, "priority": 40 },
@@ -182,7 +185,7 @@ kind: ConfigMap
 metadata:
   labels:
     app.kubernetes.io/part-of: image-processor
-  name: keycloak-realm-d9cbfgttf2
+  name: keycloak-realm-d8ghmg8hfm
   namespace: image-processor-dev
 ---
 apiVersion: v1
@@ -719,7 +722,7 @@ spec:
       serviceAccountName: keycloak
       volumes:
       - configMap:
-          name: keycloak-realm-d9cbfgttf2
+          name: keycloak-realm-d8ghmg8hfm
         name: realm
       - emptyDir:
           sizeLimit: 512Mi

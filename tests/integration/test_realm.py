@@ -200,6 +200,30 @@ def test_users_can_change_their_password_but_add_no_credentials(spare_realm: Rea
         assert (code_after(browser, page, "other", "password") is None) == is_offered
 
 
+def test_a_new_realm_keeps_admin_events_for_90_days_without_bodies(spare_realm: Realm) -> None:
+    user = "users/" + spare_realm.admin("POST", "/users", {"username": "leaver"}).rpartition("/")[2]
+    spare_realm.admin("DELETE", f"/{user}")
+
+    events = spare_realm.admin("GET", f"/admin-events?resourcePath={user}")
+
+    assert {event["operationType"] for event in events} == {"CREATE", "DELETE"}
+    assert all(event["authDetails"]["userId"] and "representation" not in event for event in events)
+    assert int(spare_realm.admin("GET", "")["attributes"]["adminEventsExpiration"]) == 90 * 24 * 3600
+
+
+def test_an_existing_realm_keeps_its_choice_of_admin_events(spare_realm: Realm, keycloak_url: str) -> None:
+    before = spare_realm.admin("GET", "")
+    attributes = before["attributes"] | {"adminEventsExpiration": "3600"}
+    spare_realm.admin("PUT", "", {**before, "adminEventsEnabled": False, "attributes": attributes})
+    try:
+        set_up(keycloak_url)
+        after = spare_realm.admin("GET", "")
+    finally:
+        spare_realm.admin("PUT", "", before)
+
+    assert (after["adminEventsEnabled"], after["attributes"]["adminEventsExpiration"]) == (False, "3600")
+
+
 def test_a_second_run_changes_nothing(spare_realm: Realm, keycloak_url: str) -> None:
     before = spare_realm.contents()
 
