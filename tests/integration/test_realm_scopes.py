@@ -1,8 +1,5 @@
 """Tokens keep their roles without "Full scope allowed", which Keycloak 26.8 deprecates."""
 
-import os
-import subprocess
-from pathlib import Path
 from uuid import uuid4
 
 import httpx
@@ -13,15 +10,10 @@ from tests.support.keycloak_realm import KeycloakRealm
 
 pytestmark = pytest.mark.slow
 
-SCRIPTS = Path(__file__).parents[2] / "scripts"
 GATEWAY, BACKEND = "api-gateway-client", "backend"
 
 
 class Realm(KeycloakRealm):
-    def run(self, script, *arguments):
-        variables = {**os.environ, "KEYCLOAK_URL": str(self.http.base_url), "KEYCLOAK_REALM": self.name}
-        return subprocess.check_output([SCRIPTS / script, *arguments], env=variables, text=True, timeout=150)
-
     def client(self, name):
         return self.admin("GET", f"/clients?clientId={name}")[0]
 

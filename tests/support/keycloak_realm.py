@@ -1,11 +1,15 @@
 """A realm of the real Keycloak, and what its administrator can do with it."""
 
+import os
+import subprocess
 import time
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any
 
 import httpx
 
+SCRIPTS = Path(__file__).parents[2] / "scripts"
 # An administrator's token lasts a minute, and Keycloak takes long to check a password.
 TOKEN_SECONDS = 15
 
@@ -17,6 +21,11 @@ class KeycloakRealm:
     http: httpx.Client
     name: str
     _tokens: dict[float, str] = field(default_factory=dict, init=False, repr=False)
+
+    def run(self, script: str, *arguments: str) -> str:
+        """Runs a script of scripts/ on this realm, and returns its output."""
+        variables = {**os.environ, "KEYCLOAK_URL": str(self.http.base_url), "KEYCLOAK_REALM": self.name}
+        return subprocess.check_output([SCRIPTS / script, *arguments], env=variables, text=True, timeout=150)
 
     def ask_for_token(self, **form: str) -> httpx.Response:
         return self.http.post(f"/realms/{self.name}/protocol/openid-connect/token", data=form)
