@@ -174,6 +174,8 @@ def _record(scope: Scope, path: str, traced: Span, status: int | None, seconds: 
     more = _by_path(timings) if (timings := scope["state"].get("timings")) else {}
     if caller := scope["state"].get("caller"):
         more["account"] = pseudonym(caller.subject)
+        if caller.person:
+            more["person"] = pseudonym(caller.person)
         if caller.key_name:
             more["key_name"] = more["account"] if caller.key_name == caller.subject else caller.key_name
     if reason := scope["state"].get("refusal"):

@@ -15,7 +15,7 @@ import typer
 from cli.installation import DATA, quiet_settings, run_with_ports
 from cli.messages import WrongUsage, counted
 from common.domain.job_selection import JobSelection
-from common.domain.principal import is_subject
+from common.domain.principal import COMMAND, is_subject
 from common.domain.rendition import FailureCode
 
 if TYPE_CHECKING:
@@ -80,14 +80,15 @@ def cancel(
         raise WrongUsage("There is no terminal to ask on: add --yes, or --dry-run to count the jobs.")
     settings = quiet_settings(data)
     selection = jobs_to_cancel(owner, tag, since, until, run_with_ports(settings, _database_time))
-    jobs = run_with_ports(settings, partial(_all_pages, partial(cancel_page, dry_run=True), selection))
+    page = partial(cancel_page, actor=COMMAND)
+    jobs = run_with_ports(settings, partial(_all_pages, partial(page, dry_run=True), selection))
     typer.echo(f"{counted(jobs, 'job')} to cancel.")
     if jobs and not dry_run and (yes or typer.confirm("Cancel them?")):
         undo = ["image-processor", "jobs", "retry", *([f"--data={data}"] if data else []), "--code=cancelled", f"--owner={owner}"]
         # Read again, because somebody else may have cancelled jobs while the question was open.
         undo.append(f"--failed-since={run_with_ports(settings, _database_time).isoformat()}")
         typer.echo(f"If this run is interrupted, undo it with: {shlex.join(undo)}")
-        typer.echo(f"{counted(run_with_ports(settings, partial(_all_pages, cancel_page, selection)), 'job')} cancelled.")
+        typer.echo(f"{counted(run_with_ports(settings, partial(_all_pages, page, selection)), 'job')} cancelled.")
         undo.append(f"--failed-until={run_with_ports(settings, _database_time).isoformat()}")
         typer.echo(f"To undo this: {shlex.join(undo)}")
 

@@ -9,7 +9,7 @@ import typer
 
 from cli.help import Commands
 from cli.installation import DATA, configure_logging, quiet_settings, run_with_ports
-from cli.keys.add_api_key import add_api_key, check_api_key
+from cli.keys.add_api_key import check_api_key
 from cli.messages import RequestFailed, WrongUsage, printable
 from common.domain.api_key import NAME, PREFIX, ApiKey
 from common.domain.principal import Role, subject_of
@@ -35,6 +35,8 @@ def add(
     data: DATA = None,
 ) -> None:
     """Make an API key and print it. It can't be shown again."""
+    from cli.keys.manage_keys import issue_api_key
+
     lifetime = None if expires is None else _lifetime(expires)
     owner = name if account is None else account
     try:
@@ -43,7 +45,7 @@ def add(
             _prepare_folder(data)
         settings = quiet_settings(data)
         owner = _stored_account(settings, owner)
-        typer.echo(run_with_ports(settings, lambda ports: add_api_key(ports.api_keys, name, owner, role, lifetime)))
+        typer.echo(run_with_ports(settings, lambda ports: issue_api_key(ports, name, owner, role, lifetime)))
     except InvalidParameter as error:
         raise WrongUsage(f"{'NAME' if error.field == 'name' else '--account'}: {error.message}") from None
 
@@ -69,9 +71,11 @@ def revoke(name: KEY_NAME, data: DATA = None) -> None:
 
     Within 5 seconds, requests with the key get 401, and its event streams end. The images, links, tickets and webhooks that were
     made with it stay."""
+    from cli.keys.manage_keys import revoke_api_key
+
     if not NAME.fullmatch(name) or name.startswith(PREFIX):
         raise WrongUsage("NAME: give the key's name, which `image-processor keys list` shows")
-    if not run_with_ports(quiet_settings(data), lambda ports: ports.api_keys.remove_api_key(name)):
+    if not run_with_ports(quiet_settings(data), lambda ports: revoke_api_key(ports, name)):
         raise RequestFailed(f"There is no key named {name}. `image-processor keys list` shows all.")
     typer.echo(f"The key {name} is revoked.")
 

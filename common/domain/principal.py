@@ -21,18 +21,47 @@ class Role(StrEnum):
     ADMIN = "admin"
 
 
+@dataclass(frozen=True, slots=True)
+class Actor:
+    """Who made a change, as in `user:SUB`, and the account that they spoke for."""
+
+    name: str
+    account: str | None
+
+    @property
+    def pseudonym(self) -> str:
+        """The log's name for the actor, as in `user:2bd806c97f0e`."""
+        kind, _, name = self.name.partition(":")
+        return f"{kind}:{pseudonym(name)}" if name else kind
+
+
+COMMAND = Actor("command", None)
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Principal:
     """Who a valid token or API key speaks for. `subject` is the account, which owns images.
 
     `expires_at`: when the token or key does, in seconds since 1970. `key_name`: None for a token.
-    `also_sees`: other accounts whose images the caller may see and change."""
+    `also_sees`: other accounts whose images the caller may see and change.
+    `person`: the token's `sub`, if that isn't the account. `source_name`: the source whose Cloudinary API was called."""
 
     subject: str
     roles: frozenset[str] = field(default_factory=frozenset)
     expires_at: float = field(default=math.inf, compare=False)
     key_name: str | None = None
     also_sees: frozenset[str] = frozenset()
+    person: str | None = None
+    source_name: str | None = None
+
+    @property
+    def actor(self) -> Actor:
+        """The caller, as the audit trail names them."""
+        if self.source_name is not None:
+            return Actor(f"source:{self.source_name}", self.subject)
+        if self.key_name is not None:
+            return Actor(f"key:{self.key_name}", self.subject)
+        return Actor(f"user:{self.person or self.subject}", self.subject)
 
     @property
     def is_admin(self) -> bool:

@@ -228,6 +228,11 @@ def count_source_from_zero(name: str) -> None:
         counter.labels(name)
 
 
+def current_request_id() -> str | None:
+    """Returns the id of the running request, or None in a command."""
+    return structlog.contextvars.get_contextvars().get("request_id")
+
+
 def about(job: Job) -> AbstractContextManager[None]:
     """Adds the image's id, and that of the request that uploaded it, to every log line inside the `with` block."""
     return structlog.contextvars.bound_contextvars(request_id=job.request_id, image_id=str(job.image_id))

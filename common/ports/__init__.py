@@ -89,6 +89,7 @@ class Ports(Stores):
     new_files: NewFiles = field(default_factory=NewFiles)  # only a gateway has any
     tally: Tally = field(default_factory=Tally)  # only a worker counts
     recovery: Recovery = field(default_factory=Recovery)  # only a worker keeps it up to date
+    is_audited: bool = True  # False with AUDIT_DAYS=0
     shares_blobs: bool = False  # another installation may need the objects, so `blobs.delete` leaves them
     check_free_space: Callable[[], None] | None = None  # on one server: raises Full if its disk is too full for new pictures
     store_fault: Callable[[], str | None] | None = None  # on one server: says so while its writes fail

@@ -24,10 +24,12 @@ class AddedImage:
 class ChangedImage:
     """The result of `ImageStore.change`.
 
-    `affected`: the image that lost its key to this one, if any, and the earlier versions that moved with it."""
+    `affected`: the image that lost its key to this one, if any, and the earlier versions that moved with it.
+    `before`: the image as the change found it."""
 
     image: Image
     affected: list[Image]
+    before: Image
 
 
 @dataclass(frozen=True, slots=True)

@@ -105,6 +105,7 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
         sources=settings.named_sources,
         origins=open_origins(settings, stack),
         budgets=open_budgets(settings, _limiter_in_memory),
+        is_audited=settings.audit_days > 0,
     )
 
 
@@ -160,6 +161,7 @@ def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool, f
         sources=settings.named_sources,
         origins=open_origins(settings, stack),
         budgets=open_budgets(settings, partial(_limiter_in_redis, redis)),
+        is_audited=settings.audit_days > 0,
     )
 
 

@@ -2,11 +2,13 @@
 
 from dataclasses import dataclass
 
+from common.domain.audit import Action
 from common.domain.principal import Principal, is_subject
 from common.domain.webhook import EVERYBODY
 from common.errors import AccountErasing, AccountInUse, AccountNotFound, Forbidden
 from common.observability.telemetry import log
 from common.ports import Ports
+from common.usecases.record_action import record_action
 from gateway.watch_erasures import read_erasures
 
 
@@ -53,7 +55,10 @@ async def set_quota(ports: Ports, caller: Principal, account: str, max_stored_by
         raise AccountNotFound("No account can have this name. Use the `sub` of the user's token.")
     if account in await ports.accounts.erasures():
         raise AccountErasing("This account is being erased. Set its quota when that is done.")
+    earlier = await ports.quotas.own_quotas([account])
     await ports.quotas.set_quota(account, max_stored_bytes)
+    if earlier.get(account) != max_stored_bytes:
+        await record_action(ports, caller.actor, Action.QUOTA_SET, account)
     log.info("quota set", account=account, admin=caller.subject, max_stored_bytes=max_stored_bytes)
     return await _summary(ports, account, max_stored_bytes, erasing=False)
 
@@ -69,6 +74,8 @@ async def erase_account(ports: Ports, caller: Principal, account: str) -> int:
         raise AccountInUse(f"This account owns the source {owned[0]}. Remove the source from the settings first.")
     summary = await get_account(ports, caller, account)
     await ports.accounts.begin_erasure(account)
+    if not summary.erasing:
+        await record_action(ports, caller.actor, Action.ACCOUNT_ERASE, account)
     log.info("erasure began", account=account, admin=caller.subject, images=summary.images)
     await read_erasures(ports)
     return summary.images

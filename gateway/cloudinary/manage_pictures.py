@@ -44,7 +44,7 @@ class CloudPictures:
         self, ports: Ports, limits: WorkLimits, shown: SourcePictures, source: Source, cloud: Cloud, *, presets_only: bool
     ) -> None:
         self._ports, self._limits, self._shown, self._presets_only = ports, limits, shown, presets_only
-        self.source, self.cloud, self._owner = source, cloud, Principal(subject=source.owner)
+        self.source, self.cloud, self.principal = source, cloud, Principal(subject=source.owner, source_name=source.name)
 
     def public_id(self, image: Upload) -> str:
         return (image.key or "").removeprefix(self.source.key_prefix)
@@ -100,7 +100,7 @@ class CloudPictures:
             oldest_first=fields.text("direction").lower() in ("asc", "1"),
         )
         async with self._limits.searches.slot(self.source.owner):
-            page = await list_images(self._ports, self._owner, wanted, after=after, limit=min(int(limit), MAX_RESULTS))
+            page = await list_images(self._ports, self.principal, wanted, after=after, limit=min(int(limit), MAX_RESULTS))
         return [each for each in page.items if not each.is_copy and self._key(self.public_id(each))], page.last
 
     async def destroy(self, fields: Fields) -> bool:
@@ -133,7 +133,7 @@ class CloudPictures:
             for image in versions:
                 with suppress(ImageNotFound):
                     async with self._limits.changes.slot(self.source.owner):
-                        await delete_image(self._ports, self._owner, image.id)
+                        await delete_image(self._ports, self.principal, image.id)
 
     async def rename(self, fields: Fields) -> Upload:
         """Moves a picture, as a signed request says. With `overwrite`, a picture that has the new id goes into the trash."""
@@ -172,7 +172,7 @@ class CloudPictures:
         async with self._limits.reads.slot(self.source.owner):
             if (image := await self._ports.images.get(image_id)) is None:
                 raise ImageNotFound("The picture was deleted meanwhile.")
-        return await change_image(self._ports, self._limits, self._owner, image, change)
+        return await change_image(self._ports, self._limits, self.principal, image, change)
 
     def forget(self, *public_ids: str) -> None:
         """Makes this gateway show a change at once. A notification tells the others."""
@@ -190,7 +190,7 @@ class CloudPictures:
                     image = await self._ports.images.get(found.id)
                 if image and image.key == found.key:
                     of_this_version = replace(change, versions=frozenset({image.version}))
-                    return await change_image(self._ports, self._limits, self._owner, image, of_this_version)
+                    return await change_image(self._ports, self._limits, self.principal, image, of_this_version)
         raise Unavailable("database", "a picture keeps changing", "The picture keeps changing. Try again.")
 
     async def _admit(self, fields: Fields, signed_names: Sequence[str], *required: str) -> None:

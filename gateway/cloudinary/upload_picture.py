@@ -13,7 +13,6 @@ from common.domain.change import Change
 from common.domain.cloudinary import UploadPreset, version_of
 from common.domain.image import Image, Priority, Upload
 from common.domain.job import Account
-from common.domain.principal import Principal
 from common.domain.rendition import ImageStatus
 from common.domain.upload_options import UploadOptions
 from common.errors import BadRequest, IdempotencyMismatch, ImageNotFound, InvalidParameter, KeyTaken, Unavailable, UnsupportedMedia
@@ -202,7 +201,7 @@ class CloudUploads:
         rules = self._policy.renditions
         new_slot = partial(self._limits.transfers.slot, self._sender(preset))
         async with self._anonymous.within_budget(preset, new.size_bytes) if preset else nullcontext():
-            store = partial(store_upload, working=self._limits.uploads.working)
+            store = partial(store_upload, actor=self._pictures.principal.actor, working=self._limits.uploads.working)
             image = await store(self._ports, new, file.content, rules.stale_after, key, rules.max_stored_bytes, new_slot)
         if preset:
             await count_for_owner(self._ports, self._limits, self._owner)
@@ -224,7 +223,7 @@ class CloudUploads:
 
     async def _wait_for_worker(self, image: Image) -> Image:
         """A replacement gets its key once a worker has decoded it, so a damaged file never takes the place of a picture."""
-        owner = Principal(subject=self._owner)
+        owner = self._pictures.principal
         async with self._limits.waits.slot(self._owner):
             image = await wait_until_final(
                 self._ports, partial(get_image, self._ports, owner, image.id), image.id, OVERWRITE_SECONDS

@@ -1,15 +1,19 @@
 """Change an image's file name, tags, metadata or focus, move it, trash it or restore it, whatever its status."""
 
+import asyncio
 from dataclasses import replace
 
+from common.domain.audit import Action
 from common.domain.change import Change
 from common.domain.image import Image
+from common.domain.image_keys import own_key
 from common.domain.job import Account
 from common.domain.principal import Principal
 from common.errors import ImageNotFound, PreconditionFailed
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 from common.usecases.announce import announce_images, cache_image
+from common.usecases.record_action import record_action
 from gateway.images.call_worker import WorkerCall, read_on_worker
 from gateway.images.copy_files import keep_original, needs_decode_check
 
@@ -42,9 +46,22 @@ async def _apply(ports: Ports, principal: Principal, found: Image, change: Chang
     if changed is None:
         raise ImageNotFound
     image = changed.image
+    actions = _actions(changed.before, image)
+    # Started together, so that a cancelled request doesn't lose the second entry.
+    await asyncio.shield(asyncio.gather(*(record_action(ports, principal.actor, each, image.owner, image.id) for each in actions)))
     if change.sets_focus or change.may_change_key:
         # Gateways remember the pictures of links, and the image of a path with its focus.
         await announce_images(ports, [image, *changed.affected])
     else:
         await cache_image(ports, image)
     return image
+
+
+def _actions(before: Image, after: Image) -> list[Action]:
+    """Returns the audit trail's actions for a change."""
+    # A waiting replacement gives up its wanted key when it is moved, but also when it is trashed.
+    is_withdrawn = before.wanted_key is not None and after.wanted_key is None and after.former_key is None
+    actions = [Action.IMAGE_MOVE] if own_key(before) != own_key(after) or is_withdrawn else []
+    if before.is_trashed != after.is_trashed:
+        actions.append(Action.IMAGE_TRASH if after.is_trashed else Action.IMAGE_RESTORE)
+    return actions

@@ -4,13 +4,15 @@ import asyncio
 from datetime import datetime
 from uuid import UUID
 
+from common.domain.audit import Action
 from common.domain.job_selection import JobSelection
 from common.domain.labels import checked_tags
-from common.domain.principal import Principal
+from common.domain.principal import Actor, Principal
 from common.errors import Forbidden, InvalidParameter
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.usecases.announce import notify
+from common.usecases.record_action import record_action
 from common.usecases.retry_jobs import BATCH, MAX_JOBS, update_cache
 
 MAX_COUNTED = 20_000
@@ -30,7 +32,7 @@ def jobs_to_cancel(owner: str, tag: str | None, since: datetime | None, until: d
 
 
 async def cancel_page(
-    ports: Ports, selection: JobSelection, before: UUID | None, *, dry_run: bool = False
+    ports: Ports, selection: JobSelection, before: UUID | None, *, actor: Actor, dry_run: bool = False
 ) -> tuple[int, UUID | None]:
     """Cancels or only counts a page of jobs. Returns their number, and the next call's `before` if more may follow."""
     ids, last = await ports.catalog.job_ids(selection, before=before, limit=MAX_COUNTED if dry_run else MAX_JOBS)
@@ -39,6 +41,8 @@ async def cancel_page(
     cancelled = 0
     for start in range(0, len(ids), BATCH):
         jobs = await ports.jobs.cancel(*ids[start : start + BATCH])
+        if jobs and not cancelled:
+            await record_action(ports, actor, Action.JOBS_CANCEL, jobs[0].owner)
         await update_cache(ports, jobs)
         await asyncio.gather(*(notify(ports, image_id) for image_id in {job.image_id for job in jobs}))
         cancelled += len(jobs)

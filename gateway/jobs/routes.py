@@ -69,7 +69,7 @@ async def cancel_jobs(caller: Caller, gateway: InGateway, request: Request) -> R
     async with gateway.limits.searches.slot(caller.subject):
         start, before = (await gateway.ports.upkeep.now(), None) if body.cursor is None else json_in(body.cursor, _PASS, query)
         selection = jobs_to_cancel(body.owner, body.tag, body.since, body.until, start)
-        jobs, last = await cancel_page(gateway.ports, selection, before, dry_run=body.dry_run)
+        jobs, last = await cancel_page(gateway.ports, selection, before, actor=caller.actor, dry_run=body.dry_run)
         end = await gateway.ports.upkeep.now()  # failures have the database's time, and this gateway's may differ
     gateway.overview.invalidate()
     cursor = cursor_of_text(_PASS.dump_json((start, last)).decode(), query) if last else None

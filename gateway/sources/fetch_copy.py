@@ -215,6 +215,7 @@ class CopyFetcher:
             _request_id(),
             sender=sender,
             measure=download.measure,
+            actor=None,
         )
 
     async def _wait_for_check(self, new: Image) -> None:

@@ -9,6 +9,7 @@ from uuid import UUID
 from common.domain.filenames import safe_name
 from common.domain.image import Image
 from common.domain.job import Account
+from common.domain.principal import Actor
 from common.domain.ticket import Ticket
 from common.domain.upload_options import stored_options
 from common.errors import TicketExpired, Unavailable
@@ -53,6 +54,7 @@ async def accept_by_ticket(
             own_key,
             request_id,
             ticket.id,
+            actor=Actor(f"ticket:{ticket.id}", ticket.owner),
             sender=sender,
             on_new=count,
             measure=measure,

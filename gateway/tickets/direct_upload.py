@@ -12,7 +12,7 @@ from pathlib import Path
 from uuid import UUID
 
 from common.domain.image import Image
-from common.domain.principal import Principal
+from common.domain.principal import Actor, Principal
 from common.domain.ticket import Ticket
 from common.domain.upload_options import stored_options
 from common.errors import (
@@ -59,7 +59,7 @@ async def complete_direct_upload(
     if ticket.is_used_up:
         return await _complete_again(ports, limits, policy, ticket, await _image_of(ports, limits, caller, ticket))
     try:
-        image = await _accept(ports, limits, policy, ticket, idempotency_key, request_id)
+        image = await _accept(ports, limits, policy, ticket, idempotency_key, request_id, caller.actor)
     except (UnsupportedMedia, TooLarge, InvalidProcessing):
         await _remove_incoming(ports, limits, ticket)
         raise
@@ -100,13 +100,19 @@ async def _complete_again(ports: Ports, limits: WorkLimits, policy: UploadPolicy
 
 
 async def _accept(
-    ports: Ports, limits: WorkLimits, policy: UploadPolicy, ticket: Ticket, idempotency_key: str | None, request_id: str
+    ports: Ports,
+    limits: WorkLimits,
+    policy: UploadPolicy,
+    ticket: Ticket,
+    idempotency_key: str | None,
+    request_id: str,
+    actor: Actor,
 ) -> Image:
     key, size_bytes, sha256 = ticket.incoming_key, ticket.max_bytes, str(ticket.sha256)
 
     async def accept(file: ReceivedFile | StoredFile) -> Image:
         return await accept_upload(
-            ports, limits, policy, ticket.owner, file, stored_options(ticket), idempotency_key, request_id, ticket.id
+            ports, limits, policy, ticket.owner, file, stored_options(ticket), idempotency_key, request_id, ticket.id, actor=actor
         )
 
     def stored(head: bytes | Path) -> StoredFile:

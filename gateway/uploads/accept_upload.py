@@ -12,6 +12,7 @@ from common.domain.filenames import safe_name
 from common.domain.ids import uuid7
 from common.domain.image import DEFAULT_NAME, Image, Upload
 from common.domain.job import Account
+from common.domain.principal import Actor
 from common.domain.rendition import Measured
 from common.domain.sentinels import replace_request
 from common.domain.upload_options import UploadOptions
@@ -64,12 +65,13 @@ async def accept_upload(
     request_id: str,
     ticket_id: UUID | None = None,
     *,
+    actor: Actor | None,
     sender: str | None = None,
     on_new: Callable[[], Awaitable[None]] | None = None,
     measure: Measure | None = None,
 ) -> Image:
     """Checks the picture against the limits and the options, and stores it. `key`: the Idempotency-Key.
-    `store_upload` explains `ticket_id`. `sender`: whose slots the work takes, if not the owner's.
+    `store_upload` explains `ticket_id` and `actor`. `sender`: whose slots the work takes, if not the owner's.
     `on_new` is called if the image is stored, and isn't an earlier one that the upload repeats.
     `measure`: for a format that is measured in the sandbox, if the owner doesn't pay for that, or it may lack its opt-in.
 
@@ -79,7 +81,7 @@ async def accept_upload(
     await keep_marks(ports, owner, options.renditions.values())
     new_slot = partial(limits.transfers.slot, sender)
     source = file.key if isinstance(file, StoredFile) else file.content
-    store = partial(store_upload, is_default=options.is_default, working=limits.uploads.working)
+    store = partial(store_upload, actor=actor, is_default=options.is_default, working=limits.uploads.working)
     image = await store(ports, new, source, rules.stale_after, key, rules.max_stored_bytes, new_slot, ticket_id)
     if on_new and image.id == new.id:
         await on_new()

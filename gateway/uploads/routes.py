@@ -47,9 +47,10 @@ async def upload(caller: Caller, request: Request, key: KeyHeader = None) -> Res
             body = await read_json(request, ImportRequest)
             options = body.checked(caller, settings)
             async with downloaded(ports, limits, policy, owner, body.url, body.filename) as file:
-                return await accept_upload(ports, limits, policy, owner, file, options, key, request_id)
+                return await accept_upload(ports, limits, policy, owner, file, options, key, request_id, actor=caller.actor)
         async with received_form(request, gateway, owner, form_fields(settings), policy.max_form_bytes) as form:
-            return await accept_upload(ports, limits, policy, owner, form, options_of(form, caller, settings), key, request_id)
+            options = options_of(form, caller, settings)
+            return await accept_upload(ports, limits, policy, owner, form, options, key, request_id, actor=caller.actor)
 
     with confirmed_reads(enabled=False):  # an upload commits, also when it is repeated
         return await accepted(request, gateway, caller, accept)

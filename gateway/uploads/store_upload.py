@@ -9,9 +9,11 @@ from datetime import timedelta
 from pathlib import Path
 from uuid import UUID
 
+from common.domain.audit import Action
 from common.domain.confirmed_reads import confirmed_reads
 from common.domain.image import IdempotencyKey, Image
 from common.domain.job import JobState, jobs_of
+from common.domain.principal import Actor
 from common.domain.processing import DEFAULT
 from common.domain.sentinels import asks_to_replace
 from common.errors import AccountErasing, ImageProcessorError, Unavailable
@@ -22,6 +24,7 @@ from common.ports.blob_store import Bucket
 from common.ports.image_store import AddedImage
 from common.usecases.announce import announce, announce_images
 from common.usecases.publish_job import FIRST_DISPATCH, publish
+from common.usecases.record_action import record_action
 from gateway.uploads.restore_original import NewSlot, restore_original, write_original
 
 # Longer than the database can go on executing a statement whose caller has given up.
@@ -38,6 +41,7 @@ async def store_upload(
     new_slot: NewSlot = nullcontext,
     ticket_id: UUID | None = None,
     *,
+    actor: Actor | None = None,
     is_default: bool = False,
     working: Callable[[], AbstractContextManager[None]] = nullcontext,
 ) -> Image:
@@ -47,6 +51,7 @@ async def store_upload(
     `ticket_id`: the image counts against this ticket, which raises TicketExpired if it is used up. `source`: the file,
     or the key of an object to copy, which raises BlobNotFound if it is gone. `is_default`: as in UploadOptions.
     `working` wraps the writing of the object and the rows, but not the wait for the broker.
+    `actor`: who is recorded if the image will replace another. A source's copy has none.
 
     If the owner has used the idempotency key for the same upload, this returns that upload's image, after `restore_original`.
     The same goes for `image.key` and the same bytes; with other bytes, this raises KeyTaken. For a source's copy, and for
@@ -61,8 +66,10 @@ async def store_upload(
         await store_original(ports, image, source, new_slot())
         with span("commit row", image_id=str(image.id)):
             added = await _add(ports, image, key, max_stored_bytes, ticket_id)
-    await announce_images(ports, added.displaced)
     accepted = added.image
+    if actor and accepted.id == image.id and accepted.replaces:
+        await record_action(ports, actor, Action.IMAGE_REPLACE, accepted.owner, accepted.replaces)
+    await announce_images(ports, added.displaced)
     if accepted.id != image.id:
         REPLAYED.inc()
         await asyncio.shield(remove_object(ports, image))

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from uuid import UUID
 
+from common.domain.audit import Action
 from common.domain.event import Event, EventType
 from common.domain.ids import uuid7
 from common.domain.principal import Principal
@@ -14,6 +15,7 @@ from common.errors import Forbidden, InvalidParameter, WebhookNotFound
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 from common.resources import WEBHOOKS
+from common.usecases.record_action import record_action
 
 MAX_WEBHOOKS = 20
 SECRET_BYTES = 32
@@ -53,6 +55,7 @@ async def create_webhook(
     )
     async with limits.changes.slot(caller.subject):
         await ports.webhooks.add_webhook(webhook, MAX_WEBHOOKS)
+        await record_action(ports, caller.actor, Action.WEBHOOK_ADD, webhook.owner, webhook.id)
     return webhook
 
 
@@ -71,6 +74,8 @@ async def change_webhook(
         ports.web.check(url)
     async with limits.changes.slot(caller.subject):
         changed = await ports.webhooks.change_webhook(webhook.id, url=url, types=types, enabled=enabled)
+        if changed is not None and changed != webhook:
+            await record_action(ports, caller.actor, Action.WEBHOOK_CHANGE, webhook.owner, webhook.id)
     if changed is None:
         raise _not_found()
     return changed
@@ -82,6 +87,7 @@ async def delete_webhook(ports: Ports, limits: WorkLimits, caller: Principal, we
     async with limits.changes.slot(caller.subject):
         if not await ports.webhooks.remove_webhook(webhook.id):
             raise _not_found()
+        await record_action(ports, caller.actor, Action.WEBHOOK_DELETE, webhook.owner, webhook.id)
 
 
 async def list_deliveries(

@@ -355,7 +355,7 @@ class FakeImageStore:
             return None
         image = self._db.whole(first.job)
         if (changed := change.applied_to(image, self._db.clock())) is None:
-            return ChangedImage(image, [])
+            return ChangedImage(image, [], before=image)
         is_move, affected = moving.own_key(changed) != moving.own_key(image), []
         if changed.key and changed.key != image.key:
             holder = self._db.holder(image.owner, changed.key)
@@ -378,7 +378,7 @@ class FakeImageStore:
         for row in self._db.rows_of(image_id):
             row.job = replace(row.job, filename=changed.filename, upload=replace(row.job.upload, filename=changed.filename))
         upload = replace(first.job.upload, **{name: getattr(changed, name) for name in ONLY_IN_FIRST})
-        return ChangedImage(self._db.set_upload(first, upload), affected)
+        return ChangedImage(self._db.set_upload(first, upload), affected, before=image)
 
     def _move_versions(self, image, key):
         if key is None or (old_key := moving.own_key(image)) is None:

@@ -82,8 +82,10 @@ class KeycloakTokenVerifier:
             read.verified_by = key
         self._check_purpose(read)
         self._check_times(read.claims)
+        account = _owner(read.claims, self._owner_claim)
         principal = Principal(
-            subject=_owner(read.claims, self._owner_claim),
+            subject=account,
+            person=None if read.claims["sub"] == account else read.claims["sub"],
             roles=_roles(read.claims, self._roles_claim),
             expires_at=_time(read.claims, "exp"),
         )

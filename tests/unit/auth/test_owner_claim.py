@@ -73,3 +73,12 @@ async def test_no_token_gets_an_account_of_the_service(setting, claim, name):
 @pytest.mark.parametrize("name", ["visitors", "anybody", "ticket office", "open-source:shop"])
 async def test_similar_names_are_ordinary_accounts(name):
     assert await owner("sub", {"sub": name}) == name
+
+
+@pytest.mark.parametrize(("claims", "person"), [({"org": "shop"}, "alice"), ({}, None)])
+async def test_the_actor_is_the_person_whatever_the_account(claims, person):
+    verifier = KeycloakTokenVerifier(ISSUER, CLIENT, FixedKeys(KEYS), lambda: NOW, owner_claim="org")
+
+    caller = await verifier.verify(with_claims(sub="alice", **claims))
+
+    assert (caller.person, caller.actor.name) == (person, "user:alice")

@@ -12,6 +12,7 @@ from prometheus_client import REGISTRY
 
 from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.job_selection import JobSelection
+from common.domain.principal import COMMAND
 from common.domain.processing import parse
 from common.domain.rendition import FailureCode
 from common.domain.variant import SMALL_BYTES
@@ -190,7 +191,7 @@ async def test_no_undo_brings_back_an_overwrite_that_is_cancelled_while_its_requ
         overwriting = asyncio.create_task(shop.post(signed({"public_id": "a"}), BLUE))
 
         async def cancel():
-            return (await cancel_page(shop.world.ports, JobSelection(state="cancellable"), None))[0]
+            return (await cancel_page(shop.world.ports, JobSelection(state="cancellable"), None, actor=COMMAND))[0]
 
         await eventually(cancel, "the overwrite's job")
 

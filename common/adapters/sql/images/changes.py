@@ -55,7 +55,7 @@ async def _lock_keys(db: Database, connection: AsyncConnection, first: ColumnEle
 async def _apply(db: Database, connection: AsyncConnection, image: Image, change: Change) -> ChangedImage:
     now = (await connection.execute(select(type_coerce(db.current_time(), UtcDateTime())))).scalar_one()
     if (changed := change.applied_to(image, now)) is None:
-        return ChangedImage(image, [])
+        return ChangedImage(image, [], before=image)
     is_move = image_keys.own_key(changed) != image_keys.own_key(image)
     affected: list[Image] = []
     if changed.key and changed.key != image.key:
@@ -85,7 +85,7 @@ async def _apply(db: Database, connection: AsyncConnection, image: Image, change
     values = {name: getattr(changed, name) for name in _SAME_NAME if getattr(changed, name) != getattr(image, name)}
     # A move wins over a replacement that was accepted before it. A restored image doesn't.
     values |= label_columns(changed) | ({"accepted_at": this_moment(db)} if is_move else {})
-    return ChangedImage((await _set(db, connection, {image.id}, values))[0], affected)
+    return ChangedImage((await _set(db, connection, {image.id}, values))[0], affected, before=image)
 
 
 async def _override_priority(connection: AsyncConnection, image_id: UUID, priority: Priority | None) -> None:
