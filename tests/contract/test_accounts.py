@@ -131,6 +131,9 @@ async def test_every_table_with_an_owner_is_erased_and_others_lose_nothing(world
     left = [row for row in after["events"] if row["owner"] == "alice"]
     assert [(row["type"], row["key_digests"]) for row in left] == [("image.deleted", None)] * 3
     after["events"] = [row for row in after["events"] if row not in left]
+    (erasure,) = (row for row in after["audit_entries"] if row["action"] == "account.erase")
+    assert "alice" not in str(erasure)
+    after["audit_entries"].remove(erasure)
     assert {name: sorted(map(str, rows)) for name, rows in after.items()} == {
         name: sorted(map(str, rows)) for name, rows in before.items()
     }
