@@ -1,4 +1,4 @@
-"""What a page of the audit trail costs, with each filter and each pair. docs/reference/performance.md has the method."""
+"""What a page of the audit trail costs, with each filter and each pair. bench/README.md has the method."""
 
 import asyncio
 import tempfile
