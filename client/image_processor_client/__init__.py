@@ -14,6 +14,7 @@ from image_processor_client.login import ApiKey, ClientCredentials, Password
 from image_processor_client.resources import (
     Account,
     Archive,
+    AuditEntry,
     Delay,
     Delivery,
     DirectUpload,
@@ -41,6 +42,7 @@ __all__ = [
     "ApiKey",
     "Archive",
     "AsyncClient",
+    "AuditEntry",
     "Client",
     "ClientCredentials",
     "Delay",

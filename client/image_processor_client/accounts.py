@@ -1,11 +1,12 @@
-"""Lists and erases accounts, and sets their quotas. These calls need the role admin."""
+"""Lists and erases accounts, sets their quotas, and reads the audit trail. These calls need the role admin."""
 
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
+from datetime import UTC, datetime
 from typing import cast
 from urllib.parse import quote
 
-from image_processor_client.resources import Account
+from image_processor_client.resources import Account, AuditEntry
 from image_processor_client.service import Service
 
 ACCOUNTS = "/api/v1/accounts"
@@ -32,6 +33,23 @@ class Accounts:
     async def erase_account(self, account: str) -> int:
         """Begins to erase all that belongs to an account, and returns its number of images. `get_account` shows the progress."""
         return int((await self._service.request("DELETE", _address(account))).json()["images"])
+
+    async def audit(
+        self,
+        *,
+        account: str | None = None,
+        actor: str | None = None,
+        target: str | None = None,
+        since: datetime | None = None,
+        until: datetime | None = None,
+    ) -> AsyncGenerator[AuditEntry]:
+        """Iterates over the audit trail, newest first. A time without a zone is local time."""
+        times = {name: time.astimezone(UTC).isoformat() for name, time in (("since", since), ("until", until)) if time}
+        filters = {"account": account, "actor": actor, "target": target, **times}
+        query = {name: value for name, value in filters.items() if value is not None}
+        async with aclosing(self._service.items("/api/v1/audit", query)) as entries:
+            async for entry in entries:
+                yield entry
 
 
 def _address(account: str) -> str:

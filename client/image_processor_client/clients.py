@@ -111,6 +111,7 @@ class Client:
     get_account = _blocking(Operations.get_account)
     set_quota = _blocking(Operations.set_quota)
     erase_account = _blocking(Operations.erase_account)
+    audit = _iterating(Operations.audit)
     tags = _iterating(Operations.tags)
     download = _blocking(Operations.download)
     save = _blocking(Operations.save)

@@ -126,6 +126,16 @@ class Folder(TypedDict):
     key_prefix: str
 
 
+class AuditEntry(TypedDict):
+    id: str
+    at: str
+    actor: str
+    action: str
+    account: str
+    target: str | None
+    request_id: str | None
+
+
 class Account(TypedDict):
     """`images` includes the trash. A source's own account has `source` and `cached_bytes`. `erasing` is absent unless true."""
 

@@ -232,6 +232,10 @@ export class Client {
     return this.read(`${API}/usage`)
   }
 
+  audit(filters) {
+    return this.#items(`${API}/audit`, filters)
+  }
+
   accounts() {
     return this.#items(`${API}/accounts`)
   }

@@ -279,6 +279,8 @@ export class Client {
   setQuota(account: string | Account, maxStoredBytes: number | null): Promise<Account>
   /** Begins to erase all that belongs to an account, and returns its number of images. */
   eraseAccount(account: string | Account): Promise<number>
+  /** The audit trail, newest first. `since` and `until` are in ISO 8601. For admins. */
+  audit(filters?: { account?: string; actor?: string; target?: string; since?: string; until?: string }): AsyncGenerator<AuditEntry>
   tags(filter?: Pick<Filter, "earlier">): AsyncGenerator<{ tag: string; count: number }>
   /** Sends any other request with a token, and returns its JSON. */
   read<T = unknown>(path: string, options?: RequestOptions): Promise<T>
@@ -299,6 +301,16 @@ export interface Overview {
 }
 
 /** `images` includes the trash. Only a source's own account has `source` and `cached_bytes`. */
+export interface AuditEntry {
+  id: string
+  at: string
+  actor: string
+  action: string
+  account: string
+  target: string | null
+  request_id: string | null
+}
+
 export interface Account {
   account: string
   images: number

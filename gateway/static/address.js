@@ -1,7 +1,10 @@
 // The address of an opened picture is `#ID`, and that of its playground is `#ID/playground?steps=…`.
 
-// Going to the view "Workers" or back loads the page anew. After a login, the address is restored only later.
-export const isWorkersView = () => new URLSearchParams(location.search).get("view") === "workers"
+// Going to an admins' view or back loads the page anew. After a login, the address is restored only later.
+export const adminView = () => ["workers", "activity"].find((view) => view === new URLSearchParams(location.search).get("view"))
+
+/** @param {Record<string, string>} filters `target`, `actor` or `account` */
+export const activityAddress = (filters) => `?${new URLSearchParams({ view: "activity", ...filters })}`
 
 /**
  * `steps` is null outside the playground, and empty if the address names none.

@@ -5,7 +5,7 @@ import "./detail-focus.js"
 import "./detail-labels.js"
 import "./detail-sizes.js"
 import "./playground.js"
-import { addressOf, addressed as address } from "./address.js"
+import { activityAddress, addressOf, addressed as address } from "./address.js"
 import { IMAGES, service } from "./api.js"
 import { dropPicture, isDamaged } from "./detail-picture.js"
 import { refreshButton, refreshed } from "./detail-refresh.js"
@@ -132,6 +132,7 @@ onShow(({ filename, content_type, size_bytes, trashed }) => {
   if (trashed && dialog.open) return leaveTrashed(image)
   find("detail-name").textContent = find("detail-name").title = filename
   find("detail-size").textContent = `${extent(image)} · ${format(content_type)} · ${bytes(size_bytes)} · ${when(image)}`
+  find("detail-activity").href = activityAddress({ target: image.id })
   showState()
   showFacts(storedImage())
 })

@@ -1,4 +1,5 @@
-import { isWorkersView } from "./address.js"
+import { watchActivity } from "./activity.js"
+import { adminView } from "./address.js"
 import { sleep } from "./api.js"
 import { hasUnsent, tell as tellBatch } from "./batch.js"
 import { isWorking } from "./bulk.js"
@@ -47,6 +48,7 @@ function showUser() {
   const { name, isAdmin, isReader } = viewer
   find("open-workers").hidden = !isAdmin
   document.body.classList.toggle("reader", isReader)
+  document.body.classList.toggle("admin", isAdmin)
   if (settings.embedded) {
     const names = DEMO_USERS.map((each) => make("option", { selected: each === name }, each))
     find("user").append(make("select", { "aria-label": "Demo user", autocomplete: "off", onchange: ({ target }) => become(target.value) }, ...names))
@@ -115,10 +117,10 @@ async function start() {
   if (!(await reached(returned))) return
   await reached(token)
   showUser()
-  if (isWorkersView()) {
+  if (adminView()) {
     showConnection("live")
     showView(true)
-    return watchWorkers()
+    return adminView() === "workers" ? watchWorkers() : watchActivity()
   }
   await reached(showSizes)
   showView(true)

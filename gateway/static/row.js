@@ -1,5 +1,6 @@
 // One picture in the list: a file on its way, or an image that the service has. Whatever happens to it, it keeps its place.
 
+import { activityAddress } from "./address.js"
 import { linkOf } from "./api.js"
 import { button, copy, make, sayError } from "./dom.js"
 import { folderOf, openFolder } from "./folders.js"
@@ -71,10 +72,11 @@ export class Row {
     Object.assign(this.#pick, { disabled: false, value: image.id, ariaLabel: `Select ${image.filename}` })
     this.#thumb.show(image)
     this.#facts.replaceChildren(...(image.trashed ? trashFacts(image) : image.status === "failed" ? failureFacts(image) : facts(image)))
-    const { isReader } = user()
+    const { isAdmin, isReader } = user()
     const remove = !isReader && ["Delete", () => this.does.remove([this.image])]
     if (image.trashed) {
-      const actions = [["Restore", () => this.does.restore([this.image])], ["Delete for good", remove[1]]]
+      const activity = isAdmin && ["Activity", () => location.assign(activityAddress({ target: this.image.id }))]
+      const actions = [["Restore", () => this.does.restore([this.image])], activity, ["Delete for good", remove[1]]]
       this.#tell("trashed", timeLeft(image), isReader ? [] : actions)
     } else if (this.#isReplaced) {
       this.#tell("processing", "Replacing …", [])

@@ -1,5 +1,6 @@
 // Selects pictures, also those that aren't loaded, and tags, copies, deletes or restores them together.
 
+import { activityAddress } from "./address.js"
 import { linkOf, patient } from "./api.js"
 import { each, isWorking } from "./bulk.js"
 import { deleteForGood, emptyTrash } from "./deleting.js"
@@ -35,6 +36,7 @@ export function watchSelection() {
   Object.assign(does, { remove, restore })
   find("empty-trash").onclick = emptyTrash
   find("restore-selected").onclick = onSelected(restore)
+  find("activity-selected").onclick = onSelected(([{ id }]) => location.assign(activityAddress({ target: id })))
   find("move-selected").onclick = onSelected(askToMove)
   find("purge-selected").onclick = deleteSelected
   list.addEventListener("click", onClick)
@@ -106,6 +108,7 @@ function showCount() {
   find("selection").hidden = !chosen.size && !collecting
   if (hadFocus && find("selection").hidden) queueMicrotask(focusTiles)
   find("selected").replaceChildren(chosen.size.toLocaleString("en"), " ", make("span", {}, collecting ? "so far …" : "selected"))
+  find("activity-selected").hidden = chosen.size !== 1
   list.toggleAttribute("data-selecting", chosen.size > 0)
 }
 

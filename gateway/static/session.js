@@ -2,7 +2,7 @@
 // In the embedded mode, the demo user needs no login page.
 // A request that needs a token waits in `token()` until somebody has logged in, so nothing is lost when a session ends.
 
-import { isWorkersView } from "./address.js"
+import { adminView } from "./address.js"
 import { Refused } from "./client/index.js"
 
 // The gateway writes these into the page.
@@ -217,5 +217,5 @@ function leaveIssuer() {
 export function become(name) {
   sessionStorage.clear()
   sessionStorage.setItem("user", name)
-  location.assign(location.pathname + (isWorkersView() ? location.search : ""))
+  location.assign(location.pathname + (adminView() ? location.search : ""))
 }

@@ -1,6 +1,6 @@
 // Asks who is there: by the issuer's login page if the service has one, and by a form for an API key.
 
-import { isWorkersView } from "./address.js"
+import { adminView } from "./address.js"
 import { button } from "./dom.js"
 import { hasIssuer, logIn, logOut, login, settings, useKey } from "./session.js"
 
@@ -47,8 +47,8 @@ export function watchWelcome(isInUse) {
 
 /** @param {boolean} isShown */
 export function showView(isShown) {
-  part(isWorkersView() ? "workers" : "page").hidden = part("user").hidden = !isShown
-  document.body.classList.toggle("logged-in", isShown && !isWorkersView())
+  part(adminView() ?? "page").hidden = part("user").hidden = !isShown
+  document.body.classList.toggle("logged-in", isShown && !adminView())
 }
 
 /** @param {string} id */

@@ -106,6 +106,8 @@ test("an admin lists accounts, and erases one", async (t) => {
   assert.equal(await new Client(url, { apiKey: "ipk_any" }).eraseAccount("a/b"), "DELETE /api/v1/accounts/a%2Fb")
   assert.equal((await admin.setQuota("a/b", 5)).max_stored_bytes, 5)
   assert.equal((await admin.setQuota("a/b", null)).max_stored_bytes, undefined)
+  assert.equal((await admin.audit({ account: "a/b" }).next()).value.action, "quota.set")
+  assert.ok((await admin.audit({ account: "nobody" }).next()).done)
 })
 
 test("retrying all follows the cursor", async (t) => {

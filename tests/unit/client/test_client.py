@@ -17,6 +17,7 @@ import pytest
 from common.domain.link import link_path
 from common.resources import ImageResource, ImageResult, Placeholder, RenditionResource
 from common.usecases.describe_event import EventResource
+from gateway.audit.list_entries import AuditEntryResource
 from gateway.images.routes.listing import Folder
 from gateway.sources.routes.pictures import SourceResource
 from gateway.webhooks.routes import DeliveryResource, NewWebhook, WebhookResource
@@ -372,6 +373,15 @@ async def test_retrying_all_follows_the_cursor(client: Either, server: Server) -
     assert [json.loads(each.content) for each in server.requests] == [{"code": "time-limit"}, {"code": "time-limit", "cursor": "c"}]
 
 
+def test_the_audit_trail_gets_only_the_given_filters(server: Server) -> None:
+    server.on("GET", "/api/v1/audit", httpx.Response(200, json={"items": [{"id": ID}], "next_cursor": None}))
+
+    with Client(URL, LOGIN, http=httpx.Client(transport=httpx.MockTransport(server))) as client:
+        assert [entry["id"] for entry in client.audit(actor="key:a", since=datetime(2026, 3, 1, tzinfo=UTC))] == [ID]
+
+    assert dict(server.requests[0].url.params) == {"actor": "key:a", "since": "2026-03-01T00:00:00+00:00"}
+
+
 async def test_a_retry_and_the_overview_return_their_resources(client: Either, server: Server) -> None:
     server.on("POST", f"/api/v1/images/{ID}/retry", httpx.Response(202, json={"id": ID}))
     server.on("GET", "/api/v1/overview", httpx.Response(200, json={"workers": []}))
@@ -469,6 +479,7 @@ async def test_an_address_without_http_is_refused_at_once() -> None:
         (resources.Webhook, WebhookResource),
         (resources.NewWebhook, NewWebhook),
         (resources.Delivery, DeliveryResource),
+        (resources.AuditEntry, AuditEntryResource),
     ],
 )
 def test_the_types_have_the_fields_of_the_service(ours: Any, theirs: Any) -> None:

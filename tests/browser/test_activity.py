@@ -1,0 +1,98 @@
+"""The view Activity."""
+
+from playwright.sync_api import expect
+
+from common.domain.audit import Action
+from tests.browser.accessibility import assert_accessible
+from tests.browser.actions import row
+from tests.browser.library_view import stored
+
+MARKUP = "<img src=x>&#" + "long" * 20
+PHONE = {"width": 320, "height": 660}
+FITS = "document.documentElement.scrollWidth <= innerWidth"
+
+
+def open_as_admin(page, url):
+    page.add_init_script("sessionStorage.setItem('user', 'admin-user')")
+    page.goto(url)
+
+
+def search(page, label, text):
+    page.locator("#activity").get_by_label(label).fill(text)
+    page.keyboard.press("Enter")
+
+
+def test_a_link_finds_who_deleted_its_picture(page, stack):
+    gone, other = stored(stack, "gone.jpg", rendition="small=resize:50"), stored(stack, "other.jpg")
+    stack.http.delete(gone["links"]["self"], headers=stack.as_user()).raise_for_status()
+    stack.http.delete(other["links"]["self"], headers=stack.as_user("admin-user")).raise_for_status()
+    page.goto(f"{stack.url}/?view=activity")
+    page.get_by_role("button", name="Switch to admin-user").click()
+    who, what, status = (page.locator(f"#activity {each}") for each in (".who", ".what", "[role=status]"))
+    expect(who.first).to_contain_text("(you)")
+
+    search(page, "Picture or key", gone["renditions"]["small"]["result"]["url"])
+
+    expect(what).to_have_text([f"Deleted the picture {gone['id']} for good"])
+    expect(who).to_have_text(f"User {gone['owner']}")
+    search(page, "Account", "nobody")
+    expect(status).to_contain_text("No entry matches")
+    page.go_back()
+    expect(status).to_have_text("1 entry")
+    search(page, "Picture or key", f"{stack.url}/s/shop/gone.jpg")
+    expect(status).to_contain_text("no file names or paths")
+    search(page, "Picture or key", "")
+    search(page, "Done by", gone["owner"])
+    expect(what.first).to_contain_text(gone["id"])
+
+
+def test_a_picture_leads_to_its_entries_also_from_the_trash(page, stack):
+    image = stored(stack, "card.jpg")
+    page.set_viewport_size(PHONE)
+    open_as_admin(page, f"{stack.url}/#{image['id']}")
+    expect(page.locator("#detail-delete")).to_be_in_viewport(ratio=1)
+    page.locator("#detail").get_by_role("link", name="Activity").click()
+    expect(page.get_by_label("Picture or key")).to_have_value(image["id"])
+    stack.http.patch(image["links"]["self"], headers=stack.as_user(), json={"trashed": True}).raise_for_status()
+
+    page.goto(f"{stack.url}/?view=trash")
+    row(page, "card.jpg").get_by_role("link").press("Space")
+    assert page.locator("#selection").evaluate("(bar) => bar.scrollWidth <= bar.clientWidth")
+    page.locator("#selection").get_by_role("button", name="Activity").press("Enter")
+    expect(page.locator("#activity .what")).to_have_text(["Put the picture card.jpg into the trash"])
+
+    page.set_viewport_size({"width": 1280, "height": 900})
+    page.goto(f"{stack.url}/?view=trash")
+    page.get_by_label("Activity: card.jpg").click()
+    expect(page.get_by_label("Picture or key")).to_have_value(image["id"])
+
+
+def test_the_keyboard_reads_older_entries_after_a_failure_and_names_stay_text(page, stack):
+    entry = {"at": "2026-03-01T12:00:00Z", "actor": f"user:{MARKUP}", "account": MARKUP, "target": None}
+    responses = [
+        {"json": {"items": [entry | {"action": action} for action in Action], "next_cursor": "older"}},
+        {"status": 503, "json": {"detail": "The database is unavailable."}},
+        {"json": {"items": [entry | {"action": "later.action", "target": MARKUP}], "next_cursor": None}},
+        {"json": {"items": [], "next_cursor": None}},
+    ]
+    page.route("**/api/v1/audit?*", lambda route: route.fulfill(**responses.pop(0)))
+    page.set_viewport_size(PHONE)
+    open_as_admin(page, stack.url)
+    page.get_by_role("link", name="Activity").press("Enter")
+    entries = page.locator("#activity li")
+
+    page.get_by_role("button", name="Show older entries").press("Enter")
+    expect(page.get_by_role("alert")).to_contain_text("The database is unavailable.")
+    with page.expect_request("**/audit?*cursor=older*"):
+        page.keyboard.press("Enter")
+
+    expect(entries.nth(len(Action))).to_be_focused()
+    # Only the unknown action is shown by its code.
+    expect(entries.locator(".what", has_text=".")).to_have_text([f"later.action {MARKUP}"])
+    expect(entries.last.get_by_role("link")).to_have_text([MARKUP] * 3)
+    assert page.evaluate(FITS)
+    assert_accessible(page)
+    page.keyboard.press("Tab")
+    page.keyboard.press("Enter")
+    expect(page.get_by_label("Done by")).to_have_value(f"user:{MARKUP}")
+    expect(page.locator("#activity [role=status]")).to_contain_text("No entry matches")
