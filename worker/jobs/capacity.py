@@ -34,7 +34,7 @@ UNFIT_PAUSE_SECONDS, MAX_PAUSE_SECONDS = 1.0, 5.0
 FOR_NEXT_CLAIMS = 2
 # How often a busy worker asks for a job for its spare process. That job's message may be behind a whole backlog.
 # The pause grows while it finds none.
-POLL_SECONDS, MAX_POLL_SECONDS = 0.1, 0.35
+POLL_SECONDS, MAX_POLL_SECONDS = 0.1, 0.36
 _WITHOUT_NUMBERS = str.maketrans("", "", digits)
 
 
