@@ -1,7 +1,8 @@
 """Reads a JPEG up to the first scan. If the file contains several pictures (MPO), the first one counts.
 
 The header doesn't say how many bytes the pixels take. So the worker also checks the scans (worker/imaging/decoding/jpeg_scans.py).
-Source: ITU-T T.81, annex B (markers and segments); EXIF 2.32, 4.7.2 (EXIF in APP1); ICC.1:2022, annex B.4 (profiles in APP2).
+Source: ITU-T T.81, annex B (markers and segments); EXIF 2.32, 4.7.2 (EXIF in APP1); ICC.1:2022, annex B.4 (profiles in APP2);
+ITU-T T.871, 10.1 (JFIF); ITU-T T.872, 6.5.3 (Adobe's segment).
 """
 
 import re
@@ -14,8 +15,10 @@ from common.formats.header import Content, Extent, FileBytes, Header
 SCAN, RESTART_INTERVAL = 0xDA, 0xDD
 FRAMES = (0xC0, 0xC1, 0xC2)
 """Sequential and progressive pictures with Huffman coding."""
+JFIF = b"\xff\xe0\0\x10JFIF\0\1\1\0\0\1\0\1\0\0"
+"""The segment that says that a picture is gray or YCbCr, without a resolution or a thumbnail."""
 
-_PROGRESSIVE, _APP1, _APP2 = 0xC2, 0xE1, 0xE2
+_PROGRESSIVE, _APP0, _APP1, _APP2, _APP14 = 0xC2, 0xE0, 0xE1, 0xE2, 0xEE
 _RESTARTS = range(0xD0, 0xD8)
 # libjpeg-turbo can decode arithmetic coding, but if data are missing, it makes up the rest and reports nothing.
 _UNSUPPORTED = (
@@ -108,6 +111,23 @@ def find_marker(content: Content, at: int) -> tuple[int, int] | None:
             return found[0][1], at + found.end()
         at, length = at + length, min(8 * length, _SEARCHED_AT_ONCE)
     return None
+
+
+def with_jfif(bare: bytes, header: JpegHeader, max_bytes: int) -> bytes:
+    """Adds JFIF's segment to a file whose metadata were removed, because python-docx and others know a JPEG only by JFIF or EXIF.
+
+    Returns the file as it is if it has the segment, is neither gray nor YCbCr, or would have more than `max_bytes`."""
+    at, is_rgb = 2, bytes(header.samplings.keys()) == b"RGB"
+    while (found := find_marker(bare, at)) and found[0] != SCAN:
+        marker, start = found
+        at = start if marker in _RESTARTS else start + int.from_bytes(bare[start : start + 2])
+        body = bare[start + 2 : at]
+        if marker == _APP0 and body.startswith(b"JFIF\0"):
+            return bare
+        if marker == _APP14 and body.startswith(b"Adobe") and (transform := body[11:12]):
+            is_rgb = transform == b"\0"
+    is_gray_or_ycbcr = len(header.samplings) == 1 or (len(header.samplings) == 3 and not is_rgb)
+    return bare[:2] + JFIF + bare[2:] if is_gray_or_ycbcr and len(bare) + len(JFIF) <= max_bytes else bare
 
 
 def _read_frame(data: FileBytes, at: int, length: int) -> tuple[Size, dict[int, Size]]:

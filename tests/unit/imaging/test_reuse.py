@@ -102,7 +102,7 @@ ORDINARY = {
     "16 bits": raw_png(1, 1, 16, 0, b"\0\x12\x34"),
     "interlaced": raw_png(2, 2, 8, 0, b"\0\1\0\2\0\3\4", interlace=1),
     "palette": saved("PNG", PHOTO.quantize(16)),
-    "transparent palette": saved("PNG", with_hole().quantize(16)),
+    "transparent palette": saved("PNG", with_hole().quantize(32)),
     "transparent colour": saved("PNG", with_hole().convert("RGB"), transparency=(0, 0, 0)),
     "PNG with alpha": saved("PNG", with_hole()),
     "lossy WebP": WEBP,

@@ -184,7 +184,7 @@ def test_a_png_with_a_palette_keeps_its_size(tmp_path, effort, most):
 
 
 @pytest.mark.parametrize(
-    ("mode", "colours", "bits"), [("L", 2, 1), ("L", 16, 4), ("LA", 3, 2), ("RGB", 5, 4), ("RGB", 256, 8), ("RGBA", 200, 8)]
+    ("mode", "colours", "bits"), [("L", 2, 1), ("L", 16, 4), ("LA", 3, 8), ("RGB", 5, 4), ("RGB", 256, 8), ("RGBA", 200, 8)]
 )
 def test_few_colours_take_few_bits_in_a_png(mode, colours, bits):
     chance = random.Random(1)

@@ -59,7 +59,8 @@ def with_palette(image: Image.Image, effort: Effort) -> list[bytes] | None:
     # Opaque colours come last, where they need no alpha.
     palette = sorted(colours_in(colours, MAX_COLOURS) or [], key=lambda colour: (colour[3:], sum(colour)))
     alphas = b"".join(bytes(colour[3:]) for colour in palette).rstrip(b"\xff")
-    bits = next(bits for bits in (1, 2, 4, 8) if len(palette) <= 1 << bits)
+    # PDFKit garbles a transparent palette with fewer than 8 bits a pixel.
+    bits = 8 if alphas else next(bits for bits in (1, 2, 4, 8) if len(palette) <= 1 << bits)
     indices = looked_up(colours, palette)[0]
     if bits < 8:
         indices.putpalette(table_of(palette))

@@ -37,7 +37,8 @@ def bare_original(data: bytes, header: Header, image: Image.Image, credit: Credi
     result has at most 1.05 times the original's bytes, plus 200.
 
     `image` is the whole picture, which must have been decoded from `data` without a fault. Returns None for any other file, for
-    one that must be turned or converted to sRGB, and for one whose data hold pixels that the picture doesn't show."""
+    one that must be turned or converted to sRGB, for one whose data hold pixels that the picture doesn't show, and for a
+    transparent palette with fewer than 8 bits a pixel."""
     try:
         require(header.frames == 1 and header.orientation == 1 and image.size == header.size)
         require(profile_in(embedded_profile(data, header)) is None)

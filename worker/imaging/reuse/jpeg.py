@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from PIL import Image
 
-from common.formats.jpeg import FRAMES, RESTART_INTERVAL, SCAN, JpegHeader, find_marker
+from common.formats.jpeg import FRAMES, JFIF, RESTART_INTERVAL, SCAN, JpegHeader, find_marker, with_jfif
 from worker.imaging.decoding.jpeg import Feed
 from worker.imaging.decoding.jpeg_scans import Scans, ceil_div
 from worker.imaging.decoding.picture import pillows_decoder
@@ -18,8 +18,7 @@ _START = b"\xff\xd8"
 _HUFFMAN_TABLES, _APP0, _APP14 = 0xC4, 0xE0, 0xEE
 _COPIED = (*FRAMES, _HUFFMAN_TABLES, QUANTIZATION_TABLES, RESTART_INTERVAL, SCAN)
 _DROPPED = (*range(0xE0, 0xF0), 0xFE)
-# These two say whether the components are YCbCr or RGB. They are written anew, because JFIF's may contain a thumbnail.
-_JFIF = b"\xff\xe0\0\x10JFIF\0\1\1\0\0\1\0\1\0\0"
+# This and JFIF say whether the components are YCbCr or RGB. Both are written anew, because JFIF may contain a thumbnail.
 _ADOBE_BEFORE_TRANSFORM = b"\xff\xee\0\x0eAdobe\0\x64\0\0\0\0"
 _MAX_SEGMENTS = 2000
 # libjpeg reads this far ahead, so it can't tell whether it needs a stretch's last bytes.
@@ -42,8 +41,8 @@ def bare_jpeg(data: bytes, header: JpegHeader) -> bytes:
             parts = {(name, coefficient, bits >> 4) for name in segment[5:-3:2] for coefficient in range(first, last + 1)}
             require(sent.isdisjoint(parts))
             sent |= parts
-        elif marker == _APP0 and not sent and segment[4:9] == b"JFIF\0" and len(segment) >= len(_JFIF):
-            jfif = _JFIF
+        elif marker == _APP0 and not sent and segment[4:9] == b"JFIF\0" and len(segment) >= len(JFIF):
+            jfif = JFIF
         elif marker == _APP14 and not sent and segment[4:9] == b"Adobe" and len(segment) > len(_ADOBE_BEFORE_TRANSFORM):
             adobe = _ADOBE_BEFORE_TRANSFORM + segment[15:16]
     # Frames of a video may leave out the usual tables, which not every browser knows.
@@ -51,7 +50,7 @@ def bare_jpeg(data: bytes, header: JpegHeader) -> bytes:
     pieces.insert(0, (_START + jfif + adobe, b""))
     _check_all_is_needed(pieces, header)
     check_edges(pieces, header)
-    return b"".join((*(part for piece in pieces for part in piece), END))
+    return with_jfif(b"".join((*(part for piece in pieces for part in piece), END)), header, len(data))
 
 
 def _pieces(data: bytes, header: JpegHeader) -> Iterator[tuple[int, bytes, bytes]]:

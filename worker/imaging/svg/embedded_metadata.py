@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from common.formats import Format
 from common.formats.exif import PREFIX
 from common.formats.header import Header
-from common.formats.jpeg import SCAN, find_marker
+from common.formats.jpeg import SCAN, JpegHeader, find_marker, with_jfif
 from common.formats.png import SIGNATURE, chunk_of
 from common.formats.webp import riff_chunk
 
@@ -28,12 +28,12 @@ _GIF_EXTENSIONS = (b"!\xf9", b"!\xff\x0bNETSCAPE2.0", b"!\xff\x0bANIMEXTS1.0", b
 def without_metadata(content: bytes, header: Header) -> bytes:
     """Returns a JPEG, PNG, WebP or GIF without its metadata. The caller must have read its header."""
     exif = b"" if header.orientation == 1 else b"MM\0*" + struct.pack(">IHHHIHHI", 8, 1, 0x0112, 3, 1, header.orientation, 0, 0)
-    match header.kind:
-        case Format.JPEG:
-            return b"".join(_jpeg(content, exif))
-        case Format.PNG:
+    match header:
+        case JpegHeader():
+            return with_jfif(b"".join(_jpeg(content, exif)), header, len(content))
+        case Header(kind=Format.PNG):
             return b"".join(_png(content, exif))
-        case Format.WEBP:
+        case Header(kind=Format.WEBP):
             return riff_chunk(b"RIFF", b"WEBP", *_webp(content, exif))
         case _:
             return b"".join(_gif(content))
