@@ -40,7 +40,13 @@ class ImageProcessorError(Exception):
 
 
 class BadRequest(ImageProcessorError):
-    """A body that stopped, or came too slowly."""
+    """A request that can't be read."""
+
+
+class StalledBody(BadRequest):
+    """A body that stopped, or came too slowly. The request wasn't carried out, so a client may repeat it."""
+
+    code = "stalled-body"
 
 
 class BadMultipart(ImageProcessorError):

@@ -23,6 +23,7 @@ from common.domain.ids import uuid7
 from common.errors import BadRequest, HeadersTooLarge, ImageProcessorError, Unavailable
 from common.observability.telemetry import HTTP_REQUESTS, log
 from common.runtime.http_server import max_connections
+from gateway.http.multipart import max_pause_seconds
 from gateway.problems import HEADERS_TOO_LARGE, kind_of, problem_of
 
 # These two are higher than the middleware's limits, because its response explains more.
@@ -34,8 +35,11 @@ MAX_SHORT_CHUNKS = 4096
 HEAD_SECONDS = 15.0
 # A client has to read about 128 KiB of a response in this time. Half of that is in the OS's buffer (common/runtime/http_server.py).
 UNREAD_SECONDS = 30.0
-# How long a client may go on sending a body that was refused.
+# How long a client may go on sending a body that was refused, at any speed.
 DRAIN_SECONDS = 60.0
+# A longer drain needs the speed of an upload. It ends at this size, and only this share of the connections may have one.
+LONG_DRAIN_BYTES = 100 * 1024 * 1024
+LONG_DRAIN_SHARE = 0.1
 # The memory of a connection with a usual request.
 CONNECTION_BYTES = 48 * 1024
 _ORIGIN = re.compile(rb"\Ahttps?://[^/?]*/?", re.IGNORECASE)
@@ -139,6 +143,7 @@ class LimitedProtocol(H11Protocol):
     """One connection of a gateway."""
 
     max_memory_bytes: ClassVar[int] = Settings.model_fields["max_connections_bytes"].default
+    _long_drains: ClassVar[set["LimitedProtocol"]] = set()
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
@@ -150,7 +155,7 @@ class LimitedProtocol(H11Protocol):
         # Any unread byte pauses the writing, and starts its deadline. Otherwise `close` could wait for the client for ever.
         transport.set_write_buffer_limits(0)
         self._set_deadline("head", HEAD_SECONDS, transport.close)
-        if len(self.connections) > min(max_connections(), self.max_memory_bytes // CONNECTION_BYTES):
+        if len(self.connections) > self._max_connections():
             self._refuse(Unavailable("gateway", "too many connections", "The gateway has too many connections; try again soon."))
 
     def data_received(self, data: bytes) -> None:
@@ -191,6 +196,7 @@ class LimitedProtocol(H11Protocol):
     def connection_lost(self, exc: Exception | None) -> None:
         for name in list(self._deadlines):
             self._clear_deadline(name)
+        self._long_drains.discard(self)
         # Given an error, uvicorn would leave its timer running, which keeps this object for as long as an idle connection.
         super().connection_lost(None)
         # These refer back to this object, so its buffers would stay until the garbage is collected.
@@ -217,13 +223,37 @@ class LimitedProtocol(H11Protocol):
 
         await self.config.loaded_app(scope, receive, send_response)
         if is_held:
-            self._set_deadline("drain", DRAIN_SECONDS, self.transport.close)
             # The server cancels this if it stops meanwhile.
             with suppress(asyncio.CancelledError):
-                while self.conn.their_state is h11.SEND_BODY and (await receive())["type"] != "http.disconnect":
-                    pass
+                await self._drain(receive)
             is_early = False
             await send_response({"type": "http.response.body"})
+
+    async def _drain(self, receive: Receive) -> None:
+        """Drops the rest of a refused body. Closes the connection if the body exceeds a limit."""
+        began = next_chunk_by = self.loop.time()
+        received = 0
+
+        def extend_or_close() -> None:
+            seconds_left = next_chunk_by - self.loop.time()
+            has_slot = self in self._long_drains or len(self._long_drains) < self._max_connections() * LONG_DRAIN_SHARE
+            if seconds_left > 0 and has_slot:
+                self._long_drains.add(self)
+                self._clear_deadline("drain")
+                self._set_deadline("drain", seconds_left, extend_or_close)
+            else:
+                self.transport.close()
+
+        self._set_deadline("drain", DRAIN_SECONDS, extend_or_close)
+        while self.conn.their_state is h11.SEND_BODY and (message := await receive())["type"] != "http.disconnect":
+            # Without `pop`, the chunk would stay in memory until the next one comes.
+            received, now = received + len(message.pop("body")), self.loop.time()
+            next_chunk_by = now + max_pause_seconds(received, now - began)
+            if received > LONG_DRAIN_BYTES and self in self._long_drains:
+                self.transport.close()
+
+    def _max_connections(self) -> int:
+        return min(max_connections(), self.max_memory_bytes // CONNECTION_BYTES)
 
     def _set_deadline(self, name: str, seconds: float, end: Callable[[], None]) -> None:
         if name not in self._deadlines and self in self.connections:

@@ -19,7 +19,7 @@ from multipart import (  # type: ignore[import-untyped] # it ships no types
 )
 from pydantic import TypeAdapter, ValidationError
 
-from common.errors import SEND_SMALLER, BadMultipart, BadRequest, InvalidParameter, TooLarge, UnsupportedMedia, too_large
+from common.errors import SEND_SMALLER, BadMultipart, InvalidParameter, StalledBody, TooLarge, UnsupportedMedia, too_large
 from common.ports.work_limits import ReceivedFile
 from gateway.http.filenames import header_text, readable, sent_filename
 from gateway.http.spool import BudgetedSpool
@@ -79,7 +79,7 @@ async def receive_form(
 ) -> ReceivedForm:
     """Reads the form, and its file into the spool. `content_type` and `content_length`: the request's headers.
 
-    Raises UnsupportedMedia, TooLarge, BadMultipart, BadRequest and InvalidParameter, and Unavailable if the disk is full."""
+    Raises UnsupportedMedia, TooLarge, BadMultipart, StalledBody and InvalidParameter, and Unavailable if the disk is full."""
     boundary = boundary_of(content_type, fields.file[0])
     limit = max_file_bytes + FORM_ALLOWANCE_BYTES
     if content_length is not None and content_length > limit:
@@ -103,20 +103,25 @@ async def receive_form(
     return reader.form(await spool.finish())
 
 
+def max_pause_seconds(received_bytes: int, waited_seconds: float) -> float:
+    """Returns how long a body's next chunk may take."""
+    return BODY_TIMEOUT_SECONDS + min(0.0, received_bytes / LEAST_BYTES_PER_SECOND - waited_seconds)
+
+
 async def with_min_rate(body: AsyncIterable[bytes]) -> AsyncIterator[bytes]:
-    """Raises BadRequest if the client is too slow. Only the time that it keeps us waiting counts, not the time that our disk
+    """Raises StalledBody if the client is too slow. Only the time that it keeps us waiting counts, not the time that our disk
     takes."""
     clock = asyncio.get_running_loop().time
     chunks, received, waited = aiter(body), 0, 0.0
     while True:
         began = clock()
         try:
-            async with asyncio.timeout(BODY_TIMEOUT_SECONDS + min(0.0, received / LEAST_BYTES_PER_SECOND - waited)):
+            async with asyncio.timeout(max_pause_seconds(received, waited)):
                 chunk = await anext(chunks)
         except StopAsyncIteration:
             return
         except TimeoutError:
-            raise BadRequest(
+            raise StalledBody(
                 f"The body stopped, or came at less than {LEAST_BYTES_PER_SECOND >> 10} KiB a second. "
                 "Send it again over a better connection, or send a smaller file."
             ) from None

@@ -15,6 +15,7 @@ from common.adapters.dev_issuer import BACKEND_SECRET, DevIssuer
 from common.domain.principal import BACKEND
 from common.errors import Forbidden, TooLarge
 from gateway.http.loopback import LOOPBACK_ORIGIN, is_forwarded_from_elsewhere
+from gateway.http.multipart import with_min_rate
 
 MAX_FORM_BYTES = 16 * 1024
 GRANTS = ("authorization_code", "client_credentials", "password", "refresh_token")
@@ -136,9 +137,9 @@ def _unknown_client(issuer: DevIssuer, status: int) -> Response:
 
 
 async def _form(request: Request) -> dict[str, str]:
-    """Raises TooLarge. Any page can send a form here."""
+    """Raises TooLarge and StalledBody. Any page can send a form here."""
     body = bytearray()
-    async for chunk in request.stream():
+    async for chunk in with_min_rate(request.stream()):
         body += chunk
         if len(body) > MAX_FORM_BYTES:
             raise TooLarge(f"The form may have {MAX_FORM_BYTES} bytes.")

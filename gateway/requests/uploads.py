@@ -16,7 +16,7 @@ from common.domain.labels import checked_key, checked_tags, parsed_metadata
 from common.domain.principal import Principal
 from common.domain.processing import Processing
 from common.domain.upload_options import UploadOptions, check_name, checked_priority
-from common.errors import BadRequest, InvalidParameter, TooManyRenditions, readable_size
+from common.errors import InvalidParameter, StalledBody, TooManyRenditions, readable_size
 from common.observability.telemetry import UPLOADS_SHED
 from gateway.http.multipart import MAX_PARTS, FormFields, ReceivedForm, receive_form
 from gateway.http.streaming import disconnected
@@ -82,20 +82,20 @@ async def check_client_stayed(request: Request, gateway: Gateway) -> None:
 
 @asynccontextmanager
 async def body_in_time(request: Request, gateway: Gateway) -> AsyncIterator[AsyncIterator[bytes]]:
-    """Yields the request's body. Raises BadRequest if the block takes longer than UPLOAD_SECONDS."""
+    """Yields the request's body. Raises StalledBody if the block takes longer than UPLOAD_SECONDS."""
     async with aclosing(request.stream()) as body, upload_deadline(gateway):
         yield body
 
 
 @asynccontextmanager
 async def upload_deadline(gateway: Gateway) -> AsyncIterator[None]:
-    """Ends the block with BadRequest after UPLOAD_SECONDS."""
+    """Ends the block with StalledBody after UPLOAD_SECONDS."""
     seconds = gateway.settings.upload_seconds
     try:
         async with asyncio.timeout(seconds):
             yield
     except TimeoutError:
-        raise BadRequest(f"The body did not come within {seconds:g} seconds; send it faster, or less of it.") from None
+        raise StalledBody(f"The body did not come within {seconds:g} seconds; send it faster, or less of it.") from None
 
 
 def options_of(form: ReceivedForm, caller: Principal, settings: Settings) -> UploadOptions:

@@ -101,8 +101,44 @@ async def test_requests_that_are_sent_ahead_do_not_pile_up(server):
 
 async def test_a_refused_body_is_not_waited_for_for_ever(server, monkeypatch):
     monkeypatch.setattr("gateway.server.DRAIN_SECONDS", 0.05)
+    monkeypatch.setattr("gateway.http.multipart.BODY_TIMEOUT_SECONDS", 0.1)
 
     assert await statuses(server, post(b"body")[:-1]) == [401]
+
+
+async def send_steadily(server, chunks):
+    """Sends a body without a token, and only then reads. Returns the status."""
+    async with client(server) as http:
+        http.head("POST", "/upload", FORM, f"Content-Length: {chunks * 1000}")
+        for _ in range(chunks):
+            http.writer.write(bytes(1000))
+            await http.writer.drain()
+            await asyncio.sleep(0.01)
+        return (await http.response())[0]
+
+
+async def test_refused_bodies_that_keep_their_speed_go_on_one_after_another(server, monkeypatch):
+    monkeypatch.setattr("gateway.server.DRAIN_SECONDS", 0.05)
+    monkeypatch.setattr(LimitedProtocol, "max_memory_bytes", 10 * CONNECTION_BYTES)
+
+    assert [await send_steadily(server, 20), await send_steadily(server, 20)] == [401, 401]
+
+
+@pytest.mark.parametrize(
+    "limits",
+    [
+        {"server.LONG_DRAIN_BYTES": 10_000},
+        {"server.LONG_DRAIN_SHARE": 0},
+        {"http.multipart.LEAST_BYTES_PER_SECOND": 10**7, "http.multipart.BODY_TIMEOUT_SECONDS": 0.1},
+    ],
+    ids=["bytes", "connections", "speed"],
+)
+async def test_a_refused_body_that_goes_on_has_limits(server, monkeypatch, limits):
+    for name, value in {"server.DRAIN_SECONDS": 0.05, **limits}.items():
+        monkeypatch.setattr(f"gateway.{name}", value)
+
+    with pytest.raises(ConnectionError):
+        await send_steadily(server, 200)
 
 
 async def test_connections_over_the_cap_are_refused_until_others_end(server, monkeypatch):

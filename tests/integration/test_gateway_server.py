@@ -389,6 +389,7 @@ async def test_a_body_that_stops_coming_is_not_waited_for(server: Server, monkey
         status, _, body = await http.response()
 
     assert (status, json.loads(body)["type"]) == (400, "urn:image-processor:problem:bad-request")
+    assert json.loads(body)["code"] == "stalled-body"
 
 
 @pytest.mark.parametrize(
