@@ -20,7 +20,7 @@ from cli.running import finishes
 from common.domain.image import DEFAULT_NAME
 from common.domain.labels import folded
 from common.domain.rendition import FailureCode
-from common.errors import Unreadable
+from common.errors import StalledBody, Unreadable
 from common.formats import Format, opt_ins_of
 from image_processor_client import AsyncClient, Image, ImageProcessorError, NotFinished, ProcessingFailed, Refused, Result
 
@@ -135,7 +135,8 @@ class _Pushing:
             if is_hopeless and error.code != Unreadable.code:
                 raise
             # The next attempt needs a new image. But a damaged file would only fail again, and leave another failed image.
-            if isinstance(error, Refused) or error.code != FailureCode.CORRUPT_IMAGE:
+            # A stalled upload keeps its Idempotency-Key, because an earlier attempt may have arrived.
+            if error.code not in (FailureCode.CORRUPT_IMAGE, StalledBody.code):
                 self._notes.forget_upload(source.path)
             self._report.note_failed(source.path, error.detail, str(error.status) if isinstance(error, Refused) else error.code)
         except NotFinished as error:

@@ -5,6 +5,9 @@ import httpx
 from image_processor_client import legacy_sentences
 from image_processor_client.resources import Rendition
 
+# The code of a request whose body stopped on its way. The service hasn't carried it out.
+STALLED_BODY = "stalled-body"
+
 
 class ImageProcessorError(Exception):
     """Every error of this package."""

@@ -11,7 +11,7 @@ from urllib.parse import quote_plus
 
 import httpx
 
-from image_processor_client.errors import ImageProcessorError, Refused, Unreachable
+from image_processor_client.errors import STALLED_BODY, ImageProcessorError, Refused, Unreachable
 from image_processor_client.files import Body
 from image_processor_client.login import KEY_PREFIX, KEY_VARIABLE, ApiKey, ClientCredentials, Password, key_from_environment
 from image_processor_client.network import Awaiting, Blocking
@@ -150,19 +150,16 @@ class Service:
     async def _send(
         self, request: httpx.Request, to: BinaryIO | None = None, is_stream: bool = False, is_repeatable: bool = True
     ) -> httpx.Response:
-        """Sends a request until it gets a response other than "busy", or until a limit is reached. Raises Unreachable."""
+        """Sends a request until it gets a response other than "busy" or "stalled", or reaches a limit. Raises Unreachable."""
         gives_up_at = time.monotonic() + self._max_seconds
         for attempt in itertools.count(1):
             response = await self._send_once(request, to, is_stream)
-            if isinstance(response, httpx.Response) and response.status_code not in BUSY:
+            if isinstance(response, httpx.Response) and response.status_code not in BUSY and not _has_stalled(response):
                 return response
             if isinstance(response, httpx.Response) and response.extensions.get(RESTARTS_TIME_LIMIT):
                 gives_up_at = time.monotonic() + self._max_seconds
             pause, seconds_left = _shortest_pause(response, attempt), gives_up_at - time.monotonic()
-            is_undone = (
-                response.status_code in NOT_ACCEPTED if isinstance(response, httpx.Response) else isinstance(response, NOT_SENT)
-            )
-            if not (is_repeatable or is_undone) or attempt >= self._max_attempts or pause > seconds_left:
+            if not (is_repeatable or _is_undone(response)) or attempt >= self._max_attempts or pause > seconds_left:
                 break
             # Clients that failed together don't come back together.
             jitter = random.uniform(0, min(pause, LONGEST_PAUSE_SECONDS, seconds_left - pause))  # noqa: S311 - not for security
@@ -211,6 +208,17 @@ def _checked(login: Login | None) -> ApiKey | Password | ClientCredentials | Tok
         "The login must be an ApiKey, a Password, ClientCredentials, or a function that returns a token. "
         f"For None, set {KEY_VARIABLE}."
     )
+
+
+def _has_stalled(response: httpx.Response) -> bool:
+    return response.status_code == 400 and Refused(response).code == STALLED_BODY
+
+
+def _is_undone(response: httpx.Response | httpx.TransportError) -> bool:
+    """Returns whether it is certain that the service hasn't carried out the request."""
+    if isinstance(response, httpx.Response):
+        return response.status_code in NOT_ACCEPTED or _has_stalled(response)
+    return isinstance(response, NOT_SENT)
 
 
 def _shortest_pause(response: httpx.Response | httpx.TransportError, attempt: int) -> float:

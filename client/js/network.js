@@ -1,4 +1,4 @@
-// Sends a request, reports its progress, and repeats it while the service is busy or away.
+// Sends a request, reports its progress, and repeats it while the service is busy or unavailable, or the body stalls.
 
 import { Refused, Unreachable } from "./errors.js"
 
@@ -47,7 +47,7 @@ export async function retrying(action, { maxAttempts = 10, maxSeconds = 120, onR
     try {
       return await action()
     } catch (error) {
-      if (!(error instanceof Unreachable || BUSY.includes(error?.status))) throw error
+      if (!(error instanceof Unreachable || BUSY.includes(error?.status) || error?.code === "stalled-body")) throw error
       const seconds = error.retryAfter ?? Math.min(LONGEST_PAUSE_SECONDS, 0.1 * 2 ** attempt) / 2
       const secondsLeft = (deadline - Date.now()) / 1000
       if (attempt >= maxAttempts || seconds > secondsLeft) throw error

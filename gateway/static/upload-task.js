@@ -5,7 +5,7 @@ import { folderOf, rereadFolders } from "./folders.js"
 import { dropUpload, filterUpload, receive } from "./list.js"
 import { limited } from "./pacing.js"
 import { chosenSizes } from "./sizes.js"
-import { checkSize, untilAnswered, uploadAnyLength } from "./uploads.js"
+import { checkSize, hasStalled, untilAnswered, uploadAnyLength } from "./uploads.js"
 import { isFinal } from "./words.js"
 
 // One check at a time keeps the order, and lets each see the names and bytes that earlier files have taken.
@@ -14,7 +14,7 @@ const asking = limited(1)
 const sending = limited(3)
 // The tasks that have passed the check, and of which the service doesn't know yet.
 const underWay = new Set()
-// Sending the same file again can't help after these.
+// Sending the same file again can't help after these, unless it has stalled.
 const HOPELESS = [400, 413, 415, 422]
 
 class Skipped extends Error {}
@@ -117,7 +117,7 @@ export class UploadTask {
       this.#isTwinWanted = true
       this.run()
     }
-    const mayRetry = state === "failed" && !HOPELESS.includes(error.status)
+    const mayRetry = state === "failed" && (hasStalled(error) || !HOPELESS.includes(error.status))
     this.#become(state, error.message, error.twin ? ["Add anyway", addAnyway] : mayRetry && ["Try again", () => this.run()])
     this.row.unsent(state, error.message, [this.remedy || ["Remove", () => dropUpload(this.row)]])
     filterUpload(this.row)

@@ -4,7 +4,12 @@ import { service } from "./api.js"
 import { settings } from "./session.js"
 import { bytes } from "./words.js"
 
+// On a connection that is always too slow, the repeats would never end.
+const MAX_STALLS = 2
+
 let running = 0
+
+export const hasStalled = (error) => error.code === "stalled-body"
 
 // Throws what the service would respond after the whole file was sent.
 export function checkSize(file) {
@@ -40,7 +45,12 @@ export async function uploadAnyLength(file, renditions, ...rest) {
 
 // The client's options for a request that waits for the service, and tells why.
 export function untilAnswered(tell, signal) {
-  const onRetry = (error) => tell(error.status ? error.message : `${error.message} Trying again …`)
+  let stalls = 0
+  const onRetry = (error) => {
+    if (!hasStalled(error)) return tell(error.status ? error.message : `${error.message} Trying again …`)
+    if (++stalls >= MAX_STALLS) throw error
+    return tell("The connection stalled. Trying again …")
+  }
   return { maxAttempts: Infinity, maxSeconds: Infinity, onRetry, signal }
 }
 

@@ -48,6 +48,16 @@ test("a name that looks percent-encoded is kept, whichever way it is sent", asyn
   }
 })
 
+test("a stalled body is repeated, and no other 400", async (t) => {
+  const keys = []
+  const url = await serving(t, ({ headers }, response) => {
+    const problem = keys.push(headers["idempotency-key"]) === 1 ? { code: "stalled-body" } : {}
+    response.writeHead(400).end(JSON.stringify(problem))
+  })
+  await assert.rejects(new Client(url, () => "token").upload(photo), { status: 400, code: null })
+  assert.deepEqual(keys, [keys[0], keys[0]])
+})
+
 test("a remake returns the new picture", async () => {
   const image = await service.wait(await service.upload(photo, small))
   const { result, remaking } = await service.remake(image, "default", "resize:20")

@@ -169,6 +169,16 @@ def test_an_admin_sees_everybodys_pictures_and_retries(opened: Page, stack: Stac
     expect_done(opened, "of-a-user.jpg")
 
 
+def test_an_upload_that_keeps_stalling_can_be_tried_again(opened: Page) -> None:
+    problem = {"code": "stalled-body", "detail": "The body stopped."}
+    opened.route("**/api/v1/images", lambda route: route.fulfill(status=400, json=problem), times=2)
+    send(opened, file("in-a-lift.jpg"))
+
+    row(opened, "in-a-lift.jpg").get_by_role("button", name="Try again").click()
+
+    expect_done(opened, "in-a-lift.jpg")
+
+
 def test_an_upload_that_waits_is_cancelled_at_once(opened: Page) -> None:
     opened.route("**/api/v1/images", lambda route: route.abort())
     send(opened, *(file(f"waits-{number}.jpg") for number in range(4)))

@@ -6,7 +6,7 @@ from typing import Any
 from django.core.exceptions import ValidationError
 
 from image_processor_client.django.storage import ImageProcessorStorage
-from image_processor_client.errors import NotFinished, ProcessingFailed, Refused, Unreachable
+from image_processor_client.errors import STALLED_BODY, NotFinished, ProcessingFailed, Refused, Unreachable
 from image_processor_client.resources import Image
 
 ABOUT_THE_FILE = ("too-large", "unsupported-media-type", "quota-exceeded")
@@ -35,7 +35,7 @@ def validate(storage: ImageProcessorStorage, file: Any) -> None:
 
 def is_outage(error: Exception) -> bool:
     if isinstance(error, Refused):
-        return error.status == 429 or error.status >= 500
+        return error.status == 429 or error.status >= 500 or error.code == STALLED_BODY
     if isinstance(error, ProcessingFailed):
         return error.code in ABOUT_THE_SERVICE
     return isinstance(error, Unreachable | NotFinished)

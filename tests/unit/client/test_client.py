@@ -107,6 +107,16 @@ async def client(connect: Callable[..., Either]) -> AsyncIterator[Either]:
     await made.close()
 
 
+async def test_a_stalled_body_is_repeated_and_no_other_400(client: Either, server: Server) -> None:
+    server.on("POST", "/api/v1/images", httpx.Response(400, json={"code": "stalled-body"}), problem(400, "bad-request"))
+
+    with pytest.raises(Refused, match="Do something else"):
+        await client.upload(b"the picture")
+
+    first, second = server.requests
+    assert (first.content, first.headers["Idempotency-Key"]) == (second.content, second.headers["Idempotency-Key"])
+
+
 class Unseekable(io.BytesIO):
     def seekable(self) -> bool:
         return False
