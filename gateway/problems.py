@@ -90,6 +90,7 @@ HEADERS_TOO_LARGE = Kind(431, "headers-too-large", "Headers too large")
 
 ERRORS: dict[type[ImageProcessorError], Kind] = {
     errors.BadRequest: BAD_REQUEST,
+    errors.StalledBody: BAD_REQUEST,
     errors.BadMultipart: Kind(400, "bad-multipart", "Malformed upload"),
     errors.InvalidParameter: VALIDATION,
     errors.AddressRefused: VALIDATION,
