@@ -4,6 +4,7 @@ Every error is `application/problem+json` (RFC 9457), with the headers that its 
 6750), or `Retry-After`. The response to an internal error contains only the request's id.
 """
 
+import json
 import re
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -208,7 +209,8 @@ def problem(
     if is_private(scope["path"]):
         cache_control = "private, no-store"
     return Response(
-        content.model_dump_json(exclude_none=True),
+        # Only ASCII, because Dart's `http` reads this media type as Latin-1.
+        json.dumps(content.model_dump(exclude_none=True), ensure_ascii=True, separators=(",", ":")),
         kind.status,
         headers={"Cache-Control": cache_control, **(ANY_ORIGIN if is_link else {}), **(headers or {})},
         media_type=MEDIA_TYPE,

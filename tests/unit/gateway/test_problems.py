@@ -125,3 +125,10 @@ def test_the_cause_of_an_outage_stays_out_of_the_response() -> None:
     response = problem_of(SCOPE, Unavailable("database", "10.0.0.7 said: password wrong"))
 
     assert not re.search("10.0.0.7|password", bytes(response.body).decode())
+
+
+async def test_a_problem_reads_the_same_as_latin_1(world):
+    response = await world.get("/api/v1/images?größe🙂=1")
+
+    assert response.content.isascii()
+    assert response.json()["errors"][0]["field"] == "größe🙂"
