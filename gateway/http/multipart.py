@@ -22,6 +22,7 @@ from pydantic import TypeAdapter, ValidationError
 from common.errors import SEND_SMALLER, BadMultipart, InvalidParameter, StalledBody, TooLarge, UnsupportedMedia, too_large
 from common.ports.work_limits import ReceivedFile
 from gateway.http.filenames import header_text, readable, sent_filename
+from gateway.http.list_names import list_name
 from gateway.http.spool import BudgetedSpool
 
 # JSON of 4 KiB fits, also if its letters are escaped.
@@ -196,8 +197,8 @@ class _FormReader:
 
     def _begin(self, segment: MultipartSegment) -> None:
         name, self._is_dropped = header_text(segment.name or ""), False
-        if self._fields.texts.get(name.removesuffix("[]"), 0) > 1:  # axios adds brackets to the name of a list
-            name = name.removesuffix("[]")
+        if self._fields.texts.get(list_name(name), 0) > 1:
+            name = list_name(name)
         if self._fields.takes_any_file and name not in self._fields.texts:
             self._candidate, self._text = segment, None
         elif name in self._fields.file:

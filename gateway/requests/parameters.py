@@ -13,6 +13,7 @@ from common.domain.link import asks_for_auto, canonical_linked
 from common.domain.processing import Processing
 from common.errors import InvalidParameter
 from gateway.http.filenames import readable
+from gateway.http.list_names import list_name
 from gateway.images.get_image import image_id_of
 
 ImageId = Annotated[UUID, Path(alias="id"), BeforeValidator(image_id_of)]
@@ -33,12 +34,18 @@ def only_known_parameters(request: Request) -> None:
         return
     known = {field.alias: field.field_info.annotation for field in request.scope["route"].dependant.query_params}
     for name, count in Counter(name for name, _ in request.query_params.multi_items()).items():
+        if get_origin(known.get(list_name(name))) is list:
+            continue
         if name not in known:
-            names = sorted({each.removesuffix("[]") for each in known})
-            there_are = f"there are {', '.join(names)}" if known else "this address takes none"
+            there_are = f"there are {', '.join(sorted(known))}" if known else "this address takes none"
             raise InvalidParameter(readable(name), f"there is no such parameter; {there_are}")
-        if count > 1 and get_origin(known[name]) is not list:
+        if count > 1:
             raise InvalidParameter(name, "may be given once")
+
+
+def bracketed_items(request: Request, name: str) -> list[str]:
+    """Returns the query's values of `name[]`, `name[0]` and so on. A route with a list must add them, because FastAPI doesn't."""
+    return [value for sent, value in request.query_params.multi_items() if sent != name and list_name(sent) == name]
 
 
 def resolved(text: str | None, settings: Settings) -> Processing:

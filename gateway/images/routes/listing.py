@@ -16,7 +16,7 @@ from gateway.http.negotiation import require_json
 from gateway.images.list_images import get_usage, list_folders, list_images, list_tags
 from gateway.problems import DOCUMENTED
 from gateway.requests.cursors import cursor_of, cursor_of_folder, cursor_of_text, folder_in, position_in, tag_in
-from gateway.requests.parameters import PRINTABLE, Cursor, Limit
+from gateway.requests.parameters import PRINTABLE, Cursor, Limit, bracketed_items
 from gateway.responses.reading import NOT_CACHED, add_read, image_resource, json_response
 from gateway.state import InGateway
 
@@ -24,8 +24,6 @@ Status = Annotated[ImageStatus | None, Query(description="only images with this 
 Owner = Annotated[str | None, PRINTABLE, Query(description="only this subject's images; somebody else's need the role admin")]
 Name = Annotated[str | None, PRINTABLE, Query(description="only images whose file name contains this, in capitals or not")]
 Tags = Annotated[list[str], Query(default_factory=list, description="only images with this tag; if repeated, with all of them")]
-# axios adds brackets to the name of a list.
-BracketedTags = Annotated[list[str], Query(default_factory=list, alias="tag[]", include_in_schema=False)]
 Key = Annotated[str | None, Query(min_length=1, max_length=LONGEST_KEY, description="only the image with exactly this key")]
 FormerKey = Annotated[str | None, Query(min_length=1, max_length=LONGEST_KEY, description="only images replaced under this key")]
 KeyPrefix = Annotated[str | None, Query(max_length=LONGEST_KEY, description="only keys that begin with exactly this")]
@@ -103,7 +101,6 @@ async def list_page(
     gateway: InGateway,
     request: Request,
     tag: Tags,
-    bracketed_tags: BracketedTags,
     status: Status = None,
     limit: Limit = 20,
     cursor: Cursor = None,
@@ -121,7 +118,7 @@ async def list_page(
 ) -> Response:
     """Your images, newest first unless `order` says otherwise; with the role `admin`, everybody's."""
     require_json(request.headers)
-    tags, key, words = checked_tags(tag + bracketed_tags, "tag"), checked_key(key), checked_words(q)
+    tags, key, words = checked_tags(tag + bracketed_items(request, "tag"), "tag"), checked_key(key), checked_words(q)
     key_prefix, sha256 = checked_key(key_prefix, "key_prefix"), sha256 and sha256.lower()
     # Filters that aren't used are left out, so that the cursors of earlier releases go on working.
     filters = [name, key, *sorted(tags)] if tags or key else [name] if name else []

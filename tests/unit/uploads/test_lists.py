@@ -12,8 +12,23 @@ async def test_a_form_from_axios(world):
     assert (list(response.json()["renditions"]), response.json()["tags"]) == (["a", "b"], ["x, y", "z"])
 
 
-@pytest.mark.parametrize("query", ["tag[]=a&tag[]=b", "tag%5B%5D=a&tag=b"])
-async def test_a_query_from_axios(world, query):
+async def test_a_form_from_symfony(world):
+    response = await world.upload(
+        **{"rendition[0]": "a=resize:20", "rendition[1]": "b=resize:30", "tag[0]": "red", "tag[1]": "sale"}
+    )
+
+    assert response.status_code == 202, response.text
+    assert (list(response.json()["renditions"]), response.json()["tags"]) == (["a", "b"], ["red", "sale"])
+
+
+@pytest.mark.parametrize("name", ["tag[10000]", "tag[-1]", "tag[a]", "tag[0][0]", "key[0]"])
+async def test_other_brackets_are_refused(world, name):
+    assert "no such field" in (await world.upload(**{name: "a"})).json()["detail"]
+    assert "no such parameter" in (await world.get(f"/api/v1/images?{name}=a")).json()["detail"]
+
+
+@pytest.mark.parametrize("query", ["tag[]=a&tag[]=b", "tag%5B%5D=a&tag=b", "tag[0]=a&tag[1]=b", "tag%5B9999%5D=a&tag=b"])
+async def test_a_query_with_brackets(world, query):
     both, *_ = [await world.uploaded(tag=tags) for tags in (["a", "b"], "a", "b")]
 
     response = await world.get(f"/api/v1/images?{query}")
@@ -23,7 +38,11 @@ async def test_a_query_from_axios(world, query):
 
 @pytest.mark.parametrize(
     ("form", "message"),
-    [({"rendition": ["a"] * 20, "rendition[]": "b"}, "may be given 20 times"), ({"key[]": "a"}, "there is no such field")],
+    [
+        ({"rendition": ["a"] * 20, "rendition[]": "b"}, "may be given 20 times"),
+        ({f"rendition[{number}]": "a" for number in range(21)}, "may be given 20 times"),
+        ({"key[]": "a"}, "there is no such field"),
+    ],
 )
 async def test_brackets_lift_no_limit(world, form, message):
     assert message in (await world.upload(**form)).json()["detail"]
