@@ -59,6 +59,7 @@ async def upload(caller: Caller, request: Request, key: KeyHeader = None) -> Res
 def _form_documentation() -> dict[str, Any]:
     """Describes the form. It names only the usual one of the picture's fields, so that /docs shows a form that works."""
     picture = {"type": "string", "contentMediaType": "application/octet-stream", "format": "binary"}
+    # Postman makes up a value for each text field that has no default.
     fields = {
         "image": {**picture, "description": f"The picture. Other names for the field: {', '.join(FIELDS.file[1:])}."},
         "processing": {
@@ -70,6 +71,7 @@ def _form_documentation() -> dict[str, Any]:
         },
         "rendition": {
             "type": "array",
+            "default": [],
             "items": {"type": "string", "pattern": r"^([a-z][a-z0-9_-]{0,31}(=[\s\S]*)?)?$"},
             "maxItems": FIELDS.texts["rendition"],
             "examples": [["thumb=resize:200x200:fill"]],
@@ -78,6 +80,7 @@ def _form_documentation() -> dict[str, Any]:
         "priority": {"type": "string", "enum": list(Priority), "default": Priority.NORMAL},
         "tag": {
             "type": "array",
+            "default": [],
             "items": {"type": "string"},
             "examples": [["example"]],
             "description": f"Up to {labels.MAX_TAGS} tags of up to {labels.LONGEST_TAG} characters. Repeat the field for each.",

@@ -1,8 +1,9 @@
 """Tries the usual generators. That takes minutes, so only `scripts/clients` runs this file.
 
-Each program beside it uploads cat.jpg, saves the result, and prints the image's id and status.
+Each generator's program uploads cat.jpg, saves the result, and prints the image's id and status.
 """
 
+import json
 import shutil
 import sys
 from functools import partial
@@ -71,3 +72,18 @@ def test_a_client_uploads_waits_and_downloads(name, embedded_stack, tmp_path, re
     assert (status, image["tags"], set(image["renditions"])) == ("completed", ["red", "sale"], {"default", "thumb"})
     with Image.open(tmp_path / "result") as result:
         assert (result.format, result.size) == ("PNG", (40, 30))
+
+
+def test_postman_uploads_waits_downloads_and_lists(embedded_stack, tmp_path):
+    (tmp_path / "openapi.json").write_bytes(embedded_stack.http.get("/openapi.json").content)
+    (tmp_path / "cat.jpg").write_bytes(photo_jpeg(80, 60))
+    (tmp_path / "dog.jpg").write_bytes(photo_jpeg(800, 400))
+    shutil.copy(HERE / "postman.cjs", tmp_path)
+    npm_install(tmp_path, "openapi-to-postmanv2@6.4.6", "newman@6.2.2")
+
+    found = json.loads(run_in(tmp_path, "node", "postman.cjs", URL=embedded_stack.url, TOKEN=embedded_stack.token()))
+
+    assert found["status"] == "completed"
+    assert [(image["tags"], list(image["renditions"])) for image in found["newest"]] == [([], ["default"])] * 3
+    with Image.open(tmp_path / "result") as result:
+        assert result.size == (800, 400)

@@ -16,6 +16,12 @@ def test_the_first_upload_takes_only_a_form(operations):
     assert list(operations[0]["requestBody"]["content"]) == ["multipart/form-data"]
 
 
+def test_the_form_leaves_postman_no_value_to_make_up(operations):
+    fields = operations[0]["requestBody"]["content"]["multipart/form-data"]["schema"]["properties"]
+
+    assert [name for name, field in fields.items() if "default" not in field] == ["image"]
+
+
 def test_every_operation_has_one_tag(operations):
     assert [each["operationId"] for each in operations if len(each["tags"]) != 1] == []
 
