@@ -96,8 +96,9 @@ def test_the_area_is_hidden_everywhere_and_another_picture_of_the_key_stays(url,
     by_path = [f"{url}/s/shop/my%20car?w=400", f"{url}/cloudinary/acme/image/upload/w_400/my%20car.jpg"]
     assert not any(is_hidden(get(each).content) for each in by_path)
 
-    follow_guide(url, client.token(), old, tmp_path, before_trash=f"mv versions/{unrelated['id']}.png .")
+    output = follow_guide(url, client.token(), old, tmp_path, before_trash=f"mv versions/{unrelated['id']}.png .")
 
+    assert re.findall(r"^still public: (.*)", output, re.MULTILINE) == [unrelated["id"]]
     [new] = client.images(key=old["key"])
     assert (new["rendition"], new["tags"], (new["width"], new["height"])) == ("wide", ["car"], SIZE)
     assert {name: each["result"]["width"] for name, each in new["renditions"].items()} == {"wide": 400, "small": 200, "later": 300}
@@ -129,7 +130,7 @@ def test_an_admin_changes_nothing_and_learns_how_to_get_the_owners_key(url, clie
 
         assert list(admin.images()) == before
     assert client.get(old["id"]) == old
-    assert f"keys add hiding --account {old['owner']} " in output
+    assert re.search(rf"keys add hiding-\d+ --account {old['owner']} ", output)
     assert link_statuses(output) == ["200"]
 
 
