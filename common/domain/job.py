@@ -157,6 +157,11 @@ class Job(Rendition):
         return (self.remake or self).priority
 
     @property
+    def age_seconds(self) -> float:
+        """The time from the upload (by the gateway's clock) to the last change (by the database's)."""
+        return max(0.0, (self.updated_at - self.created_at).total_seconds())
+
+    @property
     def is_quarantined(self) -> bool:
         """Whether a worker processes nothing else meanwhile, because this image may be what kills workers."""
         return self.crashes >= CRASHES_BEFORE_QUARANTINE

@@ -1,9 +1,9 @@
 """The port through which workers claim jobs and end their attempts. docs/architecture.md has the state diagram."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import Protocol
+from typing import NamedTuple, Protocol
 from uuid import UUID
 
 from common.domain.image import Image
@@ -12,6 +12,14 @@ from common.domain.rendition import Cause, Failure, Result
 
 # See `JobStore.next_accounts`.
 NEXT_TURNS = 100
+# Larger batches save little more, and an urgent job would wait behind them.
+MAX_BATCH = 4
+
+
+class Completion(NamedTuple):
+    job_id: UUID
+    fence: int
+    result: Result
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,7 +32,7 @@ class EndedJob:
 
 
 class JobStore(Protocol):
-    """Each method is one transaction, except `claim_next` and `cancel`.
+    """Each method is one transaction, except `claim_batch` and `cancel`.
 
     A job *waits* from `add`, `add_rendition` or `mark_queued` until it is claimed, unless it is quarantined. It then has a
     *turn*: the larger of the lowest waiting turn and its account's last one, plus its cost (see common/domain/cost.py). Of a
@@ -41,12 +49,17 @@ class JobStore(Protocol):
     async def claim_others(self, job: Job, lease: timedelta) -> list[Job]:
         """Claims the upload's other renditions that wait, for the worker that has claimed `job`. Leaves out quarantined ones."""
 
-    async def claim_next(self, lease: timedelta, account: Account | None = None, *, otherwise: UUID | None = None) -> Job | None:
+    async def claim_batch(
+        self, lease: timedelta, account: Account | None = None, *, otherwise: UUID | None = None, max_seconds: float = 0
+    ) -> list[Job]:
         """Claims the waiting job with the lowest turn, of any account or of this one. Concurrent calls get different jobs.
 
         If that job's account has a waiting job of higher priority, this claims the oldest of the highest priority instead, and the
         two trade turns.
-        If no job waits, or other statements have locked those that do, this claims `otherwise`, unless it is quarantined."""
+        If no job waits, or other statements have locked those that do, this claims `otherwise`, unless it is quarantined.
+
+        It also claims the jobs that further calls would, and returns them in that order: up to MAX_BATCH, whose costs add up to
+        `max_seconds` at most. A job that trades its turn, has seen a crash or isn't its image's first is claimed alone."""
 
     async def next_accounts(self) -> list[Account]:
         """Returns the accounts that have one of the lowest NEXT_TURNS turns, in the order of their first."""
@@ -63,6 +76,11 @@ class JobStore(Protocol):
 
         An image without renditions takes the result's placeholder, unless it has one that is as good (see
         common/domain/variant.py). It gets a new version and no event, and is among the `affected`."""
+
+    async def complete_batch(self, batch: Sequence[Completion]) -> dict[UUID, EndedJob]:
+        """Completes up to MAX_BATCH jobs as `complete` does, and returns them by their ids.
+
+        It may leave out jobs that could hold up the others, such as locked ones and replacements. Give those to `complete`."""
 
     async def fail(
         self,

@@ -17,7 +17,7 @@ SAMPLES = make_samples(4)[GOOD]
 SIGKILLED = -signal.SIGKILL
 # The calls to the ports that change something, in their order. A test fails if one of them isn't made.
 CALLS_OF_AN_UPLOAD = ["blobs.put", "images.add", "queue.publish", "dispatch.mark_published"]
-CALLS_OF_A_JOB = ["jobs.claim_next", "blobs.read", "blobs.put", "jobs.complete"]
+CALLS_OF_A_JOB = ["jobs.claim_batch", "blobs.read", "blobs.put", "jobs.complete"]
 # Pictures have as many attempts as it takes.
 MANY_ATTEMPTS = {"MAX_ATTEMPTS": "100"}
 

@@ -113,10 +113,10 @@ class Histories(RuleBasedStateMachine):
     def claim(self, image_id: UUID, lease: timedelta) -> None:
         self.same(lambda store: store.claim(image_id, lease))
 
-    @rule(owner=anybody, lease=durations)
-    def claim_next(self, owner: str | None, lease: timedelta) -> None:
+    @rule(owner=anybody, lease=durations, max_seconds=st.sampled_from([0, 60]))
+    def claim_batch(self, owner: str | None, lease: timedelta, max_seconds: float) -> None:
         self.same(lambda store: store.next_accounts())
-        self.same(lambda store: store.claim_next(lease, Account(owner) if owner else None))
+        self.same(lambda store: store.claim_batch(lease, Account(owner) if owner else None, max_seconds=max_seconds))
 
     @rule(image_id=ids, offset=off_by, lease=durations)
     def renew(self, image_id: UUID, offset: int, lease: timedelta) -> None:

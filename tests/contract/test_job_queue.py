@@ -18,7 +18,7 @@ from tests.support.builders import failed_image
 from tests.support.deliveries import a_job, consuming, job_of, send, take, until, until_depths, until_one_gets_through
 from worker.consume import BrokerOutage, consume
 from worker.jobs.capacity import Capacity
-from worker.jobs.claim_job import claim_job
+from worker.jobs.claim_job import claim_jobs
 from worker.upkeep.watch_due_work import DueWatcher
 
 TRACEPARENT = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
@@ -121,7 +121,7 @@ async def test_a_worker_that_stands_aside_holds_no_message_back_and_returns(queu
 
     async def handle(message, _):
         handled.append(message.job_id)
-        async with claim_job(AsyncMock(**{"claim_next.return_value": None}), capacity, message, None):
+        async with claim_jobs(AsyncMock(**{"claim_batch.return_value": []}), capacity, message, None):
             pass
 
     async with asyncio.TaskGroup() as tasks:

@@ -35,7 +35,7 @@ from common.domain.variant import VariantId
 from common.domain.webhook import Webhook
 from common.ports.catalog import ListFilter
 from common.ports.event_log import BEGINNING
-from common.ports.job_store import NEXT_TURNS
+from common.ports.job_store import MAX_BATCH, NEXT_TURNS
 from common.ports.report_store import JobPosition
 from common.ports.variant_store import VariantUse
 from tests.support.builders import cause, image, job, several
@@ -574,6 +574,7 @@ OF_TURNS: dict[str, Call] = {
     "trade": lambda store: trade_turns(store, "owner-0", 19_000),
     "trade, of an idle account": lambda store: trade_turns(store, "idle", 19_000),
     "claim_next": lambda store: store.claim_next(HOUR),
+    "claim_next, with followers": lambda store: store.claim_batch(HOUR, max_seconds=60),
     "claim_next, of an account": lambda store: store.claim_next(HOUR, Account("owner-0")),
     "claim_next, of an idle account": lambda store: store.claim_next(HOUR, Account("nobody")),
     "add": lambda store: store.add(image(owner="owner-0"), HOUR),
@@ -602,7 +603,8 @@ async def test_turns_are_given_and_claimed_without_reading_a_backlog(empty: str,
     for plans in ("custom", "generic"):
         url, many = f"{empty}?plan_cache_mode=force_{plans}_plan", []
         for name, call in OF_TURNS.items():
-            many += [f"{name}: {each.plan}" for each in await explained(url, call) if each.rows_read > 20]
+            jobs = MAX_BATCH if name.endswith("followers") else 1
+            many += [f"{name}: {each.plan}" for each in await explained(url, call) if each.rows_read > 20 * jobs]
         [accounts] = await explained(url, lambda store: store.next_accounts())
 
         assert not many, "\n".join(many)

@@ -28,7 +28,7 @@ from common.domain.wrong_clock import RetentionClock
 from common.errors import IdempotencyMismatch, QuotaExceeded, TooManyRenditions
 from common.ports.catalog import PAGE_ROWS, ListFilter
 from common.ports.image_store import AddedImage, ChangedImage
-from common.ports.job_store import NEXT_TURNS, EndedJob
+from common.ports.job_store import MAX_BATCH, NEXT_TURNS, EndedJob
 from common.ports.path_store import Committed, PathState
 from common.ports.rendition_store import DELETION_GRACE
 from common.ports.upkeep import TRASH_CHORE, Backlog, DueWork
@@ -754,7 +754,18 @@ class FakeJobStore:
     async def claim_others(self, job: Job, lease: timedelta) -> list[Job]:
         return [self._claim(row, lease) for row in self._db.others_waiting(job)]
 
-    async def claim_next(self, lease, account=None, *, otherwise=None):
+    async def claim_batch(self, lease, account=None, *, otherwise=None, max_seconds=0):
+        waiting = [row for row in self._db.waiting() if account in (None, row.job.account)] if max_seconds else []
+        rank, size, cost = list(Priority).index, 0, 0
+        for row in waiting[:MAX_BATCH]:
+            job, cost = row.job, cost + row.cost
+            is_overtaken = any(rank(each.job.priority) < rank(job.priority) and each.job.account == job.account for each in waiting)
+            if is_overtaken or job.crashes or not job.is_first or cost > round(1000 * max_seconds):
+                break
+            size += 1
+        return [job for _ in range(size or 1) if (job := await self._claim_next(lease, account, otherwise))]
+
+    async def _claim_next(self, lease, account, otherwise):
         lowest = next((row for row in self._db.waiting() if account in (None, row.job.account)), None)
         if lowest is None:
             named = self._db.rows.get(otherwise)
@@ -793,6 +804,9 @@ class FakeJobStore:
         self._db.update(row, None, status=ImageStatus.COMPLETED, result=kept, completed_at=self._db.clock())
         affected = self._keep_placeholder(row.job, result) if result.color else []
         return self._ended(row, affected)
+
+    async def complete_batch(self, batch):
+        return {each.job_id: ended for each in batch if (ended := await FakeJobStore.complete(self, *each))}
 
     def _keep_placeholder(self, job, result):
         first = self._db.rows[job.image_id]

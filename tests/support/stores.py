@@ -22,6 +22,11 @@ class AllStores:
     def __delattr__(self, name: str) -> None:
         delattr(self._owner_of(name), name)
 
+    async def claim_next(self, *arguments, **options):
+        """Claims a batch of one, and returns its job or None."""
+        [job] = await self.claim_batch(*arguments, **options) or [None]
+        return job
+
     def _owner_of(self, name: str) -> Any:
         return next((store for store in self.ports.values() if hasattr(type(store), name)), self.database)
 

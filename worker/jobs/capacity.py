@@ -2,6 +2,7 @@
 
 A render process should never wait for the store. So a worker claims ahead as much rendering as one fetch takes, and a job that is
 storing its result needs no process. More would only keep jobs from idle workers, and make urgent ones wait.
+Only in a backlog, it claims a few quick jobs at once, which saves statements.
 
 A render can't be interrupted, and may take a minute. So a worker has a spare process. While slow pictures occupy the others, it
 renders for an owner who has none of them.
@@ -17,6 +18,7 @@ from string import digits
 from common.domain import forecast
 from common.domain.cost import estimated_seconds
 from common.domain.job import Job
+from common.ports.job_store import MAX_BATCH
 from common.runtime.cache import Cache
 from worker.renders.render_slots import RenderSlots
 
@@ -44,7 +46,9 @@ class NotBegun(Exception):
 
 @dataclass(eq=False, slots=True)
 class Claim:
-    """A claimed job, which stands for its image's other renditions too. Times are by the event loop's clock."""
+    """A claimed job, which stands for its image's other renditions too. Times are by the event loop's clock.
+
+    `lacks_message`: it came with another job's claim, and no message has been acknowledged for it yet."""
 
     job: Job
     claimed_at: float
@@ -54,6 +58,7 @@ class Claim:
     has_begun: bool = False
     render_seconds: float = 0.0
     others: tuple[Job, ...] = ()
+    lacks_message: bool = False
 
     @property
     def is_slow(self) -> bool:
@@ -86,6 +91,29 @@ class Capacity:
         quick = [each.expected_seconds for each in self.unrendered if not each.is_slow]
         fetch_seconds = min(FETCH_MARGIN * self._fetch_seconds, MAX_AHEAD_SECONDS) if _now() >= self._distrust_until else 0
         return forecast.needs_job(self._processes, len(self.unrendered) - len(quick), quick, fetch_seconds)
+
+    @property
+    def batch_seconds(self) -> float:
+        """The estimated seconds that the next claim may take in all. It is 0 unless the jobs that this worker holds have waited."""
+        last = max(self._claims, key=lambda each: each.claimed_at, default=None)
+        # An idle worker would have taken that job sooner.
+        if last is None or last.job.age_seconds < MAX_AHEAD_SECONDS or self.is_unfit or _now() < self._distrust_until:
+            return 0
+        factor = self._factors.get(_kind_of(last.job))
+        if (
+            not factor
+            or any(each.is_slow for each in self.unrendered)
+            or len(self._claims) + MAX_BATCH > MAX_FILES * self._processes
+        ):
+            return 0
+        ahead_seconds = sum(each.expected_seconds for each in self.unrendered[self._processes :])
+        return max(0, MAX_AHEAD_SECONDS - ahead_seconds / self._processes) / max(1, factor)
+
+    def spend_message(self) -> bool:
+        """Counts a message for a job that lacks one, if there is such a job. Otherwise each would cause a needless claim."""
+        if claim := next((each for each in self._claims if each.lacks_message), None):
+            claim.lacks_message = False
+        return claim is not None
 
     def claim_ids(self) -> list[str]:
         return [job.claim_id for each in self._claims for job in (each.job, *each.others)]

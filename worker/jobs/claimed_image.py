@@ -18,7 +18,7 @@ from common.usecases.announce import announce
 from common.usecases.fetch_file import MarkFiles, NewPath, full_disk_is_an_outage, temporary_paths
 from common.usecases.publish_job import publish
 from worker.jobs.capacity import Capacity, Claim, NotBegun
-from worker.jobs.end_attempt import ProcessPolicy, age_seconds, ending_errors
+from worker.jobs.end_attempt import ProcessPolicy, ending_errors
 from worker.jobs.source_files import SourceFiles
 
 VISITORS_WAIT = timedelta(seconds=10)
@@ -83,7 +83,7 @@ class ClaimedImage:
     async def attempt(self, job: Job) -> AsyncIterator[NewPath]:
         """Renews the job's lease during the block, and names its temporary files. An error ends in the job's row."""
         if job.attempts == 1 and not (job.is_retried or job.last_error or job.remake):
-            QUEUE_SECONDS.labels(job.priority).observe(age_seconds(job))
+            QUEUE_SECONDS.labels(job.priority).observe(job.age_seconds)
         ending = ending_errors(self._ports, self._policy, job, lambda: self._capacity.pause_after_outage(self._claim))
         try:
             async with ending, _renewing_leases(self._ports, [job], self._policy.lease):

@@ -32,6 +32,7 @@ from common.ports.job_store import EndedJob
 from common.usecases.announce import announce, announce_images
 from common.usecases.finish_deletion import is_deleted
 from worker.jobs.capacity import NotBegun
+from worker.jobs.completions import Completions
 from worker.jobs.end_remake import fail_remake
 from worker.jobs.postpone_job import pass_on, postpone, wait_for_file, wait_for_readable
 
@@ -56,12 +57,12 @@ class ProcessPolicy:
     render_seconds: float = 30
 
 
-async def complete_job(ports: Ports, job: Job, result: Result) -> None:
+async def complete_job(ports: Ports, job: Job, result: Result, completions: Completions) -> None:
     if job.is_original_only:
         # Its picture isn't stored. Only the placeholder is worth keeping.
         result = replace(result, key=empty_result_key(job.id), size_bytes=0, sha256=placeholder_mark(is_final=True))
     with stage("complete"):
-        ended = await ports.jobs.complete(job.id, job.fence, result)
+        ended = await completions.complete(job, result)
     PROCESSED.labels("completed" if ended else "fenced").inc()
     if ended is None:
         log.warning("result dropped: the image is gone or was taken over", attempt=job.attempts)
@@ -147,14 +148,9 @@ async def _fail(ports: Ports, job: Job, failure: Failure, error: str | None) -> 
 async def _announce_end(ports: Ports, claimed: Job, ended: EndedJob) -> None:
     ATTEMPTS.labels(ended.job.status).observe(ended.job.attempts)
     if not claimed.is_retried:  # its turnaround was measured when it first failed
-        TURNAROUND_SECONDS.labels(ended.job.status).observe(age_seconds(ended.job))
+        TURNAROUND_SECONDS.labels(ended.job.status).observe(ended.job.age_seconds)
     await announce_images(ports, ended.affected)
     await announce(ports, ended.job)
-
-
-def age_seconds(job: Job) -> float:
-    """Returns the time from the upload (by the gateway's clock) to the last change (by the database's)."""
-    return max(0.0, (job.updated_at - job.created_at).total_seconds())
 
 
 async def send_dead_letter(ports: Ports, job: Job) -> None:

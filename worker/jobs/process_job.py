@@ -5,7 +5,8 @@ the fence refuses its writes. So a job that is done twice does no harm. end_atte
 A remake goes the same way until its result is stored. In `_store_and_complete`, it branches off to end_remake.py.
 """
 
-from collections.abc import Callable, Iterator
+import asyncio
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import AsyncExitStack, contextmanager, nullcontext, suppress
 from dataclasses import fields, replace
 from functools import partial
@@ -15,15 +16,16 @@ from common.domain.job import Job
 from common.domain.message import JobMessage
 from common.domain.rendition import Result
 from common.errors import Unavailable
-from common.observability.telemetry import PROCESSED, about, log, stage
+from common.observability.telemetry import about, stage
 from common.observability.tracing import span
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.renderer import Renderer, ResultBuffer
 from common.usecases.fetch_file import MarkFiles, NewPath
 from worker.jobs.capacity import Capacity, Claim
-from worker.jobs.claim_job import NO_MESSAGE, claim_job
+from worker.jobs.claim_job import NO_MESSAGE, claim_jobs
 from worker.jobs.claimed_image import ClaimedImage
+from worker.jobs.completions import Completions
 from worker.jobs.end_attempt import ProcessPolicy, complete_job
 from worker.jobs.end_remake import complete_remake
 from worker.jobs.postpone_job import may_wait_for_unfit
@@ -41,37 +43,59 @@ async def process_job(
     marks: MarkFiles | None = None,
     on_claim: Callable[[], None] = lambda: None,
 ) -> None:
-    """Claims the next job with its image's other waiting jobs, and makes one attempt at each. The message only wakes the worker.
+    """Claims the next jobs with their images' other waiting jobs, and makes one attempt at each. The message only wakes the worker.
 
     `marks`: the worker's cache of watermarks. Raises Unavailable if a job's next status can't be stored, and NotBegun at a stop."""
-    async with claim_job(ports.jobs, capacity, message, policy.lease) as claim:
-        if claim is None:
-            if message is not NO_MESSAGE:
-                PROCESSED.labels("not-claimed").inc()
-                log.info("job not claimed: the image is gone, final, claimed by another worker, or has enough other messages")
+
+    async def process(claim: Claim) -> None:
+        try:
+            # The message's log and trace fit only if the job is of the image that it names.
+            with nullcontext() if claim.job.image_id == message.job_id else _own_log_and_trace(claim.job):
+                await _process_image(ports, renderer, policy, capacity, claim, marks or MarkFiles(), completions)
+        finally:
+            completions.leave(claim.job)
+
+    async with claim_jobs(ports.jobs, capacity, message, policy.lease) as claims:
+        if not claims:
             return
         on_claim()
-        # The message's log and trace fit only if the job is of the image that it names.
-        with nullcontext() if claim.job.image_id == message.job_id else _own_log_and_trace(claim.job):
-            async with ClaimedImage(ports, policy, capacity, claim, marks or MarkFiles()).holding() as image:
-                while job := await image.next_job():
-                    # An error in this block fails or requeues the job, and the loop goes on with the next.
-                    async with AsyncExitStack() as attempt:
-                        new_path = await attempt.enter_async_context(image.attempt(job))
-                        await attempt.enter_async_context(
-                            passing_on(ports, renderer, job.tried_by, can_wait=may_wait_for_unfit(job))
-                        )
-                        inputs = await _fetch(image.files, job, new_path)
-                        with stage("render"):
-                            async with capacity.process(claim, job):
-                                result, content = await _render(renderer, image.files, job, inputs, new_path)
-                        # The process is free for the next job while this one waits for the store.
-                        attempt.enter_context(capacity.storing(result.size_bytes))
-                        await image.finish_in_background(
-                            attempt, partial(_store_and_complete, ports, policy, image, job, result, content)
-                        )
-                        del inputs, content  # or they would stay in memory until all results are stored
-    await _replace_message(ports, capacity, message, claim)
+        completions = Completions(ports.jobs, (each.job for each in claims))
+        await _run_all([process(each) for each in claims])
+    await _replace_message(ports, capacity, message, claims)
+
+
+async def _run_all(works: list[Coroutine[None, None, None]]) -> None:
+    """Runs all to their ends, and then raises the first error. A single one needs no task."""
+    if len(works) == 1:
+        await works[0]
+    elif errors := [error for error in await asyncio.gather(*works, return_exceptions=True) if error]:
+        raise errors[0]
+
+
+async def _process_image(
+    ports: Ports,
+    renderer: Renderer,
+    policy: ProcessPolicy,
+    capacity: Capacity,
+    claim: Claim,
+    marks: MarkFiles,
+    completions: Completions,
+) -> None:
+    async with ClaimedImage(ports, policy, capacity, claim, marks).holding() as image:
+        while job := await image.next_job():
+            # An error in this block fails or requeues the job, and the loop goes on with the next.
+            async with AsyncExitStack() as attempt:
+                new_path = await attempt.enter_async_context(image.attempt(job))
+                await attempt.enter_async_context(passing_on(ports, renderer, job.tried_by, can_wait=may_wait_for_unfit(job)))
+                inputs = await _fetch(image.files, job, new_path)
+                with stage("render"):
+                    async with capacity.process(claim, job):
+                        result, content = await _render(renderer, image.files, job, inputs, new_path)
+                # The process is free for the next job while this one waits for the store.
+                attempt.enter_context(capacity.storing(result.size_bytes))
+                last_steps = partial(_store_and_complete, ports, policy, completions, image, job, result, content)
+                await image.finish_in_background(attempt, last_steps)
+                del inputs, content, last_steps  # or they would stay in memory until all results are stored
 
 
 async def _fetch(files: SourceFiles, job: Job, new_path: NewPath) -> list[Path | bytes]:
@@ -92,22 +116,29 @@ async def _render(
 
 
 async def _store_and_complete(
-    ports: Ports, policy: ProcessPolicy, image: ClaimedImage, job: Job, result: Result, content: Path | bytes
+    ports: Ports,
+    policy: ProcessPolicy,
+    completions: Completions,
+    image: ClaimedImage,
+    job: Job,
+    result: Result,
+    content: Path | bytes,
 ) -> None:
     if not job.is_original_only:
         with stage("put"):
             await ports.blobs.put(Bucket.PROCESSED, result.key, content, result.content_type)
     async with image.completing:
-        await (complete_remake(ports, job, result, policy) if job.remake else complete_job(ports, job, result))
+        await (complete_remake(ports, job, result, policy) if job.remake else complete_job(ports, job, result, completions))
 
 
-async def _replace_message(ports: Ports, capacity: Capacity, message: JobMessage, claim: Claim) -> None:
+async def _replace_message(ports: Ports, capacity: Capacity, message: JobMessage, claims: list[Claim]) -> None:
     """A job without a message uses up another job's. So a worker that runs out of messages in a backlog publishes one more."""
-    if message is not NO_MESSAGE and claim.job.id != message.job_id and message.queue and capacity.lacks_messages:
+    unnamed = next((each.job for each in claims if each.job.id != message.job_id), None)
+    if message is not NO_MESSAGE and unnamed and message.queue and capacity.lacks_messages:
         with suppress(Unavailable):  # the dispatcher sends messages again, too
             if await ports.jobs.next_accounts() and capacity.lacks_messages:
                 # The message names a job that no longer waits, so its receiver runs this check too.
-                await ports.queue.publish(replace(message, job_id=claim.job.id), message.queue)
+                await ports.queue.publish(replace(message, job_id=unnamed.id), message.queue)
 
 
 @contextmanager

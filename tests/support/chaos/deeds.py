@@ -32,7 +32,7 @@ Begin = Callable[[System, random.Random], End]
 
 GATEWAY_POINTS = ("blobs.put", "images.add", "queue.publish", "dispatch.mark_published", "images.mark_deleted", "images.remove")
 WORKER_POINTS = (
-    "jobs.claim_next",
+    "jobs.claim_batch",
     "blobs.read",
     "blobs.put",
     "jobs.complete",

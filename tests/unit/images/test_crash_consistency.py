@@ -444,7 +444,7 @@ DEEDS = {
     "process from the queue": Deed(
         one_in_a_backlog,
         process_from_the_queue,
-        f"jobs.claim_next {CLAIMED.partition(' ')[2]} blobs.put jobs.complete cache.put notifier.notify",
+        f"jobs.claim_batch {CLAIMED.partition(' ')[2]} blobs.put jobs.complete cache.put notifier.notify",
     ),
     "process a bad one": Deed(a_bad_one, process, f"{CLAIMED} {DIED}"),
     "process a hard one": Deed(a_hard_one, process, f"{CLAIMED} {RETRIED}"),

@@ -19,7 +19,7 @@ from tests.support.virtual_time import in_virtual_time
 from worker import consume as consume_module
 from worker.consume import consume
 from worker.jobs.capacity import Capacity
-from worker.jobs.claim_job import claim_job
+from worker.jobs.claim_job import claim_jobs
 
 
 @dataclass
@@ -101,7 +101,7 @@ async def test_a_quarantined_job_never_runs_beside_another() -> None:
 
     async def handle(given: JobMessage, _) -> None:
         number = [each.job_id for each in jobs].index(given.job_id)
-        async with claim_job(FakeStores(), capacity, given, timedelta(seconds=1)):
+        async with claim_jobs(FakeStores(), capacity, given, timedelta(seconds=1)):
             steps.append(("begins", number))
             for _ in range(10):
                 await asyncio.sleep(0)

@@ -18,7 +18,7 @@ from tests.support.fake_stores import FakeStores
 from tests.support.image_stores import HOUR
 from tests.support.virtual_time import in_virtual_time
 from worker.jobs.capacity import Capacity
-from worker.jobs.claim_job import claim_job
+from worker.jobs.claim_job import claim_jobs
 
 QUICK, SLOW = {"width": 640, "height": 480}, {"width": 6000, "height": 6000, "processing": "blur:50|blur:60|blur:70"}
 LINK = QUICK | {"priority": Priority.HIGH, "asked_by": AskedBy.LINK}
@@ -48,17 +48,21 @@ class Worker:
 
     async def work(self):
         while True:
-            async with claim_job(self.images, self.slots, await self._messages.get(), HOUR) as claim:
-                job = claim.job
-                await asyncio.sleep(0.005)  # the file is fetched
-                async with self.slots.process(claim, job):
-                    self.at_once += 1
-                    self.most_at_once = max(self.most_at_once, self.at_once)
-                    await asyncio.sleep(seconds := self._seconds.get(job.owner) or estimated_seconds(job))
-                    self.at_once -= 1
-                self.spent[job.owner] += seconds
-                del self.images.rows[job.id]
-                self._done.pop(job.id).set()
+            async with claim_jobs(self.images, self.slots, await self._messages.get(), HOUR) as claims:
+                await asyncio.gather(*map(self._render, claims))
+
+    async def _render(self, claim):
+        job = claim.job
+        await asyncio.sleep(0.005)  # the file is fetched
+        async with self.slots.process(claim, job):
+            self.at_once += 1
+            self.most_at_once = max(self.most_at_once, self.at_once)
+            await asyncio.sleep(seconds := self._seconds.get(job.owner) or estimated_seconds(job))
+            self.at_once -= 1
+        self.slots.end_rendering(claim)
+        self.spent[job.owner] += seconds
+        del self.images.rows[job.id]
+        self._done.pop(job.id).set()
 
 
 @asynccontextmanager

@@ -8,7 +8,9 @@ from sqlalchemy import (
     CTE,
     BindParameter,
     ColumnElement,
+    SelectBase,
     Update,
+    any_,
     bindparam,
     case,
     func,
@@ -52,6 +54,11 @@ MET_OUTAGE = case(
 
 def fenced(job_id: UUID | BindParameter[UUID], fence: int | BindParameter[int]) -> Update:
     return update(IMAGES).where(_C.id == job_id, _C.fence == fence, ~is_final(), ~_C.deleted)
+
+
+def is_one_of(db: Database, ids: SelectBase) -> ColumnElement[bool]:
+    """Selects a few rows by their ids. An array keeps PostgreSQL from a join, for which it might read a whole index."""
+    return _C.id == any_(func.array(ids.scalar_subquery())) if db.is_postgres else _C.id.in_(ids.scalar_subquery())
 
 
 def is_final() -> ColumnElement[bool]:
@@ -129,8 +136,12 @@ def turn_or(other: ColumnElement[int] | None) -> ColumnElement[int]:
 
 def completing(db: Database) -> Update:
     """The statement's other parameters set the columns of the result."""
+    return fenced(JOB_ID, FENCE).values(completed_columns(db))
+
+
+def completed_columns(db: Database) -> dict[str, Any]:
     completed = now_in(db, ImageStatus.COMPLETED)
-    return fenced(JOB_ID, FENCE).values(**completed, completed_at=completed["updated_at"], due_at=None)
+    return completed | {"completed_at": completed["updated_at"], "due_at": None}
 
 
 def failing(db: Database, job_id: UUID, fence: int, failure: Failure, due_in: timedelta, error: str | None) -> Update:

@@ -3,10 +3,11 @@
 The statements that run for every image are built once, because building them takes longer than executing them.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from datetime import timedelta
-from functools import cached_property
+from functools import cache, cached_property
+from operator import itemgetter
 from uuid import UUID
 
 from sqlalchemy import Update, case, select, true, tuple_, update
@@ -16,11 +17,12 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import PreparedStatement
 from common.adapters.sql.images.conversions import OF_RESULT, to_job
 from common.adapters.sql.images.image_keys import IS_PLAIN, end_replacement_job
-from common.adapters.sql.images.placeholders import PLACEHOLDER_STATE, PlaceholderLender
+from common.adapters.sql.images.placeholders import PlaceholderLender
 from common.adapters.sql.images.tables import IMAGES, UPLOAD_FIRST
 from common.adapters.sql.jobs import scheduler
 from common.adapters.sql.jobs.cancel import cancel
 from common.adapters.sql.jobs.claim import claiming, claiming_next, claiming_others, trading_turns
+from common.adapters.sql.jobs.complete import batch_parameters, completing_batch
 from common.adapters.sql.jobs.states import (
     HAS_FAILED,
     JOB_STATUS,
@@ -35,7 +37,7 @@ from common.adapters.sql.jobs.states import (
 from common.domain.job import Account, Job
 from common.domain.rendition import FINAL, Cause, Failure, ImageStatus, Result
 from common.errors import Unavailable
-from common.ports.job_store import EndedJob
+from common.ports.job_store import Completion, EndedJob
 
 _C = IMAGES.c
 
@@ -44,6 +46,8 @@ class SqlJobStore:
     def __init__(self, database: Database) -> None:
         self._db = database
         self._placeholders = PlaceholderLender(database)
+        self._claiming_next = cache(lambda **form: database.prepared(claiming_next(database, **form)))
+        self._completing = cache(lambda size: database.prepared(completing_batch(database, size)))
 
     async def claim(self, job_id: UUID, lease: timedelta) -> Job | None:
         return first_as(to_job, await self._db.rows(self._claiming, {"job_id": job_id, "due_in": self._db.due_in(lease)}))
@@ -53,18 +57,20 @@ class SqlJobStore:
         rows = await self._db.rows(self._claiming_others, ids | {"due_in": self._db.due_in(lease)})
         return sorted((to_job(row) for row in rows), key=lambda each: each.id)
 
-    async def claim_next(self, lease: timedelta, account: Account | None = None, *, otherwise: UUID | None = None) -> Job | None:
+    async def claim_batch(
+        self, lease: timedelta, account: Account | None = None, *, otherwise: UUID | None = None, max_seconds: float = 0
+    ) -> list[Job]:
         of_account = {"of_account": scheduler.account_name(account)} if account else {}
+        max_cost = {"max_cost": round(1000 * max_seconds)} if max_seconds else {}
         claim = {"job_id": otherwise, "due_in": self._db.due_in(lease)}
-        row = first_or_none(await self._db.rows(self._claiming_next[bool(account)], claim | of_account))
-        if row is None:
-            return None
-        job = to_job(row)
-        if None not in (row["lowest_turn"], row["turn"]) and row["lowest_turn"] < row["turn"]:
+        statement = self._claiming_next(of_account=bool(account), with_followers=bool(max_cost))
+        rows = sorted(await self._db.rows(statement, claim | of_account | max_cost), key=itemgetter("turn", "id"))
+        first = first_or_none(rows)
+        if first and None not in (first["lowest_turn"], first["turn"]) and first["lowest_turn"] < first["turn"]:
             with suppress(Unavailable):  # the claim counts for more than one turn's fairness
-                trade = {"of_account": row["account"], "of_turn": row["turn"]}
+                trade = {"of_account": first["account"], "of_turn": first["turn"]}
                 await self._db.rows(self._trading_turns, trade)
-        return job
+        return [to_job(row) for row in rows]
 
     async def next_accounts(self) -> list[Account]:
         rows = await self._db.rows(self._next_accounts, {})
@@ -74,11 +80,17 @@ class SqlJobStore:
         return await self._update(fenced(job_id, fence).values(due_at=self._db.after(lease))) is not None
 
     async def complete(self, job_id: UUID, fence: int, result: Result) -> EndedJob | None:
+        if ended := await self.complete_batch([Completion(job_id, fence, result)]):
+            return ended[job_id]
         parameters = {"job_id": job_id, "of_fence": fence} | {column: getattr(result, name) for name, column in OF_RESULT}
-        if (row := first_or_none(await self._db.rows(self._completing_plain, parameters))) is None:
-            return await end_replacement_job(self._db, job_id, completing(self._db), parameters)
-        completed = to_job(row)
-        return EndedJob(completed, await self._placeholders.lend(completed, row["placeholder_state"]))
+        return await end_replacement_job(self._db, job_id, completing(self._db), parameters)
+
+    async def complete_batch(self, batch: Sequence[Completion]) -> dict[UUID, EndedJob]:
+        ended = {}
+        for row in await self._db.rows(self._completing(len(batch)), batch_parameters(batch)):
+            job = to_job(row)
+            ended[job.id] = EndedJob(job, await self._placeholders.lend(job, row["placeholder_state"]))
+        return ended
 
     async def fail(
         self, job_id: UUID, fence: int, failure: Failure, due_in: timedelta, error: str | None = None
@@ -141,19 +153,9 @@ class SqlJobStore:
         return self._db.prepared(claiming_others(self._db))
 
     @cached_property
-    def _claiming_next(self) -> dict[bool, PreparedStatement]:
-        """By whether an account is given."""
-        return {of_account: self._db.prepared(claiming_next(self._db, of_account=of_account)) for of_account in (False, True)}
-
-    @cached_property
     def _next_accounts(self) -> PreparedStatement:
         return self._db.prepared(scheduler.next_accounts())
 
     @cached_property
     def _trading_turns(self) -> PreparedStatement:
         return self._db.prepared(trading_turns())
-
-    @cached_property
-    def _completing_plain(self) -> PreparedStatement:
-        statement = completing(self._db).where(IS_PLAIN).returning(IMAGES, PLACEHOLDER_STATE)
-        return self._db.prepared(statement)
