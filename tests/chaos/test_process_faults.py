@@ -64,6 +64,19 @@ def test_a_worker_killed_at_any_step_of_a_job(idle_system: System) -> None:
     assert max(attempts(system).values()) > 1
 
 
+def test_a_worker_killed_around_the_completion_of_a_batch_fails_no_picture(idle_system: System) -> None:
+    system, tiny = idle_system, min(SAMPLES, key=lambda each: len(each.content))
+    for after in (False, True):
+        for _ in range(40):
+            system.accept(tiny)
+        assert system.start_worker(faulty("jobs.complete_batch", after=after)).wait() == SIGKILLED
+
+    system.start_worker()
+
+    system.audit(within_seconds=90)
+    assert {row.status for row in system.inventory.rows().values()} == {"completed"}
+
+
 def test_a_worker_that_sleeps_longer_than_its_lease_cannot_finish_over_another(idle_system: System) -> None:
     # given a worker that falls asleep with its result in hand
     system = idle_system

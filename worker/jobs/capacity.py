@@ -26,6 +26,8 @@ from worker.renders.render_slots import RenderSlots
 SLOW_SECONDS = 0.5
 # Fetches vary, so the rendering that is claimed ahead covers this multiple of an average fetch, up to the limit.
 FETCH_MARGIN, MAX_AHEAD_SECONDS = 1.5, 0.18
+# An urgent job may have to wait behind a whole batch.
+MAX_BATCH_SECONDS = 0.1
 # A job that was claimed ahead is released if it then waits this long for a process. The forecast was wrong, so it isn't used for
 # a while.
 MAX_WAIT_SECONDS, DISTRUST_SECONDS = 0.25, 2.0
@@ -107,7 +109,7 @@ class Capacity:
         ):
             return 0
         ahead_seconds = sum(each.expected_seconds for each in self.unrendered[self._processes :])
-        return max(0, MAX_AHEAD_SECONDS - ahead_seconds / self._processes) / max(1, factor)
+        return max(0, min(MAX_BATCH_SECONDS, MAX_AHEAD_SECONDS - ahead_seconds / self._processes)) / max(1, factor)
 
     def spend_message(self) -> bool:
         """Counts a message for a job that lacks one, if there is such a job. Otherwise each would cause a needless claim."""

@@ -639,6 +639,8 @@ APART |= {"blobs.sync"}
 APART |= {"images.lend_placeholders"}
 # This touches no image. If it is lost, the next round of chores sets it.
 APART |= {"upkeep.set_retention_clock"}
+# tests/chaos/test_process_faults.py kills workers before and after this.
+APART |= {"jobs.complete_batch"}
 
 
 def test_no_call_is_forgotten() -> None:

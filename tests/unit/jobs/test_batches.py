@@ -50,7 +50,7 @@ async def test_a_backlog_takes_few_statements_and_leaves_no_message(tmp_path):
         assert statuses(world)[-1] == "completed"
 
 
-@pytest.mark.parametrize("case", [{"waited_seconds": 0}, {"render_seconds": 0.1}, {"render_seconds": 1}])
+@pytest.mark.parametrize("case", [{"waited_seconds": 0}, {"render_seconds": 0.06}, {"render_seconds": 1}])
 @in_virtual_time
 async def test_new_jobs_and_slow_pictures_are_claimed_singly(tmp_path, case):
     async with working(tmp_path, **case) as (world, store):
