@@ -21,7 +21,7 @@ app = typer.Typer(
 def peers() -> None:
     """Install the others, each in a place of its own in the cache folder; what cannot be installed is left out."""
     failed = False
-    for peer in [installed.LIBVIPS, installed.CELERY, installed.THUMBOR, installed.PLOT]:
+    for peer in [installed.LIBVIPS, installed.CELERY, installed.OPTIMIZED_CELERY, installed.THUMBOR, installed.PLOT]:
         reason = installed.install(peer)
         typer.echo(f"{peer.name}: {'installed' if reason is None else f'left out: {reason}'}")
         failed |= reason is not None

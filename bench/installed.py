@@ -12,6 +12,7 @@ HERE = Path(__file__).parent / "peers"
 ROOT = Path(__file__).parent.parent
 CACHES = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
 HOME = Path(os.environ.get("IMAGE_PROCESSOR_CACHE") or CACHES / "image-processor") / "bench"
+CELERY_PACKAGES = ("celery[redis]", "hiredis", "fastapi", "uvicorn[standard]", "python-multipart", "minio", "pillow")
 
 
 @dataclass(frozen=True)
@@ -40,6 +41,17 @@ def _environment_with(name: str, *packages: str) -> Callable[[], None]:
     return install
 
 
+def optimized_python() -> Path:
+    """Installs conda-forge's Python, and returns its path. It has the containers' version, and is built with PGO and LTO too."""
+    return Path(subprocess.check_output([ROOT / "scripts/conda_forge", "python", "3.13"], text=True).strip()) / "python"
+
+
+def _install_optimized_celery() -> None:
+    venv = HOME / OPTIMIZED_CELERY.name / "venv"
+    _run(optimized_python(), "-m", "venv", venv)
+    _run(venv / "bin/pip", "install", "--quiet", *CELERY_PACKAGES, "psycopg[binary,pool]", "pyjwt[crypto]")
+
+
 def _install_ssimulacra2() -> None:
     shutil.copytree(HERE / "ssimulacra2", HOME / "ssimulacra2/source", dirs_exist_ok=True)
     _run("cargo", "build", "--quiet", "--release", folder=HOME / "ssimulacra2/source")
@@ -62,13 +74,9 @@ LIBVIPS_ENCODER = replace(LIBVIPS, command=[_python("libvips"), str(HERE / "vips
 SSIMULACRA2 = Peer("ssimulacra2", [str(HOME / "ssimulacra2/source/target/release/peer")], _install_ssimulacra2, {})
 PLOT_BYTES = replace(PLOT, command=[_python("plot"), str(HERE / "plot_bytes.py")])
 PLOT_SPIKE = replace(PLOT, command=[_python("plot"), str(HERE / "plot_spike.py")])
-# A whole system, which bench/systems.py runs.
-CELERY = Peer(
-    "celery",
-    [_python("celery")],
-    _environment_with("celery", "celery[redis]", "hiredis", "fastapi", "uvicorn[standard]", "python-multipart", "minio", "pillow"),
-    {},
-)
+# Whole systems, which bench/systems.py runs. They get the same Python as our side: this one, or that of bench/as_shipped.py.
+CELERY = Peer("celery", [_python("celery")], _environment_with("celery", *CELERY_PACKAGES), {})
+OPTIMIZED_CELERY = Peer("celery-systems", [_python("celery-systems")], _install_optimized_celery, {})
 # A server that makes pictures by URL, which bench/peer_servers.py runs.
 THUMBOR = Peer("thumbor", [str(HOME / "thumbor/venv/bin/thumbor")], _environment_with("thumbor", "thumbor"), {})
 # Only on the PATH: it has no package that could be installed for this alone.

@@ -1,6 +1,6 @@
-"""What an image costs the whole system, and how long it takes, on the real services; beside the same job done with Celery.
+"""What an image costs the whole system, and how long it takes, on the real services; beside two Celery systems.
 
-Both systems run at once, each with one worker of one picture at a time, and take short turns. In a turn clients keep a number of
+All systems run at once, each with one worker of one picture at a time, and take short turns. In a turn clients keep a number of
 images under way; the CPU time that each process used meanwhile, divided by the images, is what one costs. What the services use
 when nobody asks anything of them is measured before each round, and the median of that is taken off.
 
@@ -17,6 +17,7 @@ import tempfile
 import time
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -26,17 +27,40 @@ from rich.progress import track
 from rich.table import Column, Table
 
 from bench import installed, processes
+from bench.accounts import ACCOUNTS, own_accounts
+from bench.as_shipped import install_checkout
 from bench.results import show, write_results
 from bench.services import server_processes
-from bench.systems import MANY_ACCOUNTS, WAITING, Clients, System, celery, ours
+from bench.systems import MANY_ACCOUNTS, PLAIN_CELERY, SAME_JOB, WAITING, Clients, System, ours, rivals
 from bench.weight import score_against
 from common.config.settings import load
 from tests.support.pictures import jpeg, photo
 
 PROCESSES = ("gateway", "worker", "postgres", "rabbitmq", "redis", "minio", "keycloak")
-IN_FLIGHT = 8
-SMALL = "640x480"
-LABELS = {SMALL: "640 × 480", "1920x1280": "1920 × 1280", "12mp": "12 megapixels"}
+RIVALS = (PLAIN_CELERY, SAME_JOB)
+
+
+@dataclass(frozen=True)
+class Load:
+    """What the clients upload, and how many images they keep in progress. `turn_factor` lengthens a turn."""
+
+    label: str
+    size: tuple[int, int]
+    in_progress: int = 8
+    turn_factor: int = 1
+
+    @cached_property
+    def picture(self) -> bytes:
+        return jpeg(photo(*self.size))
+
+
+SMALL, BACKLOG = "640x480", "640x480-backlog"
+LOADS = {
+    SMALL: Load("640 × 480", (640, 480)),
+    BACKLOG: Load("640 × 480, 64 in progress", (640, 480), in_progress=64, turn_factor=2),
+    "1920x1280": Load("1920 × 1280", (1920, 1280)),
+    "12mp": Load("12 megapixels", (4000, 3000)),
+}
 
 
 @dataclass(frozen=True)
@@ -48,7 +72,7 @@ class Effort:
 
 
 # Many turns, because a virtual machine's speed changes from second to second.
-FULL, QUICK = Effort(16, 2, 6, 0.25), Effort(1, 0.5, 0.5, 0.25)
+FULL, QUICK = Effort(16, 1, 4, 0.25), Effort(1, 0.5, 0.5, 0.25)
 
 
 @dataclass(frozen=True)
@@ -87,38 +111,48 @@ class Measured:
 def run(out: Path, *, quick: bool, rounds: int | None) -> None:
     console, effort = Console(width=140), QUICK if quick else FULL
     effort = replace(effort, rounds=rounds or effort.rounds)
-    sizes = {SMALL: (640, 480)} if quick else {SMALL: (640, 480), "1920x1280": (1920, 1280), "12mp": (4000, 3000)}
-    pictures = {name: jpeg(photo(*size)) for name, size in sizes.items()}
+    names = [SMALL, BACKLOG] if quick else list(LOADS)
+    server_processes(load())  # fails before the installation if a service is missing
+    with console.status("installing this checkout as in its containers; the first time takes a few minutes"):
+        install_checkout()
     with tempfile.TemporaryDirectory(prefix="bench-") as folder, ExitStack() as stack:
-        systems = stack.enter_context(ours(Path(folder), 1))
-        if installed.CELERY.is_installed:
-            # Its turn comes right after ours, so that both meet the machine at the same speed.
-            systems = {"ours": systems["ours"], "celery": stack.enter_context(celery(Path(folder), 1))} | systems
+        realm, accounts = stack.enter_context(own_accounts(load(), ACCOUNTS))
+        systems = stack.enter_context(ours(Path(folder), realm, accounts))
+        if installed.OPTIMIZED_CELERY.is_installed:
+            others = stack.enter_context(rivals(Path(folder), realm, accounts[0]))
+            # Our turn comes between theirs, so that each meets the machine at the same speed as we do.
+            systems = {PLAIN_CELERY: others[PLAIN_CELERY], "ours": systems["ours"], SAME_JOB: others[SAME_JOB]} | systems
         else:
             console.print("celery is not installed; scripts/bench peers installs it", style="dim")
-        found, idle = _take_turns(console, systems, pictures, effort)
-        scores = [_compare_results(systems, pictures)] if "celery" in systems else []
+        found, idle = _take_turns(console, systems, names, effort)
+        scores = [_compare_results(systems, [LOADS[name] for name in names if name != BACKLOG])] if PLAIN_CELERY in systems else []
     rows = [_row(contender, picture, measured, idle) for (contender, picture), measured in found.items()]
     show(console, out, "pipeline", _tables(rows))
     console.print(f"Written: {write_results(out, 'pipeline', rows, x='picture', y='cpu_ms', by='contender')}")
-    if "celery" in systems:
+    if PLAIN_CELERY in systems:
         _compare_with_celery(console, out, found, idle, scores)
 
 
 def _compare_with_celery(
     console: Console, out: Path, found: dict[tuple[str, str], Measured], idle: dict[str, float], scores: list[Table | str]
 ) -> None:
-    columns = (Column(title, justify="right") for title in ("Celery", "ours", "ours ÷ Celery", "±"))
+    columns = (Column(title, justify="right") for title in (*RIVALS, "ours", "ours ÷ plain", "ours ÷ same-job"))
     table, rows = Table("", *columns, title="CPU ms for an upload, in all processes and services", title_justify="left"), []
     for (contender, picture), measured in found.items():
-        if contender != "celery":
-            own, theirs = (each.cpu_ms_by_turn(idle, *PROCESSES) for each in (measured, found["celery", picture]))
-            ratio, margin = ratio_with_margin(own, theirs)
-            times = (f"{statistics.fmean(each):.1f}" for each in (theirs, own))
-            table.add_row(
-                LABELS[picture] + contender.removeprefix("ours"), *times, f"{ratio:.2f}", f"{margin:.2f}" if margin else "-"
-            )
-            rows.append({"picture": picture, "contender": contender, "to_celery": ratio, "margin": margin})
+        if contender in RIVALS:
+            continue
+        own = measured.cpu_ms_by_turn(idle, *PROCESSES)
+        theirs = [found[rival, picture].cpu_ms_by_turn(idle, *PROCESSES) for rival in RIVALS]
+        ratios = [ratio_with_margin(own, each) for each in theirs]
+        table.add_row(
+            LOADS[picture].label + contender.removeprefix("ours"),
+            *(f"{statistics.fmean(each):.1f}" for each in (*theirs, own)),
+            *(f"{ratio:.2f} ± {margin:.2f}" if margin else f"{ratio:.2f}" for ratio, margin in ratios),
+        )
+        rows += [
+            {"picture": picture, "contender": f"{contender} ÷ {rival}", "to_celery": ratio, "margin": margin}
+            for rival, (ratio, margin) in zip(RIVALS, ratios, strict=True)
+        ]
     show(console, out, "celery", [table, *scores])
     console.print(f"Written: {write_results(out, 'celery', rows, x='picture', y='to_celery', by='contender')}")
 
@@ -132,16 +166,16 @@ def ratio_with_margin(values: list[float], bases: list[float]) -> tuple[float, f
     return ratio, 2 * spread / math.sqrt(len(values)) / statistics.fmean(bases)
 
 
-def _compare_results(systems: dict[str, System], pictures: dict[str, bytes]) -> Table | str:
+def _compare_results(systems: dict[str, System], loads: list[Load]) -> Table | str:
     if not installed.SSIMULACRA2.is_installed and (reason := installed.install(installed.SSIMULACRA2)):
         return f"There are no scores, because SSIMULACRA2 couldn't be built with cargo: {reason}"
     columns = (Column(title, justify="right") for title in ("Celery's score", "our score", "Celery's kB", "our kB"))
     table = Table("", *columns, title="The results' SSIMULACRA2 against a full decode", title_justify="left")
-    for name, picture in pictures.items():
-        results = {each: asyncio.run(_result(systems[each], picture)) for each in ("celery", "ours")}
-        reference = _fully_decoded(picture)
+    for sent in loads:
+        results = {each: asyncio.run(_result(systems[each], sent.picture)) for each in (PLAIN_CELERY, "ours")}
+        reference = _fully_decoded(sent.picture)
         scores = (f"{score_against(reference, result, each):.1f}" for each, result in results.items())
-        table.add_row(LABELS[name], *scores, *(f"{len(result) / 1000:.1f}" for result in results.values()))
+        table.add_row(sent.label, *scores, *(f"{len(result) / 1000:.1f}" for result in results.values()))
     return table
 
 
@@ -151,32 +185,34 @@ async def _result(system: System, picture: bytes) -> bytes:
 
 
 def _fully_decoded(picture: bytes) -> bytes:
-    """Does both systems' job with all the pixels, and returns a PNG."""
+    """Does the systems' job with all the pixels, and returns a PNG."""
     with Image.open(io.BytesIO(picture)) as image, io.BytesIO() as file:
         image.convert("L").resize((800, round(image.height * 800 / image.width)), Image.Resampling.LANCZOS).save(file, "PNG")
         return file.getvalue()
 
 
 def _take_turns(
-    console: Console, systems: dict[str, System], pictures: dict[str, bytes], effort: Effort
+    console: Console, systems: dict[str, System], names: list[str], effort: Effort
 ) -> tuple[dict[tuple[str, str], Measured], dict[str, float]]:
     """Returns the measurements, and what the services use when idle, in CPU seconds a second."""
     found, idle = {}, []
-    for name, picture in pictures.items():
+    for name in names:
+        sent = LOADS[name]
         # What accounts and waiting change hardly depends on the picture, so they get only the one where it shows most.
         contenders = [each for each in systems if name == SMALL or each not in (MANY_ACCOUNTS, WAITING)]
         for contender in contenders:  # loads programs, makes connections and fills caches
-            asyncio.run(_turn(systems[contender], picture, effort.warm_up_seconds if name == SMALL else effort.turn_seconds))
+            asyncio.run(_turn(systems[contender], sent, effort.warm_up_seconds if name == SMALL else effort.turn_seconds))
             found[contender, name] = Measured()
-        for _ in track(range(effort.rounds), LABELS[name], console=console):
+        for _ in track(range(effort.rounds), sent.label, console=console):
             idle.append(_idle_cpu(effort.idle_seconds))
             for contender in contenders:
                 if contender == MANY_ACCOUNTS:  # its render processes have released their memory during the others' turns
-                    asyncio.run(_turn(systems[contender], picture, effort.turn_seconds / 2))
-                found[contender, name].turns.append(asyncio.run(_turn(systems[contender], picture, effort.turn_seconds)))
+                    asyncio.run(_turn(systems[contender], sent, effort.turn_seconds))
+                found[contender, name].turns.append(asyncio.run(_turn(systems[contender], sent, effort.turn_seconds)))
             contenders.reverse()  # so that none gains from its place
     for (contender, name), measured in track(found.items(), "time to completed", console=console):
-        asyncio.run(_time(systems[contender], pictures[name], effort, measured))
+        if name != BACKLOG:
+            asyncio.run(_time(systems[contender], LOADS[name].picture, effort, measured))
     return found, {name: statistics.median(sample[name] for sample in idle) for name in idle[0]}
 
 
@@ -189,12 +225,14 @@ def _idle_cpu(seconds: float) -> dict[str, float]:
     return {name: (after[name] - before[name]) / passed for name in servers}
 
 
-async def _turn(system: System, picture: bytes, seconds: float) -> Turn:
+async def _turn(system: System, sent: Load, seconds: float) -> Turn:
+    picture = sent.picture
     async with system.clients() as clients:
         # The change from the turn before, such as a new render process, doesn't count.
         await _one(clients, picture)
         before, began = system.cpu_seconds(), time.monotonic()
-        images = sum(await asyncio.gather(*(_one_after_another(clients, picture, began + seconds) for _ in range(IN_FLIGHT))))
+        until = began + seconds * sent.turn_factor
+        images = sum(await asyncio.gather(*(_one_after_another(clients, picture, until) for _ in range(sent.in_progress))))
         passed, after = time.monotonic() - began, system.cpu_seconds()
     return Turn({name: after[name] - before[name] for name in PROCESSES}, passed, images)
 
@@ -230,7 +268,7 @@ def _row(contender: str, picture: str, measured: Measured, idle: dict[str, float
         "images_per_second": measured.rate,
         "cpu_ms": measured.cpu_ms(idle, *PROCESSES),
         "cpu_ms_by_process": {name: measured.cpu_ms(idle, name) for name in PROCESSES},
-        "idle_p50_ms": 1000 * statistics.median(measured.idle_seconds),
+        "idle_p50_ms": 1000 * statistics.median(measured.idle_seconds) if measured.idle_seconds else None,
     }
 
 
@@ -240,7 +278,7 @@ def _tables(rows: list[dict[str, Any]]) -> list[Table | str]:
 
     cpu, speed = table("CPU ms for an upload", *PROCESSES), table("Speed", "images a second", "ms until completed")
     for row in rows:
-        labels = LABELS[row["picture"]], row["contender"]
+        labels = LOADS[row["picture"]].label, row["contender"]
         cpu.add_row(*labels, *(f"{each:.1f}" for each in row["cpu_ms_by_process"].values()))
-        speed.add_row(*labels, f"{row['images_per_second']:.1f}", f"{row['idle_p50_ms']:.0f}")
+        speed.add_row(*labels, f"{row['images_per_second']:.1f}", f"{row['idle_p50_ms']:.0f}" if row["idle_p50_ms"] else "-")
     return [cpu, speed]

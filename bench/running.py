@@ -64,12 +64,12 @@ class Running:
     def gateway_url(self) -> str:
         return self.gateways[0].url
 
-    def start_gateway(self) -> Program:
-        return self._start("gateway", self.gateways)
+    def start_gateway(self, variables: dict[str, str] | None = None) -> Program:
+        return self._start("gateway", self.gateways, variables or {})
 
-    def start_worker(self) -> Program:
+    def start_worker(self, variables: dict[str, str] | None = None) -> Program:
         """Returns once it receives messages."""
-        return self._start("worker", self.workers)
+        return self._start("worker", self.workers, variables or {})
 
     def as_user(self, user: str = "user") -> dict[str, str]:
         """Headers with a token of Keycloak's that is good for a while."""
@@ -92,8 +92,8 @@ class Running:
             program.kill()
         self._http.close()
 
-    def _start(self, kind: Literal["gateway", "worker"], among: list[Program]) -> Program:
-        program = Program(kind, self.environment, self.folder / f"{kind}-{len(among)}.log", self._command)
+    def _start(self, kind: Literal["gateway", "worker"], among: list[Program], variables: dict[str, str]) -> Program:
+        program = Program(kind, self.environment | variables, self.folder / f"{kind}-{len(among)}.log", self._command)
         among.append(program)
 
         def is_ready() -> bool:

@@ -1,14 +1,14 @@
-"""Two systems that do the same job, this service and one of Celery, as clients meet them: send a picture, know when it is done.
+"""This service and two Celery systems, as clients meet them: send a picture, know when it is done.
 
-Both have a gateway and a worker, on names of their own on the same services. So that nobody's way of
-waiting is measured, clients of both learn that an image is final from what its worker publishes in Redis, where it does that
+All have a gateway and a worker, on names of their own on the same services. So that nobody's way of
+waiting is measured, all clients learn that an image is final from what its worker publishes in Redis, where it does that
 anyway; then they ask the gateway for its state, once. That is left out if the upload's response already has the final state.
 """
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cache
 from itertools import repeat
 from pathlib import Path
@@ -21,8 +21,9 @@ from minio.deleteobjects import DeleteObject
 from redis.asyncio import Redis
 
 from bench import installed, processes
-from bench.accounts import ACCOUNTS, by_zipf, own_accounts
-from bench.running import Running, running, stopped_by_signals
+from bench.accounts import ACCOUNTS, by_zipf
+from bench.as_shipped import running_as_shipped
+from bench.running import Running, stopped_by_signals
 from bench.services import own_names, server_processes
 from common.adapters.redis.notifier import CHANNEL
 from common.config.settings import Settings, load
@@ -33,6 +34,7 @@ from tests.support.stack import Process, free_port
 WAIT_SECONDS = 30
 MANY_ACCOUNTS = f"ours, {ACCOUNTS} accounts"
 WAITING = "ours, with Prefer: wait"
+PLAIN_CELERY, SAME_JOB = "plain Celery", "same-job Celery"
 Headers = dict[str, str]
 
 
@@ -166,16 +168,14 @@ class OurSystem:
 
 
 @contextmanager
-def ours(folder: Path, workers: int) -> Iterator[dict[str, System]]:
-    """Yields our contenders by name.
+def ours(folder: Path, realm: str, accounts: list[Headers]) -> Iterator[dict[str, System]]:
+    """Yields our contenders by name, which run as in their containers.
 
     Many accounts get a system of their own, because their idle render processes would cost the one account's turns."""
-    settings = load()
     (folder / "many").mkdir()
     with (
-        own_accounts(settings, ACCOUNTS) as (realm, accounts),
-        running(folder, workers=workers, worker_processes=1, keycloak_realm=realm) as system,
-        running(folder / "many", workers=workers, worker_processes=1, keycloak_realm=realm) as shared,
+        running_as_shipped(folder, keycloak_realm=realm) as system,
+        running_as_shipped(folder / "many", keycloak_realm=realm) as shared,
     ):
         yield {
             "ours": OurSystem(system, repeat(accounts[0])),
@@ -184,16 +184,30 @@ def ours(folder: Path, workers: int) -> Iterator[dict[str, System]]:
         }
 
 
+@dataclass(frozen=True)
+class CeleryApp:
+    """A Celery system's Python, its modules in bench/peers/celery, their further variables, and its clients' headers."""
+
+    python: str
+    gateway: str = "gateway"
+    tasks: str = "tasks"
+    variables: dict[str, str] = field(default_factory=dict)
+    account: Headers = field(default_factory=dict)
+
+
+PLAIN_APP = CeleryApp(installed.CELERY.command[0])
+
+
 class CelerySystem:
-    def __init__(self, folder: Path, environment: dict[str, str], concurrency: int) -> None:
+    def __init__(self, folder: Path, environment: dict[str, str], concurrency: int, app: CeleryApp) -> None:
+        self._account = app.account
         self._redis_url = environment["REDIS_URL"]
         port = free_port()
         self._url = f"http://127.0.0.1:{port}"
-        python = installed.CELERY.command[0]
-        arguments = ["-m", "uvicorn", "gateway:api", "--port", str(port), "--log-level", "warning"]
-        self._gateway = Process(arguments, environment, folder / "celery-gateway.log", (python,))
-        arguments = ["-m", "celery", "-A", "tasks", "worker", "--concurrency", str(concurrency), "-l", "WARNING"]
-        self._worker = Process(arguments, environment, folder / "celery-worker.log", (python,))
+        arguments = ["-m", "uvicorn", f"{app.gateway}:api", "--port", str(port), "--access-log"]
+        self._gateway = Process(arguments, environment, folder / f"celery-{app.gateway}.log", (app.python,))
+        arguments = ["-m", "celery", "-A", app.tasks, "worker", "--concurrency", str(concurrency), "-l", "WARNING"]
+        self._worker = Process(arguments, environment, folder / f"celery-{app.tasks}.log", (app.python,))
 
     def wait_until_it_responds(self) -> None:
         def responds() -> bool:
@@ -216,23 +230,36 @@ class CelerySystem:
             process.kill()
 
     def clients(self) -> AbstractAsyncContextManager[Clients]:
-        return _clients(CELERY, self._url, repeat({}), self._redis_url)
+        return _clients(CELERY, self._url, repeat(self._account), self._redis_url)
 
     def cpu_seconds(self) -> dict[str, float]:
         return _cpu_seconds([self._gateway], [self._worker])
 
 
 @contextmanager
-def celery(folder: Path, concurrency: int, delays_ms: dict[str, int] | None = None) -> Iterator[System]:
+def celery(folder: Path, concurrency: int, delays_ms: dict[str, int] | None = None, app: CeleryApp = PLAIN_APP) -> Iterator[System]:
     settings = load()
     with stopped_by_signals(), own_names(settings, delays_ms) as names, _own_buckets(settings, names) as buckets:
-        environment = buckets | names | {"PYTHONPATH": str(installed.HERE / "celery")}
-        system = CelerySystem(folder, environment, concurrency)
+        environment = buckets | names | app.variables | {"PYTHONPATH": str(installed.HERE / "celery")}
+        system = CelerySystem(folder, environment, concurrency, app)
         try:
             system.wait_until_it_responds()
             yield system
         finally:
             system.stop()
+
+
+@contextmanager
+def rivals(folder: Path, realm: str, account: Headers) -> Iterator[dict[str, System]]:
+    """Yields both Celery systems by name, on the same Python as `ours`."""
+    with httpx.Client(mounts=DIRECT, timeout=30) as http:
+        keys = http.get(f"{load(keycloak_realm=realm).issuer}/protocol/openid-connect/certs").raise_for_status().text
+    python = installed.OPTIMIZED_CELERY.command[0]
+    with (
+        celery(folder, 1, app=CeleryApp(python)) as plain,
+        celery(folder, 1, app=CeleryApp(python, "same_job_gateway", "same_job_tasks", {"JWKS": keys}, account)) as same_job,
+    ):
+        yield {PLAIN_CELERY: plain, SAME_JOB: same_job}
 
 
 @contextmanager

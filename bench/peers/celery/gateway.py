@@ -4,7 +4,8 @@ from uuid import uuid4
 
 from celery.result import AsyncResult
 from fastapi import FastAPI, Response, UploadFile
-from tasks import PROCESSED, RAW, app, process, store
+from pictures import PROCESSED, RAW, store
+from tasks import app, process
 
 api = FastAPI()
 
