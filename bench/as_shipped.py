@@ -20,7 +20,8 @@ SETTINGS: dict[str, Any] = {"log_level": "info", "rate_limit": "1000000/minute"}
 # An empty PYTHONPATH keeps the caller's from hiding the installed packages.
 INTERPRETER = {"PYTHONUNBUFFERED": "1", "PYTHONDONTWRITEBYTECODE": "1", "PYTHONPATH": ""}
 GATEWAY_INTERPRETER = INTERPRETER | {"PYTHONMALLOC": "malloc"}
-SIMD_COMPILER = {"CC": "cc -msse4", "CFLAGS": "-g0"}
+# CFLAGS replaces Python's own flags, so it must ask for optimization.
+SIMD_COMPILER = {"CC": "cc -msse4", "CFLAGS": "-O3 -DNDEBUG -fno-strict-overflow"}
 CODECS = ("jpeg", "zlib", "webp", "tiff", "lcms")
 
 
