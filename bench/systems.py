@@ -193,9 +193,11 @@ class CeleryApp:
     tasks: str = "tasks"
     variables: dict[str, str] = field(default_factory=dict)
     account: Headers = field(default_factory=dict)
+    log_level: str = "info"  # the gateway logs each request
 
 
-PLAIN_APP = CeleryApp(installed.CELERY.command[0])
+# The rival of `running`, which logs no requests either.
+PLAIN_APP = CeleryApp(installed.CELERY.command[0], log_level="warning")
 
 
 class CelerySystem:
@@ -204,7 +206,7 @@ class CelerySystem:
         self._redis_url = environment["REDIS_URL"]
         port = free_port()
         self._url = f"http://127.0.0.1:{port}"
-        arguments = ["-m", "uvicorn", f"{app.gateway}:api", "--port", str(port), "--access-log"]
+        arguments = ["-m", "uvicorn", f"{app.gateway}:api", "--port", str(port), "--log-level", app.log_level]
         self._gateway = Process(arguments, environment, folder / f"celery-{app.gateway}.log", (app.python,))
         arguments = ["-m", "celery", "-A", app.tasks, "worker", "--concurrency", str(concurrency), "-l", "WARNING"]
         self._worker = Process(arguments, environment, folder / f"celery-{app.tasks}.log", (app.python,))
