@@ -65,11 +65,15 @@ def test_a_worker_killed_at_any_step_of_a_job(idle_system: System) -> None:
 
 
 def test_a_worker_killed_around_the_completion_of_a_batch_fails_no_picture(idle_system: System) -> None:
-    system, tiny = idle_system, min(SAMPLES, key=lambda each: len(each.content))
-    for after in (False, True):
-        for _ in range(40):
-            system.accept(tiny)
-        assert system.start_worker(faulty("jobs.complete_batch", after=after)).wait() == SIGKILLED
+    system = idle_system
+    system.start(workers=[faulty("jobs.complete_batch", after=after) for after in (False, True)])
+    for doomed in system.workers:
+        doomed.send(signal.SIGSTOP)
+    for doomed in system.workers:
+        for _ in range(8):
+            system.accept(SAMPLES[0])
+        doomed.send(signal.SIGCONT)
+        assert doomed.wait() == SIGKILLED
 
     system.start_worker()
 

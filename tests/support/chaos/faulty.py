@@ -13,6 +13,7 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 from cli import main
 from common import wiring
@@ -62,6 +63,9 @@ def run(arguments: Sequence[str]) -> None:
     parser.add_argument("--do", choices=DEEDS, default="kill")
     parser.add_argument("kind", choices=("gateway", "worker", "serve"))
     options = parser.parse_args(arguments)
+    if options.at == "jobs.complete_batch":  # on a busy machine, no picture would be quick enough for a batch
+        patch("worker.jobs.capacity.Capacity.batch_seconds", 60).start()
+        patch.multiple("worker.jobs.completions", WAIT_SHARE=100, MAX_WAIT_SECONDS=10).start()
 
     @asynccontextmanager
     async def disturbed_ports(*given: Any, **named: Any) -> AsyncIterator[Ports]:
