@@ -112,8 +112,11 @@ class Capacity:
         return max(0, min(MAX_BATCH_SECONDS, MAX_AHEAD_SECONDS - ahead_seconds / self._processes)) / max(1, factor)
 
     def spend_message(self) -> bool:
-        """Counts a message for a job that lacks one, if there is such a job. Otherwise each would cause a needless claim."""
-        if claim := next((each for each in self._claims if each.lacks_message), None):
+        """Counts a message for a job that lacks one, if there is such a job. Otherwise each would cause a needless claim.
+
+        That ends soon after the claim, because another worker may have got the message, and later ones are for new jobs."""
+        recent = (each for each in self.unrendered if _now() - each.claimed_at < MAX_BATCH_SECONDS)
+        if claim := next((each for each in recent if each.lacks_message), None):
             claim.lacks_message = False
         return claim is not None
 

@@ -9,10 +9,14 @@ from unittest.mock import Mock
 import pytest
 
 from common.config.settings import load
+from common.domain.image import Priority
+from common.domain.message import JobMessage
 from tests.support.image_stores import RESULT
 from tests.support.virtual_time import in_virtual_time, now
 from tests.support.world import ALICE, LEASE, World, submitted
 from worker.app import run_worker
+from worker.jobs.capacity import Capacity
+from worker.jobs.claim_job import claim_jobs
 from worker.jobs.completions import Completions
 
 
@@ -90,3 +94,19 @@ async def test_a_completion_waits_a_tenth_of_its_jobs_wait(tmp_path, waited_seco
 
     assert await Completions(world.ports.jobs, jobs).complete(jobs[0], RESULT)
     assert now() - began == pytest.approx(seconds, abs=0.002)
+
+
+@in_virtual_time
+async def test_a_stalled_batch_takes_no_later_jobs_message(tmp_path, monkeypatch):
+    """Another worker has received the messages of the batch's jobs."""
+    monkeypatch.setattr(Capacity, "batch_seconds", 60)
+    world, capacity = World(tmp_path), Capacity(4)
+
+    def claiming(image):
+        return claim_jobs(world.ports.jobs, capacity, JobMessage(job_id=image.id, request_id="", queue=Priority.HIGH), LEASE)
+
+    first, _ = await world.submit(), await world.submit()
+    async with claiming(first) as stalled:
+        await asyncio.sleep(1)
+        async with claiming(await world.submit()) as later:
+            assert (len(stalled), len(later)) == (2, 1)
