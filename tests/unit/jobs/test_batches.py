@@ -11,6 +11,7 @@ import pytest
 from common.config.settings import load
 from common.domain.image import Priority
 from common.domain.message import JobMessage
+from common.domain.processing import parse
 from tests.support.image_stores import RESULT
 from tests.support.virtual_time import in_virtual_time, now
 from tests.support.world import ALICE, LEASE, World, submitted
@@ -26,7 +27,7 @@ async def working(folder, *, waited_seconds=10, render_seconds=0.01, content=lam
     world, stop = World(folder), asyncio.Event()
     world.renderer.meanwhile = lambda: asyncio.sleep(render_seconds)
     for number in range(40):
-        await submitted(world.ports, ALICE, world.upload_of(content(number), width=640, height=480))
+        await submitted(world.ports, ALICE, world.upload_of(content(number), width=320, height=240, processing=parse("flip")))
     world.let_pass(timedelta(seconds=waited_seconds))
     ports = replace(world.ports, jobs=Mock(wraps=world.ports.jobs))
     worker = asyncio.create_task(run_worker(load(worker_processes=1), ports, world.renderer, stop, with_health=False))
