@@ -69,7 +69,7 @@ class Track:
         if ticks := self._stream.duration:
             return max(0.0, float(ticks * self._time_base))
         if microseconds := self._container.duration:
-            return max(0.0, microseconds / 1e6 - float(self._start * self._time_base))
+            return max(0.0, float(microseconds) / 1e6 - float(self._start * self._time_base))
         self._container.seek(self._timestamp(_END_SECOND), stream=self._stream)
         packets = islice(self._container.demux(self._stream), _MAX_TIMED_PACKETS)
         end = max((packet.pts + (packet.duration or 0) for packet in packets if packet.pts is not None), default=self._start)
