@@ -5,6 +5,9 @@ Every 202 is written to a file before anything is done with it. Nothing here tal
 lost    an accepted image without a row, or that a reader was told does not exist
 stuck   not final, or still due, by the audit's deadline
 wrong   another end than the picture demands, other bytes, a state that is too old, two ends or two images of one upload
+
+The manual allows a status that is up to five seconds old, even of a deleted image. It also allows a failover to undo a deletion
+that readers have seen, if no DELETE has succeeded.
 """
 
 import json
@@ -24,20 +27,32 @@ FINAL = ("completed", "failed")
 @dataclass(slots=True, kw_only=True)
 class Accepted:
     """One image, as its clients know it. `version` is the newest that any of them has seen. `first_seen`: when each version was, by
-    time.monotonic(). `further`: the processings of the further renditions that were accepted."""
+    time.monotonic(). `further`: the processings of the further renditions that were accepted. `gone_at`: when a client learned
+    that it is deleted for good. `is_hidden`: the last reader got a 404 for a deletion that a failover may still undo."""
 
     image_id: str
     filename: str
     sample: Sample
+    has_replicas: bool
     version: int = 0
     first_seen: dict[int, float] = field(default_factory=dict)
     status: str = "uploaded"
     later_asked: int = 0
     delete_sent: bool = False
-    is_gone: bool = False
+    gone_at: float | None = None
+    is_hidden: bool = False
     further: set[str] = field(default_factory=set)
     lost: list[str] = field(default_factory=list)
     wrong: list[str] = field(default_factory=list)
+
+    @property
+    def is_gone(self) -> bool:
+        return self.gone_at is not None
+
+    @property
+    def is_gone_for_all(self) -> bool:
+        """Whether every cache has to know of the deletion by now."""
+        return self.gone_at is not None and time.monotonic() - self.gone_at > CACHED_SECONDS
 
     @property
     def known_to_all(self) -> int:
@@ -47,6 +62,7 @@ class Accepted:
 
     def see(self, status: str, version: int, known_to_all: int, *, was_gone: bool) -> None:
         """Records a reader's response. The other arguments say what was known when the reader asked."""
+        self.is_hidden = False
         if was_gone:
             self.wrong.append(f"seen as {status} after it was deleted")
         if version < known_to_all:
@@ -59,16 +75,24 @@ class Accepted:
 
     def see_nothing(self, *, could_be_deleted: bool) -> None:
         """A reader was told that there is no such image."""
-        if could_be_deleted:
-            self.is_gone = True
-        else:
+        if not could_be_deleted:
             self.lost.append(f"answered 404 after it was accepted (last seen as {self.status})")
+        elif self.has_replicas:
+            self.is_hidden = True
+        else:
+            self.confirm_deletion()
+
+    def confirm_deletion(self) -> None:
+        """Records that nothing may undo the deletion any more."""
+        if self.gone_at is None:
+            self.gone_at = time.monotonic()
 
 
 class Ledger:
-    """`file`: a line of JSON for each 202, in the order they came."""
+    """`file`: a line of JSON for each 202, in the order they came. `has_replicas`: a replica may replace the database."""
 
-    def __init__(self, file: Path) -> None:
+    def __init__(self, file: Path, *, has_replicas: bool = True) -> None:
+        self._has_replicas = has_replicas
         self._file = file.open("w", encoding="utf-8", buffering=1)
         self.accepted: dict[str, Accepted] = {}
         self.refused: Counter[str] = Counter()
@@ -87,7 +111,9 @@ class Ledger:
             self.repeats += 1
             return known
         self._file.write(json.dumps({"at": datetime.now(UTC).isoformat(), "id": image_id, "file": filename}) + "\n")
-        entry = self.accepted[image_id] = Accepted(image_id=image_id, filename=filename, sample=sample)
+        entry = self.accepted[image_id] = Accepted(
+            image_id=image_id, filename=filename, sample=sample, has_replicas=self._has_replicas
+        )
         if not sample.is_accepted:
             entry.wrong.append(f"accepted, but demands to be {sample.demand}")
         return entry
@@ -199,7 +225,7 @@ def _wrong(entry: Accepted, row: Row | None) -> list[str]:
     found = list(entry.wrong)
     if row is None or row.deleted:
         return found
-    if entry.is_gone:
+    if entry.is_gone or entry.is_hidden:
         found.append("answered 404, and its row is there")
     if row.status in FINAL and not _is_as_demanded(entry.sample, row):
         end = f"{row.status}, {row.failure_code or row.result_size} after {row.attempts} attempts"

@@ -124,7 +124,7 @@ class Load:
                 if order.adds_later:
                     readers.create_task(self._add_later(entry))
                 if order.delete_after is not None:
-                    readers.create_task(self._delete_later(entry, order.delete_after))
+                    readers.create_task(self.delete_later(entry, order.delete_after))
 
     async def _upload(self, order: Order, twin: int) -> Accepted | None:
         """→ the image, where it was accepted. Without a key a client whose upload failed cannot try again safely, and does not."""
@@ -165,7 +165,7 @@ class Load:
 
     async def read(self, entry: Accepted) -> None:
         """Asks once for its state."""
-        known, may_be_gone = (entry.known_to_all, entry.is_gone), entry.delete_sent
+        known, may_be_gone = (entry.known_to_all, entry.is_gone_for_all), entry.delete_sent
         # The whole resource or the status alone, waiting for the end or not.
         path = f"/api/v1/images/{entry.image_id}" + self._dice.choice(("", "/status", "/status"))
         response = await self._ask("GET", path, self._dice.choice(({}, {}, {}, {"Prefer": "wait=2"})))
@@ -185,6 +185,7 @@ class Load:
             if response is None:
                 await asyncio.sleep(0.5)
                 continue
+            entry.is_hidden = False
             expected = entry.sample.result
             if response.status_code == 404:
                 entry.see_nothing(could_be_deleted=entry.delete_sent)
@@ -212,7 +213,8 @@ class Load:
                 self._complain("rendition", response, entry.image_id)
             return
 
-    async def _delete_later(self, entry: Accepted, seconds: float) -> None:
+    async def delete_later(self, entry: Accepted, seconds: float) -> None:
+        """Repeats the deletion until it is confirmed. A DELETE gets its 404 only when the replica has the deletion too."""
         await asyncio.sleep(seconds)
         entry.delete_sent = True
         while not entry.is_gone:
@@ -220,7 +222,7 @@ class Load:
             if response is None:
                 await asyncio.sleep(0.5)
             elif response.status_code in (200, 404):
-                entry.is_gone = True
+                entry.confirm_deletion()
             else:
                 self._complain("deletion", response, entry.image_id)
                 return
