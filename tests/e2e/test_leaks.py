@@ -17,7 +17,7 @@ from common.ports.blob_store import Bucket
 from common.wiring import open_ports
 from tests.e2e.conftest import migrate, own_services
 from tests.support.brokers import BROKERS, own_queues
-from tests.support.census import census, leaks
+from tests.support.census import PERIODS, census, leaks
 from tests.support.chaos.proxy import Proxy
 from tests.support.forked import ForkedServer, ForkedStack
 from tests.support.hurried import HurriedProcess
@@ -27,9 +27,7 @@ from tests.support.sockets import free_port
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
-ROUNDS, LOOP_ROUNDS = 100, 200
-# A pool or a cache may still fill in one period. A leak grows in each.
-PERIODS = 3
+WARM_UP_ROUNDS = 10
 PICTURE = photo_jpeg(32, 24)
 ADAPTERS_PAUSES = (
     "kafka.connection.POLL_SECONDS",
@@ -74,25 +72,24 @@ def test_programs_stay_level(mode, services, settings, tmp_path):
         with suppress(httpx.TransportError):
             return stack.http.get(f"{url}/health/ready").json()["status"] == "ok"
 
-    def work(rounds, loop_rounds):
+    def work(rounds):
         for _ in range(rounds):
             wait_until(lambda: all(map(is_ready, urls)), f"the programs to be ready; logs in {tmp_path}", 90)
             for path in (*(f"{url}/metrics" for url in urls), "/api/v1/overview"):
                 stack.http.get(path, headers=stack.as_user("admin-user")).raise_for_status()
             stack.upload(stack.as_user() | {"Prefer": "wait=30"}, PICTURE, processing="resize:8").raise_for_status()
-        assert sum(each.skip(loop_rounds) for each in stack.processes()) >= 10
+        assert sum(each.skip(2 * rounds) for each in stack.processes()) >= 10
 
     with closing(stack):
         stack.start()
-        work(10, 20)
+        work(WARM_UP_ROUNDS)
         counts = {each: [each.census()] for each in stack.processes()}
-        for period in range(1, 2 * PERIODS + 1):
-            # Half periods, because a program's first one nearly always compiles some statement.
-            work(ROUNDS // 2, LOOP_ROUNDS // 2)
+        for rounds in PERIODS:
+            work(rounds)
             for process, each in counts.items():
                 each.append(process.census())
-            found = {process.log.name: grown for process, each in counts.items() if (grown := leaks(each, ROUNDS // 2))}
-            if period >= 2 and not found:
+            found = {process.log.name: grown for process, each in counts.items() if (grown := leaks(each))}
+            if not found:
                 break
         assert found == {}
 
@@ -111,14 +108,14 @@ async def check_level(use, proxies=()):
                         break
                     await asyncio.sleep(0.005)
 
-    await work(10)
+    await work(WARM_UP_ROUNDS)
     counts = [census()]
-    for _ in range(PERIODS):
-        await work(ROUNDS)
+    for rounds in PERIODS:
+        await work(rounds)
         counts.append(census())
-        if not leaks(counts, ROUNDS):
+        if not leaks(counts):
             break
-    assert leaks(counts, ROUNDS) == {}
+    assert leaks(counts) == {}
 
 
 @pytest.mark.usefixtures("short_pauses")

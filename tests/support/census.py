@@ -6,12 +6,14 @@ import threading
 import weakref
 from collections import Counter, deque
 from functools import lru_cache, reduce
-from itertools import pairwise
 from pathlib import Path
 
 _LRU_CACHE = type(lru_cache(len))
-# A pool may open this many more connections, each with its task or thread.
-POOL_SLACK = 25
+# The rounds of work between two counts. A leak grows in each period, so a test ends as soon as nothing has.
+# Pools and caches may grow in all the short periods, but are full before the long ones end.
+PERIODS = (20, 20, 20, 40, 100, 100, 100)
+# A leak may seem this much smaller, because other objects of its type come and go.
+NOISE = 10
 
 
 class _Census(Counter):
@@ -41,8 +43,12 @@ def census():
     return held
 
 
-def leaks(counts, rounds):
-    """Returns what has grown with nearly every round, from each count to the next."""
-    limits = dict.fromkeys(("tasks", "threads", "descriptors"), POOL_SLACK)
-    grown = reduce(Counter.__and__, (after - before for before, after in pairwise(counts)))
-    return {name: more for name, more in grown.items() if more >= limits.get(name, 0.9 * rounds)}
+def leaks(counts):
+    """Returns what has grown in each period so far, and its least growth. The first count precedes the first period."""
+    return dict(reduce(Counter.__and__, map(_growth, counts, counts[1:], PERIODS)))
+
+
+def _growth(before, after, rounds):
+    """Returns the objects that grew with nearly every round, and the scarcer resources that grew with every fourth."""
+    limits = dict.fromkeys(("tasks", "threads", "descriptors"), rounds / 4)
+    return Counter({name: more for name, more in (after - before).items() if more >= limits.get(name, rounds - NOISE)})
