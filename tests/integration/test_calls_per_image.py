@@ -30,6 +30,7 @@ from common.config.settings import Settings, load
 from common.domain.job import RetryPolicy
 from common.domain.message import JobMessage
 from common.domain.principal import Principal
+from common.ports.job_store import MAX_BATCH
 from common.usecases.fetch_file import MarkFiles
 from common.wiring import open_ports
 from gateway.app import create_app
@@ -277,7 +278,8 @@ async def test_connections_are_as_many_as_there_is_work_at_once_and_not_as_there
     await system.until_all_completed()
 
     made = system.connections()
-    jobs = RENDERS_AT_ONCE + 1
+    # One batch may be fetched while another is stored.
+    jobs = RENDERS_AT_ONCE + 1 + 2 * MAX_BATCH
     assert made["postgres"] <= 2 * POOL
     assert made["minio"] <= UPLOADS_AT_ONCE + jobs
     assert made["redis"] <= UPLOADS_AT_ONCE + jobs

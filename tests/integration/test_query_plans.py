@@ -814,7 +814,8 @@ async def test_sqlite_neither_reads_nor_sorts_the_whole_table(sqlite_url: str, c
     for step in steps:
         # a scan of an index in its order ends with the page
         assert not step.startswith("SCAN images") or " USING INDEX " in step, steps
-        assert "FOR ORDER BY" not in step, steps
+    # A batch sorts the few jobs that follow its first, to add up their costs.
+    assert sum("FOR ORDER BY" in step for step in steps) <= steps.count("SCAN later"), steps
 
 
 async def test_sqlite_checks_waiting_jobs_by_their_ids(sqlite_url: str) -> None:
