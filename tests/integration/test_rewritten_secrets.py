@@ -71,11 +71,10 @@ async def store_check(settings):
         ("MINIO_SECRET_KEY", make_minio_user, store_check),
     ],
 )
-def test_refused_login_is_read_again(settings, tmp_path, monkeypatch, caplog, variable, make, service):
+def test_refused_login_is_read_again(settings, tmp_path, monkeypatch, variable, make, service):
     require_services(settings)
     file = tmp_path / "secret"
     log = io.StringIO()
-    caplog.set_level(logging.WARNING)  # an earlier test may have raised it
     monkeypatch.setattr(logging.root, "handlers", [logging.StreamHandler(log)])
     monkeypatch.setattr(client, "PAUSE_SECONDS", 0)
     monkeypatch.delenv(variable, raising=False)
