@@ -136,6 +136,7 @@ def _of_heif(file: FileBytes) -> Blocks:
 
 
 def _of_jxl(file: FileBytes) -> Blocks:
+    """Skips the boxes that `cjxl` has compressed with Brotli."""
     for name, start, end in jxl.boxes(file):
         if name in (b"Exif", b"xml ") and end - start <= _LONGEST_BLOCK_BYTES:
             block = file.content[start:end]

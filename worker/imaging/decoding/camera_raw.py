@@ -1,6 +1,7 @@
 """Decodes a camera's raw file with rawpy (LibRaw): its embedded picture if that is large enough, else the sensor's data.
 
 The library is an extra, so only `load` and the functions import it. Source: LibRaw's "Data structures" (`flip`, `pixel_aspect`).
+A DNG's default crop is ignored, so edges that other programs hide may show.
 """
 
 from __future__ import annotations

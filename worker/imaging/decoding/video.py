@@ -1,4 +1,7 @@
-"""Takes one frame of a video as a picture, with PyAV. The library is an extra, so only `load` and the functions import it."""
+"""Takes one frame of a video as a picture, with PyAV. The library is an extra, so only `load` and the functions import it.
+
+A MOV's clean aperture (`clap`) is ignored, so edges that players hide may show.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,7 @@
 
 Only a file that can't be opened is `corrupt-image`, which concerns all its renditions. A page's fault is `limit-exceeded`.
 Scripts never run: the library gets no JavaScript platform, and no action of the document is started.
+A page that sets `UserUnit` keeps its shape, but its size is given without that factor.
 """
 
 import ctypes

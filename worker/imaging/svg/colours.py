@@ -1,4 +1,7 @@
-"""Converts the colours of CSS to sRGB, because resvg reads only the oldest notations. Source: CSS Color, levels 4 and 5."""
+"""Converts the colours of CSS to sRGB, because resvg reads only the oldest notations. Source: CSS Color, levels 4 and 5.
+
+It doesn't read relative colours such as `rgb(from …)`, or `currentcolor` in a function.
+"""
 
 import colorsys
 import math
