@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+from bench.as_shipped import SIMD_COMPILER
+
 ROOT = Path(__file__).resolve().parents[3]
 
 
@@ -13,6 +15,12 @@ def build_stage(name: str) -> list[str]:
 
 def test_the_gateway_and_the_worker_are_built_the_same_way() -> None:
     assert build_stage("Dockerfile.api") == build_stage("Dockerfile.worker")
+
+
+def test_pillow_simd_is_optimized_as_in_the_benchmarks() -> None:
+    flags = SIMD_COMPILER["CFLAGS"]
+    assert "-O3" in flags.split()
+    assert any(f'CFLAGS="{flags}"' in line for line in build_stage("Dockerfile.worker"))
 
 
 def test_the_gateway_has_one_allocator_so_that_its_memory_limit_holds() -> None:
