@@ -28,7 +28,7 @@ class Action(StrEnum):
 class AuditEntry:
     """One change. `account` is the one that was affected. `action` is an Action, or one of a later version.
 
-    `actor`: `user:SUB`, `key:NAME`, `ticket:ID`, `source:NAME` or `command`.
+    `actor`: `user:SUB`, `key:NAME`, `source:NAME` or `command`.
     `actor_account`: the account that the actor spoke for, by which an erasure finds the entry. The API doesn't show it."""
 
     id: UUID

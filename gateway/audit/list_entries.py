@@ -18,7 +18,7 @@ class AuditEntryResource(BaseModel, from_attributes=True):
 
     id: UUID
     at: datetime
-    actor: str = Field(description="`user:SUB`, `key:NAME`, `ticket:ID`, `source:NAME` or `command`")
+    actor: str = Field(description="`user:SUB`, `key:NAME`, `source:NAME` or `command`")
     action: str = Field(description="such as `image.delete`; later versions may add others")
     account: str = Field(description="the account that was affected")
     target: str | None = Field(description="the id of an image or a webhook, or the name of an API key")
