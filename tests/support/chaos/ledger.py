@@ -11,9 +11,11 @@ that readers have seen, if no DELETE has succeeded.
 """
 
 import json
+import math
 import time
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
@@ -24,23 +26,36 @@ from tests.support.chaos.samples import Sample
 FINAL = ("completed", "failed")
 
 
+class Failovers:
+    """Knows when the database's last failover ended, by time.monotonic()."""
+
+    def __init__(self) -> None:
+        self.ended_at = -math.inf
+
+    @contextmanager
+    def one(self) -> Iterator[None]:
+        self.ended_at = math.inf
+        yield
+        self.ended_at = time.monotonic()
+
+
 @dataclass(slots=True, kw_only=True)
 class Accepted:
     """One image, as its clients know it. `version` is the newest that any of them has seen. `first_seen`: when each version was, by
     time.monotonic(). `further`: the processings of the further renditions that were accepted. `gone_at`: when a client learned
-    that it is deleted for good. `is_hidden`: the last reader got a 404 for a deletion that a failover may still undo."""
+    that it is deleted for good. `hidden_at`: when a reader first got a 404 for a deletion that a failover may still undo."""
 
     image_id: str
     filename: str
     sample: Sample
-    has_replicas: bool
+    failovers: Failovers
     version: int = 0
     first_seen: dict[int, float] = field(default_factory=dict)
     status: str = "uploaded"
     later_asked: int = 0
     delete_sent: bool = False
     gone_at: float | None = None
-    is_hidden: bool = False
+    hidden_at: float | None = None
     further: set[str] = field(default_factory=set)
     lost: list[str] = field(default_factory=list)
     wrong: list[str] = field(default_factory=list)
@@ -50,9 +65,15 @@ class Accepted:
         return self.gone_at is not None
 
     @property
+    def may_return(self) -> bool:
+        """Whether a failover may have undone the deletion that a reader saw."""
+        return self.hidden_at is not None and self.hidden_at <= self.failovers.ended_at
+
+    @property
     def is_gone_for_all(self) -> bool:
         """Whether every cache has to know of the deletion by now."""
-        return self.gone_at is not None and time.monotonic() - self.gone_at > CACHED_SECONDS
+        times = [self.gone_at] if self.may_return else [self.gone_at, self.hidden_at]
+        return any(at is not None and time.monotonic() - at > CACHED_SECONDS for at in times)
 
     @property
     def known_to_all(self) -> int:
@@ -62,7 +83,7 @@ class Accepted:
 
     def see(self, status: str, version: int, known_to_all: int, *, was_gone: bool) -> None:
         """Records a reader's response. The other arguments say what was known when the reader asked."""
-        self.is_hidden = False
+        self.see_something()
         if was_gone:
             self.wrong.append(f"seen as {status} after it was deleted")
         if version < known_to_all:
@@ -73,14 +94,17 @@ class Accepted:
         if version >= self.version:
             self.version, self.status = version, status
 
+    def see_something(self) -> None:
+        """A reader was told that the image exists."""
+        if self.may_return:
+            self.hidden_at = None
+
     def see_nothing(self, *, could_be_deleted: bool) -> None:
         """A reader was told that there is no such image."""
         if not could_be_deleted:
             self.lost.append(f"answered 404 after it was accepted (last seen as {self.status})")
-        elif self.has_replicas:
-            self.is_hidden = True
-        else:
-            self.confirm_deletion()
+        elif self.hidden_at is None:
+            self.hidden_at = time.monotonic()
 
     def confirm_deletion(self) -> None:
         """Records that nothing may undo the deletion any more."""
@@ -89,10 +113,10 @@ class Accepted:
 
 
 class Ledger:
-    """`file`: a line of JSON for each 202, in the order they came. `has_replicas`: a replica may replace the database."""
+    """`file`: a line of JSON for each 202, in the order they came."""
 
-    def __init__(self, file: Path, *, has_replicas: bool = True) -> None:
-        self._has_replicas = has_replicas
+    def __init__(self, file: Path) -> None:
+        self.failovers = Failovers()
         self._file = file.open("w", encoding="utf-8", buffering=1)
         self.accepted: dict[str, Accepted] = {}
         self.refused: Counter[str] = Counter()
@@ -111,9 +135,7 @@ class Ledger:
             self.repeats += 1
             return known
         self._file.write(json.dumps({"at": datetime.now(UTC).isoformat(), "id": image_id, "file": filename}) + "\n")
-        entry = self.accepted[image_id] = Accepted(
-            image_id=image_id, filename=filename, sample=sample, has_replicas=self._has_replicas
-        )
+        entry = self.accepted[image_id] = Accepted(image_id=image_id, filename=filename, sample=sample, failovers=self.failovers)
         if not sample.is_accepted:
             entry.wrong.append(f"accepted, but demands to be {sample.demand}")
         return entry
@@ -225,7 +247,7 @@ def _wrong(entry: Accepted, row: Row | None) -> list[str]:
     found = list(entry.wrong)
     if row is None or row.deleted:
         return found
-    if entry.is_gone or entry.is_hidden:
+    if entry.is_gone or entry.hidden_at is not None:
         found.append("answered 404, and its row is there")
     if row.status in FINAL and not _is_as_demanded(entry.sample, row):
         end = f"{row.status}, {row.failure_code or row.result_size} after {row.attempts} attempts"

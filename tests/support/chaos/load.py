@@ -15,6 +15,7 @@ from typing import Any
 
 import httpx
 
+from common.ports.status_cache import CACHED_SECONDS
 from tests.support.chaos.connections import Connections
 from tests.support.chaos.ledger import FINAL, Accepted, Ledger
 from tests.support.chaos.samples import CORRUPT, GOOD, Sample, choose
@@ -185,11 +186,12 @@ class Load:
             if response is None:
                 await asyncio.sleep(0.5)
                 continue
-            entry.is_hidden = False
             expected = entry.sample.result
             if response.status_code == 404:
                 entry.see_nothing(could_be_deleted=entry.delete_sent)
-            elif response.status_code == 200:
+                return
+            entry.see_something()
+            if response.status_code == 200:
                 found = hashlib.sha256(response.content).hexdigest()
                 if expected is None or found != expected.sha256:
                     entry.wrong.append(f"other bytes than {entry.sample.name} demands: {len(response.content)}, {found}")
@@ -214,7 +216,9 @@ class Load:
             return
 
     async def delete_later(self, entry: Accepted, seconds: float) -> None:
-        """Repeats the deletion until it is confirmed. A DELETE gets its 404 only when the replica has the deletion too."""
+        """Repeats the deletion until it is confirmed, and asks each gateway when its cache must know of it.
+
+        A DELETE gets its 404 only when the replica has the deletion too."""
         await asyncio.sleep(seconds)
         entry.delete_sent = True
         while not entry.is_gone:
@@ -226,6 +230,9 @@ class Load:
             else:
                 self._complain("deletion", response, entry.image_id)
                 return
+        await asyncio.sleep(CACHED_SECONDS + 0.1)
+        # These start together, so the rotation gives each another gateway.
+        await asyncio.gather(*(self.read(entry) for _ in self._urls))
 
     async def _ask(self, method: str, path: str, headers: dict[str, str], json: object = None) -> httpx.Response | None:
         """Asks the gateways in rotation. Returns None if there is no response now."""

@@ -54,4 +54,4 @@ def _empty(system: System) -> None:
         asyncio.run(execute(system.settings.postgres_url.get_secret_value(), statement))
     system.inventory.empty()
     system.ledger.close()
-    system.ledger = Ledger(system.folder / "accepted.jsonl", has_replicas=False)
+    system.ledger = Ledger(system.folder / "accepted.jsonl")

@@ -116,7 +116,7 @@ class System:
         self.inventory = Inventory(settings)
         self.gateways: list[Program] = []
         self.workers: list[Program] = []
-        self.ledger = Ledger(folder / "accepted.jsonl", has_replicas=False)
+        self.ledger = Ledger(folder / "accepted.jsonl")
         self.http = httpx.Client(timeout=30, trust_env=False)
         self.earlier_metrics: dict[int, str] = {}
         self._tokens: dict[str, tuple[float, str]] = {}

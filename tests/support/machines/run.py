@@ -7,7 +7,7 @@ import secrets
 import sys
 import time
 from collections.abc import Awaitable, Callable
-from contextlib import closing, suppress
+from contextlib import closing, nullcontext, suppress
 from functools import partial
 from pathlib import Path
 
@@ -112,11 +112,12 @@ class Run:
         led = [name for name in ("PostgreSQL", "Redis") if await self.clusters[name].primary(self.machines) is machine]
         say(f"{machine.name} is {how}. It had {'the primary of ' + ' and '.join(led) if led else 'no primary'}.")
         began = time.time()
-        await asyncio.to_thread(fault)
-        writes = [
-            until(partial(each.write, machine.others), f"{name} to fail over", 120, 3) for name, each in self.clusters.items()
-        ]
-        working = dict(zip(self.clusters, await asyncio.gather(*writes), strict=True))
+        with self.ledger.failovers.one() if "PostgreSQL" in led else nullcontext():
+            await asyncio.to_thread(fault)
+            writes = [
+                until(partial(each.write, machine.others), f"{name} to fail over", 120, 3) for name, each in self.clusters.items()
+            ]
+            working = dict(zip(self.clusters, await asyncio.gather(*writes), strict=True))
         say("  The services worked again after: " + ", ".join(f"{name} {at - began:.0f} s" for name, at in working.items()))
         await asyncio.sleep(AIM_SECONDS)
         await until(pulse.check_steady, f"results without {machine.name}", 90)
