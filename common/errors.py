@@ -450,7 +450,15 @@ class RenderInterrupted(RenderFailed):
 
 
 class NotMigrated(ImageProcessorError):
-    """A database that isn't at this program's revision."""
+    """A database that isn't at this program's revision. `advice` says how to migrate it."""
+
+    advice = "run: image-processor migrate"
+
+
+class FolderNotMigrated(NotMigrated):
+    """The same in the data folder of `serve` or `standalone`, which migrate it when they start."""
+
+    advice = "restart its server with this version"
 
 
 class WrongConfiguration(ImageProcessorError):

@@ -154,6 +154,7 @@ ERRORS: dict[type[ImageProcessorError], Kind] = {
     errors.PictureRefused: INTERNAL,
     errors.RenderInterrupted: INTERNAL,
     errors.NotMigrated: INTERNAL,
+    errors.FolderNotMigrated: INTERNAL,
     errors.WrongConfiguration: INTERNAL,
 }
 

@@ -160,7 +160,7 @@ def _explained(error: Exception, seconds: float, if_unavailable: str) -> tuple[s
     """Returns what is wrong, and advice."""
     match error:
         case NotMigrated():
-            return error.detail, "Run: image-processor migrate"
+            return error.detail, error.advice.capitalize()
         case Full():
             return error.reason, "Make room: its memory or disk has run low."
         case Unavailable():

@@ -203,17 +203,19 @@ async def test_an_upgrade_of_what_is_up_to_date_changes_nothing(migrated: str) -
     assert (await on(migrated, _definitions), await on(migrated, _contents)) == before
 
 
+def advice_for(url: str) -> str:
+    return "restart its server with this version" if url.startswith("sqlite") else "run: image-processor migrate"
+
+
 async def test_an_empty_database_is_refused_with_what_to_do(url: str) -> None:
     with pytest.raises(NotMigrated) as refusal:
         await checked(url)
-    assert refusal.value.detail == (
-        f"The database is not migrated (found nothing, need {head_revision()}); run: image-processor migrate"
-    )
+    assert refusal.value.detail == f"The database is not migrated (found nothing, need {head_revision()}); {advice_for(url)}"
 
 
 async def test_an_earlier_revision_is_refused_with_what_to_do(url: str) -> None:
     await on(url, lambda connection: command.upgrade(config_for(connection), FIRST))
-    with pytest.raises(NotMigrated, match=rf"found {FIRST}.*image-processor migrate"):
+    with pytest.raises(NotMigrated, match=rf"found {FIRST}.*{advice_for(url)}"):
         await checked(url)
 
 

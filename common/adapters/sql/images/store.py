@@ -29,7 +29,7 @@ from common.domain.diagnosis import Diagnosis
 from common.domain.image import IdempotencyKey, Image
 from common.domain.job import Job, image_of, jobs_of
 from common.domain.rendition import Rendered
-from common.errors import IdempotencyMismatch, NotMigrated, Unavailable
+from common.errors import FolderNotMigrated, IdempotencyMismatch, NotMigrated, Unavailable
 from common.ports.image_store import AddedImage, ChangedImage, OpenSnapshot
 
 _C = IMAGES.c
@@ -163,9 +163,8 @@ class SqlImageStore:
         need = head_revision()
         # A later revision is fine: see migrations/script.py.mako.
         if found is None or found < need:
-            raise NotMigrated(
-                f"The database is not migrated (found {found or 'nothing'}, need {need}); run: image-processor migrate"
-            )
+            error = NotMigrated if self._db.is_postgres else FolderNotMigrated
+            raise error(f"The database is not migrated (found {found or 'nothing'}, need {need}); {error.advice}")
         if is_read_only:
             raise Unavailable("database", "it is read-only: a standby, or set to be so", diagnosis=Diagnosis.READ_ONLY_DATABASE)
 
