@@ -1,15 +1,17 @@
 """Compares the environment it runs in with the lock files: every line pinned and hashed, and nothing installed but what they name.
 
-    python locked_packages.py FILE...
+    python locked_packages.py FILE... [--optional FILE...]
 
+An optional file's packages aren't installed here, so only its lines are checked.
 Prints a line for each problem, and exits with code 1. It works offline, and doesn't check for known vulnerabilities.
 """
 
+import argparse
 import re
 import sys
 import tomllib
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from importlib.metadata import distributions
 from pathlib import Path
 
@@ -24,9 +26,9 @@ PROJECTS = [Path(__file__).parents[2] / folder / "pyproject.toml" for folder in 
 UNLOCKED = {canonicalize_name(tomllib.loads(file.read_text(encoding="utf-8"))["project"]["name"]) for file in PROJECTS} | {"pip"}
 
 
-def problems(files: Iterable[Path]) -> list[str]:
+def problems(files: Iterable[Path], optional: Collection[Path]) -> list[str]:
     locked: dict[str, set[str]] = defaultdict(set)
-    found = [problem for file in files for problem in _read(file, locked)]
+    found = [problem for file in files for problem in _read(file, defaultdict(set) if file in optional else locked)]
     installed = {canonicalize_name(package.metadata["Name"]): package.version for package in distributions()}
     for name, version in sorted(installed.items()):
         if name not in UNLOCKED and version not in locked.get(name, ()):
@@ -52,4 +54,7 @@ def _read(file: Path, locked: dict[str, set[str]]) -> Iterator[str]:
 
 
 if __name__ == "__main__":
-    sys.exit("\n".join(problems(Path(argument) for argument in sys.argv[1:])) or 0)
+    parser = argparse.ArgumentParser()
+    parser.add_argument("files", nargs="+", type=Path)
+    parser.add_argument("--optional", nargs="*", type=Path, default=[])
+    sys.exit("\n".join(problems(**vars(parser.parse_args()))) or 0)
