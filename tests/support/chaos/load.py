@@ -164,20 +164,25 @@ class Load:
             await asyncio.sleep(SECONDS_BETWEEN)
             await self.read(entry)
 
-    async def read(self, entry: Accepted) -> None:
-        """Asks once for its state."""
+    async def read(self, entry: Accepted) -> bool:
+        """Asks once for its state. Returns whether a gateway responded."""
         known, may_be_gone = (entry.known_to_all, entry.is_gone_for_all), entry.delete_sent
         # The whole resource or the status alone, waiting for the end or not.
         path = f"/api/v1/images/{entry.image_id}" + self._dice.choice(("", "/status", "/status"))
         response = await self._ask("GET", path, self._dice.choice(({}, {}, {}, {"Prefer": "wait=2"})))
         if response is None:
-            return
+            return False
         if response.status_code == 404:
             entry.see_nothing(could_be_deleted=may_be_gone or entry.delete_sent)
         elif response.status_code == 200 and (tag := _VERSION.match(response.headers.get("ETag", ""))):
             entry.see(response.json()["status"], int(tag[1]), known[0], was_gone=known[1])
         else:
             self._complain("read", response, entry.image_id)
+        return True
+
+    async def _read_with_retries(self, entry: Accepted) -> None:
+        while not await self.read(entry):  # noqa: ASYNC110 - no event says that a gateway works again
+            await asyncio.sleep(0.5)
 
     async def fetch(self, entry: Accepted) -> None:
         """Checks that the bytes equal those of an undisturbed render. Retries until a gateway responds."""
@@ -232,7 +237,7 @@ class Load:
                 return
         await asyncio.sleep(CACHED_SECONDS + 0.1)
         # These start together, so the rotation gives each another gateway.
-        await asyncio.gather(*(self.read(entry) for _ in self._urls))
+        await asyncio.gather(*(self._read_with_retries(entry) for _ in self._urls))
 
     async def _ask(self, method: str, path: str, headers: dict[str, str], json: object = None) -> httpx.Response | None:
         """Asks the gateways in rotation. Returns None if there is no response now."""

@@ -61,8 +61,8 @@ class Client:
         self.responses.append(httpx.Response(code))
         await self.load.fetch(self.entry)
 
-    async def delete(self, code):
-        self.responses.append(httpx.Response(code))
+    async def delete(self, *codes):
+        self.responses.extend(map(httpx.Response, codes))
         await self.load.delete_later(self.entry, 0)
 
     def wrong(self, *, has_row):
@@ -93,6 +93,12 @@ async def test_each_gateway_is_asked_once_its_cache_must_know_of_a_deletion(clie
     client.cached_until = cached_until
     await client.delete(200)
     assert client.wrong(has_row=False) == wrong
+
+
+async def test_read_after_a_deletion_is_repeated_until_a_gateway_responds(client):
+    client.cached_until = {1: 60, 2: 60}
+    await client.delete(200, 503, 503)
+    assert SEEN in client.wrong(has_row=False)
 
 
 async def test_older_version_may_be_seen_for_five_seconds(client):
