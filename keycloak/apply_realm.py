@@ -21,6 +21,9 @@ from urllib.request import Request, urlopen
 
 REALM_FILE = Path(__file__).resolve().parent / "ImageProcessor-realm.json"
 LOCAL_ADDRESSES = ("http://localhost:", "http://127.0.0.1:")
+REQUEST_SECONDS = 60
+# Making a realm is hundreds of writes, which can take a busy Keycloak over a minute.
+NEW_REALM_SECONDS = 300
 JSON = dict[str, Any]
 
 
@@ -59,9 +62,9 @@ class Keycloak:
         self._login = admin, password, realm
         self._headers |= {"Authorization": f"Bearer {response['access_token']}", "Content-Type": "application/json"}
 
-    def ask(self, method: str, path: str, body: Any = None) -> Any:
+    def ask(self, method: str, path: str, body: Any = None, seconds: int = REQUEST_SECONDS) -> Any:
         """Returns the response, or None if Keycloak responds with 404."""
-        request = method, f"/admin/realms{path}", None if body is None else json.dumps(body).encode()
+        request = method, f"/admin/realms{path}", None if body is None else json.dumps(body).encode(), seconds
         status, response = self._send(*request)
         if status == 401:  # An administrator's token lasts a minute, which a busy machine may need for one request.
             self.log_in(*self._login)
@@ -72,10 +75,10 @@ class Keycloak:
             raise SetupError(f"{method} {path} responded with {status}: {response}")
         return response
 
-    def _send(self, method: str, path: str, body: bytes | None) -> tuple[int, Any]:
+    def _send(self, method: str, path: str, body: bytes | None, seconds: int = REQUEST_SECONDS) -> tuple[int, Any]:
         try:
             request = Request(self.url + path, body, self._headers, method=method)  # noqa: S310 - the operator chose the address
-            with urlopen(request, timeout=60, context=self._trust) as response:  # noqa: S310 # nosec B310
+            with urlopen(request, timeout=seconds, context=self._trust) as response:  # noqa: S310 # nosec B310
                 return response.status, json.loads(response.read() or "null")
         except HTTPError as error:
             with error:
@@ -103,7 +106,7 @@ def import_realm(keycloak: Keycloak, realm: JSON) -> list[str]:
     """Creates what is missing, and returns its names."""
     path = f"/{quote(realm['realm'])}"
     if keycloak.ask("GET", path) is None:
-        keycloak.ask("POST", "", realm)
+        keycloak.ask("POST", "", realm, NEW_REALM_SECONDS)
         return ["the realm"]
     parts = {part: realm[part] for part in ("roles", "clients", "users")}
     report = keycloak.ask("POST", f"{path}/partialImport", {"ifResourceExists": "SKIP", **parts})
