@@ -19,7 +19,7 @@ from tests.support.released.record import ENVIRONMENT, LINK_KEYS, PHOTO, RECORDS
 
 # These releases stored a source's pictures with the quality 85, which was their default.
 WITH_QUALITY_85 = {"5206dc02", "998a3b2e", "501dec95", "6786d11c"}
-WITH_EXPORT = ["8243ece6", "6aba5ca1", "dc1a941c"]
+WITH_EXPORT = ["8243ece6", "6aba5ca1", "dc1a941c", "3cfb9020"]
 
 
 def unpack(archive, folder):

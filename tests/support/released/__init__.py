@@ -1,2 +1,2 @@
 # The only release that has to run beside this version.
-LAST_RELEASE = "dc1a941c"  # 1.31.0
+LAST_RELEASE = "3cfb9020"  # 1.39.0
