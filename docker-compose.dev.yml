@@ -103,6 +103,8 @@ services:
     entrypoint: ["bash", "-c", "umask 022 && cat /realm.json > /import/ImageProcessor-realm.json"]
     command: []
     network_mode: none
+    # SELinux would deny it the checkout.
+    security_opt: ["label=disable"]
     volumes: ["./keycloak/ImageProcessor-realm.json:/realm.json:ro", "realm:/import"]
 
   keycloak:

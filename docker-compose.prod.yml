@@ -1,14 +1,15 @@
 # Everything in containers:
-#   docker compose -f docker-compose.prod.yml up -d --build
+#   echo COMPOSE_FILE=docker-compose.prod.yml >> .env
+#   docker compose up -d --build
 # With three workers; WORKERS=3 in `.env` says it for every `up`, and one without either goes back to one worker:
-#   docker compose -f docker-compose.prod.yml up -d --scale worker=3
+#   docker compose up -d --scale worker=3
 # With Prometheus and Grafana beside it (docs/operations/observability.md):
-#   docker compose -f docker-compose.prod.yml --profile observability up -d --build
+#   docker compose --profile observability up -d --build
 #
 # Passwords: the service `secrets` makes them at the first start and hands each service only its own; none is in this file or in an
 # image. To see them (the API's user is `administrator`; the consoles' are `admin` for Keycloak and Grafana, `image_processor` for
 # RabbitMQ and MinIO):
-#   docker compose -f docker-compose.prod.yml run --rm secrets show
+#   docker compose run --rm secrets show
 # To bring your own, put them in a folder before the first start, a file each, by the names in compose/secrets.sh, and set SECRETS_DIR
 # to its path (beginning with / or ./); what is missing is made there. accounts/ has what the programs' accounts may do in each service,
 # and docs/operations/security.md the commands that change a password.
@@ -49,7 +50,54 @@ x-build: &build
 x-env-file: &env-file
   - { path: "${ENV_FILE:-.env}", required: false }
 
+# The programs don't read these. A constant hides the value in `.env`, so that Compose doesn't recreate them when it changes.
+x-hidden: &hidden
+  WORKERS: ""
+  GATEWAYS: ""
+  GATEWAY_CPUS: ""
+  GATEWAY_MEMORY: ""
+  REDIS_MAXMEMORY: ""
+  REDIS_MEMORY: ""
+  SIMD: ""
+  COMPOSE_FILE: ""
+  COMPOSE_PATH_SEPARATOR: ""
+  COMPOSE_PROFILES: ""
+  COMPOSE_PROJECT_NAME: ""
+  ENV_FILE: ""
+  SECRETS_DIR: ""
+  SHARED_ADDRESS: ""
+  WORKERS_FILE: ""
+  GATEWAY_BIND: ""
+  KEYCLOAK_BIND: ""
+  KEYCLOAK_PORT: ""
+  RABBITMQ_CONSOLE_PORT: ""
+  MINIO_CONSOLE_PORT: ""
+  PROMETHEUS_PORT: ""
+  GRAFANA_PORT: ""
+  GATEWAY_IMAGE: ""
+  WORKER_IMAGE: ""
+  GRAFANA_IMAGE: ""
+  KAFKA_IMAGE: ""
+  KEYCLOAK_IMAGE: ""
+  MINIO_IMAGE: ""
+  NGINX_IMAGE: ""
+  POSTGRES_IMAGE: ""
+  POSTGRES_18_IMAGE: ""
+  PROMETHEUS_IMAGE: ""
+  RABBITMQ_IMAGE: ""
+  REDIS_IMAGE: ""
+  ADMIN_NETWORKS: ""
+  LINK_CACHE_SECONDS: ""
+  PICTURE_HOSTS: ""
+  PROXY_CONNECTIONS: ""
+  PROXY_LOGINS_PER_SECOND: ""
+  PROXY_REQUESTS_PER_SECOND: ""
+  TLS_CERT_FILE: ""
+  TLS_KEY_FILE: ""
+  TRUSTED_PROXIES: ""
+
 x-settings: &settings
+  <<: *hidden
   # The stack decides these itself. If `.env` sets one, the programs say at their start that it has no effect.
   STACK_OVERRIDES: >-
     ${ENVIRONMENT:+ENVIRONMENT} ${POSTGRES_URL:+POSTGRES_URL} ${POSTGRES_URL_FILE:+POSTGRES_URL_FILE} ${REDIS_URL:+REDIS_URL}
@@ -176,6 +224,12 @@ services:
       GATEWAY_PROCESSES: ${GATEWAY_PROCESSES:-1}
       # nginx, which names the one client that it has found by TRUSTED_PROXIES.
       GATEWAY_PROXIES: ${GATEWAY_PROXIES:-private}
+      # Hidden only here, because `scripts/share` copies them from a worker.
+      WORKER_PROCESSES: ""
+      WORKER_CPUS: ""
+      WORKER_MEMORY: ""
+      PILLOW: ""
+      EXTRAS: ""
     # /tmp has the uploads while they are received, each up to MAX_FILE_BYTES. In memory one caller could fill it.
     volumes: ["secrets-app:/run/secrets:ro", "uploads:/tmp"]
     # `public` too, to reach an issuer, a store or origins elsewhere.
@@ -205,6 +259,7 @@ services:
       <<: *settings
       WORKER_PROCESSES: ${WORKER_PROCESSES:-1}
       POSTGRES_POOL_SIZE: ${POSTGRES_POOL_SIZE:-4}
+      GATEWAY_PROCESSES: ""
     # /tmp has the pictures that are being processed. In memory a few large results could fill it.
     volumes: ["secrets-app:/run/secrets:ro", "renders:/tmp"]
     # `public` too, to send webhooks.
@@ -307,7 +362,8 @@ services:
       TLS_CERT_FILE:
       TLS_KEY_FILE:
     restart: "no"
-    security_opt: ["no-new-privileges:true"]
+    # SELinux would deny it the host's files. The other remedy, `:z`, would relabel them, and lock a web server out of its TLS key.
+    security_opt: &reads-host-files ["no-new-privileges:true", "label=disable"]
     read_only: true
     network_mode: none
     cap_drop: [ALL]
@@ -316,6 +372,8 @@ services:
     logging: *logging
     volumes:
       - ./compose/secrets.sh:/secrets.sh:ro
+      - ./compose/rabbitmq.conf:/rabbitmq.conf:ro
+      - ./keycloak/start.sh:/keycloak.sh:ro
       - ./accounts:/accounts:ro
       - ./nginx:/nginx:ro
       - ./observability:/observability:ro
@@ -335,6 +393,7 @@ services:
       - secrets-realm:/for/realm
       - secrets-grafana:/for/grafana
       - config-nginx:/for/proxy
+      - config-rabbitmq:/for/broker
       - config-prometheus:/for/prometheus
       - config-grafana:/for/grafana-provisioning
       - config-dashboards:/for/grafana-dashboards
@@ -396,8 +455,8 @@ services:
     image: ${RABBITMQ_IMAGE:-rabbitmq:4.4-management}
     # The node's name, and with it the folder of its data, holds the host name.
     hostname: rabbitmq
-    # Root copies the file, because RabbitMQ's user may not be allowed to read this checkout.
-    entrypoint: [sh, -c, 'install -m 644 /stack.conf /etc/rabbitmq/conf.d/90-defaults.conf && exec docker-entrypoint.sh "$$@"', sh]
+    # A volume at conf.d would hide the image's own files there.
+    entrypoint: [sh, -c, 'install -m 644 /stack/rabbitmq.conf /etc/rabbitmq/conf.d/90-defaults.conf && exec docker-entrypoint.sh "$$@"', sh]
     command: [rabbitmq-server]
     environment:
       # The log's size for RabbitMQ 4.3 and later. In rabbitmq.conf, its key would keep older versions from starting.
@@ -405,7 +464,7 @@ services:
     volumes:
       - rabbitmq:/var/lib/rabbitmq
       - secrets-rabbitmq:/run/secrets:ro
-      - ./compose/rabbitmq.conf:/stack.conf:ro
+      - config-rabbitmq:/stack:ro
     ports: ["127.0.0.1:${RABBITMQ_CONSOLE_PORT:-15672}:15672"]
     networks: [internal, public]
     depends_on: *secrets
@@ -457,6 +516,8 @@ services:
     image: ${MINIO_IMAGE:-pgsty/silo:RELEASE.2026-11-12T00-00-00Z}
     entrypoint: [sh, -c, . /run/secrets/client.env && exec sh /run/secrets/minio.sh]
     restart: "no"
+    # `scripts/backup` and `scripts/restore` give it the backup's folder.
+    security_opt: *reads-host-files
     environment:
       MC_CONFIG_DIR: /tmp/mc
       # The account may read the buckets that are origins.
@@ -477,6 +538,8 @@ services:
   keycloak:
     <<: *service
     image: ${KEYCLOAK_IMAGE:-quay.io/keycloak/keycloak:26.8}
+    entrypoint: [bash, /run/secrets/start.sh]
+    # Without --optimized, Keycloak still checks that the build fits its options.
     command: [--config-file=/run/secrets/keycloak.conf, start, --import-realm]
     environment:
       KC_DB: postgres
@@ -500,6 +563,7 @@ services:
     volumes:
       - secrets-keycloak:/run/secrets:ro
       - secrets-realm:/opt/keycloak/data/import:ro
+      - keycloak-build:/var/tmp
     networks: [internal, public]
     depends_on:
       <<: *secrets
@@ -608,6 +672,7 @@ volumes:
   uploads:
   renders:
   proxy:
+  keycloak-build:
   secrets:
   secrets-nginx:
   secrets-app:
@@ -620,6 +685,7 @@ volumes:
   secrets-realm:
   secrets-grafana:
   config-nginx:
+  config-rabbitmq:
   config-prometheus:
   config-grafana:
   config-dashboards:

@@ -48,6 +48,57 @@ restart() {
     start "$@"
 }
 
+# Prints why the service's containers can't be replaced side by side, or nothing if they can.
+obstacle_to_replacing() {
+    local container
+    container=$(compose ps -q "$1" | sed -n 1p)
+    if [ -z "$container" ] || ! wait_until_ready "$container" "$1" 3 2> /dev/null; then
+        echo "they aren't ready"
+    elif ! is_unchanged "$1"; then
+        echo "new ones would have another image or other settings. To avoid the restart, run scripts/upgrade first"
+    fi
+}
+
+# Decides how the programs take their new secrets: sets `in_place` and `side_by_side` to their services.
+plan_programs() {
+    local service obstacle
+    in_place="" side_by_side=""
+    changes 'app_.*|link_keys' || return 0
+    for service in $(present worker gateway); do
+        # Workers are stopped while their passwords change.
+        if [ "$service" = worker ] && changes 'app_.*'; then in_place+=" worker" && continue; fi
+        obstacle=$(obstacle_to_replacing "$service")
+        if [ -z "$obstacle" ]; then side_by_side+=" $service" && continue; fi
+        echo "The ${service}s restart in place, because $obstacle."
+        in_place+=" $service"
+    done
+}
+
+renew_programs() {
+    local service
+    # shellcheck disable=SC2086 # a word for each service
+    restart $in_place
+    for service in $side_by_side; do replace "$service"; done
+}
+
+# image_of SERVICE FIELD: prints the id of the image that its container has in this field. Fails if the engine lacks it.
+image_of() { docker image inspect -f '{{.Id}}' "$(docker inspect -f "{{$2}}" "$(containers "$1" | sed -n 1p)")" 2> /dev/null; }
+
+# Sets `python_image` for run_beside. After a rebuild, containerd's store has only the new image of that name.
+find_python_image() {
+    python_image=$(image_of gateway .Image) || python_image=$(image_of gateway .Config.Image) ||
+        die "the gateway's image is gone, so nothing was changed. Build it with: docker compose build gateway"
+}
+
+# pin_image SERVICE VARIABLE: has `run` use the container's own image, because a newer one would migrate the service's data
+pin_image() {
+    local image
+    has "$1" || return 0
+    image=$(image_of "$1" .Image) ||
+        die "the image of $1 has been replaced, so nothing was changed. First run: docker compose up -d --no-deps --wait $1"
+    export "$2=$image"
+}
+
 # Docker logs what `run` prints, but not what `exec` prints. Removing an earlier run's container also ends that run.
 open_secrets() {
     docker rm -f "$project-rotate" > /dev/null 2>&1 || true
@@ -59,12 +110,10 @@ secrets() { docker exec "$secrets_container" sh /secrets.sh "$@"; }
 
 # run_beside CONTAINER PROGRAM NAME…: runs a Python file in the container's network, with the secrets as JSON on its input
 run_beside() {
-    local image
-    image=$(docker inspect -f '{{.Image}}' "$(containers gateway | sed -n 1p)")
     # shellcheck disable=SC2016 # the container's shell expands them
     { secrets json && tar -cf - keycloak/*.py compose/check_secrets.py; } |
         docker run --rm -i --network "container:$1" --read-only --tmpfs /tmp:mode=1777 --cap-drop ALL --no-healthcheck \
-            -e 'no_proxy=*' -e RECOVERY_USER -e RECOVERY_PASSWORD --entrypoint sh "$image" \
+            -e 'no_proxy=*' -e RECOVERY_USER -e RECOVERY_PASSWORD --entrypoint sh "$python_image" \
             -ec 'read -r json; tar -C /tmp -xf -; cat > /dev/null; echo "$json" | python "/tmp/$0" "$@"' "${@:2}"
 }
 
@@ -156,7 +205,7 @@ change_services() {
     start redis rabbitmq minio
     if changes '(app_)?minio_password' && has minio; then run_once minio-setup > /dev/null; fi
     change_role app_database_password image_processor_app
-    if changes 'app_.*|link_keys'; then restart gateway worker; fi
+    renew_programs
     on_containers start keycloak gateway worker nginx
 }
 

@@ -84,7 +84,7 @@ def test_nothing_changes_without_a_yes(stack, before):
     command = [ROOT / "scripts/rotate", "app_redis_password"]
     ended = subprocess.run(command, env=os.environ | stack.environment, input="n\n", capture_output=True, text=True)
 
-    assert "It restarts: redis gateway worker." in ended.stdout, ended.stderr
+    assert "It restarts: redis worker." in ended.stdout, ended.stderr
     assert (ended.returncode, secrets_of(stack)) == (1, before.secrets)
 
 
@@ -92,7 +92,7 @@ def test_killed_rotation_is_finished_by_the_next_run(stack, before):
     sessions = {name: log_in(stack, name, before.secrets[name]).json()["refresh_token"] for name in USERS}
 
     with traffic(stack):
-        kill_rotation_at(stack, "Restarting: gateway")
+        kill_rotation_at(stack, "Restarting: worker")
         output = output_of(stack.script("rotate", "--all", "--yes"))
 
     after = secrets_of(stack)
@@ -124,7 +124,7 @@ def test_passwords_that_were_changed_in_a_console_are_replaced(stack):
 
 
 def test_old_links_work_until_their_key_is_dropped(stack, before):
-    with traffic(stack):
+    with stack.without_outage():
         output_of(stack.script("rotate", "link_keys", "--yes"))
     [image] = stack.wait_for(stack.as_user(), [before.image["id"]])
     links = before.image["result"]["url"], image["result"]["url"]
@@ -136,13 +136,18 @@ def test_old_links_work_until_their_key_is_dropped(stack, before):
         return stack.run_python(stack.containers("gateway")[0], source).split()
 
     assert statuses() == ["200", "200"]
-    assert CHECKED in output_of(stack.script("rotate", "--drop-old", "--yes"))
+    with stack.without_outage():
+        assert CHECKED in output_of(stack.script("rotate", "--drop-old", "--yes"))
     assert statuses() == ["403", "200"]
 
 
-def test_earlier_backup_restores_with_its_secrets(stack, before):
+def test_earlier_backup_restores_with_its_secrets_after_a_change_of_the_collation(stack, before):
+    outdate = "UPDATE pg_database SET datcollversion = '1.0' WHERE datname = 'template1'"
+    stack.compose("exec", "-T", "postgres", "psql", "-U", "postgres", "-c", outdate)
+
     output_of(stack.script("restore", "--replace", before.backup))
 
+    assert "Quarkus augmentation" not in stack.compose("logs", "keycloak"), "the new container has built Keycloak again"
     assert secrets_of(stack) == before.secrets
     assert all(log_in(stack, name, before.secrets[name]).is_success for name in USERS)
     user = stack.as_user()

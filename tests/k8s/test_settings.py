@@ -115,7 +115,8 @@ def test_every_variable_of_a_compose_file_is_one_that_its_program_reads() -> Non
         if name == "secrets":  # runs our script in place of its image's program
             assert set(variables) <= set(re.findall(r"\$\{(\w+)", SCRIPT))
         else:
-            assert not unknown(service["image"], set(variables)), name
+            # An empty value hides one of the stack's own variables.
+            assert not unknown(service["image"], {each for each, value in variables.items() if value != ""}), name
     assert checked > 50
 
 
@@ -127,8 +128,8 @@ def test_the_production_stack_names_every_setting_that_it_overrides() -> None:
         fixed = {name for name, value in variables.items() if value is not None and f"${{{name}:-" not in str(value)}
 
         assert services[program]["env_file"]
-        # That one takes effect at nginx.
-        assert said == fixed - {"GATEWAY_PORT"}
+        # Those take effect at nginx, or in the other program.
+        assert said == fixed & SETTINGS - {"GATEWAY_PORT", "GATEWAY_PROCESSES", "WORKER_PROCESSES"}
 
 
 def test_minio_frees_the_room_of_deleted_objects_within_seconds() -> None:

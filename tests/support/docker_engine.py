@@ -6,13 +6,16 @@ import re
 import subprocess
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
+from threading import Event
 from typing import Any
 from uuid import uuid4
 
 import httpx
 
+from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.stack import free_port
 
@@ -144,3 +147,26 @@ class ProductionStack:
         response = self.http.get(f"/api/v1/images/{image_id}/content", headers=headers)
         assert response.status_code == 200, response.text
         return response.content
+
+    @contextmanager
+    def without_outage(self):
+        """Uploads pictures and follows their new links meanwhile. No request may fail."""
+        # A token could expire meanwhile.
+        api_key = self.compose("exec", "-T", "gateway", "image-processor", "keys", "add", f"traffic-{uuid4().hex[:8]}")
+        user, photo, stop = {"Authorization": f"Bearer {api_key.strip()}"}, photo_jpeg(96, 64), Event()
+
+        def use():
+            rounds = 0
+            while not stop.wait(0.2):
+                [image] = self.wait_for(user, self.upload(user, [photo], processing="resize:48"))
+                self.http.get(image["result"]["url"]).raise_for_status()
+                rounds += 1
+            return rounds
+
+        with ThreadPoolExecutor(1) as thread:
+            traffic = thread.submit(use)
+            try:
+                yield
+            finally:
+                stop.set()
+        assert traffic.result() > 0

@@ -27,7 +27,7 @@ def reads_any_file(service):
 
 
 @pytest.mark.parametrize("file", FILES)
-def test_only_root_reads_the_checkout_so_its_umask_does_not_matter(file):
+def test_the_checkout_is_readable_with_any_umask_and_with_selinux(file):
     mounting = {
         name: service
         for name, service in composed(file)
@@ -35,6 +35,15 @@ def test_only_root_reads_the_checkout_so_its_umask_does_not_matter(file):
         if (volume if isinstance(volume, str) else volume["source"]).startswith(".")
     }
     assert [name for name, service in mounting.items() if not reads_any_file(service)] == []
+    assert [name for name, service in mounting.items() if "label=disable" not in service.get("security_opt", [])] == []
+
+
+def test_selinux_confines_every_server_and_no_file_is_relabelled():
+    assert [name for name, service in PRODUCTION.items() if "label=disable" in service["security_opt"]] == [
+        "secrets",
+        "minio-setup",
+    ]
+    assert not [file for file in FILES if re.search(r"[:,][zZ]\b|selinux:", re.sub("#.*", "", (ROOT / file).read_text()))]
 
 
 def test_docker_makes_no_folder_in_place_of_a_missing_certificate():
