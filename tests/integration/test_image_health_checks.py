@@ -38,3 +38,17 @@ def test_the_check_needs_only_bash_and_passes_only_on_200(dockerfile, setting, t
             Thread(target=server.handle_request, daemon=True).start()
             assert check() == expected
     assert check() == 1
+
+
+def test_the_guides_wait_needs_no_health_check_and_outlasts_a_start():
+    """Podman's builds drop HEALTHCHECK. Docker accepts and closes connections to a published port until the program listens."""
+    command = re.search(r"^curl .*/health\b", (ROOT / "docs/guides/one-server.md").read_text(), re.MULTILINE)[0]
+
+    def start():
+        server.get_request()[0].close()
+        server.handle_request()
+
+    with HTTPServer(("127.0.0.1", 0), Health) as server:
+        server.status = 200
+        Thread(target=start, daemon=True).start()
+        subprocess.run([*command.replace(":3000", f":{server.server_port}").split(), "--noproxy", "*"], check=True)
