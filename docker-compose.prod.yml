@@ -283,7 +283,14 @@ services:
     scale: 0${SHARED_ADDRESS:+1}
     image: ${NGINX_IMAGE:-nginx:stable}
     user: "101:101"
-    entrypoint: [sh, -c, 'echo "$$0" > /tmp/nginx.conf && exec nginx -e stderr -c /tmp/nginx.conf']
+    entrypoint:
+      - sh
+      - -ec
+      # Each engine has another address for its name server.
+      - |
+        address=$$(awk '$$1 == "nameserver" && $$2 !~ /:/ { print $$2; exit }' /etc/resolv.conf)
+        echo "$$0" | sed "s/NAME_SERVER/$$address/" > /tmp/nginx.conf
+        exec nginx -e stderr -c /tmp/nginx.conf
     command:
       - |
         include /etc/nginx/modules-enabled/*.conf;
@@ -294,7 +301,7 @@ services:
         events { worker_connections 8192; }
         stream {
           # With a variable, nginx looks the name up again, and finds a container that was replaced.
-          resolver 127.0.0.11 valid=2s ipv6=off;
+          resolver NAME_SERVER valid=2s ipv6=off;
           map $$server_port $$service { 5432 postgres; 5672 rabbitmq; 6379 redis; 9000 minio; }
           server {
             # Keepalives end the connections of a lost machine, which may hold locks.

@@ -56,8 +56,8 @@ def test_windows_can_create_every_path():
     assert [path for path, count in Counter(str(path).lower() for path in paths).items() if count > 1] == []
 
 
-def test_the_product_needs_no_symbolic_link():
-    """Git for Windows writes a text file in place of each link. Only tests and benchmarks run the exceptions."""
+def test_the_checkout_has_no_symbolic_link():
+    """Git for Windows writes a text file in place of each link."""
     links = {line.split("\t")[1] for line in tracked(ROOT, "--stage") if line.startswith("120000")}
 
-    assert links <= {"scripts/nft", "scripts/nginx", "scripts/pgbouncer", "scripts/prometheus"}
+    assert links == set()
