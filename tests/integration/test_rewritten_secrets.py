@@ -6,6 +6,7 @@ import logging
 from contextlib import ExitStack, aclosing, asynccontextmanager
 from uuid import uuid4
 
+import asyncpg
 import httpx
 import pytest
 from sqlalchemy import select
@@ -102,6 +103,26 @@ def test_refused_login_is_read_again(settings, tmp_path, monkeypatch, variable, 
         asyncio.run(rotate(made))
     assert f"{variable}_FILE" in log.getvalue()
     assert not [each for each in (PASSWORD[:8], "the-former-one", "a-wrong-one") if each in log.getvalue()]
+
+
+async def test_a_refusal_by_pgpool_has_the_file_read_again(tmp_path, monkeypatch):
+    passwords = []
+
+    async def refuse(*_, password, **__):
+        passwords.append(password)
+        raise asyncpg.PostgresError.new({"C": "XX000", "M": "any wording"})
+
+    file = tmp_path / "secret"
+    file.write_text("postgresql://app:former@127.0.0.1/images")
+    monkeypatch.delenv("POSTGRES_URL", raising=False)
+    monkeypatch.setenv("POSTGRES_URL_FILE", str(file))
+    monkeypatch.setattr(asyncpg, "connect", refuse)
+    async with postgres(Settings()) as call:
+        file.write_text("postgresql://app:new@127.0.0.1/images")
+        with pytest.raises(Unavailable):
+            await call()
+
+    assert passwords[-1] == "new"
 
 
 async def test_links_get_a_rewritten_key_without_any_other_request(settings, tmp_path, monkeypatch):

@@ -119,8 +119,9 @@ def socket_of(connection: Any) -> Any:
 
 
 def _refuses_login(error: Exception) -> bool:
-    """PgBouncer reports a wrong password as a violation of the protocol."""
-    return isinstance(error, asyncpg.InvalidAuthorizationSpecificationError | asyncpg.ProtocolViolationError)
+    """PgBouncer reports a wrong password as a violation of the protocol (08P01), and Pgpool-II as an internal error (XX000)."""
+    refusals = (asyncpg.InvalidAuthorizationSpecificationError, asyncpg.ProtocolViolationError, asyncpg.InternalServerError)
+    return isinstance(error, refusals)
 
 
 def _refuses_a_parameter(error: asyncpg.PostgresError) -> bool:
