@@ -56,11 +56,14 @@ def _expiry(end: datetime, now: datetime) -> str:
 
 
 async def _collation(ports: Ports) -> list[Finding]:
-    if not (name := await ports.upkeep.database_with_changed_collation()):
+    if not (names := await ports.upkeep.databases_with_changed_collation()):
         return []
+    name, *others = names
     detail = "PostgreSQL's library for sorting text has changed, so indexes may miss rows"
     advice = (
         f"In that database, as its owner, run `REINDEX DATABASE CONCURRENTLY {name}`, "
         f"and then `ALTER DATABASE {name} REFRESH COLLATION VERSION`."
     )
+    if others:
+        advice += f" Do the same in the server's other databases, each with its own name: {', '.join(others)}."
     return [Finding(what="collation", level=Grade.WARNING, detail=detail, advice=advice)]

@@ -95,8 +95,10 @@ class Upkeep(Protocol):
     async def connection_usage(self) -> tuple[int, int] | None:
         """Returns how many connections the database's server has, and how many it allows. None if there is no server."""
 
-    async def database_with_changed_collation(self) -> str | None:
-        """Returns the database's name, quoted for SQL, if its collation's version differs from the recorded one."""
+    async def databases_with_changed_collation(self) -> list[str]:
+        """Returns this database's name, and then those of the server's others that have the same outdated collation version.
+
+        The names are quoted for SQL. If this database's version is current, the list is empty."""
 
     async def has_search_index(self) -> bool:
         """Returns False if the index for searches by text is missing or unfinished."""

@@ -81,15 +81,18 @@ def test_every_host_with_tls_is_listed():
 
 
 async def test_the_advice_repairs_a_changed_collation(database):
-    name = f"test_{uuid4().hex}"
-    url = urlsplit(database)._replace(path=f"/{name}").geturl()
+    names = own, other = [f"test_{uuid4().hex}" for _ in range(2)]
+    urls = {name: urlsplit(database)._replace(path=f"/{name}").geturl() for name in names}
     options = "TEMPLATE template0 ENCODING UTF8 LOCALE_PROVIDER icu ICU_LOCALE 'en' COLLATION_VERSION '1'"
-    await execute(database, f"CREATE DATABASE {name} {options}")
     try:
-        [found] = await warnings_of(url)
+        for name in names:
+            await execute(database, f"CREATE DATABASE {name} {options}")
+        [found] = await warnings_of(urls[own])
         for statement in re.findall("`(.*?)`", found.advice):
-            await execute(url, statement)
+            await execute(urls[own], statement)
 
-        assert await warnings_of(url) == []
+        assert other in found.advice
+        assert await warnings_of(urls[own]) == []
     finally:
-        await execute(database, f"DROP DATABASE {name} WITH (FORCE)")
+        for name in names:
+            await execute(database, f"DROP DATABASE IF EXISTS {name} WITH (FORCE)")

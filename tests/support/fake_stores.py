@@ -1055,8 +1055,8 @@ class FakeUpkeep:
     async def probe_standby(self, seconds):
         return None
 
-    async def database_with_changed_collation(self):
-        return None
+    async def databases_with_changed_collation(self):
+        return []
 
     async def has_search_index(self):
         return True

@@ -24,7 +24,7 @@ from common.adapters.sql.jobs.backlog import count_backlog
 from common.adapters.sql.jobs.dispatch import earliest_due
 from common.adapters.sql.jobs.scheduler import ONE, lowest_turn
 from common.adapters.sql.jobs.tables import CHORES, RETENTION_CLOCK
-from common.adapters.sql.schema.collation import database_with_changed_collation
+from common.adapters.sql.schema.collation import databases_with_changed_collation
 from common.adapters.sql.sources.pins import IS_PINNED
 from common.adapters.sql.sources.tables import VARIANTS
 from common.domain.job import Job
@@ -150,8 +150,8 @@ class SqlUpkeep:
         row = (await self._db.scan(_CONNECTIONS)).one()
         return row.used, row.allowed
 
-    async def database_with_changed_collation(self) -> str | None:
-        return await database_with_changed_collation(self._db)
+    async def databases_with_changed_collation(self) -> list[str]:
+        return await databases_with_changed_collation(self._db)
 
     async def has_search_index(self) -> bool:
         return (await self._db.scan(select_index(is_postgres=self._db.is_postgres).columns())).first() is not None
