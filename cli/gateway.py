@@ -9,7 +9,9 @@ import signal
 import sys
 import tempfile
 import threading
-from contextlib import suppress
+from contextlib import ExitStack, suppress
+from importlib import import_module
+from types import FrameType
 
 import uvicorn
 from starlette.types import ASGIApp, Receive, Scope, Send
@@ -24,6 +26,7 @@ from common.runtime.connections import is_loopback
 from common.runtime.http_server import allow_open_files, copies_of, listen, server_config, warn_of_platform_port, watching_process
 from common.runtime.plugins import load_plugins, plugin_names
 from common.runtime.scratch import restore_scratch_folder, scratch_folder
+from common.runtime.stop_signals import handling_stop, mark_working, notify_watchdog
 from common.usecases.guard_database import MAKE_KEY, DatabaseGuard
 from common.wiring import open_ports
 
@@ -32,15 +35,13 @@ PROTOCOL = "gateway.server:LimitedProtocol"
 SWITCH_SECONDS = 0.001
 # How long the start waits for the database. On a busy machine, the first connection can take more than a second.
 DATABASE_SECONDS = 5
+SIGNAL_AGAIN_SECONDS = 0.2
 
 
 def run_gateway(settings: Settings) -> None:
     """Serves until SIGTERM or SIGINT, then finishes running requests. Raises WrongConfiguration.
 
     Starts even while services are unavailable or the database isn't migrated: `/health/ready` says so."""
-    for number in (signal.SIGTERM, signal.SIGINT):
-        # uvicorn raises the signal again once it has finished. Without this, a normal stop would look like a crash.
-        signal.signal(number, lambda *_: sys.exit(0))
     configure_logging(settings.log_level, settings.log_format)
     if plugins := plugin_names():
         log.info("plugins loaded", steps=plugins)
@@ -54,7 +55,9 @@ def run_gateway(settings: Settings) -> None:
     processes = settings.gateway_processes
     config = server_config(GatewayProcess(settings, is_verified), settings.shutdown_seconds, PROTOCOL, "on", processes)
     if processes == 1:
-        uvicorn.Server(config).run(copies_of(listener))
+        # uvicorn raises the signal again once it has finished. Without this, a normal stop would look like a crash.
+        with handling_stop(lambda _: sys.exit(0)):
+            _Server(config).run(copies_of(listener))
         return
     with scratch_folder() as folder:
         os.environ["PROMETHEUS_MULTIPROC_DIR"] = str(folder)
@@ -78,7 +81,37 @@ async def _verify_database(settings: Settings) -> bool:
     return guard.is_verified
 
 
+class _Server(uvicorn.Server):
+    def handle_exit(self, sig: int, frame: FrameType | None) -> None:
+        notify_watchdog(sig)
+        super().handle_exit(sig, frame)
+
+
+class _StopRequested(BaseException):
+    """Interrupts the supervisor. uvicorn would act on a signal only after each starting process has passed a health check."""
+
+
 class _Supervisor(Multiprocess):
+    def run(self) -> None:
+        def interrupt(number: int) -> None:
+            self.signal_queue.append(number)  # in case a finalizer swallows the exception
+            raise _StopRequested
+
+        mark_working()
+        try:
+            with handling_stop(interrupt):
+                super().run()
+        except _StopRequested:
+            self.terminate_all()
+            self.join_all()
+
+    def join_all(self) -> None:
+        """Repeats the signal. If it arrives just before a process loads the gateway, uvicorn finishes that start first."""
+        while children := multiprocessing.active_children():
+            for child in children:
+                child.terminate()
+            children[0].join(SIGNAL_AGAIN_SECONDS)
+
     def keep_subprocess_alive(self) -> None:
         """Also replaces the processes if a cleaner has removed their files of metrics, which they can't open again."""
         with suppress(OSError):
@@ -105,10 +138,17 @@ class GatewayProcess:
         self._settings = settings
         self._is_verified = is_verified
 
+    def __setstate__(self, state: dict[str, object]) -> None:
+        """Imports the protocol in a new process while SIGTERM still ends it. uvicorn would defer the signal during that import."""
+        import_module(PROTOCOL.partition(":")[0])
+        vars(self).update(state)
+
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "lifespan":
             try:
-                await self._run(scope, receive, send)
+                with ExitStack() as starting:
+                    starting.enter_context(handling_stop(lambda _: os._exit(0)))
+                    await self._run(scope, receive, send, starting)
             except Exception as error:  # noqa: BLE001 - whatever it was, the other processes go on
                 # uvicorn would end them all. It replaces a process that ends like this.
                 log.error("gateway process failed", exc_info=error)
@@ -116,8 +156,8 @@ class GatewayProcess:
         else:
             await self._app(scope, receive, send)
 
-    async def _run(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Opens the services before the first request, and closes them after the last one."""
+    async def _run(self, scope: Scope, receive: Receive, send: Send, starting: ExitStack) -> None:
+        """Opens the services before the first request, and closes them after the last one. Closes `starting` when it is ready."""
         # Imported here because it takes seconds. By now, this process responds to the supervisor's health checks.
         from gateway.app import create_app
         from gateway.server import LimitedProtocol
@@ -138,6 +178,8 @@ class GatewayProcess:
                 app = self._app = create_app(settings, ports, stopping=stopping, guard=guard)
                 gc.freeze()  # what exists by now stays anyway, and searching it for garbage delays every request
                 await receive()
+                starting.close()
+                mark_working()
                 log.info("gateway started", host=settings.gateway_host, port=settings.gateway_port)
                 await send({"type": "lifespan.startup.complete"})
                 watching = asyncio.create_task(guard.watch())

@@ -2,7 +2,6 @@
 
 import asyncio
 import gc
-import signal
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import TYPE_CHECKING, Any
 
@@ -12,24 +11,32 @@ from cli.installation import configure_logging
 from cli.messages import FORESEEN
 from common.observability.tracing import exporting
 from common.runtime.scratch import scratch_folder
+from common.runtime.stop_signals import handling_stop, notify_watchdog
 
 if TYPE_CHECKING:
     from common.config.settings import Settings
 
 
 def run(name: str, settings: "Settings", program: Callable[[asyncio.Event], Awaitable[None]]) -> None:
-    """Runs a program to its end. SIGTERM and SIGINT set the event that it gets. `name` is the service's name in traces."""
+    """Runs a program to its end. SIGTERM and SIGINT set the event that it gets. `name` is the service's name in traces.
+
+    Until the program calls `mark_working`, a signal also ends the process a second later."""
     from common.observability.log_output import log_loop_error  # here, because the help needs no library for logs
 
     configure_logging(settings.log_level, settings.log_format)
     gc.freeze()  # what the imports made stays anyway, and searching it for garbage stops everything else
 
     async def until_signal() -> None:
-        asyncio.get_running_loop().set_exception_handler(log_loop_error)
-        stop = asyncio.Event()
-        for number in (signal.SIGTERM, signal.SIGINT):
-            asyncio.get_running_loop().add_signal_handler(number, stop.set)
-        await program(stop)
+        loop, stop = asyncio.get_running_loop(), asyncio.Event()
+        loop.set_exception_handler(log_loop_error)
+
+        def request_stop(number: int) -> None:
+            notify_watchdog(number)
+            loop.call_soon_threadsafe(stop.set)
+
+        # The loop's own handlers would run only after the imports that block it.
+        with handling_stop(request_stop):
+            await program(stop)
 
     try:
         with scratch_folder(), exporting(settings.otel_exporter_otlp_endpoint, name):

@@ -26,6 +26,7 @@ from common.domain.image import DEFAULT_NAME
 from common.domain.steps import Grayscale
 from common.errors import WrongConfiguration
 from common.runtime.http_server import listen
+from common.runtime.stop_signals import mark_working
 from image_processor_client import Password
 
 __all__ = ["embedded_settings", "run_standalone"]
@@ -63,6 +64,7 @@ async def run_standalone(
 async def _service(settings: Settings, stop: asyncio.Event, *, once: bool) -> AsyncIterator[str]:
     """Yields the service's address. A single run needs no particular port, and uses a service that has its folder already."""
     if once and (running := service_using(settings.data_dir)):
+        mark_working()
         yield running
         return
     if once and not _is_port_free(settings):

@@ -22,6 +22,7 @@ from common.ports import Ports
 from common.ports.renderer import INSTALL_MODELS, Renderer
 from common.ports.upkeep import DueWork
 from common.runtime.http_server import listen, serve, warn_of_platform_port
+from common.runtime.stop_signals import mark_working
 from common.usecases.check_dependencies import Dependencies
 from common.usecases.fetch_file import MarkFiles
 from common.usecases.finish_deletion import finish_due_deletions
@@ -190,6 +191,7 @@ async def _consume(
     )
 
     async def handle(message: JobMessage, on_claim: Callable[[], None]) -> None:
+        mark_working()
         await process_job(ports, renderer, policy, message, capacity, marks, on_claim)
 
     log.info("worker started", processes=settings.worker_processes, capacity=capacity.prefetch)

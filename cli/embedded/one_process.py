@@ -12,6 +12,7 @@ from common.errors import Unavailable
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.runtime.http_server import listen, serve
+from common.runtime.stop_signals import mark_working
 from common.wiring import open_ports
 from gateway.app import create_app
 from gateway.server import LimitedProtocol
@@ -59,6 +60,7 @@ async def running_service(
                     await serve(app, listener, stop, settings.shutdown_seconds, LimitedProtocol)
                 await app.state.gateway.sources.flush()
 
+            mark_working()
             gateway = tasks.create_task(serve_and_close())
             gateway.add_done_callback(lambda _: gateway_drained.set())
             try:

@@ -18,6 +18,7 @@ from common.ports.blob_store import Bucket
 from common.ports.render_calls import MEASURE_SECONDS, AnyReply, AnyRequest, CallPace, MeasureRequest, RenderedPicture
 from common.ports.renderer import Measured, Renderer, ResultBuffer
 from common.runtime.cpu_meter import cpu_meter
+from common.runtime.stop_signals import mark_working
 from common.usecases.fetch_file import MarkFiles, NewPath, fetch_file, full_disk_is_an_outage, temporary_paths
 from worker.renders.pass_on import kind_of, passing_on
 from worker.renders.render_slots import RenderSlots
@@ -42,6 +43,7 @@ class RequestRenderer:
         """Returns the picture, the file's measurements, or the reason for a failure, each with what it cost.
 
         Raises Unavailable if the failure isn't the picture's fault."""
+        mark_working()
         with cpu_meter() as spent:
             reply = await self._reply(request)
         return replace(reply, cpu_seconds=sum(spent)) if spent else reply

@@ -20,6 +20,7 @@ from common.domain.webhook import DISABLE_AFTER, RESPONSE_TIMEOUT_SECONDS, Deliv
 from common.errors import AddressRefused, NoResponse, Unavailable
 from common.observability.telemetry import WEBHOOK_DELIVERIES, log
 from common.ports import Ports
+from common.runtime.stop_signals import mark_working
 from common.usecases.describe_event import describe_event
 from common.usecases.guard_database import sleep_or_stop
 
@@ -82,6 +83,7 @@ class Deliveries:
 
     async def _send_all(self, webhook: Webhook, stop: asyncio.Event) -> None:
         """Sends what is due until nothing is left, or until other owners need the slot."""
+        mark_working()
         slots = self._owner_slots.setdefault(webhook.owner, asyncio.Semaphore(READING_OF_ONE_OWNER))
         try:
             while (
