@@ -22,6 +22,7 @@ TIMEOUT_SECONDS = 60
 RETRY_SECONDS = 120
 # Ends the wait for an overloaded service, after 25 minutes or more.
 ATTEMPTS = 200
+DEMO_LOGIN = ("user", "password")
 
 
 IssuerLogin = Password | ClientCredentials
@@ -58,7 +59,7 @@ def login_of(
         return Password(user, password, client_id=client_id or settings.login_client_id)
     if not client_id or not client_secret:
         raise WrongUsage("a backend needs both --client-id and --client-secret; one is missing or empty")
-    if (user, password) != ("user", "password"):
+    if (user, password) != DEMO_LOGIN:
         raise WrongUsage("give either a user and password or a client secret, not both; check the environment too")
     return ClientCredentials(client_id, client_secret)
 
@@ -89,10 +90,16 @@ async def _judge_503(response: httpx.Response) -> None:
         response.extensions[RESTARTS_TIME_LIMIT] = True
 
 
-async def check_login(settings: Settings, url: str, login: Login, *, only_reads: bool = False) -> None:
+async def check_login(settings: Settings, url: str, login: Login, *, only_reads: bool = False, needs_admin: bool = False) -> None:
     """Notices a wrong address or login at once, and a key that can't upload. Raises RequestFailed and WrongUsage."""
     if not isinstance(login, ApiKey):
-        await fetch_token(settings, url, login)
+        try:
+            await fetch_token(settings, url, login)
+        except RequestFailed as error:
+            is_demo = isinstance(login, Password) and (login.username, login.password) == DEMO_LOGIN
+            if is_demo and _is_from_issuer(error.__cause__, url):
+                raise _missing_key(needs_admin=needs_admin) from None
+            raise
         return
     async with connect(settings, url, login, retry_seconds=0) as client:
         try:
@@ -109,6 +116,22 @@ async def check_login(settings: Settings, url: str, login: Login, *, only_reads:
             raise RequestFailed(str(error)) from None
     if usage.get("role") == "reader" and not only_reads:
         raise RequestFailed("This API key can only read. Use one with the role user.")
+
+
+def _is_from_issuer(error: BaseException | None, url: str) -> bool:
+    """Returns whether the service at `url` has named an issuer that refuses the login or is out of reach, as in a container."""
+    if isinstance(error, Refused):
+        return error.code in ("invalid_grant", "unauthorized_client", "unsupported_grant_type")
+    cause = error.__cause__ if error else None
+    return isinstance(cause, httpx.TransportError) and cause.request.url.netloc != httpx.URL(url).netloc
+
+
+def _missing_key(*, needs_admin: bool) -> RequestFailed:
+    key, option = ("an admin's API key", "--role admin") if needs_admin else ("an API key", "--account OWNER")
+    return RequestFailed(
+        f"This command needs {key}, in {KEY_VARIABLE} or --api-key. The demo user can't log in from here. "
+        f"Make a key with `image-processor keys add NAME {option}`."
+    )
 
 
 def _wrong_url(error: httpx.InvalidURL) -> WrongUsage:
@@ -130,9 +153,9 @@ async def fetch_token(settings: Settings, url: str, login: IssuerLogin) -> str:
             is_client = isinstance(login, ClientCredentials) or error.code in ("invalid_client", "unauthorized_client")
             options = "--client-id and --client-secret" if is_client else "--user and --password"
             advice = f"; check {options}" if error.status in (400, 401, 403) else ""
-            raise RequestFailed(f"No token: {error} (asked {url}){advice}") from None
+            raise RequestFailed(f"No token: {error} (asked {url}){advice}") from error
         except ImageProcessorError as error:
-            raise RequestFailed(f"No token: {error}") from None
+            raise RequestFailed(f"No token: {error}") from error
 
 
 async def token_from_issuer(settings: Settings, url: str | None, login: IssuerLogin) -> str:

@@ -10,6 +10,7 @@ from cli.api_client import Login, check_login, connect, is_service, with_scheme
 from cli.embedded.settings import on_free_port, service_using
 from cli.messages import RequestFailed, WrongUsage
 from common.config.settings import Settings
+from common.runtime.stop_signals import mark_working
 from image_processor_client import AsyncClient, ImageProcessorError, Refused
 
 EXIT_FAILED, EXIT_STOPPED = 1, 130
@@ -17,11 +18,12 @@ EXIT_FAILED, EXIT_STOPPED = 1, 130
 
 @asynccontextmanager
 async def logged_in(
-    settings: Settings, url: str | None, login: Login, stop: asyncio.Event, *, only_reads: bool = False
+    settings: Settings, url: str | None, login: Login, stop: asyncio.Event, *, only_reads: bool = False, needs_admin: bool = False
 ) -> AsyncIterator[AsyncClient]:
     """Yields a client that is logged in to the service. Raises RequestFailed and WrongUsage."""
     async with _service_address(settings, url, stop) as address:
-        await check_login(settings, address, login, only_reads=only_reads)
+        await check_login(settings, address, login, only_reads=only_reads, needs_admin=needs_admin)
+        mark_working()
         async with connect(settings, address, login) as client:
             yield client
 

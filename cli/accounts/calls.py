@@ -34,7 +34,7 @@ def call_service(work: Callable[[AsyncClient], Awaitable[None]], url: str | None
             raise RequestFailed(str(error)) from None
 
     async def program(stop: asyncio.Event) -> None:
-        async with logged_in(settings, url, login, stop) as client:
+        async with logged_in(settings, url, login, stop, needs_admin=True) as client:
             if not await finishes(call(client), stop):
                 raise typer.Exit(EXIT_STOPPED)
 
