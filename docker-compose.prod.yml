@@ -1,5 +1,5 @@
 # Everything in containers:
-#   echo COMPOSE_FILE=docker-compose.prod.yml >> .env
+#   grep -qs '^[^#]*COMPOSE_FILE' .env || printf '\nCOMPOSE_FILE=docker-compose.prod.yml\n' >> .env
 #   docker compose up -d --build
 # With three workers; WORKERS=3 in `.env` says it for every `up`, and one without either goes back to one worker:
 #   docker compose up -d --scale worker=3

@@ -7,6 +7,8 @@ from collections.abc import Callable
 from common.runtime.stop_signals import handling_stop, interrupting_on_sigterm, start_watchdog
 
 _SERVERS = {"gateway", "worker", "serve", "standalone"}
+# When these are interrupted, they remove large copies or say how to go on. That may take more than a second.
+_WITH_CLEANUP = {"backup", "transfer", "renditions", "failed", "jobs", "verify"}
 
 
 def start() -> None:
@@ -20,6 +22,8 @@ def start() -> None:
             # A library may catch an exception that interrupts its import.
             with handling_stop(watchdog.exit_now):
                 main = _import_main()
+            if _WITH_CLEANUP.intersection(sys.argv[1:2]):
+                watchdog.mark_working()
             main()
     finally:
         # Otherwise Python searches all modules for garbage several times while it exits.

@@ -88,6 +88,8 @@ def interrupting_on_sigterm() -> Iterator[None]:
     def interrupt(*_: object) -> None:
         nonlocal is_terminated
         is_terminated = True
+        if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:  # as in a script's background job
+            raise KeyboardInterrupt
         signal.raise_signal(signal.SIGINT)
 
     signal.signal(signal.SIGTERM, interrupt)

@@ -52,6 +52,8 @@ replace() (
     trap take_back EXIT
     compose up -d --no-deps --no-recreate --wait --wait-timeout 300 --scale "$service=$((2 * ${#old[@]}))" "$service"
     for container in $(added); do wait_until_ready "$container" "$service" 30; done
-    trap - EXIT
+    # Also after Ctrl-C, because the next run would count the old ones as wanted.
+    trap 'remove "${old[@]}"' EXIT
     remove "${old[@]}"
+    trap - EXIT
 )

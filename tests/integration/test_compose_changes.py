@@ -14,6 +14,7 @@ from tests.support.programs import from_conda_forge
 
 pytestmark = pytest.mark.slow
 
+START = re.search(r"## Run it in production.*?```sh\n(.*?)```", (ROOT / "README.md").read_text(), re.S)[1]
 # Each service has one container, whose id is the service's name. It runs the image `old`, by the name `tag`.
 DOCKER = """#!/bin/sh
 echo "$*" >> "$HERE/commands"
@@ -48,8 +49,15 @@ def shell(tmp_path):
         assert ended.returncode == status, ended.stderr
         return ended.stderr if status else ended.stdout
 
-    run(re.search(r"## Run it in production.*?```sh\n(.*?)```", (ROOT / "README.md").read_text(), re.S)[1])
+    run(START)
     return run
+
+
+@pytest.mark.parametrize("line", ["TRASH_DAYS=3", "COMPOSE_FILE=docker-compose.prod.yml:own.yml"])
+def test_the_readmes_commands_keep_an_existing_env_file(shell, line):
+    lines = shell(f"printf {line} > .env; {START} cat .env").splitlines()
+
+    assert (lines[0], sum("COMPOSE_FILE" in each for each in lines)) == (line, 1)
 
 
 def services_with(shell, *lines):

@@ -16,7 +16,7 @@ def run_secrets(folder: Path, command: str, checkout: Path = ROOT, **variables: 
         (folder / "for" / volume).mkdir(parents=True, exist_ok=True)
     (folder / "secrets").mkdir(exist_ok=True)
     places = {name: folder / name for name in ("for", "secrets", "tls")} | {"realm.json": REALM}
-    places |= {"keycloak.sh": ROOT / "keycloak/start.sh", "rabbitmq.conf": ROOT / "compose/rabbitmq.conf"}
+    places |= {"keycloak.sh": checkout / "keycloak/start.sh", "rabbitmq.conf": checkout / "compose/rabbitmq.conf"}
     places |= {name: checkout / name for name in ("accounts", "nginx", "observability")}
     script = re.sub(rf"(?<![\w/])/({'|'.join(places)})\b", lambda found: str(places[found[1]]), SCRIPT)
     environment = {"PATH": os.environ["PATH"]} | variables
