@@ -4,7 +4,9 @@ import re
 
 import yaml
 
-from tests.unit.docs.test_links import PAGES, ROOT
+from tests.support.manifests import ROOT
+
+PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/**/*.md"))]
 
 TEXTS = [page.read_text().replace("\\\n", "") for page in PAGES if page.name != "CHANGELOG.md"]
 LINES = [line for text in TEXTS for line in text.splitlines()]
