@@ -6,8 +6,7 @@ import yaml
 
 from tests.support.manifests import ROOT
 
-PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/**/*.md"))]
-
+PAGES = [page for place in ("*.md", "*/*.md", "*/*/*.md") for page in sorted(ROOT.glob(place))]
 TEXTS = [page.read_text().replace("\\\n", "") for page in PAGES if page.name != "CHANGELOG.md"]
 LINES = [line for text in TEXTS for line in text.splitlines()]
 HOST_PATH = r"[\"']?[/.~$]"
