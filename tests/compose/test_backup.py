@@ -81,17 +81,6 @@ def test_after_everything_is_lost_the_login_bytes_and_links_are_the_same(stack, 
     assert_is_back(stack, backup)
 
 
-def test_it_replaces_a_stack_that_has_other_passwords(stack, backup):
-    stack.compose("down", "--volumes")
-    stack.up("postgres", "rabbitmq")
-    stack.compose("run", "--rm", "-T", "minio-setup")
-    assert stack.secret("administrator_password") != backup.password
-
-    succeeds(stack.script("restore", "--replace", backup.folder))
-
-    assert_is_back(stack, backup)
-
-
 def sql(stack, statement):
     return stack.compose("exec", "-T", "postgres", "psql", "-U", "postgres", "-d", "image_processor", "-Atc", statement).strip()
 
@@ -119,3 +108,5 @@ def test_it_moves_to_postgresql_18_and_keeps_the_old_volume(stack, backup, tmp_p
         docker("volume", "rm", "--force", f"{stack.project}_postgres-18")
         stack.up()
     assert sql(stack, "SELECT count(*) FROM images") == images
+    assert stack.secret("administrator_password") == backup.password
+    assert stack.content(stack.as_user(), backup.image["id"]) == backup.result

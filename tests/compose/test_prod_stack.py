@@ -297,21 +297,6 @@ def test_one_command_adds_a_user_to_the_stack(stack):
     assert stack.token("ImageProcessor", "api-gateway-client", "alice@example.com", password)
 
 
-def test_what_was_accepted_is_there_after_down_and_up(stack: ProductionStack, pictures: list[bytes]) -> None:
-    # given
-    user = stack.as_user()
-    image_id = stack.upload(user, pictures[:1])[0]
-    stack.wait_for(user, [image_id])
-    before = stack.content(user, image_id), stack.secret("minio_password")
-
-    # when
-    stack.compose("down")
-    stack.up("--scale", "worker=3")
-
-    # then
-    assert (stack.content(stack.as_user(), image_id), stack.secret("minio_password")) == before
-
-
 def test_passwords_can_still_be_changed_by_hand(stack: ProductionStack, pictures: list[bytes]) -> None:
     # given
     names = [name for name in PASSWORDS if name.startswith("app_") or name == "owner_database_password"]

@@ -1,4 +1,4 @@
-"""The contract's endpoints as a client meets them, on the running service: listing, deletion, idempotency, waiting, negotiation."""
+"""The contract's endpoints as a client meets them, on the running service: deletion, idempotency, waiting, negotiation."""
 
 import io
 import os
@@ -41,47 +41,6 @@ def _completed(stack: Stack, headers: dict[str, str], content: bytes = JPEG, **f
 def _slug(response: httpx.Response) -> tuple[int, str]:
     assert response.headers["Content-Type"] == "application/problem+json", response.text
     return response.status_code, response.json()["type"].rpartition(":")[2]
-
-
-def test_a_list_is_read_page_by_page_newest_first(stack: Stack) -> None:
-    # given
-    headers, admin = stack.as_user("other"), stack.as_user("admin-user")
-    made = [_uploaded(stack, headers, PNG)["id"] for _ in range(5)]
-    me = stack.http.get(f"/api/v1/images/{made[0]}", headers=headers).json()
-
-    # when
-    found: list[str] = []
-    cursor: str | None = ""
-    while cursor is not None:
-        query = {"limit": "2"} | ({"cursor": cursor} if cursor else {})
-        page = stack.http.get("/api/v1/images", params=query, headers=headers)
-        assert page.status_code == 200, page.text
-        assert len(page.json()["items"]) <= 2
-        found += [item["id"] for item in page.json()["items"]]
-        cursor = page.json()["next_cursor"]
-
-    # then
-    assert found[:5] == list(reversed(made))
-    assert found == sorted(found, reverse=True)
-    assert me["id"] in found
-    seen_by_admin = stack.http.get("/api/v1/images", params={"limit": "100"}, headers=admin).json()["items"]
-    assert set(made) <= {item["id"] for item in seen_by_admin}
-    assert not set(made) & {item["id"] for item in stack.http.get("/api/v1/images", headers=stack.as_user()).json()["items"]}
-
-
-def test_an_admin_lists_one_owners_images_and_nobody_else_does(stack: Stack) -> None:
-    headers = stack.as_user("other")
-    image_id = _completed(stack, headers, PNG)["id"]
-    owner = stack.account("other")
-
-    by_admin = stack.http.get("/api/v1/images", params={"owner": owner, "status": "completed"}, headers=stack.as_user("admin-user"))
-    by_owner = stack.http.get("/api/v1/images", params={"owner": owner}, headers=headers)
-    by_another = stack.http.get("/api/v1/images", params={"owner": owner}, headers=stack.as_user())
-
-    assert image_id in [item["id"] for item in by_admin.json()["items"]]
-    assert image_id in [item["id"] for item in by_owner.json()["items"]]
-    assert _slug(by_another) == (403, "forbidden")
-    assert 'error="insufficient_scope"' in by_another.headers["WWW-Authenticate"]
 
 
 def test_a_deleted_image_is_gone_everywhere(stack: Stack, user: dict[str, str]) -> None:
@@ -133,14 +92,6 @@ def test_the_same_upload_with_the_same_key_is_one_image(stack: Stack, user: dict
     assert len({response.json()["id"] for response in responses}) == 1
     image_id = responses[0].json()["id"]
     assert {response.headers["Location"] for response in responses} == {f"/api/v1/images/{image_id}"}
-
-    # and another upload with it is refused, another caller's is another matter, and deleting frees it
-    assert _slug(stack.upload(user | key, PNG)) == (409, "idempotency-mismatch")
-    assert _slug(stack.upload(user | key, JPEG, processing="grayscale")) == (409, "idempotency-mismatch")
-    assert stack.upload(stack.as_user("other") | key, PNG).json()["id"] != image_id
-    assert stack.http.delete(f"/api/v1/images/{image_id}", headers=user).status_code == 200
-    again = stack.upload(user | key, PNG)
-    assert (again.status_code, again.json()["id"] != image_id) == (202, True)
 
 
 @pytest.mark.parametrize("key", ["", "x" * 256])

@@ -1,4 +1,4 @@
-"""What was accepted is finished, whatever stops meanwhile; and a stop that is asked for is a clean one."""
+"""A program that is told to stop finishes its work. tests/chaos kills programs."""
 
 import os
 import signal
@@ -70,21 +70,6 @@ def _frozen_render(stack: Stack) -> tuple[str, int]:
 
     pid = wait_until(freeze, "a render to begin", 90)
     return ids[-1], pid
-
-
-def test_what_was_accepted_is_finished_after_kill_9(own_stack: Stack) -> None:
-    # given a render that has begun, and uploads that wait for it
-    interrupted, _ = _frozen_render(own_stack)
-    ids = [own_stack.upload(own_stack.as_user(), PICTURE, processing="resize:8").json()["id"] for _ in range(5)]
-
-    # when
-    own_stack.kill()
-    own_stack.start()
-
-    # then
-    images = [own_stack.final(own_stack.as_user(), image_id, seconds=90) for image_id in (interrupted, *ids)]
-    assert {image["status"] for image in images} == {"completed"}
-    assert images[0]["attempts"] > 1
 
 
 @pytest.mark.parametrize("shared_stack", ["serve", "services", "embedded"], indirect=True)

@@ -1,4 +1,4 @@
-"""While a service is unavailable, the work that doesn't need it goes on, and other requests get a 503."""
+"""Programs that start while a service is unavailable. tests/chaos takes services from programs that run."""
 
 import asyncio
 from collections.abc import Iterator
@@ -27,7 +27,6 @@ def stack_without(request: pytest.FixtureRequest, settings: Settings, tmp_path: 
     """A gateway whose setting (the test's parameter) points at a closed port; no worker."""
     environment: dict[str, str] = request.getfixturevalue("migrated_environment")
     address = {
-        "RABBITMQ_URL": "amqp://guest:guest@127.0.0.1:{}/",
         "REDIS_URL": "redis://127.0.0.1:{}/0",
         "POSTGRES_URL": "postgresql://a:b@127.0.0.1:{}/c",
         "MINIO_ENDPOINT": "127.0.0.1:{}",
@@ -58,14 +57,6 @@ def upload_and_read(stack: Stack) -> str:
 @pytest.mark.parametrize("stack_without", ["REDIS_URL"], indirect=True)
 def test_without_the_cache_uploads_and_reads_go_on(stack_without: Stack) -> None:
     upload_and_read(stack_without)
-
-
-@pytest.mark.parametrize("stack_without", ["RABBITMQ_URL"], indirect=True)
-def test_without_the_broker_uploads_and_reads_go_on_and_are_processed_later(stack_without: Stack, services_stack: Stack) -> None:
-    image_id = upload_and_read(stack_without)
-
-    # then workers that reach the broker do it
-    assert services_stack.final(stack_without.as_user(), image_id)["status"] == "completed"
 
 
 @pytest.mark.timeout(400)
