@@ -112,13 +112,14 @@ def logging_stays_as_it_is(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Leaves to `scripts/test --all` what needs the real Keycloak, property tests, and all rows of a table but the first.
+    """Leaves to `scripts/test --all` what needs the real Keycloak, repeats, property tests, and all rows of a table but the first.
 
     Also gives tests that share programs to one process."""
     sampled = set()
     for item in items:
         fixtures = set(getattr(item, "fixturenames", ()))
-        if "keycloak_url" in fixtures or hypothesis.is_hypothesis_test(getattr(item, "obj", None)):
+        is_repeat = item.get_closest_marker("release")
+        if is_repeat or "keycloak_url" in fixtures or hypothesis.is_hypothesis_test(getattr(item, "obj", None)):
             item.add_marker(pytest.mark.slow)
         if not item.get_closest_marker("slow"):
             if (table := item.nodeid.partition("[")[0]) in sampled:

@@ -1,4 +1,5 @@
-# Checks and tests every change. For a tag, it also builds the packages and the images, and keeps them as artifacts. It publishes nothing.
+# Checks and tests every change. Weekly and for a tag, it adds the repeats and the containers' tests.
+# For a tag, it also builds the packages and the images, and keeps them as artifacts. It publishes nothing.
 name: CI
 
 on:
@@ -6,6 +7,8 @@ on:
     branches: [main]
     tags: ["v*"]
   pull_request:
+  schedule:
+    - cron: "23 3 * * 1"
 
 permissions:
   contents: read
@@ -28,11 +31,24 @@ jobs:
           persist-credentials: false
       # The checkout belongs to the runner's user, so git would refuse it to root.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      - run: .ci/run ${{ (github.event_name == 'schedule' || github.ref_type == 'tag') && '--all' || '--ci' }}
+
+  compose:
+    if: github.event_name == 'schedule' || github.ref_type == 'tag'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          fetch-depth: 0 # a test upgrades from the last release
+          persist-credentials: false
+      # Without an engine, the tests would be skipped.
+      - run: docker info && docker compose version
+      - run: scripts/test tests/compose
 
   packages:
     if: github.ref_type == 'tag'
-    needs: test
+    needs: [test, compose]
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     steps:

@@ -10,6 +10,7 @@ from tests.support.stack import free_port
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.release
 def test_a_visitors_photo_appears_stays_and_goes(page, tmp_path):
     port = free_port()
     service = f"http://localhost:{port}"

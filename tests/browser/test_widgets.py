@@ -12,6 +12,7 @@ from playwright.sync_api import expect
 
 from tests.browser.actions import PHOTO
 from tests.support.node import npm_install, run_in
+from tests.support.repeats import repeats
 
 ROOT = Path(__file__).parents[2]
 SECTIONS = dict(each.split("\n", 1) for each in (ROOT / "docs/guides/widgets.md").read_text().split("\n## "))
@@ -63,7 +64,7 @@ def build(folder, widget, ticket):
     run_in(folder, *re.search("^npx (.*)", snippet("The page", "sh"), re.MULTILINE)[1].split())
 
 
-@pytest.mark.parametrize("widget", WIDGETS)
+@pytest.mark.parametrize("widget", ["Dropzone", *repeats("Uppy", "FilePond")])
 def test_a_widget_sends_several_files_and_says_why_one_is_refused(widget, site, visitor, stack, tmp_path):
     (folder, address), (too_large, remove), user = site, WIDGETS[widget], stack.as_user()
     options = json.loads(re.search("-d '(.*)'", snippet("The ticket", "sh"))[1]) | {"max_uploads": 3}

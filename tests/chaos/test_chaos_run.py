@@ -15,6 +15,7 @@ SEED = 2921
 
 
 @pytest.mark.timeout(480)
+@pytest.mark.release
 def test_random_faults_and_nothing_is_lost_stuck_or_wrong(servers: Servers, keycloak_url: str, tmp_path: Path) -> None:
     # A higher rate overloads two slow cores, and the accepted uploads then depend on the machine.
     options, output = Options(minutes=2, seed=SEED, rate=3, workers=2, ends_holds=True), io.StringIO()

@@ -18,6 +18,7 @@ from common.errors import BlobNotFound, Unavailable
 from common.ports.blob_store import BlobStore, Bucket
 from tests.support.fakes import FakeBlobStore
 from tests.support.polling import eventually
+from tests.support.repeats import repeats
 from tests.support.seaweedfs import running_seaweedfs
 
 MIB = 1024 * 1024
@@ -44,7 +45,7 @@ def seaweedfs(settings, tmp_path_factory):
         yield endpoint
 
 
-@pytest.fixture(params=["fake", "files", "minio", pytest.param("seaweedfs", marks=pytest.mark.slow)])
+@pytest.fixture(params=["fake", "files", "minio", *repeats("seaweedfs")])
 async def blobs(request: pytest.FixtureRequest, tmp_path: Path, settings: Settings) -> AsyncIterator[BlobStore]:
     if request.param == "fake":
         yield FakeBlobStore()
@@ -430,7 +431,7 @@ async def test_a_copy_outlasts_its_source(blobs, new_key, tmp_path):
         await blobs.copy(Bucket.RAW, source, new_key(), "image/jpeg")
 
 
-@pytest.mark.parametrize("blobs", ["minio", pytest.param("seaweedfs", marks=pytest.mark.slow)], indirect=True)
+@pytest.mark.parametrize("blobs", ["minio", *repeats("seaweedfs")], indirect=True)
 async def test_a_server_keeps_only_the_bytes_of_the_given_digest(blobs, key, file, monkeypatch):
     monkeypatch.setattr(hashlib, "file_digest", lambda *_: hashlib.md5(b"content", usedforsecurity=False))
     with pytest.raises(Unavailable):

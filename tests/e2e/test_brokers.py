@@ -16,6 +16,7 @@ from tests.support.commands import run_command
 from tests.support.forked import ForkedProcess, ForkedStack
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
+from tests.support.repeats import repeats
 from tests.support.stack import free_port
 from tests.support.trace_collector import Collector
 
@@ -149,7 +150,7 @@ class TestOnEachBroker:
         assert '"level": "error"' not in installation.log()
 
 
-@pytest.mark.parametrize("broker", ["kafka", "redis"])
+@pytest.mark.parametrize("broker", ["redis", *repeats("kafka")])
 def test_an_installation_with_a_backlog_moves_from_rabbitmq_to_another_broker(broker, settings, tmp_path):
     """The steps are those of docs/operations/brokers.md."""
     with broker_environment(broker, settings) as new, installed(tmp_path, settings, {}) as stack:

@@ -13,6 +13,7 @@ from PIL import Image
 from tests.support.forked import ForkedStack
 from tests.support.node import npm_install, run_in
 from tests.support.pictures import photo_jpeg
+from tests.support.repeats import repeats
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("imgix")]
 
@@ -85,7 +86,7 @@ def node(tmp_path_factory):
     return lambda script, data: json.loads(run_in(folder, "node", "--input-type=module", "-e", script, json.dumps(data)))
 
 
-@pytest.fixture(scope="module", params=["python", "javascript"])
+@pytest.fixture(scope="module", params=["python", *repeats("javascript")])
 def made(request, tmp_path_factory):
     data = [PRIVATE, TOKEN, CASES]
     if request.param == "javascript":

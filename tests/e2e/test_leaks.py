@@ -23,6 +23,7 @@ from tests.support.forked import ForkedServer, ForkedStack
 from tests.support.hurried import HurriedProcess
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
+from tests.support.repeats import repeats
 from tests.support.sockets import free_port
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
@@ -61,7 +62,7 @@ def short_pauses(monkeypatch):
     logging.disable(logging.NOTSET)
 
 
-@pytest.mark.parametrize("mode", ["serve", "full stack"])
+@pytest.mark.parametrize("mode", ["full stack", *repeats("serve")])
 def test_programs_stay_level(mode, services, settings, tmp_path):
     stack = ForkedServer(tmp_path, {}) if mode == "serve" else ForkedStack(tmp_path, services, settings.issuer)
     stack.environment |= {"RATE_LIMIT": "1000/second", "SWEEP_INTERVAL_SECONDS": "2"}

@@ -19,12 +19,13 @@ from tests.support.commands import Ended, run_command
 from tests.support.held_push import GO, LAST, held_push
 from tests.support.pictures import photo_jpeg, photo_png
 from tests.support.polling import wait_until
+from tests.support.repeats import repeats
 from tests.support.stack import Stack, free_port
 
 pytestmark = pytest.mark.slow
 
 
-@pytest.fixture(params=["serve", "services"])
+@pytest.fixture(params=["serve", *repeats("services")])
 def stack(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Stack:
     """Not through nginx: each of these tests starts programs, and test_client.py sends the same requests."""
     running = request.getfixturevalue(f"{request.param}_stack")

@@ -15,11 +15,18 @@ from tests.support.commands import run_command
 from tests.support.databases import execute
 from tests.support.forked import ForkedStack
 from tests.support.polling import wait_until
+from tests.support.released import LAST_RELEASE
 from tests.support.released.record import ENVIRONMENT, LINK_KEYS, PHOTO, RECORDS, library_of, object_store, response_of
+from tests.support.repeats import repeats
 
 # These releases stored a source's pictures with the quality 85, which was their default.
 WITH_QUALITY_85 = {"5206dc02", "998a3b2e", "501dec95", "6786d11c"}
-WITH_EXPORT = ["8243ece6", "6aba5ca1", "dc1a941c", "3cfb9020"]
+WITH_EXPORT = ["8243ece6", *repeats("6aba5ca1", "dc1a941c"), LAST_RELEASE]
+OLDEST_RELEASE = "0aa06b8"
+ARCHIVES = [
+    pytest.param(path, marks=() if path.parent.name in (OLDEST_RELEASE, LAST_RELEASE) else pytest.mark.release)
+    for path in sorted(RECORDS.glob("*/*.tar.xz"))
+]
 
 
 def unpack(archive, folder):
@@ -81,7 +88,7 @@ def push_again(stack, notes):
     return json.loads(ended.stdout.splitlines()[0])["status"]
 
 
-@pytest.mark.parametrize("archive", sorted(RECORDS.glob("*/*.tar.xz")), ids=lambda path: f"{path.parent.name}-{path.name}")
+@pytest.mark.parametrize("archive", ARCHIVES, ids=lambda path: f"{path.parent.name}-{path.name}")
 def test_the_data_of_a_release_opens_whole(archive, settings, keycloak_url, tmp_path):
     """The owners are Keycloak's demo users."""
     seen, is_embedded = unpack(archive, tmp_path), (tmp_path / "data").exists()

@@ -11,6 +11,7 @@ import pytest
 
 from tests.support.pictures import photo_jpeg
 from tests.support.programs import from_conda_forge
+from tests.support.repeats import repeats
 
 SOURCES = Path(__file__).parents[1] / "support/uploaders"
 PACKAGES = {"curl": ("curl", "8"), "java": ("openjdk", "21"), "go": ("go-nocgo", "1"), "node": ("nodejs", "22")}
@@ -18,7 +19,7 @@ PACKAGES = {"curl": ("curl", "8"), "java": ("openjdk", "21"), "go": ("go-nocgo",
 
 @pytest.mark.slow
 @pytest.mark.timeout(480)  # Go first compiles its library, which takes minutes on a busy machine
-@pytest.mark.parametrize("name", PACKAGES)
+@pytest.mark.parametrize("name", ["curl", *repeats("java", "go", "node")])
 def test_an_upload_arrives_whole(embedded_stack, name, tmp_path):
     stack = embedded_stack
     url, token, file = f"http://127.0.0.1:{stack.port}/api/v1/images", stack.as_user()["Authorization"], tmp_path / "cat.jpg"

@@ -10,6 +10,7 @@ from PIL import Image
 from tests.e2e.conftest import migrate, own_services
 from tests.support.forked import ForkedServer, ForkedStack
 from tests.support.raw_files import dng
+from tests.support.repeats import repeats
 from tests.support.video_files import number_in, numbered_frame, video
 
 pytest.importorskip("av", reason="videos are an extra")
@@ -17,7 +18,7 @@ pytest.importorskip("rawpy", reason="raw files are an extra")
 pytestmark = pytest.mark.slow
 
 
-@pytest.fixture(scope="module", params=["serve", "services"])
+@pytest.fixture(scope="module", params=["services", *repeats("serve")])
 def site(request, settings, tmp_path_factory):
     """Yields the service, and the folder of its source `m`."""
     media, folder = tmp_path_factory.mktemp("media"), tmp_path_factory.mktemp("stack")

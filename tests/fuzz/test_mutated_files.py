@@ -24,6 +24,7 @@ from common.formats import Limits
 from common.formats.check_upload import inspect
 from tests.fuzz.seeding import KEPT, SEED
 from tests.support.mutations import mutated
+from tests.support.repeats import repeats
 from tests.support.seeds import seeds
 from worker.pool.renderer import RenderPool
 
@@ -138,14 +139,15 @@ async def run(tmp_path: Path) -> AsyncIterator[Run]:
 
 
 @pytest.mark.timeout(max(600, FILES // 10))
-async def test_no_mutated_file_does_harm(run: Run) -> None:
+@pytest.mark.parametrize("count", [500, *repeats(FILES)])
+async def test_no_mutated_file_does_harm(run: Run, count: int) -> None:
     # given
     whole = seeds()
     # All at once, so that both render processes start.
     await asyncio.gather(*(run.try_file(-1 - number, content, "resize:40|grayscale") for number, content in enumerate(whole)))
     warm = _children(run.pool)
     dice = random.Random(SEED)
-    numbers = iter(range(FILES))
+    numbers = iter(range(count))
 
     # when
     async def lane() -> None:
@@ -157,10 +159,10 @@ async def test_no_mutated_file_does_harm(run: Run) -> None:
     # then
     print(f"seed {SEED}:", dict(run.happened))  # noqa: T201 - what a long run is for
     assert run.harm == [], f"seed {SEED}; the files are in {KEPT}/"
-    assert sum(count for kind, count in run.happened.items() if kind.startswith("worker")) == FILES + len(whole)
+    assert sum(count for kind, count in run.happened.items() if kind.startswith("worker")) == count + len(whole)
     grown = _children(run.pool)
     assert grown.keys() == warm.keys(), "a child was replaced"
     assert all(grown[pid] - warm[pid] < MAY_GROW_BYTES for pid in warm), (warm, grown)
     # Enough of them get past the first check to mean something.
-    assert run.happened["worker: rendered"] > FILES // 20
-    assert run.happened["worker: corrupt-image"] > FILES // 20
+    assert run.happened["worker: rendered"] > count // 20
+    assert run.happened["worker: corrupt-image"] > count // 20

@@ -14,6 +14,7 @@ import pytest
 from tests.support.cloudinary.clients import NodeSdk, PythonSdk, install, running_node
 from tests.support.cloudinary.loopback import allow_only_loopback
 from tests.support.cloudinary.servers import BLUE, RED, plain, started, variable
+from tests.support.repeats import repeats
 from tests.support.stack import OneServer
 
 
@@ -54,7 +55,7 @@ def python_sdk(server, monkeypatch):
     cloudinary.api_client.call_api._http.clear()
 
 
-@pytest.fixture(params=["python", "node", "node-1"])
+@pytest.fixture(params=["python", *repeats("node", "node-1")])
 def sdk(request):
     if request.param == "python":
         return request.getfixturevalue("python_sdk")
