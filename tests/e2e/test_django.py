@@ -84,7 +84,6 @@ def test_the_guide_works(tmp_path):
     assert re.search(r"Ran [1-9]\d+ tests", output)
 
 
-@pytest.mark.release
 def test_the_guide_works_in_wagtail_and_the_rest_framework(tmp_path):
     if not find_spec("wagtail"):
         missing("Wagtail isn't installed. Run scripts/setup --dev.")

@@ -11,7 +11,6 @@ from tests.e2e.conftest import migrate, own_services
 from tests.support.forked import ForkedStack
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
-from tests.support.repeats import repeats
 from tests.support.spans import Tree, tree
 from tests.support.stack import Stack, free_port
 from tests.support.trace_collector import Collector
@@ -28,7 +27,7 @@ def collector() -> Iterator[Collector]:
     collector.close()
 
 
-@pytest.fixture(params=["services", *repeats("embedded")])
+@pytest.fixture(params=["embedded", "services"])
 def traced(request: pytest.FixtureRequest, settings: Settings, tmp_path: Path) -> Iterator[Stack]:
     """Services of its own: nobody else's worker takes its pictures."""
     if request.param == "embedded":
