@@ -162,6 +162,14 @@ def test_a_missing_stretch_between_restarts_is_missed(tmp_path: Path) -> None:
     assert refusal(tmp_path, content[: third - 40] + content[third:]).failure_code is FailureCode.CORRUPT_IMAGE
 
 
+@pytest.mark.parametrize("options", [{}, {"restart_marker_rows": 1}, {"progressive": True, "restart_marker_rows": 1}], ids=str)
+@pytest.mark.parametrize("ending", [b"\xff\xd7\xff\xd9", b"\xff\xd0\xff\xd0\xff\xd9"])
+def test_restarts_behind_the_last_row_do_not_count(tmp_path: Path, options: dict[str, Any], ending: bytes) -> None:
+    content = jpeg(photo(160, 96), quality=95, **options)
+    assert image(tmp_path, content[:-2] + ending, "flip").tobytes() == image(tmp_path, content, "flip").tobytes()
+    assert refusal(tmp_path, content[:-300] + ending).failure_code is FailureCode.CORRUPT_IMAGE
+
+
 def test_more_scans_than_there_is_anything_to_tell_are_refused(tmp_path: Path) -> None:
     content = stored("progressive.jpg")
     first, second = content.index(b"\xff\xda"), content.index(b"\xff\xc4", content.index(b"\xff\xda"))

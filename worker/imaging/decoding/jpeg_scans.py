@@ -126,7 +126,8 @@ class Scans:
         out."""
         expected = ceil_div(self._units_of(names), self._interval)
         found = [(match.start(), self._jpeg[match.end() - 1] & 7) for match in _RESTART.finditer(self._jpeg, start, end)][:expected]
-        if len(found) < expected - 1 or any(number != index % 8 for index, (_, number) in enumerate(found)):
+        # A marker behind the last row only ends the data, so its number doesn't matter.
+        if len(found) < expected - 1 or any(number != index % 8 for index, (_, number) in enumerate(found[: expected - 1])):
             raise Damaged("restarts are missing or out of order")
         return [self._without_fill(start, position) for position, _ in found] + [end] * (expected - len(found))
 
