@@ -7,6 +7,7 @@ from urllib.parse import quote
 from common.domain.labels import checked_metadata
 from common.domain.source import decoded_path
 from common.errors import ImageNotFound, InvalidParameter
+from gateway.http.list_names import json_list
 
 LONGEST_PUBLIC_ID = 255
 _INDEX = re.compile(r"\[[0-9]{0,4}\]$")
@@ -45,8 +46,11 @@ class Fields:
         return ",".join(self.values(name))
 
     def items(self, name: str) -> list[str]:
-        """Returns the items of a list with commas."""
-        return [item.strip() for item in self.text(name).split(",") if item.strip()]
+        """Returns the items of a list with commas, or of a JSON array in a field that occurs once."""
+        text = self.text(name)
+        if self.is_list(name) or (items := json_list(text)) is None:
+            items = text.split(",")
+        return [item.strip() for item in items if item.strip()]
 
     def is_on(self, name: str, *, default: bool = False) -> bool:
         text = self.text(name).strip().lower()

@@ -23,6 +23,7 @@ from common.ports.work_limits import WorkLimits
 from common.runtime.overlap import overlap
 from gateway.cloudinary.fields import Fields, checked_public_id, without_dot_folder
 from gateway.cloudinary.signatures import check_login, check_signature
+from gateway.http.list_names import json_list
 from gateway.images.change_image import change_image
 from gateway.images.delete_image import delete_image
 from gateway.images.list_images import list_images
@@ -204,7 +205,8 @@ class CloudPictures:
     async def _public_ids(self, fields: Fields) -> list[str]:
         """Go's SDK joins the ids with commas. An id may have one too, so a text that could mean either is refused."""
         given = fields.values("public_ids")
-        if not fields.is_list("public_ids") and "," in (text := fields.text("public_ids")):
+        text = fields.text("public_ids")
+        if not fields.is_list("public_ids") and ("," in text or json_list(text) is not None):
             if await self.find(text):
                 raise InvalidParameter(
                     "public_ids", "is one picture's id, and also several with commas. Send a list, or use destroy"

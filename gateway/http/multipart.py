@@ -17,12 +17,11 @@ from multipart import (  # type: ignore[import-untyped] # it ships no types
     PushMultipartParser,
     parse_options_header,
 )
-from pydantic import TypeAdapter, ValidationError
 
 from common.errors import SEND_SMALLER, BadMultipart, InvalidParameter, StalledBody, TooLarge, UnsupportedMedia, too_large
 from common.ports.work_limits import ReceivedFile
 from gateway.http.filenames import header_text, readable, sent_filename
-from gateway.http.list_names import list_name
+from gateway.http.list_names import json_list, list_name
 from gateway.http.spool import BudgetedSpool
 
 # JSON of 4 KiB fits, also if its letters are escaped.
@@ -40,7 +39,6 @@ LEAST_BYTES_PER_SECOND = 8 * 1024
 QUICK_HEADER_BYTES = 2048
 # The first alternative skips quoted text, which may look like a parameter.
 _UNQUOTED_BOUNDARY = re.compile(r""""(?:\\.|[^"\\])*"?|; *boundary=([^\s;,"]+)""", re.IGNORECASE)
-_LIST = TypeAdapter(list[str])
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -157,6 +155,7 @@ class _FormReader:
         self._candidate: MultipartSegment | None = None
         self._best_rank, self._is_tied = 0, False
         self._texts: defaultdict[str, list[tuple[str | None, bytearray]]] = defaultdict(list)
+        self._bracketed: set[str] = set()
         self._unknown: str | None = None
         self._is_dropped = False
         # The text field that is being read; None while it is the file.
@@ -192,13 +191,17 @@ class _FormReader:
             filename=sent_filename(self._file_part.header("Content-Disposition", ""), self._file_part.filename),
             size_bytes=self._spool.size_bytes,
             sha256=sha256,
-            texts={name: _values(name, parts, self._fields.texts[name]) for name, parts in self._texts.items()},
+            texts={
+                name: _values(name, parts, self._fields.texts[name], has_brackets=name in self._bracketed)
+                for name, parts in self._texts.items()
+            },
         )
 
     def _begin(self, segment: MultipartSegment) -> None:
         name, self._is_dropped = header_text(segment.name or ""), False
-        if self._fields.texts.get(list_name(name), 0) > 1:
+        if name != list_name(name) and self._fields.texts.get(list_name(name), 0) > 1:
             name = list_name(name)
+            self._bracketed.add(name)
         if self._fields.takes_any_file and name not in self._fields.texts:
             self._candidate, self._text = segment, None
         elif name in self._fields.file:
@@ -256,19 +259,22 @@ def _rank(segment: MultipartSegment, beginning: bytes, fields: FormFields) -> in
     return 1 if is_usual or segment.filename else 0
 
 
-def _values(name: str, parts: list[tuple[str | None, bytearray]], maximum: int) -> list[str]:
+def _values(name: str, parts: list[tuple[str | None, bytearray]], maximum: int, *, has_brackets: bool) -> list[str]:
     """Returns a field's values, from the media types and contents of its parts.
 
-    Generated Java clients send a list whole, as JSON, and repeat it for each item."""
+    Generated Java clients send a list whole, as JSON, and repeat it for each item. Node-RED sends it once, as text."""
     values = []
+    is_whole = len(parts) == 1 and not has_brackets
     for index, (media_type, content) in enumerate(parts):
-        if maximum == 1 or media_type != "application/json" or not content.lstrip().startswith(b"["):
+        is_json = media_type == "application/json"
+        may_be_list = maximum > 1 and (is_json or is_whole) and content.lstrip().startswith(b"[")
+        if may_be_list and (items := json_list(content)) is not None:
+            if parts[index] not in parts[:index]:
+                values += items
+        elif may_be_list and is_json:
+            raise InvalidParameter(name, 'as application/json, must be a list of strings, such as ["a", "b"]')
+        else:
             values.append(_decoded(name, content))
-        elif parts[index] not in parts[:index]:
-            try:
-                values += _LIST.validate_json(content)
-            except ValidationError:
-                raise InvalidParameter(name, 'as application/json, must be a list of strings, such as ["a", "b"]') from None
         if len(values) > maximum:
             raise InvalidParameter(name, f"has {len(values)} items, which is too many; send fewer")
     return values

@@ -2,6 +2,7 @@
 
 import pytest
 
+from gateway.cloudinary.fields import Fields
 from tests.support.gateway import ALICE, PICTURE
 
 
@@ -67,7 +68,7 @@ async def test_a_form_from_a_generated_java_client(world):
     assert (list(response.json()["renditions"]), response.json()["tags"]) == (["a", "b"], ["red", "sale"])
 
 
-@pytest.mark.parametrize(("tag", "media_type"), [('["red"]', None), ('["red"]', "text/plain"), ("red", "application/json")])
+@pytest.mark.parametrize(("tag", "media_type"), [("[draft]", None), ('["red", 1]', "text/plain"), ("red", "application/json")])
 async def test_other_parts_stay_text(world, tag, media_type):
     image = (await upload_parts(world, [("tag", tag), ("key", "[1]")], media_type)).json()
 
@@ -90,3 +91,27 @@ async def test_a_bad_list_in_json_is_refused(world, text, message):
 )
 async def test_a_list_of_steps_with_another_separator_is_told_the_right_one(world, steps, is_joined):
     assert ("Put | between steps" in (await world.upload(processing=steps)).json()["detail"]) == is_joined
+
+
+@pytest.mark.parametrize("media_type", [None, "text/plain"])
+async def test_a_list_as_text_from_node_red(world, media_type):
+    parts = [("tag", '["red","sale"]'), ("rendition", '["a=resize:20","b=resize:30"]'), ("key", '["k"]')]
+
+    image = (await upload_parts(world, parts, media_type)).json()
+
+    assert (list(image["renditions"]), image["tags"], image["key"]) == (["a", "b"], ["red", "sale"], '["k"]')
+
+
+@pytest.mark.parametrize("parts", [[("tag", '["a"]'), ("tag", "b")], [("tag[]", '["a"]')]])
+async def test_an_item_is_not_a_list_as_text(world, parts):
+    assert (await upload_parts(world, parts, None)).json()["tags"] == [text for _, text in parts]
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "items"), [("tags", '["a","b"]', ["a", "b"]), ("tags", "[a],b", ["[a]", "b"]), ("tags[]", '["a"]', ['["a"]'])]
+)
+def test_a_list_as_text_for_cloudinary_is_signed_as_it_was_sent(name, text, items):
+    fields = Fields()
+    fields.add(name, text)
+
+    assert (fields.items("tags"), fields.text("tags")) == (items, text)
