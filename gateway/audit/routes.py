@@ -10,10 +10,10 @@ from common.ports.audit_log import AuditPosition
 from gateway.audit.list_entries import AuditEntryResource, audit_filter, check_may_read, list_entries
 from gateway.auth import Caller
 from gateway.http.negotiation import require_json
-from gateway.images.routes.retries import Time
 from gateway.problems import DOCUMENTED
 from gateway.requests.cursors import cursor_of_text, json_in
 from gateway.requests.parameters import PRINTABLE, Cursor, Limit
+from gateway.requests.times import Time
 from gateway.responses.reading import add_read, json_response
 from gateway.state import InGateway
 

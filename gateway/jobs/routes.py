@@ -11,12 +11,13 @@ from common.domain.report import ListedState
 from gateway.auth import Caller
 from gateway.http.json_bodies import describes_json, json_body
 from gateway.http.negotiation import require_json
-from gateway.images.routes.retries import RetriesResource, Time
+from gateway.images.routes.retries import RetriesResource
 from gateway.jobs.cancel_jobs import cancel_page, check_may_cancel, jobs_to_cancel
 from gateway.jobs.list_jobs import JobResource, check_may_list, list_jobs
 from gateway.problems import DOCUMENTED
 from gateway.requests.cursors import cursor_of_job, cursor_of_text, job_in, json_in
 from gateway.requests.parameters import PRINTABLE, Cursor, Limit
+from gateway.requests.times import Time
 from gateway.responses.reading import add_read, json_response
 from gateway.state import InGateway
 

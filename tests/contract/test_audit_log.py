@@ -62,6 +62,8 @@ async def test_filters_take_any_spelling_and_pages_skip_nothing(world, images):
         ({"target": f" {name.upper()} "}, [2, 0]),
         ({"target": name.replace("-", ""), "actor": "alice"}, [0]),
         ({"since": "2026-01-02T01:00+01:00"}, [5, 4, 3]),
+        ({"since": "2026-01-02T01:00:00 01:00"}, [5, 4, 3]),  # sent as an unescaped +
+        ({"until": "2026-01-02 01:00:00.000 0100"}, [2, 1, 0]),
         ({"until": "2026-01-02T00:00Z"}, [2, 1, 0]),
     ]:
         assert [each["id"] for each in await listed(world, **query)] == [str(entries[n].id) for n in expected], query
@@ -72,6 +74,8 @@ async def test_users_and_wrong_parameters_are_refused(world):
     assert slug(await world.http.get(AUDIT, headers=ALICE)) == (403, "forbidden")
     for query in ("actor=", "actor=%00", "target=%00", "since=2027", "cursor=a", "since=2027-01-02T00:00Z&until=2027-01-01T00:00Z"):
         assert slug(await world.http.get(f"{AUDIT}?{query}", headers=ADMIN)) == (422, "validation"), query
+    for time in ("yesterday", "2027", "2027-01-31+15:00"):
+        assert "such as 2027-01-31T14:00Z" in (await world.http.get(f"{AUDIT}?since={time}", headers=ADMIN)).json()["detail"]
 
 
 @pytest.mark.parametrize(("days", "kept"), [(90, 1), (0, 0)])

@@ -1,12 +1,11 @@
 """Routes that queue failed renditions again."""
 
 from contextlib import suppress
-from datetime import UTC, datetime
 from typing import Annotated, Literal
 from uuid import UUID
 
 from fastapi import APIRouter, Request, Response
-from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, WithJsonSchema
+from pydantic import BaseModel, ConfigDict, Field, WithJsonSchema
 
 from common.domain.job_selection import JobSelection
 from common.domain.rendition import FailureCode
@@ -18,18 +17,13 @@ from gateway.images.retry_images import retry_all, retry_image
 from gateway.problems import DOCUMENTED
 from gateway.requests.cursors import cursor_of, position_in
 from gateway.requests.parameters import PRINTABLE, ImageId
+from gateway.requests.times import Time
 from gateway.responses.reading import IMAGE, NOT_CACHED, image_resource, json_response
 from gateway.state import InGateway
 
 RETRIES = "/api/v1/retries"
 # Written out, because `describes_json` can't refer to another schema.
 Code = Annotated[FailureCode, WithJsonSchema({"type": "string", "enum": [code.value for code in FailureCode]})]
-# The lower bound refuses "2027", which pydantic reads as seconds since 1970.
-Time = Annotated[
-    AwareDatetime,
-    Field(ge=datetime(2000, 1, 1, tzinfo=UTC), lt=datetime(9999, 1, 1, tzinfo=UTC)),
-    WithJsonSchema({"type": "string", "format": "date-time"}),
-]
 
 
 class RetriesRequest(BaseModel):
