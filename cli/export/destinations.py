@@ -15,6 +15,7 @@ from uuid import uuid4
 from cli.importing.inputs import S3Folder, open_bucket
 from cli.importing.manifest import follows_link, sha256_of
 from cli.messages import WrongUsage
+from cli.refused_names import detecting_refused_name
 from common.errors import BlobNotFound, Unavailable
 from common.ports.blob_store import Bucket
 
@@ -51,8 +52,9 @@ class FolderDestination:
         """Stores a file from `scratch`, and returns its fingerprint."""
         with file.open("r+b") as opened:
             await asyncio.to_thread(os.fsync, opened.fileno())
-        (self.root / path).parent.mkdir(parents=True, exist_ok=True)
-        file.replace(self.root / path)  # noqa: ASYNC240 - a thread could rename it after the run was stopped
+        with detecting_refused_name(file):
+            (self.root / path).parent.mkdir(parents=True, exist_ok=True)
+            file.replace(self.root / path)  # noqa: ASYNC240 - a thread could rename it after the run was stopped
         return await self.fingerprint(path)
 
     async def copy(self, source: str, path: str, content_type: str) -> None:

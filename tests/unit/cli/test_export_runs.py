@@ -4,7 +4,9 @@ import errno
 import hashlib
 import itertools
 import json
+import os
 import random
+import shutil
 from contextlib import closing
 
 import httpx
@@ -303,3 +305,33 @@ async def test_the_folder_of_another_export_is_refused(library, owner, rendition
 
     with closing(Catalog()) as catalog, pytest.raises(WrongUsage, match="another account or rendition"):
         await _export(library, str(library.out), "", Selection(owner, (), None, rendition), catalog, Tally("copied"))
+
+
+@pytest.mark.parametrize("key", ["camera/10:15.png", "10:15/a.png"])
+async def test_a_disk_that_refuses_a_name_with_enoent(library, monkeypatch, key):
+    def refusing(call):
+        def checked(*arguments):
+            if ":" in str(arguments):
+                raise OSError(errno.ENOENT, "No such file or directory")
+            return call(*arguments)
+
+        return checked
+
+    for name in ("mkdir", "replace"):
+        monkeypatch.setattr(os, name, refusing(getattr(os, name)))
+    image = library.add(key)
+    library.add("b:c.png", b"dog")["filename"] = "b:c.png"
+
+    for _ in range(2):
+        assert await library.export()
+        assert set(await library.restored()) == library.state()
+    assert (library.out / image["id"] / "c.png").read_bytes() == b"cat"
+
+
+async def test_a_vanished_destination_is_not_a_refused_name(tmp_path, monkeypatch):
+    (scratch := tmp_path / "out" / "parts").mkdir(parents=True)
+    (scratch / "file").touch()
+    monkeypatch.setattr(os, "fsync", lambda _: shutil.rmtree(scratch.parent))
+
+    with pytest.raises(FileNotFoundError):
+        await FolderDestination(scratch.parent, scratch).put("a.png", scratch / "file", "image/png")
