@@ -15,6 +15,8 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
+_NO_DATABASE = "The database is unavailable, and POSTGRES_URL isn't set. For `serve` or `standalone`, give --data DIR."
+
 DATA = Annotated[
     Path | None,
     typer.Option(
@@ -87,7 +89,9 @@ def run_with_ports(settings: "Settings", work: Callable[["Ports"], Awaitable[T]]
                 await ports.images.check()
             except Unavailable as error:
                 if not (only_reads and error.diagnosis is Diagnosis.READ_ONLY_DATABASE):
-                    raise
+                    if settings.is_one_process or "postgres_url" in settings.model_fields_set:
+                        raise
+                    raise Unavailable(error.service, error.reason, _NO_DATABASE, diagnosis=error.diagnosis) from error
             with confirmed_reads(enabled=not only_reads):
                 return await work(ports)
 

@@ -160,7 +160,7 @@ def _explained(error: Exception, seconds: float, if_unavailable: str) -> tuple[s
     """Returns what is wrong, and advice."""
     match error:
         case NotMigrated():
-            return error.detail, error.advice.capitalize()
+            return error.detail.removesuffix(f"; {error.advice}"), error.advice.capitalize()
         case Full():
             return error.reason, "Make room: its memory or disk has run low."
         case Unavailable():
@@ -269,7 +269,10 @@ async def _queue(ports: Ports) -> Finding:
 
 
 async def _backlog(ports: Ports) -> Finding:
-    await ports.images.check()  # without its tables there is nothing to ask
+    try:
+        await ports.images.check()
+    except NotMigrated:
+        return Finding(level=Grade.FAILED, detail="can't be read until the database is migrated", advice=ADVICE["backlog"])
     backlog = await ports.upkeep.backlog()
     waiting = ", ".join(f"{count} {status}{_since(backlog.oldest_seconds[status])}" for status, count in backlog.images.items())
     if backlog.overdue_seconds > OVERDUE_SECONDS:

@@ -14,7 +14,7 @@ from cli.doctor.examine import Finding, Grade, advice_on, examine
 from common.adapters.memory import MemoryQueue
 from common.domain.diagnosis import Diagnosis
 from common.domain.rendition import ImageStatus
-from common.errors import Full, NotMigrated, Unavailable
+from common.errors import FolderNotMigrated, Full, NotMigrated, Unavailable
 from common.ports.blob_store import Bucket
 from tests.support.world import World
 
@@ -136,6 +136,13 @@ async def test_a_database_that_is_not_migrated(world: World, monkeypatch: pytest
     monkeypatch.setattr(world.images, "check", old)
 
     assert (await found_in(world))["database"].advice == "Run: image-processor migrate"
+
+
+async def test_an_unmigrated_folder_gets_its_advice_once(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    error = FolderNotMigrated(f"The database is not migrated; {FolderNotMigrated.advice}")
+    monkeypatch.setattr(world.images, "check", Mock(side_effect=error))
+
+    assert str(await found_in(world)).lower().count(error.advice) == 1
 
 
 @pytest.mark.parametrize(("seconds", "words"), [(5.0, "5.0 s ahead of"), (-7200.0, "7200.0 s behind")])
