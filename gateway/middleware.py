@@ -40,6 +40,7 @@ from gateway.http.any_origin import AnyOrigin
 from gateway.http.forwarded import is_forwarded_to
 from gateway.http.hosts import HostRoots, SharedRoot, host_name
 from gateway.http.loopback import LOOPBACK_ORIGIN, wrong_host
+from gateway.http.public_path import PublicPath, path_of
 from gateway.problems import METHODS, PICTURES, drop_traceback, internal_problem, problem_of
 
 PRIVATE = METRICS, "/health/ready"
@@ -69,10 +70,14 @@ def middleware(settings: Settings) -> list[Middleware]:
     cors = [Middleware(Cors, **_cors(settings.cors_origins, is_embedded))] if settings.cors_origins else []
     hosts = settings.url_parser.hosts
     hidden = PRIVATE if is_server or settings.hide_metrics else ()
+    shared_root = [Middleware(SharedRoot, IMGPROXY, settings.url_parser.imgproxy_shape)] if is_server and settings.sources else []
+    public_path = path_of(settings.base_url)
     return [
         Middleware(RequestRecord, settings.imgproxy.path_prefix),
         *([Middleware(HostRoots, hosts, "/health")] if hosts else []),
-        *([Middleware(SharedRoot, IMGPROXY, settings.url_parser.imgproxy_shape)] if is_server and settings.sources else []),
+        *shared_root,
+        # Before every layer that decides by the path. What is left of the path may be one of imgproxy's.
+        *([Middleware(PublicPath, public_path, PRIVATE), *shared_root] if public_path else []),
         Middleware(AnyOrigin, TICKET_PREFIX, API_PREFIX, read_only=PICTURES),
         *cors,
         Middleware(Guard, loopback_only=is_embedded, picture_hosts=hosts, not_forwarded=hidden),

@@ -15,13 +15,21 @@ from starlette.exceptions import HTTPException
 from common.domain.byte_range import ByteRange
 
 _ENTITY_TAG = re.compile(r'(?:W/)?("[\x21\x23-\x7e\x80-\xff]*")')
+# Apache, Caddy and Jetty add the name of their compression to a tag. No tag of an image ends like that.
+_COMPRESSION = re.compile(r'(?:--?(?:gzip|br|zstd|deflate)){1,3}"$')
 _ONE_RANGE = re.compile(r"bytes=[ \t]*([0-9]{0,1000})-([0-9]{0,1000})[ \t]*", re.IGNORECASE)
 
 
 def is_known(headers: Headers, tag: str) -> bool:
     """Returns whether the client has this version already. If-None-Match compares weakly."""
     given = ",".join(headers.getlist("If-None-Match"))
-    return given.strip() == "*" or tag.removeprefix("W/") in _ENTITY_TAG.findall(given)
+    return given.strip() == "*" or tag.removeprefix("W/") in _weak_tags(given)
+
+
+def _weak_tags(given: str) -> list[str]:
+    """Returns each tag as it was sent, and as it was before a proxy compressed the response. Not for ranges: the bytes differ."""
+    tags = _ENTITY_TAG.findall(given)
+    return tags + [plain for tag in tags if (plain := _COMPRESSION.sub('"', tag)) != tag]
 
 
 def last_modified(headers: Headers, made_at: datetime) -> tuple[str, bool]:
@@ -39,7 +47,7 @@ def last_modified(headers: Headers, made_at: datetime) -> tuple[str, bool]:
 def tags_to_match(headers: Headers) -> list[str] | None:
     """Returns the entity tags in If-Match, without `W/`, or None if any version will do."""
     given = ",".join(headers.getlist("If-Match"))
-    return None if "If-Match" not in headers or given.strip() == "*" else _ENTITY_TAG.findall(given)
+    return None if "If-Match" not in headers or given.strip() == "*" else _weak_tags(given)
 
 
 def matches_strongly(headers: Headers, tag: str) -> bool:

@@ -14,6 +14,7 @@ from fastapi.openapi.docs import get_swagger_ui_html, get_swagger_ui_oauth2_redi
 
 from common.config.settings import Settings
 from common.ports.issuer import Endpoints
+from gateway.http.public_path import path_of
 from gateway.pages.web_page import KnownFiles, endpoints_of
 from gateway.responses.reading import add_read
 
@@ -63,6 +64,9 @@ def _authorize_button(settings: Settings) -> dict[str, Any]:
 
 
 def add_docs(app: FastAPI, settings: Settings) -> None:
+    # Under a path, relative addresses work both through the proxy and without it.
+    root = "." if path_of(settings.base_url) else ""
+
     @lru_cache(maxsize=1)
     def encoded(endpoints: Endpoints) -> bytes:
         """FastAPI's own route would take milliseconds for this in each request."""
@@ -76,17 +80,22 @@ def add_docs(app: FastAPI, settings: Settings) -> None:
 
     async def docs() -> Response:
         page = get_swagger_ui_html(
-            openapi_url=OPENAPI,
+            openapi_url=root + OPENAPI,
             title=app.title,
-            swagger_js_url=f"{ASSETS}/swagger-ui-bundle.js",
-            swagger_css_url=f"{ASSETS}/swagger-ui.css",
+            swagger_js_url=f"{root}{ASSETS}/swagger-ui-bundle.js",
+            swagger_css_url=f"{root}{ASSETS}/swagger-ui.css",
             swagger_favicon_url="data:,",
             oauth2_redirect_url=REDIRECT,
             init_oauth=_authorize_button(settings) if settings.has_issuer else None,
             swagger_ui_parameters={"defaultModelsExpandDepth": 0},  # the list of schemas is resolved when it is opened
         )
         # FastAPI takes only options that are JSON.
-        return Response(bytes(page.body).replace(b"presets:", _PLUGINS + b"presets:"), media_type=page.media_type)
+        body = bytes(page.body).replace(b"presets:", _PLUGINS + b"presets:")
+        if root:
+            body = body.replace(
+                f"window.location.origin + '{REDIRECT}'".encode(), f"new URL('.{REDIRECT}', location).href".encode()
+            )
+        return Response(body, media_type=page.media_type)
 
     async def redirect() -> Response:
         return get_swagger_ui_oauth2_redirect_html()

@@ -11,6 +11,7 @@ from pydantic import BaseModel
 
 from common.ports.issuer import Endpoints
 from gateway.http.negotiation import JSON
+from gateway.http.public_path import path_of
 from gateway.pages.api_docs import realm_scheme
 from gateway.problems import ERRORS, MEDIA_TYPE, STATUSES
 
@@ -136,6 +137,8 @@ class DescribedApi(FastAPI):
         document = super().openapi()
         paths, schemas = document["paths"], document["components"]["schemas"]
         settings, components = self.state.gateway.settings, document["components"]
+        if public_path := path_of(settings.base_url):
+            document["servers"] = [{"url": public_path}]
         if settings.has_issuer:
             realm = realm_scheme(settings, Endpoints.of_realm(settings.issuer))
             components["securitySchemes"] = {"realm": realm, **components["securitySchemes"]}

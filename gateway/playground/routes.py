@@ -15,12 +15,12 @@ from gateway.http_client import HttpClient
 from gateway.images.get_image import image_id_of
 from gateway.playground.translate_url import needs_signature, read_query
 from gateway.problems import DOCUMENTED
-from gateway.requests.parameters import DESCRIBED, linked, resolved
+from gateway.requests.parameters import DESCRIBED_IN_QUERY, linked, resolved
 from gateway.responses.reading import NOT_CACHED, add_read, json_response
 from gateway.state import InGateway
 
 PROCESSING = "/api/v1/processing"
-Text = Annotated[str | None, Query(description="as in an upload; with `image`, as in a link", json_schema_extra=DESCRIBED)]
+Text = Annotated[str | None, Query(description="as in an upload; with `image`, as in a link", json_schema_extra=DESCRIBED_IN_QUERY)]
 Url = Annotated[str | None, Query(description="a link or a source's URL to read, or with `image`, only a query such as ?w=400")]
 Image = Annotated[str | None, Query(description="the id of an image, for which you want the `source_url`")]
 

@@ -8,12 +8,12 @@ from fastapi import APIRouter, Query, Request, Response
 from gateway.auth import Caller
 from gateway.http_client import HttpClient
 from gateway.problems import DOCUMENTED
-from gateway.requests.parameters import DESCRIBED, ImageId, linked
+from gateway.requests.parameters import DESCRIBED_IN_QUERY, ImageId, linked
 from gateway.responses.pictures import download, policy_of
 from gateway.responses.reading import BYTES, IMAGE, add_read
 from gateway.state import InGateway
 
-Text = Annotated[str | None, Query(description="as in a link, with | between the steps", json_schema_extra=DESCRIBED)]
+Text = Annotated[str | None, Query(description="as in a link, with | between the steps", json_schema_extra=DESCRIBED_IN_QUERY)]
 
 
 def previews_router() -> APIRouter:

@@ -23,7 +23,8 @@ PRINTABLE = StringConstraints(min_length=1, max_length=255, pattern=r"^[^\x00-\x
 Cursor = Annotated[str | None, Query(max_length=600, description="`next_cursor` of the previous page")]
 EXAMPLES = ["resize:800|format:webp", "resize:400x300:fill", "grayscale|blur:2"]
 # For the API's description. common.domain.processing has the exact rules.
-DESCRIBED: dict[str, Any] = {"maxLength": processing.MAX_WITH_TEXTS, "examples": EXAMPLES}
+DESCRIBED_IN_QUERY: dict[str, Any] = {"maxLength": processing.MAX_WITH_TEXTS}  # Bruno would send an example
+DESCRIBED: dict[str, Any] = {**DESCRIBED_IN_QUERY, "examples": EXAMPLES}
 
 
 def only_known_parameters(request: Request) -> None:

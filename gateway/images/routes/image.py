@@ -88,10 +88,12 @@ def images_router() -> APIRouter:
 
 
 def _headers(**examples: str) -> dict[str, Any]:
-    """Describes request headers for OpenAPI. They have no pattern, because malformed ones are ignored (RFC 7240, RFC 9110)."""
+    """Describes request headers for OpenAPI. They have no pattern, because malformed ones are ignored (RFC 7240, RFC 9110).
+
+    The examples are only text, because Bruno sends every header that has an `example`."""
     return {
         "parameters": [
-            {"name": name.replace("_", "-"), "in": "header", "schema": {"type": "string"}, "example": example}
+            {"name": name.replace("_", "-"), "in": "header", "schema": {"type": "string"}, "description": f"As in `{example}`"}
             for name, example in examples.items()
         ]
     }

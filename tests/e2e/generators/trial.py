@@ -87,3 +87,20 @@ def test_postman_uploads_waits_downloads_and_lists(embedded_stack, tmp_path):
     assert [(image["tags"], list(image["renditions"])) for image in found["newest"]] == [([], ["default"])] * 3
     with Image.open(tmp_path / "result") as result:
         assert result.size == (800, 400)
+
+
+def test_bruno_uploads_reads_downloads_and_lists(embedded_stack, tmp_path):
+    (tmp_path / "openapi.json").write_bytes(embedded_stack.http.get("/openapi.json").content)
+    (tmp_path / "cat.jpg").write_bytes(photo_jpeg(80, 60))
+    shutil.copy(HERE / "bruno.cjs", tmp_path)
+    npm_install(tmp_path, "@usebruno/converters@0.23.0", "@usebruno/cli@4.3.0")
+    run = partial(run_in, tmp_path, "node", "bruno.cjs", URL=embedded_stack.url, TOKEN=embedded_stack.token())
+
+    [upload] = json.loads(run(json.dumps({"image": ["cat.jpg"]}), "Upload a picture"))
+    assert upload["status"] == 202, upload
+    image = embedded_stack.final(embedded_stack.as_user(), upload["data"]["id"])
+    responses = json.loads(run(json.dumps({"id": image["id"]}), "Read its status", "Download the result", "List images"))
+
+    assert (image["tags"], list(image["renditions"])) == ([], ["default"])
+    assert [response["status"] for response in responses] == [200] * 3
+    assert responses[0]["data"]["status"] == "completed"

@@ -41,3 +41,9 @@ def test_every_operation_has_a_summary_of_its_own(operations):
 
     assert len(summaries) == len(operations)
     assert summaries >= set(SUMMARIES.values())
+
+
+def test_no_parameter_has_an_example_that_bruno_would_send(operations):
+    parameters = [each for operation in operations for each in operation.get("parameters", ())]
+
+    assert [each["name"] for each in parameters if {"example", "examples"} & {*each, *each["schema"]}] == []
