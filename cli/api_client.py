@@ -110,6 +110,8 @@ async def check_login(settings: Settings, url: str, login: Login, *, only_reads:
             if error.status in NOT_ACCEPTED:
                 # The service is busy, and the command will wait for it.
                 return
+            if not error.slug:
+                raise RequestFailed(f"{error} (asked {url})") from None
             advice = f"check --api-key or {KEY_VARIABLE}" if error.status == 401 else "check --url"
             raise RequestFailed(f"The API key wasn't accepted: {error} (asked {url}); {advice}") from None
         except ImageProcessorError as error:
@@ -152,7 +154,7 @@ async def fetch_token(settings: Settings, url: str, login: IssuerLogin) -> str:
                 return await fetch_token(settings, url, replace(login, token_url=None))
             is_client = isinstance(login, ClientCredentials) or error.code in ("invalid_client", "unauthorized_client")
             options = "--client-id and --client-secret" if is_client else "--user and --password"
-            advice = f"; check {options}" if error.status in (400, 401, 403) else ""
+            advice = f"; check {options}" if error.status in (400, 401, 403) and (error.code or error.slug) else ""
             raise RequestFailed(f"No token: {error} (asked {url}){advice}") from error
         except ImageProcessorError as error:
             raise RequestFailed(f"No token: {error}") from error

@@ -25,13 +25,14 @@ from common.formats import opt_ins_of
 from common.formats.check_upload import recognize
 from common.ports.blob_store import Blob, BlobStore, Bucket
 from common.runtime.connections import DIRECT, trusting_also
+from image_processor_client.proxies import BUSY
 
 SILENCE_SECONDS = 30
 DOWNLOAD_SECONDS = 300
 # Before the second and the third attempt, unless the server asks for another pause.
 PAUSES_SECONDS = (0.5, 2.0)
 LONGEST_PAUSE_SECONDS = 60
-BUSY = (408, 429, 500, 502, 503, 504)
+REPEATED_STATUSES = (408, 500, *BUSY)
 _USUAL = opt_ins_of()
 
 
@@ -237,7 +238,7 @@ class UrlList:
                     if response.status_code == 200:
                         return await _write(content(response, self.max_bytes), scratch, self.max_bytes)
                     reason, asked = f"{response.status_code} {response.reason_phrase}", response.headers.get("Retry-After", "")
-                    if response.status_code not in BUSY:
+                    if response.status_code not in REPEATED_STATUSES:
                         break
             except httpx.TransportError as error:
                 reason = str(error) or type(error).__name__

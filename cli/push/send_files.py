@@ -16,6 +16,7 @@ from cli.messages import RequestFailed, WrongUsage
 from cli.push.find_files import FoundFile, find, format_of, missing_option, should_send
 from cli.push.notes import Made, Notes, Owner, open_notes
 from cli.push.report import PushReport
+from cli.refused_names import detecting_refused_name
 from cli.running import finishes
 from common.domain.image import DEFAULT_NAME
 from common.domain.labels import folded
@@ -23,6 +24,7 @@ from common.domain.rendition import FailureCode
 from common.errors import StalledBody, Unreadable
 from common.formats import Format, opt_ins_of
 from image_processor_client import AsyncClient, Image, ImageProcessorError, NotFinished, ProcessingFailed, Refused, Result
+from image_processor_client.proxies import BUSY
 
 # Enough to keep a dozen workers busy. The HTTP library takes longer for each request if there are more connections.
 PICTURES_AT_ONCE = 16
@@ -30,7 +32,7 @@ PICTURES_AT_ONCE = 16
 UPLOADS_AT_ONCE = 8
 WAIT_SECONDS = 600.0
 # After these errors, every other picture would get the same one.
-HOPELESS_STATUSES = (401, 403, 429, 502, 503, 504)
+HOPELESS_STATUSES = (401, 403, *BUSY)
 HOPELESS_SLUGS = ("quota-exceeded", "validation")
 
 
@@ -173,9 +175,10 @@ class _Pushing:
             # From here to the end, no other task runs. So no other picture takes the same name.
             result = cast(Result, image["renditions"][name]["result"])
             target = self._target(source, name, result["content_type"])
-            target.parent.mkdir(parents=True, exist_ok=True)
-            self._notes.reserve(target, source.path, name)
-            targets[name] = Made(parts[name].replace(target), image["id"], result["url"])
+            with detecting_refused_name(parts[name]):
+                target.parent.mkdir(parents=True, exist_ok=True)
+                self._notes.reserve(target, source.path, name)
+                targets[name] = Made(parts[name].replace(target), image["id"], result["url"])
             self._notes.note_link(targets[name], version)
             self._notes.note_content(target, version)
             self._notes.note_result(target, source.path, name, version)

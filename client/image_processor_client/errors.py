@@ -1,8 +1,11 @@
 """What can go wrong. The text of each error says it in a sentence."""
 
+import json
+from typing import Any
+
 import httpx
 
-from image_processor_client import legacy_sentences
+from image_processor_client import legacy_sentences, proxies
 from image_processor_client.resources import Rendition
 
 # The code of a request whose body stopped on its way. The service hasn't carried it out.
@@ -17,23 +20,32 @@ class Unreachable(ImageProcessorError):
     """The service doesn't respond, or something else responds at its address."""
 
 
+class WrongServer(Unreachable, json.JSONDecodeError):
+    """A success isn't the service's. It is a JSONDecodeError too, which callers of releases up to 1.39 catch."""
+
+    def __init__(self, message: str) -> None:
+        json.JSONDecodeError.__init__(self, message, "", 0)
+        self.args = (message,)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), self.args
+
+
 class Refused(ImageProcessorError):
-    """The service responded with an error.
+    """The service responded with an error, or a proxy did. Then `slug` is empty.
 
     `slug` names it, as in `not-found`; the service's page on errors lists all. `detail` says what to do. `request_id` finds the
     request in the service's log. `send_to`: for a file that is too large, another route that takes larger ones, or None.
     `code` tells some errors from others with the same slug, as in `unreadable-file`. From an issuer, it is OAuth's `error`."""
 
     def __init__(self, answer: httpx.Response) -> None:
-        try:
-            problem = dict(answer.json())
-        except (ValueError, TypeError):
-            # From something between the client and the service, such as a proxy.
-            problem = {}
+        problem = proxies.problem_of(answer)
         self.status = answer.status_code
         self.slug = str(problem.get("type", "")).rpartition(":")[2]
         self.code: str | None = problem.get("code") or (None if self.slug else problem.get("error"))
-        self.detail = str(problem.get("detail") or problem.get("error_description") or answer.text[:300] or answer.reason_phrase)
+        self.detail = str(
+            problem.get("detail") or problem.get("error_description") or problem.get("error") or proxies.describe(answer)
+        )
         self.request_id: str | None = answer.headers.get("X-Request-ID")
         self.send_to: str | None = problem.get("send_to")
         if self.status == 413 and not self.send_to:

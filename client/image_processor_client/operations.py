@@ -185,7 +185,7 @@ class Operations(Uploads, Subscriptions, Accounts):
 
     async def download(self, image_id: str, rendition: str | None = None, *, original: bool = False) -> bytes:
         """Returns the bytes of a picture: of the first one that was made, of the `rendition` with this name, or of the original."""
-        return (await self._service.request("GET", _content(image_id, rendition, original))).content
+        return (await self._service.request("GET", _content(image_id, rendition, original), is_picture=True)).content
 
     async def save(
         self, image_id: str, path: str | os.PathLike[str], rendition: str | None = None, *, original: bool = False
@@ -228,7 +228,8 @@ class Operations(Uploads, Subscriptions, Accounts):
     async def preview(self, image_id: str | Mapping[str, Any], processing: str) -> bytes:
         """Returns the picture that `link` would show. It isn't kept, so it costs no rendition and no quota."""
         image_id, processing = _focused(image_id, processing)
-        return (await self._service.request("GET", _address(image_id, "preview"), params={"processing": processing})).content
+        address = _address(image_id, "preview")
+        return (await self._service.request("GET", address, params={"processing": processing}, is_picture=True)).content
 
     async def steps(self) -> list[dict[str, Any]]:
         """Returns the steps that the service knows, with those of plugins. Each has its description, examples and arguments."""

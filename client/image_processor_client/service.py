@@ -11,16 +11,15 @@ from urllib.parse import quote_plus
 
 import httpx
 
-from image_processor_client.errors import STALLED_BODY, ImageProcessorError, Refused, Unreachable
+from image_processor_client.errors import STALLED_BODY, ImageProcessorError, Refused, Unreachable, WrongServer
 from image_processor_client.files import Body
 from image_processor_client.login import KEY_PREFIX, KEY_VARIABLE, ApiKey, ClientCredentials, Password, key_from_environment
 from image_processor_client.network import Awaiting, Blocking
+from image_processor_client.proxies import BUSY, describe, is_web_page
 
 TokenFunction = Callable[[], str | Awaitable[str]]
 Login = ApiKey | str | Password | ClientCredentials | TokenFunction
 
-# The service, or a proxy in front of it, is busy or restarting.
-BUSY = (429, 502, 503, 504)
 # After these, the service hasn't carried out the request.
 NOT_ACCEPTED, NOT_SENT = (429, 503), (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout)
 LONGEST_PAUSE_SECONDS = 5.0
@@ -51,12 +50,14 @@ class Service:
         to: BinaryIO | None = None,
         is_stream: bool = False,
         is_repeatable: bool = True,
+        is_picture: bool = False,
         **content: Any,
     ) -> httpx.Response:
         """Sends a request with a token, and returns the response if it is a success.
 
         `to`: a file for the response's body. `is_stream`: leave the body to the caller, who has to close it. `is_repeatable`:
-        whether it may be sent again if it may have been carried out. `content`: as in httpx. Raises Refused and Unreachable."""
+        whether it may be sent again if it may have been carried out. `is_picture`: the body isn't JSON.
+        `content`: as in httpx. Raises Refused and Unreachable."""
         headers = content.pop("headers", {})
         for is_last in (False, True):
             token = await self.token()
@@ -70,6 +71,10 @@ class Service:
                 self._renew_at = 0
         if not response.is_success:
             raise Refused(response)
+        if is_web_page(response):
+            raise WrongServer(describe(response))
+        if not (to or is_stream or is_picture or (method == "DELETE" and not response.content)):
+            _json_of(response)
         return response
 
     async def items(self, path: str, parameters: dict[str, Any]) -> AsyncGenerator[Any]:
@@ -106,7 +111,7 @@ class Service:
                 response = await self._log_in(self._login)
                 if not response.is_success:
                     raise Refused(response)
-                given = response.json()
+                given = _json_of(response)
                 lifetime = float(given.get("expires_in", 0))
                 self._token = given["access_token"]
                 self._renew_at = time.time() + max(lifetime - EARLY_SECONDS, lifetime / 2)
@@ -128,7 +133,7 @@ class Service:
         """The service's description says where tokens are, and what to ask for. Older services describe only the password."""
         if self._flow is None:
             response = await self._send(self.network.http.build_request("GET", f"{self._url}/openapi.json"))
-            if response.status_code in BUSY:
+            if response.status_code in (*BUSY, 401, 403) or response.has_redirect_location:
                 raise Refused(response)
             try:
                 description = response.json()
@@ -177,10 +182,11 @@ class Service:
     ) -> httpx.Response | httpx.TransportError:
         try:
             response = await self.network.send(request)
-            if response.is_success and is_stream:
+            is_wanted = response.is_success and not is_web_page(response)
+            if is_wanted and is_stream:
                 return response
             try:
-                if response.is_success and to:
+                if is_wanted and to:
                     to.seek(0)
                     to.truncate()
                     async for chunk in self.network.chunks(response):
@@ -208,6 +214,13 @@ def _checked(login: Login | None) -> ApiKey | Password | ClientCredentials | Tok
         "The login must be an ApiKey, a Password, ClientCredentials, or a function that returns a token. "
         f"For None, set {KEY_VARIABLE}."
     )
+
+
+def _json_of(response: httpx.Response) -> Any:
+    try:
+        return response.json()
+    except (ValueError, RecursionError):
+        raise WrongServer(describe(response)) from None
 
 
 def _has_stalled(response: httpx.Response) -> bool:

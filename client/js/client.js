@@ -2,7 +2,7 @@
 
 import { ImageProcessorError, NotFinished, ProcessingFailed } from "./errors.js"
 import { tokensOf } from "./login.js"
-import { addressOf, jsonOf, pause, retrying, send } from "./network.js"
+import { addressOf, jsonOf, pause, refuseWebPage, retrying, send } from "./network.js"
 import { withFocus } from "./steps.js"
 
 const API = "api/v1"
@@ -20,8 +20,9 @@ export class Client {
     this.#limits = limits
   }
 
-  request(path, options = {}) {
-    return retrying(() => this.#send(path, options), { ...this.#limits, ...options })
+  async request(path, options = {}) {
+    const answer = await retrying(() => this.#send(path, options), { ...this.#limits, ...options })
+    return path.includes(API) ? refuseWebPage(answer) : answer
   }
 
   read(path, options = {}) {

@@ -1,5 +1,7 @@
 // Every message is written for a person to read.
 
+import { describe, problemOf } from "./proxies.js"
+
 export class ImageProcessorError extends Error {
   name = "ImageProcessorError"
 }
@@ -9,8 +11,12 @@ export class Refused extends ImageProcessorError {
 
   // The service answers with a problem, an issuer with an OAuth error, and a proxy with a page.
   static async of(answer) {
-    const problem = (await answer.json().catch(() => null)) ?? {}
-    const detail = problem.detail ?? problem.error_description ?? problem.error ?? `The service responded with the error ${answer.status}.`
+    const text = await answer.text().catch(() => "")
+    const problem = problemOf(text)
+    const own = problem.detail ?? problem.error_description ?? problem.error
+    // fetch drops the key when it follows a redirect to another origin.
+    const advice = answer.redirected && answer.status === 401 ? ` ${describe(answer)}` : ""
+    const detail = own ? own + advice : describe(answer, text)
     return Object.assign(new Refused(detail), {
       status: answer.status,
       slug: problem.type?.split(":").pop() ?? problem.error ?? null,
@@ -26,6 +32,9 @@ export class Refused extends ImageProcessorError {
 export class Unreachable extends ImageProcessorError {
   name = "Unreachable"
 }
+
+// A success isn't the service's. Sending the request again can't help.
+export class WrongServer extends Unreachable {}
 
 export class ProcessingFailed extends ImageProcessorError {
   name = "ProcessingFailed"

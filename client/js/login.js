@@ -50,7 +50,7 @@ async function findFlow(url, login) {
   const description = await send(`${url}/openapi.json`)
     .then(jsonOf)
     .catch((error) => {
-      if (error.status !== 404 && !(error instanceof SyntaxError)) throw error
+      if (error.status !== 404) throw error
     })
   const flows = description?.components?.securitySchemes?.realm?.flows
   const flow = (!login.username && flows?.clientCredentials) || flows?.password

@@ -1,8 +1,8 @@
 // Sends a request, reports its progress, and repeats it while the service is busy or unavailable, or the body stalls.
 
-import { Refused, Unreachable } from "./errors.js"
+import { Refused, Unreachable, WrongServer } from "./errors.js"
+import { BUSY, describe, isWebPage } from "./proxies.js"
 
-const BUSY = [429, 502, 503, 504]
 const LONGEST_PAUSE_SECONDS = 5
 const CHUNK_BYTES = 64 * 1024
 
@@ -38,7 +38,18 @@ export async function jsonOf(answer, signal) {
     signal?.throwIfAborted()
     throw new Unreachable("The connection to the service broke.", { cause })
   })
-  return text ? JSON.parse(text) : null
+  try {
+    return text || answer.status === 200 ? JSON.parse(text) : null
+  } catch (cause) {
+    throw new WrongServer(describe(answer), { cause })
+  }
+}
+
+// Keeps a proxy's login page from being taken for a picture or a stream.
+export async function refuseWebPage(answer) {
+  if (!isWebPage(answer)) return answer
+  await answer.body?.cancel().catch(() => {})
+  throw new WrongServer(describe(answer))
 }
 
 export async function retrying(action, { maxAttempts = 10, maxSeconds = 120, onRetry, signal }) {
@@ -47,6 +58,7 @@ export async function retrying(action, { maxAttempts = 10, maxSeconds = 120, onR
     try {
       return await action()
     } catch (error) {
+      if (error instanceof WrongServer) throw error
       if (!(error instanceof Unreachable || BUSY.includes(error?.status) || error?.code === "stalled-body")) throw error
       const seconds = error.retryAfter ?? Math.min(LONGEST_PAUSE_SECONDS, 0.1 * 2 ** attempt) / 2
       const secondsLeft = (deadline - Date.now()) / 1000
@@ -87,7 +99,8 @@ async function sendFromPage(url, { method, headers, body, signal }, onProgress) 
   signal?.removeEventListener("abort", abort)
   if (!request.status) throw new TypeError("There was no response.")
   const received = [...request.getAllResponseHeaders().matchAll(/^(.+?): (.*)$/gm)].map((match) => match.slice(1))
-  return new Response(request.responseText || null, { status: request.status, headers: received })
+  const answer = new Response(request.responseText || null, { status: request.status, headers: received })
+  return Object.defineProperties(answer, { url: { value: request.responseURL }, redirected: { value: request.responseURL !== String(url) } })
 }
 
 // Node.js takes the next chunk when the connection has room for it.
@@ -103,6 +116,6 @@ async function sendAsStream(url, { body, headers, ...options }, onProgress) {
     onProgress(Math.min(1, sent / bytes.length))
   }
   // A stream can't be sent twice, so fetch must not follow a redirect or answer a 401 by itself.
-  const once = { duplex: "half", redirect: "error", credentials: "omit", window: null }
+  const once = { duplex: "half", redirect: "manual", credentials: "omit", window: null }
   return fetch(url, { ...options, ...once, headers, body: new ReadableStream({ pull }) })
 }

@@ -16,8 +16,7 @@ export async function follow({ begin, tell, say }) {
   let last = null
 
   async function ask() {
-    const answer = await service.request(last ? `${PATH}?after=${last}` : PATH, { headers: { Accept: "application/json" } })
-    const { items, next } = await answer.json()
+    const { items, next } = await service.read(last ? `${PATH}?after=${last}` : PATH, { headers: { Accept: "application/json" } })
     if (!last) await begin()
     for (const event of items) await tell(event)
     last = next

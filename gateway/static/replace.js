@@ -1,7 +1,7 @@
 // Makes a new image from a file, to take an old one's place. The old one stays as it is until the new one is completed.
 
 import { askedAs, patient, service, sleep } from "./api.js"
-import { ProcessingFailed, Unreachable } from "./client/index.js"
+import { ProcessingFailed, Refused, Unreachable } from "./client/index.js"
 import { wholeLink } from "./detail-picture.js"
 import { forget } from "./list.js"
 import { title } from "./snippets.js"
@@ -83,5 +83,5 @@ async function completed(image) {
 async function checkReadable(image) {
   const link = await wholeLink(image)
   const response = link && (await fetch(link, { headers: { Accept: "image/avif,image/webp,*/*" } }))
-  if (response?.status === 409) throw new Error((await response.json()).detail)
+  if (response?.status === 409) throw await Refused.of(response)
 }

@@ -4,6 +4,7 @@
 
 import { adminView } from "./address.js"
 import { Refused } from "./client/index.js"
+import { jsonOf } from "./client/network.js"
 
 // The gateway writes these into the page.
 export const settings = JSON.parse(document.querySelector("meta[name=settings]").content)
@@ -108,7 +109,9 @@ async function introduce(bearer) {
   // A token with very many groups doesn't fit into the headers. That is a 431, or a 400 from nginx.
   if ([400, 401, 403, 431].includes(response?.status)) return (await Refused.of(response)).message
   if (!response?.ok) throw new TypeError("The service is unavailable. Try again in a moment.")
-  holder = await response.json()
+  holder = await jsonOf(response).catch((cause) => {
+    throw new TypeError(cause.message, { cause })
+  })
   return null
 }
 

@@ -377,3 +377,32 @@ test("an upload can be aborted while it is being sent", async (t) => {
     await assert.rejects(upload, { name: "AbortError" })
   }
 })
+
+test("a proxy's page is told from the service's response, and isn't asked for again", async (t) => {
+  const statuses = [413, 200, 200, 200]
+  const url = await serving(t, (_, response) => response.writeHead(statuses.shift() ?? 500, { "Content-Type": "text/html" }).end("<p>\r\n"))
+  const client = new Client(url, "ipk_a")
+  await assert.rejects(client.upload(photo), { name: "Refused", status: 413, slug: null, message: /^A proxy refused the file[^<]+$/ })
+  for (const call of ["get", "download", "delete"]) await assert.rejects(client[call]("a"), { name: "Unreachable", message: /a web page/ })
+})
+
+test("a proxy's outages at Cloudflare are repeated", async (t) => {
+  for (const status of [520, 521, 522, 523, 524, 530]) {
+    const statuses = [status, 202]
+    const url = await serving(t, (_, response) => response.writeHead(statuses.shift()).end("{}"))
+    assert.deepEqual(await new Client(url, "ipk_a").upload(photo), {})
+  }
+})
+
+test("a proxy's redirect names its target, which doesn't get the key", async (t) => {
+  const keys = new Set()
+  const other = await serving(t, ({ headers }, response) => {
+    keys.add(headers.authorization)
+    response.writeHead(401).end('{"detail": "Log in."}')
+  })
+  const client = new Client(await serving(t, (_, response) => response.writeHead(307, { Location: `${other}/in?secret` }).end()), "ipk_a")
+  const named = { name: "Refused", message: new RegExp(`redirected to ${other}/in\\. `) }
+  await assert.rejects(client.get("a"), named)
+  await assert.rejects(client.upload(photo, { onProgress() {} }), named)
+  assert.deepEqual([...keys], [undefined])
+})

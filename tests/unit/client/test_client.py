@@ -218,13 +218,6 @@ async def test_a_permanent_error_is_not_retried(client: Either, server: Server) 
     assert len(server.requests) == 1
 
 
-async def test_a_response_that_is_not_a_problem_document_is_quoted(client: Either, server: Server) -> None:
-    server.on("GET", IMAGE, httpx.Response(413, text="<h1>Too large</h1>"))
-
-    with pytest.raises(Refused, match="413: <h1>Too large</h1>"):
-        await client.get(ID)
-
-
 async def test_many_requests_share_a_token_until_it_ends(client: Either, server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     server.on("GET", IMAGE, httpx.Response(200, json={}))
     now = time.time()
