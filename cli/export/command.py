@@ -111,7 +111,7 @@ async def _read_again(client: AsyncClient, line: Line) -> Line | None:
     try:
         image = await client.get(line.id)
     except Refused as error:
-        if error.status != 404:
+        if error.slug != "not-found":
             raise
         return None
     return None if image.get("trashed") or (image.get("former_key") and not image["key"]) else _line_of(image, line.rendition)

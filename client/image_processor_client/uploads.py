@@ -184,6 +184,8 @@ class Uploads:
 
     async def _send_form(self, file: BinaryIO, name: str, terms: dict[str, Any], once: str) -> Image:
         fields = given(tag=terms.get("tags"), **{each: terms.get(each) for each in ("processing", "priority", "key", "replace")})
+        if any(str(tag).lstrip().startswith("[") for tag in fields.get("tag", ())):
+            fields["tag[]"] = fields.pop("tag")  # so that a tag which looks like a list stays one tag
         fields["rendition"] = [f"{each}={steps}" for each, steps in terms.get("renditions", {}).items()]
         if terms.get("metadata"):
             fields["metadata"] = json.dumps(terms["metadata"], ensure_ascii=False, separators=(",", ":"))

@@ -60,7 +60,9 @@ export class Client {
   async #uploadForm(picture, options) {
     const [{ filename, renditions = {}, tags, metadata, ...terms }, sending] = split(options)
     const rendition = Object.entries(renditions).map((named) => named.join("="))
-    const body = formOf(fileOf(picture, filename), { ...terms, rendition, tag: tags, metadata: metadata && JSON.stringify(metadata) })
+    // So that a tag which looks like a list stays one tag.
+    const tagField = /^\s*\[/.test(tags?.[0]) ? "tag[]" : "tag"
+    const body = formOf(fileOf(picture, filename), { ...terms, rendition, [tagField]: tags, metadata: metadata && JSON.stringify(metadata) })
     return this.read(`${API}/images`, { ...readingAgain(picture, sending), method: "POST", body, headers: once(sending) })
   }
 

@@ -4,6 +4,11 @@ import { describe, problemOf } from "./proxies.js"
 
 export class ImageProcessorError extends Error {
   name = "ImageProcessorError"
+
+  static [Symbol.hasInstance](error) {
+    const asUnreachable = error instanceof WrongServer ? new Unreachable() : error
+    return Function.prototype[Symbol.hasInstance].call(this, asUnreachable)
+  }
 }
 
 export class Refused extends ImageProcessorError {
@@ -34,7 +39,10 @@ export class Unreachable extends ImageProcessorError {
 }
 
 // A success isn't the service's. Sending the request again can't help.
-export class WrongServer extends Unreachable {}
+// It counts as Unreachable, and also as the SyntaxError of a body that isn't JSON, which callers may catch.
+export class WrongServer extends SyntaxError {
+  name = "Unreachable"
+}
 
 export class ProcessingFailed extends ImageProcessorError {
   name = "ProcessingFailed"

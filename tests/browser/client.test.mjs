@@ -6,7 +6,7 @@ import { once } from "node:events"
 import { readFile } from "node:fs/promises"
 import { createServer } from "node:http"
 import { test } from "node:test"
-import { Client, InvalidWebhook, Links, NotFinished, text, Unreachable, uploadWithTicket, verifyWebhook, watermark } from "image-processor-client"
+import { Client, InvalidWebhook, Links, NotFinished, Refused, text, Unreachable, uploadWithTicket, verifyWebhook, watermark } from "image-processor-client"
 
 const { SERVICE_URL } = process.env
 const service = new Client(`${SERVICE_URL}/`, { clientId: "my-backend", clientSecret: "secret" })
@@ -379,11 +379,12 @@ test("an upload can be aborted while it is being sent", async (t) => {
 })
 
 test("a proxy's page is told from the service's response, and isn't asked for again", async (t) => {
-  const statuses = [413, 200, 200, 200]
+  const statuses = [413, 200, 200, 200, 200]
   const url = await serving(t, (_, response) => response.writeHead(statuses.shift() ?? 500, { "Content-Type": "text/html" }).end("<p>\r\n"))
   const client = new Client(url, "ipk_a")
   await assert.rejects(client.upload(photo), { name: "Refused", status: 413, slug: null, message: /^A proxy refused the file[^<]+$/ })
   for (const call of ["get", "download", "delete"]) await assert.rejects(client[call]("a"), { name: "Unreachable", message: /a web page/ })
+  await assert.rejects(client.get("a"), (error) => error instanceof SyntaxError && error instanceof Unreachable && !(error instanceof Refused))
 })
 
 test("a proxy's outages at Cloudflare are repeated", async (t) => {

@@ -22,7 +22,9 @@ class UnderPath(ForkedServer):
 
 
 def configuration(port, gateway_port):
-    location = re.search(r"```nginx\n(location /pictures/.*?)```", (ROOT / "docs/operations/proxy.md").read_text(), re.DOTALL)[1]
+    location = re.search(r"```nginx\n(location \^~ /pictures/.*?)```", (ROOT / "docs/operations/proxy.md").read_text(), re.DOTALL)[
+        1
+    ]
     folders = "".join(f"{kind}_temp_path temporary;" for kind in ("client_body", "proxy", "fastcgi", "scgi", "uwsgi"))
     server = f"listen 127.0.0.1:{port}; {location.replace(':3000', f':{gateway_port}')}"
     return f"daemon off; master_process off; pid nginx.pid; events {{}} http {{ access_log off; {folders} server {{ {server} }} }}"

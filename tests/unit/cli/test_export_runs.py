@@ -41,7 +41,11 @@ class Library:
 
     async def get(self, image_id):
         if image_id not in self.stored:
-            raise Refused(httpx.Response(404, request=httpx.Request("GET", "http://localhost")))
+            raise Refused(
+                httpx.Response(
+                    404, json={"type": "urn:image-processor:problem:not-found"}, request=httpx.Request("GET", "http://localhost")
+                )
+            )
         file = {"sha256": checksum(self.stored[image_id]["content"]), "content_type": "image/png"}
         return self.stored[image_id] | file | {"renditions": {"web": {"processing": "", "result": file}}}
 
