@@ -62,10 +62,13 @@ class Slots(TaskQueue, Protocol):
     def is_free_for(self, account: str) -> bool:
         """Returns whether the account would get a slot without waiting."""
 
-    def slot(self, account: str, *, was_admitted: bool = False) -> AbstractAsyncContextManager[None]:
+    def slot(
+        self, account: str, *, was_admitted: bool = False, estimated_seconds: float | None = None
+    ) -> AbstractAsyncContextManager[None]:
         """Waits for a slot, and holds it. Raises Unavailable if too many wait, or after too long.
 
         `was_admitted`: an earlier stage of the request has waited here, so this one goes ahead of its account's others.
+        `estimated_seconds`: how long the work keeps a worker busy. While nobody waits, more quick work gets in at once.
         Don't ask for a second slot of the same limit while you hold one: all holders could wait for each other."""
 
     def working(self) -> AbstractContextManager[None]:

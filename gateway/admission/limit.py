@@ -75,12 +75,14 @@ class Limit:
         return self._shares.may_run(account) and (self._work is None or self._work.has_room_for(account))
 
     @asynccontextmanager
-    async def slot(self, account: str, *, was_admitted: bool = False) -> AsyncIterator[None]:
+    async def slot(
+        self, account: str, *, was_admitted: bool = False, estimated_seconds: float | None = None
+    ) -> AsyncIterator[None]:
         task, request = asyncio.current_task(), _Request(account, now())
         outer = self._of_task.get(task)
         self._of_task[task] = request
         try:
-            if self.is_free_for(account):
+            if self._try_join_burst(request, estimated_seconds) or self.is_free_for(account):
                 self._grant(request)
             else:
                 await self._wait(request, goes_ahead=was_admitted)
@@ -130,6 +132,12 @@ class Limit:
         request = self._of_task.get(task)
         if self._losses and request and request.has_waited:
             self._losses.note_departure(request.account, now() - request.arrived_at)
+
+    def _try_join_burst(self, request: _Request, estimated_seconds: float | None) -> bool:
+        """Returns whether the request gets in by its estimate. It never passes a waiting request that way."""
+        if self._work is None or estimated_seconds is None or self.waiting:
+            return False
+        return self._shares.may_run(request.account) and self._work.burst.try_add(request, estimated_seconds)
 
     async def _wait(self, request: _Request, *, goes_ahead: bool) -> None:
         """Returns when the request has a slot. Raises Unavailable."""
@@ -199,6 +207,8 @@ class Limit:
     def _release(self, request: _Request) -> None:
         request.has_slot = False
         self._shares.running.add(request.account, -1)
+        if self._work:
+            self._work.burst.discard(request)
         self._end_start(request)
 
     def _continue_start(self, request: _Request, steps_left: int) -> None:

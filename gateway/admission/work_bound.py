@@ -1,6 +1,7 @@
 """Decides how much work a limit lets in: enough to keep the service busy, so that the rest waits where it has cost little."""
 
 import heapq
+import math
 
 from gateway.admission.clock import now
 from gateway.admission.shares import Tally
@@ -11,10 +12,41 @@ AHEAD_SECONDS = 0.5
 STARTING_SECONDS = 0.25
 # Workers have spare processes for further accounts, so this many get in beyond the bound.
 SPARE_ACCOUNTS = 4
+# Work with an estimate is let in up to this sum. A request counts at least MIN_SECONDS, so that is 40 of them at most.
+BURST_SECONDS, MIN_SECONDS = 2.0, 0.05
+
+
+class Burst:
+    """Holds up to BURST_SECONDS of work, so that a page's links become jobs together, and get neighbouring turns.
+
+    An estimate can be far too low, as for a plugin's step. So the pace at which the requests end counts too."""
+
+    def __init__(self) -> None:
+        self._seconds_of: dict[object, float] = {}
+        self._last_ended_at: float | None = None
+        self._pace_seconds = 0.0
+
+    def try_add(self, request: object, estimated_seconds: float) -> bool:
+        """Adds the request if it fits, and returns whether it did."""
+        at_least = max(MIN_SECONDS, self._pace_seconds)
+        if math.fsum(max(at_least, each) for each in (*self._seconds_of.values(), estimated_seconds)) > BURST_SECONDS:
+            return False
+        self._seconds_of[request] = estimated_seconds
+        return True
+
+    def discard(self, request: object) -> None:
+        if self._seconds_of.pop(request, None) is None:
+            return
+        if not self._seconds_of:
+            self._last_ended_at, self._pace_seconds = None, 0.0
+            return
+        if self._last_ended_at is not None:
+            self._pace_seconds = now() - self._last_ended_at
+        self._last_ended_at = now()
 
 
 class WorkBound:
-    """Lets `minimum` requests work at once, and as many more as have ended in the last AHEAD_SECONDS.
+    """Lets `minimum` requests work at once, and as many more as have ended in the last AHEAD_SECONDS. A `burst` may exceed that.
 
     A request that waits for its client or an origin doesn't work. If it is `starting`, it probably will. That holds back only its
     own account, because its origin may be stalled."""
@@ -22,6 +54,7 @@ class WorkBound:
     def __init__(self, minimum: int) -> None:
         self.minimum = minimum
         self.working, self.starting = Tally(), Tally()
+        self.burst = Burst()
         # A heap with a moment for each request that has just ended. Until then, it raises the bound by one.
         self._raised_until: list[float] = []
 

@@ -16,6 +16,7 @@ from functools import partial
 from typing import cast
 from uuid import UUID
 
+from common.domain.cost import estimated_seconds
 from common.domain.image import Priority, Upload
 from common.domain.job import Job
 from common.domain.link import Link, seconds_left
@@ -149,7 +150,7 @@ class LinkedPictures:
     async def _add_and_wait(self, link: _NewLink) -> LinkedPicture:
         """Adds the link's job, and returns when it ends or pauses. Until then it counts as work, also if the clients leave."""
         job, limit = self._new_job(link.upload, link.steps), self._limits.new_links
-        async with limit.slot(visitors_of(job.owner)):
+        async with limit.slot(visitors_of(job.owner), estimated_seconds=estimated_seconds(job)):
             if link.upload.is_copy:
                 async with self._limits.fetches.slot(visitors_of(job.owner)):
                     await keep_original(self._ports, link.upload)

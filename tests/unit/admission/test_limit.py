@@ -105,6 +105,24 @@ async def test_a_crowd_is_bounded_also_if_it_shared_an_admitted_fetch():
     await crowd
 
 
+@pytest.mark.parametrize(("estimates", "admitted"), [([0.25] * 20, 8), ([3] * 5, 2), ([3, 0.1, 0.1], 3), ([3, 3, 3, 0.1], 2)])
+@in_virtual_time
+async def test_two_seconds_of_work_get_in_at_once_but_pass_nobody(estimates, admitted):
+    limit = Limit("pictures", Shares(100, 100), Losses(), WorkBound(2))
+
+    async def render(seconds):
+        async with limit.slot("a", estimated_seconds=seconds):
+            with limit.working():
+                await asyncio.sleep(1)
+
+    for _ in range(2):
+        page = asyncio.gather(*map(render, estimates))
+        await asyncio.sleep(0.5)
+        assert limit.running == admitted
+        await page
+        await asyncio.sleep(1)
+
+
 @pytest.mark.parametrize(("turn_seconds", "is_taken_for_slow"), [(0.1, False), (0.001, True)])
 @in_virtual_time
 async def test_a_busy_event_loop_is_not_taken_for_a_slow_client(turn_seconds, is_taken_for_slow):

@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock, Mock, patch
 
 import pytest
 
-from gateway.limits import CALLS_PER_PROCESS
+from gateway.admission.work_bound import BURST_SECONDS, MIN_SECONDS
 from tests.support.gateway import running, unavailable
 from tests.support.links import render, signed
 from tests.support.virtual_time import in_virtual_time, now
@@ -44,12 +44,12 @@ async def arrivals(visit, visitors, per_second, timeout_seconds=5):
 
 
 @in_virtual_time
-async def test_links_whose_visitors_leave_the_queue_become_no_jobs():
+async def test_a_burst_of_links_becomes_jobs_but_not_those_whose_visitors_leave_the_queue():
     async with visiting(render_seconds=1000) as (world, visit):
         await arrivals(visit, 50, per_second=20)
         await asyncio.sleep(60)
 
-        assert len(world.images.rows) - 1 == CALLS_PER_PROCESS
+        assert len(world.images.rows) - 1 == BURST_SECONDS / MIN_SECONDS
         assert world.app.state.gateway.limits.new_links.running == 0
 
 
@@ -82,6 +82,6 @@ async def test_without_the_broker_a_pages_jobs_are_there_for_the_workers_next_po
     async with visiting(render_seconds=1000) as (world, visit):
         world.queue.publish = unavailable
 
-        await arrivals(visit, 24, per_second=100, timeout_seconds=2)
+        await arrivals(visit, 60, per_second=100, timeout_seconds=2)
 
-        assert len(world.images.rows) - 1 == 24
+        assert len(world.images.rows) - 1 == 60
