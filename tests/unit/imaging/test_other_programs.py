@@ -26,12 +26,12 @@ def pixels(data):
 @pytest.mark.parametrize("leeway", [Leeway.NONE, Leeway.ORIGINAL], ids=["encoded", "may be reused"])
 @pytest.mark.parametrize("bits", [1, 2, 4])
 @pytest.mark.parametrize("alpha", [128, 255])
-def test_only_an_opaque_palette_has_fewer_than_8_bits(alpha, bits, leeway):
+def test_only_an_opaque_or_reused_palette_has_fewer_than_8_bits(alpha, bits, leeway):
     picture = photo(256, 256).quantize(1 << bits)
     original, target = saved("PNG", picture, transparency=bytes([alpha]), bits=bits), io.BytesIO()
     render(Files(io.BytesIO(original), target), "format:png", Limits(), leeway=leeway)
     header = read_header(target.getvalue(), Limits())
-    assert (header.colour_type, header.depth) == (png.PALETTE, bits if alpha == 255 else 8)
+    assert (header.colour_type, header.depth) == (png.PALETTE, bits if alpha == 255 or leeway is Leeway.ORIGINAL else 8)
     assert pixels(target.getvalue()) == pixels(original)
 
 

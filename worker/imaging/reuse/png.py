@@ -22,8 +22,7 @@ _INFLATED_AT_ONCE = 4096
 
 
 def bare_png(data: bytes, header: PngHeader, image: Image.Image) -> bytes:
-    """Raises NotReusable for surplus rows, for colours under full transparency, and for a transparent palette with fewer than
-    8 bits a pixel, which PDFKit garbles."""
+    """Raises NotReusable for surplus rows, and for colours under full transparency."""
     require(not hides_colours(image, is_lossy=False))
     numbers = struct.pack(">IIBBBBB", *header.size, header.depth, header.colour_type, 0, 0, header.is_interlaced)
     head, tail = png.SIGNATURE + chunk_of(b"IHDR", numbers), chunk_of(b"IDAT", _stream(data, header)) + chunk_of(b"IEND")
@@ -32,9 +31,7 @@ def bare_png(data: bytes, header: PngHeader, image: Image.Image) -> bytes:
         palette = data[slice(*header.chunks[b"PLTE"])]
         with errors_as_damage():
             counts = PngImageFile(io.BytesIO(head + chunk_of(b"PLTE", palette) + tail)).histogram()
-        colours, alphas = _used_colours(palette, transparency, {index for index, count in enumerate(counts) if count})
-        require(header.depth == 8 or not alphas)
-        return head + colours + alphas + tail
+        return head + _used_colours(palette, transparency, {index for index, count in enumerate(counts) if count}) + tail
     if transparency and header.colour_type in _KEY_LAYOUTS:
         require(max(struct.unpack(_KEY_LAYOUTS[header.colour_type], transparency)) < 1 << header.depth)
         return head + chunk_of(b"tRNS", transparency) + tail
@@ -53,7 +50,7 @@ def _stream(data: bytes, header: PngHeader) -> bytes:
     return stream[: at - len(inflater.unused_data)]
 
 
-def _used_colours(palette: bytes, transparency: bytes, used: set[int]) -> tuple[bytes, bytes]:
+def _used_colours(palette: bytes, transparency: bytes, used: set[int]) -> bytes:
     """Returns the chunks PLTE and tRNS. Entries that no pixel uses become black, because they may be left from another picture."""
     entries = range(max(used) + 1)
     alphas = transparency.ljust(len(entries), b"\xff")
@@ -61,4 +58,4 @@ def _used_colours(palette: bytes, transparency: bytes, used: set[int]) -> tuple[
     require(3 * len(entries) <= len(palette) and sum(alphas[index] == 0 for index in used) <= 1)
     colours = (palette[3 * index : 3 * index + 3] if index in used else bytes(3) for index in entries)
     alphas = bytes(alphas[index] if index in used else 0xFF for index in entries).rstrip(b"\xff")
-    return chunk_of(b"PLTE", *colours), alphas and chunk_of(b"tRNS", alphas)
+    return chunk_of(b"PLTE", *colours) + (alphas and chunk_of(b"tRNS", alphas))
