@@ -14,6 +14,7 @@ pytestmark = pytest.mark.slow
 LISTING = "import atexit, sys, cli; atexit.register(lambda: print('loaded:', *sys.modules, file=sys.stderr)); cli.start()"
 PROGRAM = sys.executable, "-c", LISTING
 BY_NONE = {"yaml", "opentelemetry.sdk.trace", "aiokafka", "botocore", "image_processor_client", "numpy", "PIL", "av", "rawpy"}
+BY_NONE |= {"ecdsa"}  # as SECURITY.md promises
 
 
 def loaded_after_an_upload(stack):
