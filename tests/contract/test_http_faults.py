@@ -23,7 +23,6 @@ every_origin = pytest.mark.parametrize("kind", ["web", "s3"])
 
 @pytest.fixture(autouse=True)
 def short_pauses(monkeypatch):
-    monkeypatch.setattr("urllib3.Retry.sleep", lambda *_: None)
     monkeypatch.setattr("common.adapters.http_retries.pause_seconds", lambda _: 0)
     monkeypatch.setattr("common.adapters.hedging.MAX_DELAY_SECONDS", 0.05)
 
@@ -83,6 +82,14 @@ async def test_silent_old_connections_fail_no_call_to_the_store(store, proxy, ke
     await store.put(Bucket.RAW, key, b"content", "image/png")
     await store.check()
     assert await store.read(Bucket.RAW, key, 99) == b"content"
+
+
+async def test_the_check_does_not_wait_for_a_silent_old_connection():
+    site = Forgetful(http_response("200 OK"), is_silent=True)
+    async with Server(site) as server, store_at(server.address, seconds=600) as store:
+        await asyncio.gather(store.check(), store.check())
+        site.forgotten = set(site.requests)
+        await asyncio.wait_for(store.check(), 20)
 
 
 async def test_one_reset_drops_all_old_connections():

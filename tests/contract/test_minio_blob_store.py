@@ -13,7 +13,6 @@ from uuid import uuid4
 
 import httpx
 import pytest
-from urllib3 import Timeout
 
 from common.adapters.minio import MinioBlobStore
 from common.config.settings import Settings
@@ -37,7 +36,6 @@ def folder(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def no_pauses(monkeypatch):
-    monkeypatch.setattr("urllib3.Retry.sleep", lambda *_: None)
     monkeypatch.setattr("common.adapters.http_retries.pause_seconds", lambda _: 0)
 
 
@@ -87,27 +85,12 @@ async def test_a_store_that_is_not_there_is_unavailable(operation: Operation, fo
         await unavailable(operation(store, folder))
 
 
-@pytest.mark.parametrize("operation", [put, read, fetch, stream, delete])
+@every_operation
 @in_virtual_time
 async def test_a_store_that_never_responds_is_unavailable_in_time(operation: Operation, folder: Path) -> None:
     async with Server(silence) as server, store_at(server.address, seconds=LIMIT_SECONDS) as store:
         await unavailable(operation(store, folder))
         assert now() < LONGEST_SECONDS
-
-
-@pytest.mark.parametrize("operation", [check, keys])
-async def test_the_sdk_gives_up_on_a_store_that_never_responds(operation, folder, monkeypatch):
-    """Its threads have no virtual time, so this adds up the timeouts that its attempts get."""
-    timeouts, start_connect = [], Timeout.start_connect
-
-    def record(timeout):
-        timeouts.append(timeout.total)
-        return start_connect(timeout)
-
-    monkeypatch.setattr(Timeout, "start_connect", record)
-    async with Server(silence) as server, store_at(server.address, seconds=LIMIT_SECONDS) as store:
-        assert "timed out" in await unavailable(operation(store, folder))
-    assert 0 < sum(timeouts) <= LIMIT_SECONDS
 
 
 @in_virtual_time
@@ -272,6 +255,11 @@ async def test_the_check_makes_only_buckets_that_are_missing(folder: Path) -> No
         await store.check()
 
     assert script.requests == ["HEAD /raw-images", "HEAD /processed-images", "PUT /processed-images"]
+
+
+async def test_a_refused_check_says_why_although_the_response_has_no_body():
+    async with Server(ScriptedHttp(http_response("403 Forbidden"))) as server, store_at(server.address) as store:
+        assert "AccessDenied" in await unavailable(store.check())
 
 
 def listing(*keys: str, goes_on: bool = False) -> bytes:

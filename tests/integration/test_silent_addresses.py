@@ -3,6 +3,7 @@
 import asyncio
 import socket
 from contextlib import suppress
+from itertools import cycle
 from unittest.mock import AsyncMock
 from urllib.parse import urlsplit
 
@@ -16,9 +17,11 @@ from common.adapters.keycloak import RemoteJwks
 from common.adapters.minio import MinioBlobStore
 from common.adapters.sql.schema.migrate import upgrade
 from common.errors import Unavailable
+from common.observability import probes
 from common.ports.blob_store import Bucket
 from tests.contract.scripted_s3 import store_at
 from tests.support.databases import execute, opened
+from tests.support.gateway import running
 from tests.support.key_sets import OLD
 from tests.support.replicas import replicated_database
 from tests.support.silent_addresses import give_addresses, silent_address
@@ -173,7 +176,7 @@ async def test_transfers_begin_with_the_address_that_worked(monkeypatch):
 
 
 @pytest.mark.parametrize("scheme", ["http", "https"])
-@pytest.mark.parametrize("call", [MinioBlobStore.check, lambda store: store.delete(Bucket.RAW, "any")], ids=["sdk", "transfer"])
+@pytest.mark.parametrize("call", [MinioBlobStore.check, lambda store: store.delete(Bucket.RAW, "any")], ids=["check", "transfer"])
 async def test_a_store_address_that_accepts_but_never_responds_goes_last(scheme, call):
     async def serve(reader, writer):
         reached.append(await reader.read(4096))
@@ -221,8 +224,8 @@ async def three_addresses(monkeypatch):
             each.close()
 
 
-@pytest.mark.parametrize("step", [1, -1], ids=["sdk first", "transfer first"])
-async def test_the_sdk_and_transfers_tell_each_other_of_a_silent_address(three_addresses, step):
+@pytest.mark.parametrize("step", [1, -1], ids=["check first", "transfer first"])
+async def test_checks_and_transfers_tell_each_other_of_a_silent_address(three_addresses, step):
     endpoint, ignored = three_addresses
     async with store_at(endpoint, seconds=4) as store:
         for call in [store.check, lambda: store.delete(Bucket.RAW, "any")][::step]:
@@ -237,3 +240,35 @@ async def test_the_first_check_does_not_wait_for_a_silent_address_to_time_out(th
         await store.check()
         for each in ignored:
             each.close()
+
+
+@pytest.mark.parametrize("frozen_ip", [OTHER, "127.0.0.1"], ids=["own address", "behind a balancer"])
+async def test_the_gateway_stays_ready_when_a_node_of_the_store_freezes(monkeypatch, frozen_ip):
+    """The node still accepts connections. A balancer gives it every other one."""
+
+    async def serve(reader, writer):
+        is_that_node = writer.get_extra_info("sockname")[0] == OTHER if frozen_ip == OTHER else next(turns)
+        with suppress(asyncio.IncompleteReadError, ConnectionError):
+            while request := await reader.readuntil(b"\r\n\r\n"):
+                if is_frozen and is_that_node:
+                    ignored.append(request)
+                else:
+                    writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+        writer.close()
+
+    is_frozen, ignored, turns = False, [], cycle([True, False])
+    give_addresses(monkeypatch, NAME, *dict.fromkeys([frozen_ip, "127.0.0.1"]))
+    # As with the defaults, the probe ends before a request times out.
+    monkeypatch.setattr(probes, "READY_SECONDS", 10)
+    async with (
+        Server(serve) as server,
+        await asyncio.start_server(serve, OTHER, port_of(server)),
+        store_at(f"{NAME}:{port_of(server)}", seconds=40) as store,
+        running() as world,
+    ):
+        await store.check()
+        await store.put(Bucket.RAW, "any", b"", "image/png")
+        is_frozen = True
+        monkeypatch.setattr(world.blobs, "check", store.check)
+        assert (await world.http.get("/health/ready")).status_code == 200
+    assert ignored

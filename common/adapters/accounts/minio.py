@@ -4,20 +4,23 @@ import json
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from xml.etree.ElementTree import ParseError
 
 from minio import Minio
 from minio.credentials.providers import StaticProvider
-from minio.error import MinioAdminException
+from minio.error import MinioAdminException, MinioException
 from minio.minioadmin import MinioAdmin
+from urllib3 import PoolManager
+from urllib3.exceptions import HTTPError
 
 from common.adapters.accounts import Accounts, Login, rights, to_make
-from common.adapters.minio.retries import FAILURES
-from common.adapters.minio.sdk_connections import SdkConnections
 from common.errors import Unavailable, WrongConfiguration
 from common.runtime.connections import trusting
 
 POLICY = "image-processor"
 REFUSED = {"XMinioAdminInvalidAccessKey": "MINIO_ACCESS_KEY", "XMinioAdminInvalidSecretKey": "MINIO_SECRET_KEY"}
+# What the SDK raises if MinIO refuses or doesn't respond, or if the response isn't MinIO's.
+FAILURES = (MinioAdminException, MinioException, HTTPError, OSError, ParseError, UnicodeDecodeError)
 
 
 class MinioAccounts(Accounts):
@@ -39,7 +42,7 @@ class MinioAccounts(Accounts):
         self.in_use = app.name, admin.name
         address, secure = endpoint.rpartition("://")[2], endpoint.startswith("https:")
         keys = StaticProvider(access_key=admin.name, secret_key=admin.password)
-        http = SdkConnections(timeout=seconds, retries=False, ssl_context=trusting(ca_file) if secure else None)
+        http = PoolManager(timeout=seconds, retries=False, ssl_context=trusting(ca_file) if secure else None)
         try:
             self._store = Minio(endpoint=address, credentials=keys, region=region, secure=secure, http_client=http)
             self._admin = MinioAdmin(endpoint=address, credentials=keys, region=region, secure=secure, http_client=http)
@@ -86,7 +89,7 @@ class MinioAccounts(Accounts):
 def _translated() -> Iterator[None]:
     try:
         yield
-    except (MinioAdminException, *FAILURES) as error:
+    except FAILURES as error:
         reason = " ".join(str(error).split())[:500]
         for code, variable in REFUSED.items():
             if code in reason:

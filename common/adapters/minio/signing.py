@@ -1,4 +1,4 @@
-"""Signs links, and the requests that the MinIO SDK doesn't send."""
+"""Signs links and requests."""
 
 import base64
 import re

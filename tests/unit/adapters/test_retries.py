@@ -5,10 +5,8 @@ from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock, patch
 
 import pytest
-from urllib3 import HTTPResponse
 
 from common.adapters import http_retries
-from common.adapters.minio import retries as store_retries
 from common.adapters.sql.connections import postgres_executor
 
 
@@ -75,13 +73,3 @@ async def test_retries_back_off(sleep, monkeypatch, caller, jitter, pauses):
     await caller()(fails=True)
 
     assert [each.args[0] for each in sleep.await_args_list] == pytest.approx(pauses)
-
-
-def test_the_stores_sdk_backs_off(monkeypatch):
-    monkeypatch.setattr("random.random", lambda: 0)
-    retry, pauses = store_retries.RETRIES, []
-    for _ in range(3):
-        retry = retry.increment("GET", "/", HTTPResponse(status=503))
-        pauses.append(retry.get_backoff_time())
-
-    assert pauses == pytest.approx([0, 0.2, 0.4])
