@@ -59,6 +59,12 @@ class Slots(TaskQueue, Protocol):
     def waiting(self) -> int:
         """How many requests wait for a slot."""
 
+    def widen(self, account: str, max_size: int) -> None:
+        """Lets the account hold one more slot, up to `max_size`."""
+
+    def narrow(self, account: str) -> None:
+        """Gives the account its usual number of slots again."""
+
     def is_free_for(self, account: str) -> bool:
         """Returns whether the account would get a slot without waiting."""
 

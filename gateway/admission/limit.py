@@ -71,6 +71,13 @@ class Limit:
             self._work.minimum = count
             self._admit()
 
+    def widen(self, account: str, max_size: int) -> None:
+        self._shares.widen(account, max_size)
+        self._admit()
+
+    def narrow(self, account: str) -> None:
+        self._shares.narrow(account)
+
     def is_free_for(self, account: str) -> bool:
         return self._shares.may_run(account) and (self._work is None or self._work.has_room_for(account))
 

@@ -26,10 +26,17 @@ class Shares:
         self._size, self._size_each = size, size_each or size
         self._queue, self._queue_each = queue, queue_each or queue
         self.running, self.waiting = Tally(), Tally()
+        self._widened: dict[str, int] = {}
+
+    def widen(self, account: str, max_size: int) -> None:
+        self._widened[account] = min(max_size, self._size_of(account) + 1)
+
+    def narrow(self, account: str) -> None:
+        self._widened.pop(account, None)
 
     def may_run(self, account: str) -> bool:
         own = self.running.of[account]
-        return own < self._size_each and _has_room(self._size, self.running.total, own)
+        return own < self._size_of(account) and _has_room(self._size, self.running.total, own)
 
     def may_wait(self, account: str) -> bool:
         own = self.waiting.of[account]
@@ -37,6 +44,9 @@ class Shares:
             # Slots that a bound on work leaves empty lengthen the queue, so the limit takes as large a burst.
             return _has_room(self._size + self._queue, self.running.total + self.waiting.total, self.running.of[account] + own)
         return own < self._queue_each and _has_room(self._queue, self.waiting.total, own)
+
+    def _size_of(self, account: str) -> int:
+        return self._widened.get(account, self._size_each)
 
 
 def _has_room(size: int, used: int, own: int) -> bool:

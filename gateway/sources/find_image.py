@@ -21,7 +21,7 @@ from common.runtime.coalescer import Coalescer
 from gateway.client_wait import LONGEST_WAIT_SECONDS, WaitingClient, waiting_client
 from gateway.images.copy_files import is_stored
 from gateway.sources.fetch_copy import REFUSALS, CopyFetcher, Fetch, Overtaken, is_shown, keeps_changing
-from gateway.sources.pace_lookups import wait_to_look_up
+from gateway.sources.pace_lookups import note_lookup, wait_to_look_up
 from gateway.sources.recent_failures import FAILURE_SECONDS, PathFailure, path_failure, unraised
 from gateway.sources.records import PathImage, Records, with_version
 from gateway.sources.resolve_path import PathResolver
@@ -150,6 +150,8 @@ class PathImages:
             if upload := self._cached(path, version):
                 return [*found, (path, PathState(upload, self._database_time()))]
             found.append((path, await self._read_state(path, visitor.account)))
+        if not any(state.holder for _, state in found):
+            note_lookup(self._limits, visitor, is_stored=False)
         return found
 
     async def _read_state(self, path: SourcePath, account: str) -> PathState:

@@ -35,7 +35,7 @@ from gateway.images.call_worker import Render, WorkerCall, render_on_worker
 from gateway.images.legacy_variants import as_variant
 from gateway.sources.eviction import SourceStorage
 from gateway.sources.file_facts import FileFacts
-from gateway.sources.pace_lookups import wait_to_look_up
+from gateway.sources.pace_lookups import note_lookup, wait_to_look_up
 from gateway.sources.unsigned_budget import Visitor, VisitorBill, is_half_spent
 
 CACHE_BYTES, OVERHEAD_BYTES = 32 * 1024 * 1024, 4096
@@ -167,6 +167,7 @@ class Variants:
             if (variant := self._memory.get_stale(request.id)) and variant.body:
                 return variant
             raise
+        note_lookup(self._limits, visitor, is_stored=variant is not None)
         if request.for_placeholder and not (variant and variant.placeholder):
             return None
         if variant:

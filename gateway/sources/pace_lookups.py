@@ -5,8 +5,10 @@ Only a lookup shows whether a picture is stored, so it can't wait in the workers
 
 import asyncio
 
-from common.ports.work_limits import Slots
+from common.ports.work_limits import Slots, WorkLimits
 from gateway.sources.unsigned_budget import Visitor
+
+MAX_TOGETHER = 16
 
 
 async def wait_to_look_up(entrance: Slots, visitor: Visitor, *needed: Slots) -> None:
@@ -17,5 +19,19 @@ async def wait_to_look_up(entrance: Slots, visitor: Visitor, *needed: Slots) -> 
     async with entrance.slot(visitor.source_account):
         await asyncio.sleep(0)
         for limit in needed:
+            if not limit.is_free_for(visitor.account):
+                entrance.narrow(visitor.source_account)
             async with limit.slot(visitor.account):
                 pass
+
+
+def note_lookup(limits: WorkLimits, visitor: Visitor, *, is_stored: bool) -> None:
+    """Each stored picture lets one more of its source's lookups begin together, until a picture is new.
+
+    One by one, a page of stored pictures would wait for all busy connections at each picture. But new pictures must keep that
+    pace, or more would be fetched than the workers can render."""
+    for entrance in (limits.path_lookups, limits.variant_lookups):
+        if is_stored:
+            entrance.widen(visitor.source_account, MAX_TOGETHER)
+        else:
+            entrance.narrow(visitor.source_account)

@@ -7,8 +7,10 @@ import pytest
 from prometheus_client import REGISTRY
 from structlog.testing import capture_logs
 
+from gateway.sources.pace_lookups import MAX_TOGETHER
 from tests.support.origins import FakeOrigin
 from tests.support.sources import OLD, images, shop, signed, status
+from tests.support.variants import another_gateway
 from tests.support.virtual_time import in_virtual_time
 
 
@@ -128,3 +130,27 @@ async def test_visitors_are_served_although_the_origin_is_the_bottleneck(sign, m
         statuses = await visitors(world, map(sign, new_files(world, 200)), 20)
 
         assert statuses[100:].count(200) >= 20
+
+
+async def most_lookups_together(world, urls):
+    entrance, most = world.app.state.gateway.limits.path_lookups, 0
+    statuses = asyncio.gather(*(status(world, url) for url in urls))
+    while not statuses.done():
+        most = max(most, entrance.running)
+        await asyncio.sleep(0)
+    assert set(statuses.result()) == {200}
+    return most
+
+
+@in_virtual_time
+async def test_lookups_begin_together_only_while_they_find_stored_pictures():
+    async with shop() as world:
+        urls = new_files(world, 51)
+        await page(world, 50)
+        await another_gateway(world)
+        for url in urls[:20]:
+            await status(world, url)
+
+        assert await most_lookups_together(world, urls[20:40]) == MAX_TOGETHER
+        await status(world, urls[50])
+        assert await most_lookups_together(world, urls[40:43]) == 1
