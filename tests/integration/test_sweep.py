@@ -48,7 +48,7 @@ class OwnBuckets(MinioBlobStore):
 
     async def remove(self) -> None:
         """Once it is empty."""
-        await asyncio.to_thread(self._client.remove_bucket, self._name)
+        await self._s3.document(await self._s3.request("DELETE", self._bucket_url("DELETE", self._name), {}))
 
 
 @dataclass
