@@ -30,6 +30,9 @@ class Pause(Step):
     def draw(self, image, ms):
         time.sleep(ms / 1000)
         return image
+
+class Costly(Pause):
+    name, examples, milliseconds_per_megapixel = "costly", ("costly:1",), 39_000
 """
 UNFINISHED = "SELECT count(*) FROM images WHERE status <> 'completed'"
 CONNECTIONS = """SELECT count(*) FROM pg_stat_activity
@@ -50,10 +53,14 @@ def run(out: Path, sizes: list[int], render_seconds: float) -> None:
 
 
 def install_pause_step(folder: Path) -> dict[str, str]:
-    """Writes a plugin with the step `pause:MS`, and returns the environment in which programs find it."""
+    """Writes a plugin with the step `pause:MS`, and returns the environment in which programs find it.
+
+    `costly:MS` sleeps too, but the scheduler expects it to take 3 seconds for 320 x 240 pixels."""
     (info := folder / "pause-1.dist-info").mkdir()
     (info / "METADATA").write_text("Name: pause\nVersion: 1\n", encoding="utf-8")
-    (info / "entry_points.txt").write_text("[image_processor.steps]\npause = pause:Pause\n", encoding="utf-8")
+    (info / "entry_points.txt").write_text(
+        "[image_processor.steps]\npause = pause:Pause\ncostly = pause:Costly\n", encoding="utf-8"
+    )
     (folder / "pause.py").write_text(PLUGIN, encoding="utf-8")
     return {"PYTHONPATH": os.pathsep.join(filter(None, [str(folder), os.environ.get("PYTHONPATH")]))}
 

@@ -4,15 +4,18 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Coroutine, Iterator
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from itertools import count
 from typing import Any
 from uuid import uuid4
 
 from bench.everyday.pictures import send_patiently
 from bench.everyday.sites import STALLED, Site
+from bench.everyday.uploads import client_of, store_originals
 from bench.running import Running
-from bench.spike.clients import Request, at_moments, at_random, send
+from bench.spike.clients import Request, at_moments, at_random, kept_connection, send
 from bench.spike.requests import get, uploads
+from common.resources import IMAGES
 from tests.support.pictures import coloured_pdf
 from tests.support.sockets import Server
 
@@ -24,6 +27,8 @@ STALLED_PER_SECOND = 30
 VISIT_EVERY_SECONDS, LEAVE_AFTER_SECONDS = 3, 1
 RESTART_AFTER_SECONDS = 3
 WAITING_PDFS = 24
+IMPORTED_IMAGES, IMPORT_RENDER_MS = 30, 3000
+BUSY_CONNECTIONS = 16
 
 
 @asynccontextmanager
@@ -72,9 +77,43 @@ async def pdfs_without_worker(site: Site) -> AsyncIterator[None]:
     await asyncio.to_thread(stack.start_worker)
 
 
+@asynccontextmanager
+async def waiting_import(site: Site) -> AsyncIterator[None]:
+    """The owner's slow uploads wait for the worker. They are deleted afterwards, or they would delay the next scenario."""
+    image_ids = await store_originals(site, IMPORTED_IMAGES, f"costly:{IMPORT_RENDER_MS}")
+    yield
+    async with client_of(site) as http:
+        for image_id in image_ids:
+            (await http.delete(f"{IMAGES}/{image_id}")).raise_for_status()
+    await asyncio.sleep(IMPORT_RENDER_MS / 1000)
+
+
+@asynccontextmanager
+async def busy_connections(site: Site, request: Request) -> AsyncIterator[None]:
+    began = time.monotonic()
+
+    async def keep_asking() -> None:
+        async with kept_connection(site.port) as send_next:
+            while time.monotonic() < began + MAX_SECONDS:
+                if not (reply := await send_next(request)).served:
+                    raise RuntimeError(f"{site.folder.name}: a busy connection got {reply.status}")
+
+    async with _meanwhile(at_moments([0] * BUSY_CONNECTIONS, began, keep_asking)):
+        await asyncio.sleep(LEAD_SECONDS)
+        yield
+
+
+@asynccontextmanager
+async def new_gateway(site: Site) -> AsyncIterator[Site]:
+    """Yields the site behind a further gateway, which remembers no picture."""
+    gateway = await asyncio.to_thread(_stack_of(site).start_gateway)
+    yield replace(site, url=gateway.url)
+    await asyncio.to_thread(gateway.stop)
+
+
 def _stack_of(site: Site) -> Running:
     if site.stack is None:
-        raise ValueError("only the full stack has a worker that can be stopped")
+        raise ValueError("only the full stack has programs that start and stop separately")
     return site.stack
 
 

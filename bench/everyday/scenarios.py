@@ -4,17 +4,26 @@ import asyncio
 import subprocess
 import time
 from collections.abc import Awaitable, Callable
-from contextlib import AbstractAsyncContextManager, nullcontext, suppress
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, nullcontext, suppress
 from functools import partial
+from itertools import islice
 from pathlib import Path
 from tempfile import mkdtemp
 
-from bench.everyday.disturbances import leaving_visitors, pdfs_without_worker, stalled_origin, worker_restart
+from bench.everyday.disturbances import (
+    busy_connections,
+    leaving_visitors,
+    new_gateway,
+    pdfs_without_worker,
+    stalled_origin,
+    waiting_import,
+    worker_restart,
+)
 from bench.everyday.pictures import PAGE_PICTURES, NewPictures, load_page, new_files, new_links, new_sizes, send_patiently
 from bench.everyday.sites import Site, System
 from bench.everyday.uploads import client_of, large_photo, main_job, small_photo, write_mixed_folder
 from bench.everyday.verdict import Figures, of_pages, of_replies
-from bench.spike.clients import Reply, at_moments, at_random, random_moments
+from bench.spike.clients import Reply, at_moments, at_random, kept_connection, random_moments
 from bench.spike.requests import uploads
 from tests.support.stack import Process
 
@@ -26,6 +35,7 @@ PROCESSING = f"resize:200|pause:{RENDER_MS}"
 # In mean intervals. A few random moments could be an overload, so these are fixed. At 0.8 of the capacity, three pages overlap.
 PAGE_MOMENTS = 0, 0.4, 1.4, 3
 PUSH_SECONDS = 120
+QUICK_RENDER_MS, STORED_PICTURES = 100, 64
 
 
 async def backends(site: Site) -> Figures:
@@ -70,6 +80,25 @@ async def one_page(kind: NewPictures, site: Site) -> Figures:
     return of_pages([await load_page(site, await kind(site, 2 * RENDER_MS))])
 
 
+async def page_during_import(site: Site) -> Figures:
+    links = await new_links(site, QUICK_RENDER_MS)
+    async with waiting_import(site):
+        return of_pages([await load_page(site, links)])
+
+
+async def stored_page(site: Site) -> Figures:
+    """Asks a busy gateway for many stored pictures at once, each of which it must look up."""
+    popular, *pictures = islice(await new_files(site, 0), 1 + STORED_PICTURES)
+    for picture in (popular, *pictures):
+        if not (reply := await send_patiently(site, picture)).served:
+            raise RuntimeError(f"{site.folder.name}: a new picture got {reply.status} before any load")
+    async with new_gateway(site) as fresh, AsyncExitStack() as cleanup:
+        # A busy gateway accepts connections one by one, which would hide the pace of its lookups.
+        senders = [await cleanup.enter_async_context(kept_connection(fresh.port)) for _ in pictures]
+        async with busy_connections(fresh, popular):
+            return of_replies(await asyncio.gather(*(send(picture) for send, picture in zip(senders, pictures, strict=True))))
+
+
 async def pages(kind: NewPictures, site: Site, *, load: float) -> Figures:
     pictures, interval = await kind(site, RENDER_MS), PAGE_PICTURES / (load * CAPACITY)
     moments = [moment * interval for moment in PAGE_MOMENTS]
@@ -108,6 +137,7 @@ STACK_ONLY: dict[str, Scenario] = {
     "restart-backends": partial(beside, worker_restart, backends),
     "restart-pool": partial(beside, worker_restart, partial(pool, new_sizes, connections=8, total=40)),
     "no-worker-uploads": partial(beside, pdfs_without_worker, jpeg_uploads),
+    "busy-stored-path": stored_page,
 }
 SCENARIOS: dict[str, Scenario] = {
     "backends": backends,
@@ -127,6 +157,7 @@ SCENARIOS: dict[str, Scenario] = {
     "leavers-32-path": partial(pool_of_32, new_sizes, has_leavers=True),
     "stalled-visitors": partial(beside, stalled_origin, visitors),
     "stalled-backends": partial(beside, stalled_origin, backends),
+    "import-page-link": page_during_import,
     **STACK_ONLY,
 }
 

@@ -34,10 +34,10 @@ def client_of(site: Site) -> httpx.AsyncClient:
     return httpx.AsyncClient(base_url=site.url, mounts=DIRECT, headers=headers, timeout=TIMEOUT_SECONDS)
 
 
-async def store_originals(site: Site, images: int) -> list[str]:
+async def store_originals(site: Site, images: int, processing: str = "none") -> list[str]:
     """Returns the ids of new images."""
     async with client_of(site) as http:
-        return [await _upload(http, small_photo(), "none") for _ in range(images)]
+        return [await _upload(http, small_photo(), processing) for _ in range(images)]
 
 
 async def main_job(http: httpx.AsyncClient, picture: bytes, processing: str, upload_seconds: float = 0) -> Reply:

@@ -1,10 +1,10 @@
-"""Clients that cost little CPU time. Each sends prepared bytes on a connection of its own, and leaves after a while."""
+"""Clients that cost little CPU time. Each sends prepared bytes on its own connection, and leaves after a while."""
 
 import asyncio
 import random
 import time
-from collections.abc import Callable, Coroutine, Iterator
-from contextlib import suppress
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
@@ -67,6 +67,30 @@ async def send(port: int, request: Request, timeout_seconds: float = PATIENCE_SE
     except ConnectionError:
         status = "broken"
     return Reply(status, began, time.monotonic())
+
+
+@asynccontextmanager
+async def kept_connection(port: int) -> AsyncIterator[Callable[[Request], Awaitable[Reply]]]:
+    """Yields a function that sends one request at a time on the same connection, as a proxy does."""
+    loop = asyncio.get_running_loop()
+    transport, connection = await loop.create_connection(_Connection, "127.0.0.1", port)
+
+    async def send_next(request: Request) -> Reply:
+        began, connection.status = time.monotonic(), loop.create_future()
+        if transport.is_closing():
+            return Reply("broken", began, began)
+        transport.writelines(request)
+        try:
+            status = await asyncio.wait_for(connection.status, PATIENCE_SECONDS)
+        except TimeoutError:
+            status = "left"
+            transport.abort()
+        return Reply(status, began, time.monotonic())
+
+    try:
+        yield send_next
+    finally:
+        transport.abort()
 
 
 async def at_random(port: int, requests: Iterator[Request], rate: float, start: float, seconds: float) -> list[Reply]:
