@@ -35,7 +35,7 @@ PROCESSING = f"resize:200|pause:{RENDER_MS}"
 # In mean intervals. A few random moments could be an overload, so these are fixed. At 0.8 of the capacity, three pages overlap.
 PAGE_MOMENTS = 0, 0.4, 1.4, 3
 PUSH_SECONDS = 120
-QUICK_RENDER_MS, STORED_PICTURES = 100, 64
+QUICK_RENDER_MS, STORED_PICTURES = 0, 64
 
 
 async def backends(site: Site) -> Figures:

@@ -81,7 +81,8 @@ async def kept_connection(port: int) -> AsyncIterator[Callable[[Request], Awaita
             return Reply("broken", began, began)
         transport.writelines(request)
         try:
-            status = await asyncio.wait_for(connection.status, PATIENCE_SECONDS)
+            async with asyncio.timeout(PATIENCE_SECONDS):
+                status = await connection.status
         except TimeoutError:
             status = "left"
             transport.abort()
