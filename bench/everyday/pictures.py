@@ -33,12 +33,12 @@ async def new_sizes(site: Site, render_ms: int) -> Iterator[Request]:
     return (requests.get(f"{path}?w={width}&steps=pause:{render_ms}") for width in count(32))
 
 
-async def new_links(site: Site, render_ms: int) -> Iterator[Request]:
+async def new_links(site: Site, render_ms: int, images: int = LINKED_IMAGES) -> Iterator[Request]:
     def remember(link: Request) -> Request:
         site.sent_links.append(link)
         return link
 
-    return map(remember, requests.new_links(await store_originals(site, LINKED_IMAGES), f"pause:{render_ms}"))
+    return map(remember, requests.new_links(await store_originals(site, images), f"pause:{render_ms}"))
 
 
 async def finish_links(site: Site) -> None:

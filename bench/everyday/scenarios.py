@@ -35,7 +35,7 @@ PROCESSING = f"resize:200|pause:{RENDER_MS}"
 # In mean intervals. A few random moments could be an overload, so these are fixed. At 0.8 of the capacity, three pages overlap.
 PAGE_MOMENTS = 0, 0.4, 1.4, 3
 PUSH_SECONDS = 120
-QUICK_RENDER_MS, STORED_PICTURES = 0, 64
+QUICK_RENDER_MS, STORED_PICTURES = 50, 64
 
 
 async def backends(site: Site) -> Figures:
@@ -81,7 +81,7 @@ async def one_page(kind: NewPictures, site: Site) -> Figures:
 
 
 async def page_during_import(site: Site) -> Figures:
-    links = await new_links(site, QUICK_RENDER_MS)
+    links = await new_links(site, QUICK_RENDER_MS, PAGE_PICTURES)
     async with waiting_import(site):
         return of_pages([await load_page(site, links)])
 
