@@ -11,7 +11,7 @@ import typer
 
 from cli.installation import DATA, quiet_settings, run_with_ports
 from cli.jobs.changes import time_option
-from cli.messages import printable
+from cli.messages import printable, with_name
 
 if TYPE_CHECKING:
     from gateway.audit.list_entries import AuditEntryResource
@@ -23,6 +23,13 @@ def _parse_name(text: str) -> str:
     return text
 
 
+def _parse_picture(text: str) -> str:
+    """File names may have characters that `isprintable` refuses, such as the narrow space in macOS's screenshots."""
+    if not text:
+        raise typer.BadParameter("must be an image key or a file name")
+    return text
+
+
 _name_option = partial(typer.Option, parser=_parse_name, metavar="NAME")
 
 
@@ -30,6 +37,7 @@ def audit(
     account: Annotated[str | None, _name_option(help="only changes to this account")] = None,
     actor: Annotated[str | None, _name_option(help="only this actor, such as user:SUB or key:NAME")] = None,
     target: Annotated[str | None, _name_option(help="only this image id, webhook id or API key name")] = None,
+    picture: Annotated[str | None, _name_option(parser=_parse_picture, help="only this whole image key or file name")] = None,
     since: Annotated[datetime | None, time_option(help="only changes since then, such as 2027-01-31T14:00Z")] = None,
     until: Annotated[datetime | None, time_option(help="only changes before then")] = None,
     limit: Annotated[int, typer.Option(min=1, max=10_000, metavar="N", help="list at most this many")] = 100,
@@ -41,8 +49,8 @@ def audit(
     Prints a table on a terminal, and otherwise one JSON object a line."""
     from gateway.audit.list_entries import audit_filter, list_entries
 
-    only, settings = audit_filter(account, actor, target, since, until), quiet_settings(data)
-    entries, last = run_with_ports(settings, lambda ports: list_entries(ports.audit, only, None, limit), only_reads=True)
+    only, settings = audit_filter(account, actor, target, since, until, picture), quiet_settings(data)
+    entries, last = run_with_ports(settings, lambda ports: list_entries(ports, only, None, limit), only_reads=True)
     if sys.stdout.isatty() and not as_json:
         typer.echo(_table(entries) if entries else "No entries.")
     else:
@@ -56,6 +64,8 @@ def audit(
 
 def _table(entries: Sequence["AuditEntryResource"]) -> str:
     rows = [("TIME", "ACTOR", "ACTION", "ACCOUNT", "TARGET")]
-    rows += [(f"{each.at:%Y-%m-%d %H:%M:%SZ}", each.actor, each.action, each.account, each.target or "-") for each in entries]
+    for each in entries:
+        actor, account = with_name(each.actor, each.actor_name), with_name(each.account, each.account_name)
+        rows.append((f"{each.at:%Y-%m-%d %H:%M:%SZ}", actor, each.action, account, each.target or "-"))
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     return "\n".join(printable("  ".join(map(str.ljust, row, widths)).rstrip()) for row in rows)

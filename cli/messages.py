@@ -34,6 +34,11 @@ def printable(value: object) -> str:
     return "".join(char if char.isprintable() else "\N{REPLACEMENT CHARACTER}" for char in str(value))
 
 
+def with_name(subject: str, name: str | None) -> str:
+    """Returns an id with its person's name. The id is first, so that no name can pose as one, or begin a spreadsheet's cell."""
+    return f"{subject} ({printable(name)})" if name else subject
+
+
 def escaped(text: str) -> str:
     """Spells out control characters, as in `\\x1b`. Unlike `printable`, it keeps all that a key may contain, so it suits files."""
     return text.translate(_ESCAPES)

@@ -45,6 +45,7 @@ async def caller_of(request: Request) -> Principal:
         request.state.refusal = refusal.detail  # for the request's log line
         raise
     await check_rate(gateway.ports, gateway.limits, principal.subject)
+    gateway.names.note(principal)
     return gateway.trial_access.granted_to(principal)
 
 

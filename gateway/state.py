@@ -18,6 +18,7 @@ from common.observability.telemetry import count_source_from_zero
 from common.ports import Ports
 from common.runtime.face_models import are_installed
 from common.usecases.describe_event import describe_event
+from gateway.accounts.remember_names import NameRecorder
 from gateway.archives.create_archive import Selections
 from gateway.cloudinary.manage_pictures import CloudPictures
 from gateway.cloudinary.transform_file import Transformer
@@ -76,6 +77,7 @@ class Gateway:
             if source.cloud
         }
         self.cloud_uploads = {name: self._uploads_to(pictures) for name, pictures in self.cloud_pictures.items()}
+        self.names = NameRecorder(ports)
         self.selections = Selections(ports)
         self.overview = SharedOverview(ports, is_one_process=settings.is_one_process)
         keep_for = timedelta(days=settings.event_days)

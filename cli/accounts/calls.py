@@ -8,7 +8,7 @@ import typer
 
 from cli.api_client import key_or_login
 from cli.copying.progress import Progress
-from cli.messages import RequestFailed, counted, printable
+from cli.messages import RequestFailed, counted, printable, with_name
 from cli.running import finishes, run
 from cli.session import EXIT_STOPPED, logged_in
 from common.config.settings import load
@@ -46,7 +46,7 @@ async def print_accounts(client: AsyncClient) -> None:
     typer.echo(f"{'IMAGES':>9}  {'STORED':>12}  {'CACHED':>12}  ACCOUNT")
     for each in sorted(accounts, key=lambda each: -each["stored_bytes"] - each.get("cached_bytes", 0)):
         cached = readable_size(each["cached_bytes"]) if "cached_bytes" in each else "-"
-        name = printable(each["account"]) + ("  (erasing)" if each.get("erasing") else "")
+        name = with_name(printable(each["account"]), each.get("name")) + ("  (erasing)" if each.get("erasing") else "")
         if quota := each.get("max_stored_bytes"):
             name += f"  (quota {readable_size(quota)})"
         name += f"  (hash {pseudonym(each['account'])})"

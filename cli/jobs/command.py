@@ -9,7 +9,7 @@ import typer
 from cli.help import Commands
 from cli.installation import DATA, quiet_settings, run_with_ports
 from cli.jobs.changes import OWNER, cancel, retry
-from cli.messages import counted, printable
+from cli.messages import counted, printable, with_name
 from common.domain.report import ListedState
 
 app = Commands("List, retry and cancel jobs.")
@@ -26,13 +26,21 @@ def list_(
     """List the jobs that `status` counts.
 
     Prints a table on a terminal, and otherwise one JSON object a line."""
-    from gateway.jobs.list_jobs import list_jobs
+    from common.ports import Ports
+    from gateway.accounts.read_names import known_names
+    from gateway.jobs.list_jobs import JobResource, list_jobs
 
-    jobs, more = run_with_ports(quiet_settings(data), lambda ports: list_jobs(ports, state, owner, None, limit), only_reads=True)
+    async def read(ports: Ports) -> tuple[list[JobResource], bool, dict[str, str]]:
+        jobs, last = await list_jobs(ports, state, owner, None, limit)
+        return jobs, bool(last), await known_names(ports, (job.owner for job in jobs))
+
+    jobs, more, names = run_with_ports(quiet_settings(data), read, only_reads=True)
+    owners = {job.owner: with_name(job.owner, names.get(job.owner)) for job in jobs}
+    width = max([36, *map(len, owners.values())])
     if is_table := sys.stdout.isatty() and not as_json:
-        typer.echo(f"{'IMAGE':36}  {'SINCE':20}  ATTEMPTS  {'OWNER':36}  FILE" if jobs else f"No {state} jobs.")
+        typer.echo(f"{'IMAGE':36}  {'SINCE':20}  ATTEMPTS  {'OWNER':{width}}  FILE" if jobs else f"No {state} jobs.")
     for job in jobs:
-        row = f"{job.image_id}  {job.since:%Y-%m-%d %H:%M:%SZ}  {job.attempts:8}  {job.owner:36}  {job.filename}"
+        row = f"{job.image_id}  {job.since:%Y-%m-%d %H:%M:%SZ}  {job.attempts:8}  {owners[job.owner]:{width}}  {job.filename}"
         retry = f"Next attempt: {job.next_attempt_at:%H:%M:%SZ}" if job.next_attempt_at else None
         notes = "  ".join(filter(None, (job.processing, job.worker and f"on {job.worker}", job.last_error, retry)))
         typer.echo(f"{printable(row)}\n    {printable(notes)}" if is_table else json.dumps(job.model_dump(mode="json")))

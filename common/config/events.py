@@ -12,6 +12,9 @@ class EventSettings(BaseModel, title="Events", defer_build=True):
     audit_days: float = Field(
         90, ge=0, le=36_500, description="days for which the audit trail is kept; 0 records nothing, and removes all entries"
     )
+    remember_names: bool = Field(
+        True, description="store users' names, and hashes of pictures' names in the audit trail; false also removes users' names"
+    )
     webhook_hosts: list[str] = Field(
         [],
         description="hosts to which webhooks may go over http or in a private network; default: none",

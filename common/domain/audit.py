@@ -1,10 +1,12 @@
 """The audit trail: who deleted an image, or made a key."""
 
+import hashlib
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
 from uuid import UUID
 
+from common.domain.names import fold_case
 from common.domain.principal import pseudonym
 
 
@@ -29,7 +31,8 @@ class AuditEntry:
     """One change. `account` is the one that was affected. `action` is an Action, or one of a later version.
 
     `actor`: `user:SUB`, `key:NAME`, `source:NAME` or `command`.
-    `actor_account`: the account that the actor spoke for, by which an erasure finds the entry. The API doesn't show it."""
+    `actor_account`: the account that the actor spoke for, by which an erasure finds the entry. The API doesn't show it.
+    The hashes find an image's entries after it is gone, and aren't shown either. Only a move has `old_key_hash`."""
 
     id: UUID
     at: datetime
@@ -39,6 +42,26 @@ class AuditEntry:
     account: str
     target: str | None
     request_id: str | None
+    filename_hash: str | None = None
+    key_hash: str | None = None
+    old_key_hash: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class PictureNames:
+    """The texts whose hashes an image's entry keeps."""
+
+    filename: str
+    key: str | None
+    old_key: str | None = None
+
+
+def hash_key(key: str) -> str:
+    return hashlib.sha256(key.encode()).hexdigest()[:32]
+
+
+def hash_filename(filename: str) -> str:
+    return hash_key(fold_case(filename.strip()))
 
 
 def erased_actor(actor: str, account: str) -> str:

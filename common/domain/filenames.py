@@ -20,15 +20,18 @@ for _kind in Format:
         _TYPES.add_type(_kind.value, f".{_each}")
 
 
+def without_controls(text: str) -> str:
+    return "".join(
+        char
+        for char in text
+        if unicodedata.category(char) not in _INVISIBLE and unicodedata.bidirectional(char) not in _BIDI_CONTROLS
+    )
+
+
 def safe_name(sent: str | None, content_type: str) -> str:
     """Returns the name without its path, which some clients send. If nothing is left, the name is made from the format."""
     name = (sent or "").replace("\\", "/").rpartition("/")[2]
-    name = "".join(
-        char
-        for char in name
-        if unicodedata.category(char) not in _INVISIBLE and unicodedata.bidirectional(char) not in _BIDI_CONTROLS
-    )
-    name = name.strip()[:LONGEST].rstrip()
+    name = without_controls(name).strip()[:LONGEST].rstrip()
     if not name.strip("."):
         return f"image{_extension(content_type)}"
     return name

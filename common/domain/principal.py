@@ -44,7 +44,8 @@ class Principal:
 
     `expires_at`: when the token or key does, in seconds since 1970. `key_name`: None for a token.
     `also_sees`: other accounts whose images the caller may see and change.
-    `person`: the token's `sub`, if that isn't the account. `source_name`: the source whose Cloudinary API was called."""
+    `person`: the token's `sub`, if that isn't the account. `source_name`: the source whose Cloudinary API was called.
+    `name`: what the token calls its person. It must reach no log."""
 
     subject: str
     roles: frozenset[str] = field(default_factory=frozenset)
@@ -53,6 +54,7 @@ class Principal:
     also_sees: frozenset[str] = frozenset()
     person: str | None = None
     source_name: str | None = None
+    name: str | None = field(default=None, compare=False, repr=False)
 
     @property
     def actor(self) -> Actor:

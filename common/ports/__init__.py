@@ -25,6 +25,7 @@ from common.ports.image_key_store import ImageKeyStore
 from common.ports.image_store import ImageStore
 from common.ports.issuer import IssuerDiscovery, TokenVerifier
 from common.ports.job_store import JobStore
+from common.ports.name_store import NameStore
 from common.ports.origin import Origin
 from common.ports.path_store import PathStore
 from common.ports.quota_store import QuotaStore
@@ -69,6 +70,7 @@ class Stores:
     quotas: QuotaStore
     reports: ReportStore
     audit: AuditLog
+    names: NameStore
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -90,6 +92,7 @@ class Ports(Stores):
     tally: Tally = field(default_factory=Tally)  # only a worker counts
     recovery: Recovery = field(default_factory=Recovery)  # only a worker keeps it up to date
     is_audited: bool = True  # False with AUDIT_DAYS=0
+    remembers_names: bool = True  # REMEMBER_NAMES
     shares_blobs: bool = False  # another installation may need the objects, so `blobs.delete` leaves them
     check_free_space: Callable[[], None] | None = None  # on one server: raises Full if its disk is too full for new pictures
     store_fault: Callable[[], str | None] | None = None  # on one server: says so while its writes fail

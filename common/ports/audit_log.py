@@ -14,18 +14,21 @@ AuditPosition = tuple[datetime, UUID]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AuditFilter:
-    """An entry must have one value of each set that isn't empty. `since` is inclusive, and `until` exclusive."""
+    """An entry must have one value of each set that isn't empty. `since` is inclusive, and `until` exclusive.
+
+    `picture`: a whole image key, or a whole file name in any letter case."""
 
     accounts: frozenset[str] = frozenset()
     actors: frozenset[str] = frozenset()
     targets: frozenset[str] = frozenset()
+    picture: str | None = None
     since: datetime | None = None
     until: datetime | None = None
 
 
 class AuditLog(Protocol):
     async def add_entries(self, entries: Sequence[AuditEntry]) -> None:
-        """Stores up to 4,000 entries with one statement."""
+        """Stores up to 2,900 entries with one statement."""
 
     async def list_entries(self, only: AuditFilter, before: AuditPosition | None, limit: int) -> Sequence[AuditEntry]:
         """Returns the entries before that position, newest first."""

@@ -1,17 +1,48 @@
 """Write a change to the audit trail."""
 
 import asyncio
+from contextlib import suppress
+from dataclasses import replace
 from datetime import UTC, datetime
 from uuid import UUID
 
-from common.domain.audit import Action, AuditEntry
+from common.domain.audit import Action, AuditEntry, PictureNames, hash_filename, hash_key
 from common.domain.ids import uuid7
+from common.domain.image import Image
+from common.domain.image_keys import own_key
 from common.domain.principal import Actor, pseudonym
+from common.errors import Unavailable
 from common.observability.telemetry import current_request_id, log
 from common.ports import Ports
 
 
-async def record_action(ports: Ports, actor: Actor, action: Action, account: str, target: UUID | str | None = None) -> None:
+async def record_image_action(ports: Ports, actor: Actor, action: Action, image: Image, before: Image | None = None) -> None:
+    """Does what `record_action` does, for an image. `before`: the image before the change."""
+    old_key = _known_key(before) if before and action is Action.IMAGE_MOVE else None
+    await record_action(ports, actor, action, image.owner, image.id, PictureNames(image.filename, _known_key(image), old_key))
+
+
+async def record_replacement(ports: Ports, actor: Actor, upload: Image, replaced_id: UUID) -> None:
+    """Records that an upload will replace an image, under that image's file name if it can still be read."""
+
+    async def read_and_record() -> None:
+        replaced = None
+        if ports.is_audited and ports.remembers_names:
+            with suppress(Unavailable):
+                replaced = await ports.images.get(replaced_id)
+        picture = PictureNames((replaced or upload).filename, _known_key(upload))
+        await record_action(ports, actor, Action.IMAGE_REPLACE, upload.owner, replaced_id, picture)
+
+    await asyncio.shield(read_and_record())
+
+
+def _known_key(image: Image) -> str | None:
+    return own_key(image) or image.wanted_key or image.former_key
+
+
+async def record_action(
+    ports: Ports, actor: Actor, action: Action, account: str, target: UUID | str | None = None, picture: PictureNames | None = None
+) -> None:
     """Records a change that affected `account`. Call it right after the change, before anything else can fail.
 
     The write goes on if the caller is cancelled. If it fails, this logs the entry and raises nothing, because the change stands."""
@@ -27,6 +58,9 @@ async def record_action(ports: Ports, actor: Actor, action: Action, account: str
         target=None if target is None else str(target),
         request_id=current_request_id(),
     )
+    if picture and ports.remembers_names:
+        key_hash, old_key_hash = (hash_key(key) if key else None for key in (picture.key, picture.old_key))
+        entry = replace(entry, filename_hash=hash_filename(picture.filename), key_hash=key_hash, old_key_hash=old_key_hash)
 
     async def write() -> None:
         try:

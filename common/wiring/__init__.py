@@ -106,6 +106,7 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
         origins=open_origins(settings, stack),
         budgets=open_budgets(settings, _limiter_in_memory),
         is_audited=settings.audit_days > 0,
+        remembers_names=settings.remember_names,
     )
 
 
@@ -162,6 +163,7 @@ def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool, f
         origins=open_origins(settings, stack),
         budgets=open_budgets(settings, partial(_limiter_in_redis, redis)),
         is_audited=settings.audit_days > 0,
+        remembers_names=settings.remember_names,
     )
 
 

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 def sql_stores(database: Database) -> Stores:
     """Composes the stores on one database. The caller closes the database."""
-    from common.adapters.sql.accounts import api_keys, audit, tickets
+    from common.adapters.sql.accounts import api_keys, audit, names, tickets
     from common.adapters.sql.accounts.quotas import SqlQuotaStore
     from common.adapters.sql.accounts.store import SqlAccountStore
     from common.adapters.sql.events import log, webhooks
@@ -47,6 +47,7 @@ def sql_stores(database: Database) -> Stores:
         quotas=SqlQuotaStore(database),
         reports=reports.SqlReportStore(database),
         audit=audit.SqlAuditLog(database),
+        names=names.SqlNameStore(database),
     )
 
 

@@ -1,1 +1,1 @@
-"""Accounts as a whole, for admins: listing them, setting their quotas, and erasing them."""
+"""Accounts as a whole, for admins: listing and naming them, setting their quotas, and erasing them."""

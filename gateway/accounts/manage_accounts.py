@@ -9,6 +9,7 @@ from common.errors import AccountErasing, AccountInUse, AccountNotFound, Forbidd
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.usecases.record_action import record_action
+from gateway.accounts.read_names import known_names
 from gateway.watch_erasures import read_erasures
 
 
@@ -17,6 +18,7 @@ class AccountSummary:
     """Only a source's own account has `source`, and `cached_bytes` for its variants."""
 
     account: str
+    name: str | None
     images: int
     stored_bytes: int
     max_stored_bytes: int | None
@@ -30,7 +32,8 @@ async def list_accounts(ports: Ports, caller: Principal, after: str | None, limi
     _check_admin(caller)
     found, erasures = await ports.accounts.accounts(after, limit + 1), await ports.accounts.erasures()
     quotas = await ports.quotas.own_quotas(found)
-    page = [await _summary(ports, account, quotas.get(account), erasing=account in erasures) for account in found[:limit]]
+    names = await known_names(ports, found)
+    page = [await _summary(ports, each, names, quotas.get(each), erasing=each in erasures) for each in found[:limit]]
     return page, len(found) > limit
 
 
@@ -45,7 +48,7 @@ async def get_account(ports: Ports, caller: Principal, account: str) -> AccountS
             "`GET /api/v1/accounts` lists those that have images."
         )
     quotas = await ports.quotas.own_quotas([account])
-    return await _summary(ports, account, quotas.get(account), erasing=erasing)
+    return await _summary(ports, account, await known_names(ports, [account]), quotas.get(account), erasing=erasing)
 
 
 async def set_quota(ports: Ports, caller: Principal, account: str, max_stored_bytes: int | None) -> AccountSummary:
@@ -60,7 +63,7 @@ async def set_quota(ports: Ports, caller: Principal, account: str, max_stored_by
     if earlier.get(account) != max_stored_bytes:
         await record_action(ports, caller.actor, Action.QUOTA_SET, account)
     log.info("quota set", account=account, admin=caller.subject, max_stored_bytes=max_stored_bytes)
-    return await _summary(ports, account, max_stored_bytes, erasing=False)
+    return await _summary(ports, account, await known_names(ports, [account]), max_stored_bytes, erasing=False)
 
 
 async def erase_account(ports: Ports, caller: Principal, account: str) -> int:
@@ -86,11 +89,12 @@ def _check_admin(caller: Principal) -> None:
         raise Forbidden("Only the role admin may see, change and erase accounts. `GET /api/v1/usage` describes your own.")
 
 
-async def _summary(ports: Ports, account: str, own_quota: int | None, *, erasing: bool) -> AccountSummary:
+async def _summary(ports: Ports, account: str, names: dict[str, str], own_quota: int | None, *, erasing: bool) -> AccountSummary:
     usage = await ports.catalog.usage(account)
     source = next((name for name, each in ports.sources.items() if each.owner == account == f"source:{name}"), None)
     return AccountSummary(
         account=account,
+        name=names.get(account),
         images=usage.images,
         stored_bytes=usage.stored_bytes,
         max_stored_bytes=own_quota,

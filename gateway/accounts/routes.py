@@ -1,18 +1,20 @@
-"""Routes by which an admin lists accounts, sets their quotas, and erases one."""
+"""Routes by which an admin lists accounts and names, sets their quotas, and erases one."""
 
 from dataclasses import asdict
 from typing import Annotated
 
-from fastapi import APIRouter, Path, Request, Response
+from fastapi import APIRouter, Path, Query, Request, Response
 from pydantic import BaseModel, Field, field_validator
 
+from common.domain.names import LONGEST_NAME
 from gateway.accounts.manage_accounts import erase_account, get_account, list_accounts, set_quota
+from gateway.accounts.read_names import MAX_NAMES, search_names
 from gateway.auth import Caller
 from gateway.http.json_bodies import describes_json, json_body
 from gateway.http.negotiation import require_json
 from gateway.problems import DOCUMENTED
 from gateway.requests.cursors import account_in, cursor_of_text
-from gateway.requests.parameters import Cursor, Limit
+from gateway.requests.parameters import Cursor, Limit, bracketed_items
 from gateway.responses.reading import NOT_CACHED, add_read, json_response
 from gateway.state import InGateway
 
@@ -20,6 +22,11 @@ ACCOUNTS = "/api/v1/accounts"
 # An account's name may have slashes.
 ACCOUNT = f"{ACCOUNTS}/{{account:path}}"
 Account = Annotated[str, Path(description="the `owner` of its images")]
+Ids = Annotated[list[str], Query(alias="id", default_factory=list, description=f"a token's `sub`; up to {MAX_NAMES} times")]
+Beginning = Annotated[
+    str | None,
+    Query(max_length=LONGEST_NAME, pattern=r"^[^\x00-\x1f\x7f]+$", description="the beginning of a name, in any letter case"),
+]
 
 
 # The names and types of these are part of the contract.
@@ -29,6 +36,7 @@ class AccountResource(BaseModel):
     `max_stored_bytes` is absent unless the account has its own quota."""
 
     account: str
+    name: str | None = Field(description="the person's name, if one is known")
     images: int
     stored_bytes: int
     max_stored_bytes: int | None = None
@@ -62,13 +70,33 @@ class ErasureResource(BaseModel):
     images: int
 
 
+class NameResource(BaseModel):
+    """`id` is a token's `sub`. Several people may have the same name."""
+
+    id: str
+    name: str
+
+
+class NameList(BaseModel):
+    items: list[NameResource]
+
+
 def accounts_router() -> APIRouter:
     router = APIRouter(tags=["Accounts"], responses=DOCUMENTED)
     add_read(router, ACCOUNTS, account_page, response_model=AccountPage)
     add_read(router, ACCOUNT, read_account, response_model=AccountResource)
     router.patch(ACCOUNT, response_model=AccountResource, openapi_extra=describes_json(AccountChanges))(patch_account)
     router.delete(ACCOUNT, status_code=202, response_model=ErasureResource)(delete_account)
+    add_read(router, "/api/v1/names", list_names, response_model=NameList)
     return router
+
+
+async def list_names(caller: Caller, gateway: InGateway, request: Request, ids: Ids, q: Beginning = None) -> Response:
+    """Up to 100 people's names, either by `id` or by `q`. For admins."""
+    require_json(request.headers)
+    async with gateway.limits.searches.slot(caller.subject):
+        found = await search_names(gateway.ports, caller, [*ids, *bracketed_items(request, "id")], q)
+    return json_response(NameList(items=[NameResource(id=subject, name=name) for subject, name in found.items()]))
 
 
 async def account_page(caller: Caller, gateway: InGateway, request: Request, limit: Limit = 100, cursor: Cursor = None) -> Response:

@@ -6,9 +6,12 @@ from uuid import UUID
 
 from pydantic import BaseModel, Field
 
+from common.domain.labels import checked_key
 from common.domain.principal import Principal
 from common.errors import Forbidden, InvalidParameter
-from common.ports.audit_log import AuditFilter, AuditLog, AuditPosition
+from common.ports import Ports
+from common.ports.audit_log import AuditFilter, AuditPosition
+from gateway.accounts.read_names import known_names
 
 _ACTOR_KINDS = ("user", "key", "ticket", "source")
 
@@ -23,6 +26,8 @@ class AuditEntryResource(BaseModel, from_attributes=True):
     account: str = Field(description="the account that was affected")
     target: str | None = Field(description="the id of an image or a webhook, or the name of an API key")
     request_id: str | None
+    actor_name: str | None = Field(None, description="the present name of a `user:`, if one is known")
+    account_name: str | None = Field(None, description="the account's present name, if one is known")
 
 
 def check_may_read(caller: Principal) -> None:
@@ -31,20 +36,37 @@ def check_may_read(caller: Principal) -> None:
 
 
 def audit_filter(
-    account: str | None, actor: str | None, target: str | None, since: datetime | None, until: datetime | None
+    account: str | None,
+    actor: str | None,
+    target: str | None,
+    since: datetime | None,
+    until: datetime | None,
+    picture: str | None = None,
 ) -> AuditFilter:
     """Returns the filter for what somebody has typed. Raises InvalidParameter."""
     if since and until and until < since:
         raise InvalidParameter("until", "must not be earlier than `since`")
-    return AuditFilter(accounts=_spellings(account), actors=_actors(actor), targets=_spellings(target), since=since, until=until)
+    return AuditFilter(
+        accounts=_spellings(account),
+        actors=_actors(actor),
+        targets=_spellings(target),
+        picture=checked_key(picture, "picture"),
+        since=since,
+        until=until,
+    )
 
 
 async def list_entries(
-    audit: AuditLog, only: AuditFilter, before: AuditPosition | None, limit: int
+    ports: Ports, only: AuditFilter, before: AuditPosition | None, limit: int
 ) -> tuple[list[AuditEntryResource], AuditPosition | None]:
     """Returns a page of entries, and the position of its last one if more follow."""
-    entries = await audit.list_entries(only, before, limit + 1)
+    entries = await ports.audit.list_entries(only, before, limit + 1)
     page = [AuditEntryResource.model_validate(entry) for entry in entries[:limit]]
+    people = {each.actor: each.actor.removeprefix("user:") for each in page if each.actor.startswith("user:")}
+    names = await known_names(ports, [*people.values(), *(each.account for each in page)])
+    for each in page:
+        each.actor_name = names.get(people[each.actor]) if each.actor in people else None
+        each.account_name = names.get(each.account)
     return page, (page[-1].at, page[-1].id) if len(entries) > limit else None
 
 

@@ -6,7 +6,8 @@ from uuid import UUID
 from fastapi import APIRouter, Query, Request, Response
 from pydantic import BaseModel, TypeAdapter
 
-from common.ports.audit_log import AuditPosition
+from common.domain.labels import LONGEST_KEY
+from common.ports_log import AuditPosition
 from gateway.audit.list_entries import AuditEntryResource, audit_filter, check_may_read, list_entries
 from gateway.auth import Caller
 from gateway.http.negotiation import require_json
@@ -26,6 +27,10 @@ Actor = Annotated[
     str | None, Query(max_length=300, pattern=r"^[^\x00-\x1f\x7f]+$", description="only this actor, with or without its prefix")
 ]
 Target = Annotated[str | None, PRINTABLE, Query(description="the id of an image or a webhook, or the name of an API key")]
+Picture = Annotated[
+    str | None,
+    Query(min_length=1, max_length=LONGEST_KEY, description="a whole image key, or a whole file name in any letter case"),
+]
 Since = Annotated[Time | None, Query(description="only changes at this time or later")]
 Until = Annotated[Time | None, Query(description="only changes before this time")]
 
@@ -51,6 +56,7 @@ async def audit_page(
     account: Account = None,
     actor: Actor = None,
     target: Target = None,
+    picture: Picture = None,
     since: Since = None,
     until: Until = None,
     limit: Limit = 100,
@@ -59,10 +65,11 @@ async def audit_page(
     """Who deleted an image, made a key, or changed an account, newest first. For admins."""
     require_json(request.headers)
     check_may_read(caller)
-    only = audit_filter(account, actor, target, since, until)
-    query = AUDIT, account, actor, target, str(since), str(until)
+    only = audit_filter(account, actor, target, since, until, picture)
+    # Without a picture, a cursor also works at a gateway of 1.39.0.
+    query = AUDIT, account, actor, target, str(since), str(until), *([picture] if picture else [])
     before = None if cursor is None else json_in(cursor, _POSITION, *query)
     async with gateway.limits.searches.slot(caller.subject):
-        items, last = await list_entries(gateway.ports.audit, only, before, limit)
+        items, last = await list_entries(gateway.ports, only, before, limit)
     next_cursor = cursor_of_text(_POSITION.dump_json(last).decode(), *query) if last else None
     return json_response(AuditPage(items=items, next_cursor=next_cursor))

@@ -13,7 +13,7 @@ from common.errors import ImageNotFound, PreconditionFailed
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
 from common.usecases.announce import announce_images, cache_image
-from common.usecases.record_action import record_action
+from common.usecases.record_action import record_image_action
 from gateway.images.call_worker import WorkerCall, read_on_worker
 from gateway.images.copy_files import keep_original, needs_decode_check
 
@@ -46,9 +46,9 @@ async def _apply(ports: Ports, principal: Principal, found: Image, change: Chang
     if changed is None:
         raise ImageNotFound
     image = changed.image
-    actions = _actions(changed.before, image)
+    writes = [record_image_action(ports, principal.actor, each, image, changed.before) for each in _actions(changed.before, image)]
     # Started together, so that a cancelled request doesn't lose the second entry.
-    await asyncio.shield(asyncio.gather(*(record_action(ports, principal.actor, each, image.owner, image.id) for each in actions)))
+    await asyncio.shield(asyncio.gather(*writes))
     if change.sets_focus or change.may_change_key:
         # Gateways remember the pictures of links, and the image of a path with its focus.
         await announce_images(ports, [image, *changed.affected])

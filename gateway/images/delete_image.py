@@ -24,7 +24,7 @@ from common.observability.telemetry import log
 from common.ports import Ports
 from common.usecases.announce import announce_images
 from common.usecases.finish_deletion import GRACE, finish_deletion
-from common.usecases.record_action import record_action
+from common.usecases.record_action import record_image_action
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.check_watermarks import check_marks
 from gateway.images.copy_files import discard_copy
@@ -44,7 +44,7 @@ async def delete_image(ports: Ports, principal: Principal, image_id: UUID) -> No
     if not jobs:
         raise ImageNotFound
     image = image_of(jobs)
-    await record_action(ports, principal.actor, Action.IMAGE_DELETE, image.owner, image_id)
+    await record_image_action(ports, principal.actor, Action.IMAGE_DELETE, image)
     log.info("image deleted", image_id=str(image_id), status=image.status)
     if image.is_copy and image.key:
         # A fetch that is on its way must not bring the picture back, and one may have done so just now.
@@ -61,7 +61,7 @@ async def delete_trashed_image(ports: Ports, principal: Principal, image_id: UUI
         if await ports.images.job(image_id) is None:
             raise ImageNotFound
         raise PreconditionFailed("The image is not in the trash, so it wasn't deleted. Somebody may have restored it.")
-    await record_action(ports, principal.actor, Action.IMAGE_DELETE, jobs[0].owner, image_id)
+    await record_image_action(ports, principal.actor, Action.IMAGE_DELETE, image_of(jobs))
     log.info("image deleted", image_id=str(image_id), status=image_of(jobs).status)
     await finish_deletion(ports, jobs)
 

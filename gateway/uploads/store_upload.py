@@ -9,7 +9,6 @@ from datetime import timedelta
 from pathlib import Path
 from uuid import UUID
 
-from common.domain.audit import Action
 from common.domain.confirmed_reads import confirmed_reads
 from common.domain.image import IdempotencyKey, Image
 from common.domain.job import JobState, jobs_of
@@ -24,7 +23,7 @@ from common.ports.blob_store import Bucket
 from common.ports.image_store import AddedImage
 from common.usecases.announce import announce, announce_images
 from common.usecases.publish_job import FIRST_DISPATCH, publish
-from common.usecases.record_action import record_action
+from common.usecases.record_action import record_replacement
 from gateway.uploads.restore_original import NewSlot, restore_original, write_original
 
 # Longer than the database can go on executing a statement whose caller has given up.
@@ -68,7 +67,7 @@ async def store_upload(
             added = await _add(ports, image, key, max_stored_bytes, ticket_id)
     accepted = added.image
     if actor and accepted.id == image.id and accepted.replaces:
-        await record_action(ports, actor, Action.IMAGE_REPLACE, accepted.owner, accepted.replaces)
+        await record_replacement(ports, actor, accepted, accepted.replaces)
     await announce_images(ports, added.displaced)
     if accepted.id != image.id:
         REPLAYED.inc()

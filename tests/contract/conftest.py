@@ -43,6 +43,7 @@ TABLES = [
     "recent_erasures",
     "quotas",
     "audit_entries",
+    "names",
     "worker_reports",
     "backlog_counts",
     "retention_clock",

@@ -80,6 +80,7 @@ async def fill(world, who, owner, name):
     await world.images.add_webhook(webhook(owner=owner, url=f"https://localhost/{name}"), 9)
     await add_api_key(world.ports.api_keys, name, owner, Role.USER)
     await world.images.set_quota(owner, 1 << 40)
+    await world.images.remember_name(owner, name)
     await upload(world, who | {"Idempotency-Key": name}, name, key=f"{name}/a.jpg", rendition=["a=resize:9", "b=resize:8"])
     trashed = await upload(world, who, name, key=f"{name}/b.jpg", processing="none")
     await world.http.patch(f"/api/v1/images/{trashed}", headers=who, json={"trashed": True})
@@ -323,10 +324,10 @@ async def test_accounts_are_listed_for_admins_and_some_cannot_be_erased(world, i
     last = (await world.http.get(ACCOUNTS, headers=ADMIN, params={"cursor": first["next_cursor"]})).json()
 
     assert first["items"] == [
-        {"account": "alice", "images": 2, "stored_bytes": 20},
-        {"account": "b/c", "images": 1, "stored_bytes": 10},
+        {"account": "alice", "name": None, "images": 2, "stored_bytes": 20},
+        {"account": "b/c", "name": None, "images": 1, "stored_bytes": 10},
     ]
-    of_source = {"account": "source:a", "images": 1, "stored_bytes": 10, "source": "a", "cached_bytes": 0}
+    of_source = {"account": "source:a", "name": None, "images": 1, "stored_bytes": 10, "source": "a", "cached_bytes": 0}
     assert last == {"items": [of_source], "next_cursor": None}
     assert (await world.http.get(f"{ACCOUNTS}/b%2Fc", headers=ADMIN)).json() == first["items"][1]
     assert slug(await world.http.get(f"{ACCOUNTS}/a%00", headers=ADMIN)) == (404, "not-found")

@@ -67,7 +67,17 @@ async def test_filters_take_any_spelling_and_pages_skip_nothing(world, images):
         ({"until": "2026-01-02T00:00Z"}, [2, 1, 0]),
     ]:
         assert [each["id"] for each in await listed(world, **query)] == [str(entries[n].id) for n in expected], query
-    assert list((await listed(world))[0]) == ["id", "at", "actor", "action", "account", "target", "request_id"]
+    assert list((await listed(world))[0]) == [
+        "id",
+        "at",
+        "actor",
+        "action",
+        "account",
+        "target",
+        "request_id",
+        "actor_name",
+        "account_name",
+    ]
 
 
 async def test_users_and_wrong_parameters_are_refused(world):

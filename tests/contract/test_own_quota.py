@@ -24,7 +24,7 @@ async def set_quota(world, size, account="alice", who=ADMIN):
 
 async def test_it_replaces_the_setting_until_it_is_removed(world):
     world.app.state.gateway = Gateway(world.settings.model_copy(update={"max_stored_bytes": 1}), world.ports)
-    empty = {"account": "alice", "images": 0, "stored_bytes": 0, "max_stored_bytes": 1 << 40}
+    empty = {"account": "alice", "name": None, "images": 0, "stored_bytes": 0, "max_stored_bytes": 1 << 40}
 
     assert (await set_quota(world, 1 << 40)).json() == empty
 

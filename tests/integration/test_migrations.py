@@ -97,6 +97,7 @@ async def test_up_down_and_up_again(migrated: str) -> None:
         "recent_erasures",
         "quotas",
         "audit_entries",
+        "names",
         "worker_reports",
         "backlog_counts",
         "retention_clock",

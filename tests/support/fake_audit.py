@@ -2,7 +2,7 @@
 
 from datetime import UTC, datetime
 
-from common.domain.audit import AuditEntry
+from common.domain.audit import AuditEntry, hash_filename, hash_key
 from common.domain.ids import uuid7
 
 
@@ -29,7 +29,13 @@ class FakeAuditLog:
         return len(old)
 
 
+def _is_about(entry, picture):
+    return entry.filename_hash == hash_filename(picture) or hash_key(picture) in (entry.key_hash, entry.old_key_hash)
+
+
 def _matches(entry, only):
+    if only.picture and not _is_about(entry, only.picture):
+        return False
     names = (entry.account, only.accounts), (entry.actor, only.actors), (entry.target, only.targets)
     is_in_period = (only.since is None or entry.at >= only.since) and (only.until is None or entry.at < only.until)
     return is_in_period and all(not values or value in values for value, values in names)

@@ -34,6 +34,7 @@ from common.ports.rendition_store import DELETION_GRACE
 from common.ports.upkeep import TRASH_CHORE, Backlog, DueWork
 from common.ports.variant_store import Freed, Recorded
 from tests.support.fake_audit import FakeAuditLog
+from tests.support.fake_names import FakeNameStore
 from tests.support.fake_reports import FakeReportStore
 from tests.support.stores import AllStores
 
@@ -1150,4 +1151,5 @@ class FakeStores(AllStores):
             quotas=NoQuotas(),
             reports=FakeReportStore(),
             audit=FakeAuditLog(),
+            names=FakeNameStore(),
         )

@@ -1,4 +1,7 @@
-"""Do the periodic chores: the sweep, and deleting old images, audit entries, events, tickets and fetches. One worker does each."""
+"""Do the periodic chores: the sweep, and deleting old images, audit entries, names, events, tickets and fetches.
+
+One worker does each.
+"""
 
 import math
 import time
@@ -67,6 +70,8 @@ async def do_chores(ports: Ports, policy: UpkeepPolicy) -> None:
             while await ports.paths.forget_paths(FETCHES_KEPT, PURGES_KEPT, FORGOTTEN_AT_ONCE) == FORGOTTEN_AT_ONCE:
                 pass
             await ports.accounts.forget_erasures(KEEP_ERASURES_FOR)
+            while not ports.remembers_names and await ports.names.forget_names(FORGOTTEN_AT_ONCE) == FORGOTTEN_AT_ONCE:
+                pass
             await ports.reports.forget_reports()
             while await ports.tickets.forget_tickets(KEEP_TICKETS_FOR, FORGOTTEN_AT_ONCE) == FORGOTTEN_AT_ONCE:
                 pass
@@ -97,7 +102,14 @@ async def _apply_retention(ports: Ports, policy: UpkeepPolicy, now: datetime) ->
         await empty_trash(ports, policy.trash_for, now=now)
         if policy.keep_audit_for is not None:
             await _expire_audit_entries(ports, policy.keep_audit_for, now)
+        await _expire_names(ports, now)
     return is_due
+
+
+async def _expire_names(ports: Ports, now: datetime) -> None:
+    now = min(await ports.upkeep.now(), now)
+    while await ports.names.expire_names(now, FORGOTTEN_AT_ONCE) == FORGOTTEN_AT_ONCE:
+        pass
 
 
 async def _expire_audit_entries(ports: Ports, age: timedelta, now: datetime) -> None:

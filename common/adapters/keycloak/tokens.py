@@ -20,6 +20,7 @@ from jose.backends.base import Key
 from jose.utils import base64url_decode
 
 from common.adapters.keycloak.key_set import ALGORITHMS, KeySource
+from common.domain.names import name_in
 from common.domain.principal import Principal, is_account, is_subject
 from common.errors import Unauthorized
 
@@ -45,6 +46,7 @@ class _Token:
     header: dict[str, Any]
     claims: dict[str, Any]
     verified_by: Key | None = None
+    name: str | None = None
 
 
 class KeycloakTokenVerifier:
@@ -79,6 +81,7 @@ class KeycloakTokenVerifier:
             if not key.verify(signed.encode(), _decode(signature)):
                 raise Unauthorized("The signature of the token is wrong.")
             read.claims = _object(signed.partition(".")[2])
+            read.name = name_in(read.claims)
             read.verified_by = key
         self._check_purpose(read)
         self._check_times(read.claims)
@@ -86,6 +89,7 @@ class KeycloakTokenVerifier:
         principal = Principal(
             subject=account,
             person=None if read.claims["sub"] == account else read.claims["sub"],
+            name=read.name,
             roles=_roles(read.claims, self._roles_claim),
             expires_at=_time(read.claims, "exp"),
         )

@@ -53,6 +53,7 @@ OPERATIONS = {
     ("get", "/api/v1/overview"),
     ("get", "/api/v1/jobs"),
     ("get", "/api/v1/audit"),
+    ("get", "/api/v1/names"),
     ("get", "/api/v1/usage"),
     ("get", "/api/v1/accounts"),
     ("get", "/api/v1/accounts/{account}"),

@@ -11,7 +11,7 @@ from sqlalchemy import ColumnElement, Select, delete, insert, literal, select, t
 from common.adapters.sql.accounts.tables import AUDIT_ENTRIES
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.index_order import LeadingKey
-from common.domain.audit import AuditEntry
+from common.domain.audit import AuditEntry, hash_filename, hash_key
 from common.ports.audit_log import AuditFilter, AuditPosition
 
 _A = AUDIT_ENTRIES.c
@@ -28,10 +28,10 @@ class SqlAuditLog:
     async def list_entries(self, only: AuditFilter, before: AuditPosition | None, limit: int) -> Sequence[AuditEntry]:
         named = {"target": only.targets, "account": only.accounts, "actor": only.actors}
         filters = {name: values for name, values in named.items() if values}
-        found: list[AuditEntry] = []
-        for query in _select_matches(filters):
+        found: set[AuditEntry] = set()
+        for query in (query for by_hash in _hash_filters(only.picture) for query in _select_matches(filters | by_hash)):
             rows = await self._db.scan(query.where(*_in_period(only, before)).limit(limit))
-            found += [AuditEntry(**row) for row in rows.mappings()]
+            found.update(AuditEntry(**row) for row in rows.mappings())
         return sorted(found, key=lambda entry: (entry.at, entry.id), reverse=True)[:limit]
 
     async def forget_entries(self, before: datetime, limit: int) -> int:
@@ -39,10 +39,18 @@ class SqlAuditLog:
         return (await self._db.execute(delete(AUDIT_ENTRIES).where(_A.id.in_(oldest)))).rowcount
 
 
+def _hash_filters(picture: str | None) -> list[dict[str, frozenset[str]]]:
+    """Returns filters, of which an entry must match one."""
+    if picture is None:
+        return [{}]
+    hashes = {"filename_hash": hash_filename(picture), "key_hash": hash_key(picture), "old_key_hash": hash_key(picture)}
+    return [{name: frozenset({value})} for name, value in hashes.items()]
+
+
 def _select_matches(filters: dict[str, frozenset[str]]) -> list[Select[Any]]:
     """Returns queries that together find all matches. Each reads one range of an index: with IN, all matches would be sorted."""
-    # A target has few entries, so its index is the best. The concatenation hides the others from the planner.
-    indexed = ["target"] if "target" in filters else list(filters)
+    # A target or a picture has few entries, so its index is the best. The concatenation hides the others from the planner.
+    indexed = [name for name in filters if name not in ("account", "actor")][:1] or list(filters)
     others = [_A[name].concat("").in_(values) for name, values in filters.items() if name not in indexed]
     query = select(AUDIT_ENTRIES).where(*others).order_by(*(_A[name].desc() for name in (*indexed, "at", "id")))
     choices = [[_A[name] == (LeadingKey(value) if name == indexed[0] else value) for value in filters[name]] for name in indexed]

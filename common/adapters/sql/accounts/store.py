@@ -8,7 +8,7 @@ from sqlalchemy import ColumnElement, Table, bindparam, delete, exists, func, or
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.accounts.audit_erasure import erase_entries, is_in_trail
-from common.adapters.sql.accounts.tables import API_KEYS, ERASURES, QUOTAS, RECENT_ERASURES, TICKETS
+from common.adapters.sql.accounts.tables import API_KEYS, ERASURES, NAMES, QUOTAS, RECENT_ERASURES, TICKETS
 from common.adapters.sql.accounts.tickets import to_ticket
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.erasure_check import name_digest
@@ -46,7 +46,7 @@ class SqlAccountStore:
         conditions = [
             _C.owner == account,
             TICKETS.c.owner == account,
-            *(records[each] for each in (API_KEYS, QUOTAS, WEBHOOKS, EVENTS)),
+            *(records[each] for each in (API_KEYS, NAMES, QUOTAS, WEBHOOKS, EVENTS)),
         ]
         return await self._is_true(or_(*(exists().where(each) for each in conditions), is_in_trail(account)))
 
@@ -142,6 +142,7 @@ def _records_of(account: str) -> dict[Table, ColumnElement[bool]]:
     has_only_ids = _TELLS_OF_DELETION & (func.coalesce(_D.key_digests, "") == "")
     return {
         API_KEYS: API_KEYS.c.account == account,
+        NAMES: NAMES.c.subject == account,
         QUOTAS: QUOTAS.c.account == account,
         KEYS: KEYS.c.owner == account,
         WEBHOOKS: (_W.owner == account) | (_W.created_by == account),

@@ -92,9 +92,24 @@ class AuditEntryRow(SQLModel, table=True):
     account: str = Field(sa_type=Text)
     target: str | None = Field(sa_type=Text)
     request_id: str | None = Field(sa_type=Text)
+    filename_hash: str | None = Field(sa_type=Text)
+    key_hash: str | None = Field(sa_type=Text)
+    old_key_hash: str | None = Field(sa_type=Text)
+
+
+class NameRow(SQLModel, table=True):
+    """A person's name. `folded`: its form for searches. `due_at`: when upkeep checks whether it is still needed."""
+
+    __tablename__ = "names"
+
+    subject: str = Field(primary_key=True, sa_type=Text)
+    name: str = Field(sa_type=Text)
+    folded: str = Field(sa_type=Text)
+    due_at: datetime = Field(sa_type=UtcDateTime)
 
 
 AUDIT_ENTRIES: Table = SQLModel.metadata.tables["audit_entries"]
+NAMES: Table = SQLModel.metadata.tables["names"]
 QUOTAS: Table = SQLModel.metadata.tables["quotas"]
 TICKETS: Table = SQLModel.metadata.tables["tickets"]
 ISSUER_KEYS: Table = SQLModel.metadata.tables["issuer_keys"]

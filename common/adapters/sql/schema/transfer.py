@@ -86,7 +86,8 @@ class TransferTarget:
         return bool(await self._postgres.fetchval("SELECT true FROM chores WHERE name = $1", self._receipt))
 
     async def tables_with_rows(self) -> list[str]:
-        return [name for name in self._tables if await self._select("true", name)]
+        # A mere login to the new installation leaves a name. The snapshot's names replace those.
+        return [name for name in self._tables if name != "names" and await self._select("true", name)]
 
     def count_rows(self) -> int:
         return sum(self._snapshot.count(f'"{name}"') for name in self._tables if name not in _DERIVED)
@@ -103,6 +104,7 @@ class TransferTarget:
     async def copy_rows(self, advance: Callable[[int], None]) -> dict[str, int]:
         """Returns each table's number of rows. Call it within `locked`. Raises Unavailable if a number differs."""
         counts = {}
+        await self._postgres.execute("DELETE FROM names")
         for name in self._tables:
             if name not in _DERIVED:
                 await self._copy(name, advance)

@@ -1,0 +1,58 @@
+"""People's names. See NameStore in common/ports/name_store.py."""
+
+import sys
+from collections.abc import Collection
+from datetime import datetime, timedelta
+
+from sqlalchemy import ColumnElement, and_, delete, literal, select, update
+
+from common.adapters.sql.accounts.tables import AUDIT_ENTRIES, NAMES
+from common.adapters.sql.connections.database import Database
+from common.adapters.sql.connections.erasure_check import name_digest, select_erased
+from common.adapters.sql.images.tables import IMAGES
+from common.adapters.sql.index_order import LeadingKey
+from common.domain.erasure import KEEP_ERASURES_FOR
+from common.domain.names import KEEP_NAMES_FOR, fold_case
+
+_A, _N = AUDIT_ENTRIES.c, NAMES.c
+_CHECK_EVERY = timedelta(days=1)
+
+
+class SqlNameStore:
+    def __init__(self, database: Database) -> None:
+        self._db = database
+
+    async def remember_name(self, subject: str, name: str) -> bool:
+        erased = select_erased(self._db.after(-KEEP_ERASURES_FOR)).scalar_subquery()
+        row = select(literal(subject), literal(name), literal(fold_case(name)), self._db.after(KEEP_NAMES_FOR)).where(~erased)
+        changed = ("name", "folded", "due_at")
+        new = self._db.insert(NAMES).from_select(["subject", *changed], row)
+        storing = new.on_conflict_do_update(index_elements=[_N.subject], set_={each: new.excluded[each] for each in changed})
+        return bool((await self._db.execute(storing, {"of_account": subject, "of_digest": name_digest(subject)})).rowcount)
+
+    async def names_of(self, subjects: Collection[str]) -> dict[str, str]:
+        rows = await self._db.scan(select(_N.subject, _N.name).where(_N.subject.in_(subjects)))
+        return {row.subject: row.name for row in rows}
+
+    async def find_names(self, beginning: str, limit: int) -> dict[str, str]:
+        first = fold_case(beginning)
+        matches = select(_N.subject, _N.name).where(_N.folded.between(first, first + chr(sys.maxunicode)))
+        return {row.subject: row.name for row in await self._db.scan(matches.order_by(_N.folded, _N.subject).limit(limit))}
+
+    async def expire_names(self, now: datetime, limit: int) -> int:
+        due = (await self._db.scan(select(_N.subject).where(_N.due_at < now).order_by(_N.due_at).limit(limit))).scalars().all()
+        if due:
+            is_still_due = _N.subject.in_(due) & (_N.due_at < now)
+            await self._db.execute(delete(NAMES).where(is_still_due, _is_unused()))
+            await self._db.execute(update(NAMES).where(is_still_due).values(due_at=now + _CHECK_EVERY))
+        return len(due)
+
+    async def forget_names(self, limit: int) -> int:
+        return (await self._db.execute(delete(NAMES).where(_N.subject.in_(select(_N.subject).limit(limit))))).rowcount
+
+
+def _is_unused() -> ColumnElement[bool]:
+    """Returns the condition that no image or entry has the name's subject. With EXISTS, PostgreSQL may read the whole tables."""
+    uses = (IMAGES.c.owner, _N.subject), (_A.account, _N.subject), (_A.actor, literal("user:") + _N.subject)
+    firsts = (select(column).where(column == LeadingKey(value)).order_by(column).limit(1) for column, value in uses)
+    return and_(*(first.correlate(NAMES).scalar_subquery().is_(None) for first in firsts))

@@ -1,0 +1,27 @@
+"""The names by which operators know people. A name is users' text: it needn't be unique, and decides nothing."""
+
+import unicodedata
+from collections.abc import Mapping
+from datetime import timedelta
+
+from common.domain.filenames import without_controls
+
+LONGEST_NAME = 100
+KEEP_NAMES_FOR = timedelta(days=90)
+_CLAIMS = ("preferred_username", "name", "email")
+_DIRECTION_MARKS = str.maketrans("", "", "\u061c\u200e\u200f")
+
+
+def name_in(claims: Mapping[str, object]) -> str | None:
+    """Returns the name in a token's claims, shortened, and without control and direction characters."""
+    for text in map(claims.get, _CLAIMS):
+        if isinstance(text, str) and (name := without_controls(text[:LONGEST_NAME]).translate(_DIRECTION_MARKS).strip()):
+            return name
+    return None
+
+
+def fold_case(text: str) -> str:
+    """Returns the same text for every letter case, and for accents that are composed or separate."""
+    # Capitals come first, so that the Turkish dotless i matches its capital.
+    folded = unicodedata.normalize("NFD", text).upper().casefold()
+    return unicodedata.normalize("NFC", folded.replace("i\N{COMBINING DOT ABOVE}", "i"))

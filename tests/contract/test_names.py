@@ -1,0 +1,109 @@
+"""Remembering, finding, expiring and erasing people's names, on both databases."""
+
+import asyncio
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from common.config.settings import Settings
+from common.domain.principal import Principal
+from gateway.accounts.read_names import search_names
+from tests.support.builders import image
+from tests.support.fake_audit import an_entry
+from tests.support.gateway import ADMIN, ALICE, PICTURE, slug
+from worker.app import upkeep_policy
+from worker.upkeep.do_chores import do_chores
+from worker.upkeep.erase_accounts import erase_accounts
+
+pytestmark = pytest.mark.parametrize("images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True)
+DAY = timedelta(days=1)
+
+
+async def items(world, resource, **query):
+    return (await world.http.get(f"/api/v1/{resource}", params=query, headers=ADMIN)).raise_for_status().json()["items"]
+
+
+async def test_entries_and_accounts_have_the_present_name(world, images):
+    await images.add(image(owner="alice"), DAY)
+    await images.add_entries([an_entry(actor="key:carol", account="bob"), an_entry(actor="user:carol")])
+    await images.remember_name("alice", "Alice")
+    await images.remember_name("carol", "Before")
+    world.tokens.principals["carol"] = Principal(subject="alice", person="carol", name="<b>Carol")
+
+    await world.http.get("/api/v1/usage", headers={"Authorization": "Bearer carol"})
+    assert await items(world, "names", id="carol") == [{"id": "carol", "name": "Before"}]
+    await world.app.state.gateway.names.write_waiting()
+
+    entries = await items(world, "audit")
+    assert [(each["actor_name"], each["account_name"]) for each in entries] == [("<b>Carol", "Alice"), (None, None)]
+    assert [each["name"] for each in await items(world, "accounts")] == ["Alice"]
+
+
+async def test_admins_find_names_by_their_beginning(world, images):
+    for subject, name in {"a": "Émile", "b": "émile", "c": "Strauß😀", "d": "%_", "e": "İpek"}.items():
+        assert await images.remember_name(subject, name)
+
+    for beginning, expected in {"E\u0301M": "ab", "STRAUSS": "c", "%": "d", "ip": "e", "mile": ""}.items():
+        assert [each["id"] for each in await items(world, "names", q=beginning)] == list(expected)
+    assert await items(world, "names", id=["a", "unknown", "\0"]) == [{"id": "a", "name": "Émile"}]
+    assert slug(await world.http.get("/api/v1/names?q=a", headers=ALICE)) == (403, "forbidden")
+    for query in ("", "q=", "q=%00", "q=a&id=a", "q=" + "a" * 101, "id=a&" * 101):
+        assert slug(await world.http.get(f"/api/v1/names?{query}", headers=ADMIN)) == (422, "validation"), query
+
+
+async def test_a_name_alone_is_erased_and_stays_away(world, images, monkeypatch):
+    monkeypatch.setattr("worker.upkeep.erase_accounts.MIN_DURATION", timedelta(0))
+    await images.remember_name("carol", "Carol")
+
+    assert (await world.http.delete("/api/v1/accounts/carol", headers=ADMIN)).status_code == 202
+    assert not await images.remember_name("carol", "Carol")
+    await erase_accounts(world.ports, asyncio.Event())
+
+    assert not await images.remember_name("carol", "Carol")
+    assert await images.names_of(["carol"]) == {}
+    await images.forget_erasures(timedelta(0))
+    assert await images.remember_name("carol", "Carol")
+
+
+async def test_only_unused_names_expire(world, images, monkeypatch):
+    await images.remember_name("recent", "N")
+    assert await images.expire_names(datetime.now(UTC) + 89 * DAY, 9) == 0
+    monkeypatch.setattr("common.adapters.sql.accounts.names.KEEP_NAMES_FOR", -DAY)
+    monkeypatch.setattr("worker.upkeep.do_chores.FORGOTTEN_AT_ONCE", 2)
+    for subject in ("owner", "actor", "affected", "unused"):
+        await images.remember_name(subject, "N")
+    await images.add(image(owner="owner"), DAY)
+    await images.add_entries([an_entry(actor="user:actor", account="affected")])
+
+    await do_chores(world.ports, upkeep_policy(Settings.model_construct()))
+
+    assert list(await images.find_names("n", 9)) == ["actor", "affected", "owner", "recent"]
+
+
+async def test_the_setting_hides_names_and_upkeep_removes_them(world, images):
+    ports, admin = replace(world.ports, remembers_names=False), Principal(subject="admin", roles=frozenset({"admin"}))
+    await images.remember_name("alice", "Alice")
+
+    assert await search_names(ports, admin, ["alice"], None) == await search_names(ports, admin, [], "a") == {}
+    await do_chores(ports, upkeep_policy(Settings.model_construct()))
+    assert await images.names_of(["alice"]) == {}
+
+
+async def test_a_deleted_picture_is_found_by_its_keys_and_file_name(world):
+    async def upload(name, content, **form):
+        response = await world.http.post("/api/v1/images", headers=ALICE, files={"file": (name, content)}, data=form)
+        return f"/api/v1/images/{response.raise_for_status().json()['id']}"
+
+    url = await upload("Logo.jpg", PICTURE, key="logo.jpg")
+    await world.http.patch(url, headers=ALICE, json={"key": "new/a"})
+    await upload("other.jpg", PICTURE + b"0", key="new/a", replace="true")
+    await world.http.patch(url, headers=ALICE, json={"trashed": True})
+    await world.http.delete(url, headers=ALICE)
+    await world.http.patch(await upload("b.jpg", PICTURE, key="old/b"), headers=ALICE, json={"key": None})
+
+    every = ["image.delete", "image.trash", "image.replace", "image.move"]
+    cases = {"LOGO.JPG": every, "logo.jpg": every, "new/a": every, "old/b": ["image.move"], "NEW/A": [], "logo": []}
+    for picture, expected in cases.items():
+        assert [each["action"] for each in await items(world, "audit", picture=picture, actor="alice")] == expected, picture
+    assert await items(world, "audit", picture="new/a", account="bob") == []

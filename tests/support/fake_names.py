@@ -1,0 +1,25 @@
+"""Names in a dictionary, without erasures or a clock. tests/contract/test_names.py tests the real store."""
+
+from common.domain.names import fold_case
+
+
+class FakeNameStore:
+    def __init__(self):
+        self.by_subject = {}
+
+    async def remember_name(self, subject, name):
+        self.by_subject[subject] = name
+        return True
+
+    async def names_of(self, subjects):
+        return {subject: name for subject, name in self.by_subject.items() if subject in subjects}
+
+    async def find_names(self, beginning, limit):
+        ordered = sorted((fold_case(name), subject, name) for subject, name in self.by_subject.items())
+        return dict([(subject, name) for folded, subject, name in ordered if folded.startswith(fold_case(beginning))][:limit])
+
+    async def expire_names(self, now, limit):
+        return 0
+
+    async def forget_names(self, limit):
+        return len([self.by_subject.pop(subject) for subject in list(self.by_subject)[:limit]])
