@@ -7,7 +7,7 @@ from fastapi import APIRouter, Query, Request, Response
 from pydantic import BaseModel, TypeAdapter
 
 from common.domain.labels import LONGEST_KEY
-from common.ports_log import AuditPosition
+from common.ports.audit_log import AuditPosition
 from gateway.audit.list_entries import AuditEntryResource, audit_filter, check_may_read, list_entries
 from gateway.auth import Caller
 from gateway.http.negotiation import require_json
