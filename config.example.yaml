@@ -240,6 +240,9 @@
 ## days for which the audit trail is kept; 0 records nothing, and removes all entries
 # audit_days: 90
 
+## store users' names, and hashes of pictures' names in the audit trail; false also removes users' names
+# remember_names: true
+
 ## hosts to which webhooks may go over http or in a private network; default: none
 # webhook_hosts:
 

@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0052, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0053, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns, and common/domain/sentinels.py the values with a second meaning.
 
 CREATE TABLE api_keys (
@@ -21,6 +21,9 @@ CREATE TABLE audit_entries (
     account text NOT NULL,
     target text,
     request_id text,
+    filename_hash text,
+    key_hash text,
+    old_key_hash text,
     CONSTRAINT audit_entries_pkey PRIMARY KEY (id)
 );
 
@@ -31,6 +34,12 @@ CREATE INDEX audit_by_account_and_actor ON audit_entries USING btree (account, a
 CREATE INDEX audit_by_actor ON audit_entries USING btree (actor, at, id);
 
 CREATE INDEX audit_by_actor_account ON audit_entries USING btree (actor_account);
+
+CREATE INDEX audit_by_filename_hash ON audit_entries USING btree (filename_hash, at, id) WHERE filename_hash IS NOT NULL;
+
+CREATE INDEX audit_by_key_hash ON audit_entries USING btree (key_hash, at, id) WHERE key_hash IS NOT NULL;
+
+CREATE INDEX audit_by_old_key_hash ON audit_entries USING btree (old_key_hash, at, id) WHERE old_key_hash IS NOT NULL;
 
 CREATE INDEX audit_by_target ON audit_entries USING btree (target, at, id);
 
@@ -329,6 +338,18 @@ CREATE TABLE linked_copies (
     image_id uuid NOT NULL,
     CONSTRAINT linked_copies_pkey PRIMARY KEY (image_id)
 );
+
+CREATE TABLE names (
+    subject text NOT NULL,
+    name text NOT NULL,
+    folded text COLLATE "C" NOT NULL,
+    due_at timestamp with time zone NOT NULL,
+    CONSTRAINT names_pkey PRIMARY KEY (subject)
+);
+
+CREATE INDEX names_by_beginning ON names USING btree (folded, subject);
+
+CREATE INDEX names_by_due_time ON names USING btree (due_at);
 
 CREATE TABLE purges (
     key_digest text NOT NULL,

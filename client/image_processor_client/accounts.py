@@ -40,12 +40,15 @@ class Accounts:
         account: str | None = None,
         actor: str | None = None,
         target: str | None = None,
+        picture: str | None = None,
         since: datetime | None = None,
         until: datetime | None = None,
     ) -> AsyncGenerator[AuditEntry]:
-        """Iterates over the audit trail, newest first. A time without a zone is local time."""
+        """Iterates over the audit trail, newest first. A time without a zone is local time.
+
+        `picture`: a whole image key, or a whole file name in any letter case."""
         times = {name: time.astimezone(UTC).isoformat() for name, time in (("since", since), ("until", until)) if time}
-        filters = {"account": account, "actor": actor, "target": target, **times}
+        filters = {"account": account, "actor": actor, "target": target, "picture": picture, **times}
         query = {name: value for name, value in filters.items() if value is not None}
         async with aclosing(self._service.items("/api/v1/audit", query)) as entries:
             async for entry in entries:

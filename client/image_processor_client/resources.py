@@ -134,6 +134,8 @@ class AuditEntry(TypedDict):
     account: str
     target: str | None
     request_id: str | None
+    actor_name: NotRequired[str | None]  # older services send no names
+    account_name: NotRequired[str | None]
 
 
 class Account(TypedDict):
@@ -142,6 +144,7 @@ class Account(TypedDict):
     account: str
     images: int
     stored_bytes: int
+    name: NotRequired[str | None]
     source: NotRequired[str]
     cached_bytes: NotRequired[int]
     max_stored_bytes: NotRequired[int]  # only with its own quota

@@ -280,7 +280,7 @@ export class Client {
   /** Begins to erase all that belongs to an account, and returns its number of images. */
   eraseAccount(account: string | Account): Promise<number>
   /** The audit trail, newest first. `since` and `until` are in ISO 8601. For admins. */
-  audit(filters?: { account?: string; actor?: string; target?: string; since?: string; until?: string }): AsyncGenerator<AuditEntry>
+  audit(filters?: { account?: string; actor?: string; target?: string; picture?: string; since?: string; until?: string }): AsyncGenerator<AuditEntry>
   tags(filter?: Pick<Filter, "earlier">): AsyncGenerator<{ tag: string; count: number }>
   /** Sends any other request with a token, and returns its JSON. */
   read<T = unknown>(path: string, options?: RequestOptions): Promise<T>
@@ -300,7 +300,6 @@ export interface Overview {
   minutes: { at: string; completed: number; failed: number; variants: number; waiting: number }[]
 }
 
-/** `images` includes the trash. Only a source's own account has `source` and `cached_bytes`. */
 export interface AuditEntry {
   id: string
   at: string
@@ -309,10 +308,14 @@ export interface AuditEntry {
   account: string
   target: string | null
   request_id: string | null
+  actor_name?: string | null
+  account_name?: string | null
 }
 
+/** `images` includes the trash. Only a source's own account has `source` and `cached_bytes`. */
 export interface Account {
   account: string
+  name?: string | null
   images: number
   stored_bytes: number
   /** Only with its own quota. */

@@ -16,7 +16,7 @@ class AccountStore(Protocol):
         """Returns up to `limit` accounts that have images, also in the trash, in the database's order of texts."""
 
     async def has_data(self, account: str) -> bool:
-        """Whether the account has a name, image, ticket, webhook, API key, quota, audit entry or event other than `image.deleted`."""
+        """Whether the account has a name, image, ticket, webhook, API key, quota, audit entry or event but `image.deleted`."""
 
     async def begin_erasure(self, account: str) -> None:
         """Records the erasure unless it is under way, and removes the account's API keys, in one transaction.
@@ -41,7 +41,7 @@ class AccountStore(Protocol):
     async def remove_tickets(self, tickets: Sequence[Ticket]) -> None: ...
 
     async def remove_records(self, account: str, limit: int) -> int:
-        """Removes and counts up to `limit` rows of one kind: API or idempotency keys, names, quotas, webhooks, deliveries or events.
+        """Removes and counts up to `limit` rows of a kind: API or idempotency keys, names, quotas, webhooks, deliveries or events.
 
         The events `image.deleted` stay. So do the deliveries that tell other webhooks of a deletion, and hold only ids.
         Audit entries about the account go too. Those that it made elsewhere get an `erased_actor`, and also count."""

@@ -54,12 +54,14 @@ def test_second_backup_copies_new_pictures_and_removes_deleted_ones(data, target
     assert [name for name in ("link.key", "images.db", "blobs") if (target / name).stat().st_mode & 0o77] == []
 
 
-def test_backup_keeps_the_audit_trail(data, target):
+def test_backup_keeps_the_audit_trail_and_names(data, target):
+    data.run(lambda _, ports: ports.names.remember_name("alice", "Alice"))
     data.run(lambda _, ports: ports.audit.add_entries([an_entry()]))
 
     assert back_up(data, target).returncode == 0
 
     assert query(target, "SELECT actor FROM audit_entries") == [("user:alice",)]
+    assert query(target, "SELECT name FROM names") == [("Alice",)]
 
 
 def test_lost_copy_fails_a_backup_only_if_it_has_the_owners_work(data, target):

@@ -33,6 +33,7 @@ from common.domain.rendition import Failure, FailureCode, ImageStatus, Result
 from common.domain.report import ListedState
 from common.domain.variant import VariantId
 from common.domain.webhook import Webhook
+from common.ports.audit_log import AuditFilter
 from common.ports.catalog import ListFilter
 from common.ports.event_log import BEGINNING
 from common.ports.job_store import MAX_BATCH, NEXT_TURNS
@@ -885,3 +886,34 @@ async def test_a_search_reads_few_images_whether_its_word_is_rare_or_common(empt
     for filters, max_rows in (({"name": "t123x"}, 4100), ({"words": ["t123x"]}, 4100), ({"name": "cat"}, 50)):
         found = await explained(empty, methodcaller("page", ListFilter(owner="owner-0", **filters), before=None, limit=21))
         assert sum(each.rows_read for each in found) <= max_rows, "\n".join(each.plan for each in found)
+
+
+_MANY_NAMES = "INSERT INTO names SELECT 'owner-' || n, 'P' || n, 'p' || n, to_timestamp(n) FROM generate_series(1, 10000) AS n"
+_MANY_ENTRIES = """
+INSERT INTO audit_entries (id, at, actor, action, account, filename_hash, key_hash)
+SELECT gen_random_uuid(), now(), 'user:a', 'image.delete', 'a', md5(n::text), md5(n::text) FROM generate_series(1, 10000) AS n
+"""
+
+
+async def _use_names(store: SqlStores) -> None:
+    await store.find_names("p", 10)
+    await store.names_of(["owner-1", "owner-2"])
+    await store.expire_names(datetime.now(UTC) + 10_000 * HOUR, 10)
+    await store.list_entries(AuditFilter(picture="logo.png", accounts=frozenset("a")), None, 10)
+
+
+async def test_names_and_pictures_are_found_by_index(empty: str) -> None:
+    for statement in (_MANY_ROWS.replace("1, 100000", "1, 2000"), _MANY_NAMES, _MANY_ENTRIES, "ANALYZE"):
+        await execute(empty, statement)
+    for found in await explained(empty, _use_names):
+        assert found.rows_read <= 50, found.plan
+        assert "Seq Scan" not in found.plan
+
+
+async def test_sqlite_finds_names_and_pictures_by_index(sqlite_url: str) -> None:
+    async with opened(sqlite_url, 1) as store:
+        await store.remember_name("a", "P")
+        ran = recorded(store)
+        await _use_names(store)
+        plans = "\n".join([step for asked in list(ran) for step in await _steps(store, *asked)])
+    assert (plans.count("SCAN"), plans.count("TEMP B-TREE"), plans.count("_hash=?")) == (0, 0, 3), plans

@@ -77,7 +77,9 @@ def data(tmp_path):
 def test_transfer_copies_everything_and_leaves_the_folder(data, stack):
     data.run(lambda _, ports: ports.webhooks.add_webhook(webhook(), 1))
     data.run(lambda _, ports: ports.quotas.set_quota("alice", 1 << 40))
-    entry = an_entry()
+    data.run(lambda _, ports: ports.names.remember_name("alice", "Alice"))
+    stack.query("INSERT INTO names VALUES ('alice', 'Of a trial login', '', now())")
+    entry = an_entry(filename_hash="a", key_hash="b", old_key_hash="c")
     data.run(lambda _, ports: ports.audit.add_entries([entry]))
     first, second, unfinished = data.add(b"first"), data.add(b"second"), data.add(b"third", is_processed=False)
     data.run(lambda _, ports: ports.images.change(second, None, Change(key="c.jpg", sets_key=True, trashed=True)))
@@ -98,6 +100,7 @@ def test_transfer_copies_everything_and_leaves_the_folder(data, stack):
     assert stack.objects() == files_in(data.path / "blobs")
     assert "LINK_KEYS lacks the key in" in ended.stdout
     assert LINK_KEY not in ended.stdout + ended.stderr
+    assert stack.query("SELECT name FROM names") == [("Alice",)]
     assert stack.query("SELECT * FROM quotas") == [("alice", 1 << 40)]
     assert stack.query("SELECT tag FROM image_tags") == [("red",)]
     totals = "SELECT tag, images FROM totals UNION ALL SELECT tag, images FROM total_changes"

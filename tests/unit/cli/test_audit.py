@@ -8,17 +8,19 @@ import pytest
 from typer.testing import CliRunner
 
 from cli.main import app
+from common.domain.audit import hash_filename
 from tests.support.data_folders import DataFolder
 from tests.support.fake_audit import an_entry
 
 OLD = an_entry(at=datetime(2026, 1, 1, tzinfo=UTC), actor="user:[red]\x1b[2J\n\x9b", account="team", target=None)
-NEW = an_entry()
+NEW = an_entry(filename_hash=hash_filename("9\u202fAM.png"))
 
 
 @pytest.fixture
 def audit(tmp_path):
     data = DataFolder(tmp_path / "data")
     data.run(lambda _, ports: ports.audit.add_entries([OLD, NEW]))
+    data.run(lambda _, ports: ports.names.remember_name("alice", "=Al\x1b"))
     return lambda *options: CliRunner().invoke(app, ["audit", "--data", str(data.path), *options], catch_exceptions=False)
 
 
@@ -27,12 +29,19 @@ def test_a_terminal_gets_no_control_characters(audit):
         table, line = audit().stdout, audit("--json", "--account", "team").stdout.strip()
 
     assert table.splitlines()[2].split() == ["2026-01-01", "00:00:00Z", "user:[red]�[2J��", "image.delete", "team", "-"]
+    assert table.count("alice (=Al�)") == 2
     assert line.isprintable()
     assert json.loads(line)["actor"] == OLD.actor
 
 
 def test_options_select_entries(audit):
-    for option in ("--actor=alice", f"--target={NEW.target.upper()}", "--since=2026-01-01T00:01Z", "--limit=1"):
+    for option in (
+        "--actor=alice",
+        "--picture=9\u202fam.PNG",
+        f"--target={NEW.target.upper()}",
+        "--since=2026-01-01T00:01Z",
+        "--limit=1",
+    ):
         assert json.loads(audit(option).stdout)["id"] == str(NEW.id)
     advice = audit("--limit=1").stderr.split()[-2:]
     assert json.loads(audit(*advice).stdout)["id"] == str(OLD.id)

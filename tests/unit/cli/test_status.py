@@ -2,7 +2,11 @@
 
 import asyncio
 import json
+from unittest.mock import patch
 
+from typer.testing import CliRunner
+
+from cli.main import app
 from tests.support.commands import run_command
 from tests.support.databases import opened, sqlite_database
 from tests.support.fake_reports import a_report, ago
@@ -70,10 +74,13 @@ def test_an_operator_finds_whose_jobs_wait(tmp_path):
         async with opened(sqlite_database(tmp_path)) as store:
             for owner in ("blog", "shop", "shop"):
                 await queued(store, owner=owner)
+            await store.remember_name("blog", "=Bo\x1b")
 
     asyncio.run(fill())
 
-    assert "  shop: 2\n  blog: 1\n" in run_command("status", "--data", str(tmp_path)).stdout
+    assert "  shop: 2\n  blog (=Bo�): 1\n" in run_command("status", "--data", str(tmp_path)).stdout
     listed = run_command("jobs", "list", "--owner", "shop", "--limit", "1", "--data", str(tmp_path))
     assert json.loads(listed.stdout)["owner"] == "shop"
     assert "ends after 1 job" in listed.stderr
+    with patch("cli.jobs.command.sys", **{"stdout.isatty.return_value": True}):
+        assert " blog (=Bo�) " in CliRunner().invoke(app, ["jobs", "list", "--data", str(tmp_path)]).stdout

@@ -1,0 +1,62 @@
+"""Which name a token has, and when a gateway writes it."""
+
+import asyncio
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
+import pytest
+from structlog.testing import capture_logs
+
+from common.domain.audit import Action
+from common.domain.names import name_in
+from common.domain.principal import COMMAND, Principal
+from common.usecases.record_action import record_image_action
+from gateway.accounts.remember_names import NameRecorder
+from tests.support.builders import image
+from tests.support.fake_audit import FakeAuditLog
+
+ANN = Principal(subject="a", name="Ann")
+
+
+@pytest.fixture
+def ports():
+    return SimpleNamespace(names=AsyncMock(), audit=FakeAuditLog(), is_audited=True, remembers_names=True)
+
+
+def test_the_first_usable_claim_is_the_name():
+    assert name_in({"preferred_username": "a\0\x1b\u202e\u200f\ud800b", "name": "c"}) == "ab"
+    assert name_in({"preferred_username": 1, "name": " \n", "email": "c" * 200}) == "c" * 100
+    assert name_in({}) is None
+
+
+async def test_a_name_is_written_again_after_a_failure_a_day_or_a_change(ports):
+    recorder = NameRecorder(ports, lambda: ports.now)
+    ports.names.remember_name.side_effect = [ValueError("Ann"), True, True, True]
+    steps = [(0, "Ann", 1), (59, "Ann", 1), (60, "Ann", 2), (86_000, "Ann", 2), (87_000, "Ann", 3), (87_000, "Bo", 4)]
+    with capture_logs() as logs:
+        for now, name, writes in steps:
+            ports.now = now
+            recorder.note(Principal(subject="a", name=name))
+            await recorder.write_waiting()
+            assert ports.names.remember_name.await_count == writes
+    assert "Ann" not in f"{logs}{ANN}"
+
+
+async def test_names_are_written_in_the_background(ports):
+    recorder, written = NameRecorder(ports), asyncio.Event()
+    ports.names.remember_name.side_effect = lambda *_: written.set()
+    async with recorder.writing(), asyncio.timeout(30):
+        recorder.note(ANN)
+        await written.wait()
+
+
+async def test_the_setting_stops_names_and_hashes(ports):
+    ports.remembers_names = False
+    recorder = NameRecorder(ports)
+
+    recorder.note(ANN)
+    await recorder.write_waiting()
+    await record_image_action(ports, COMMAND, Action.IMAGE_MOVE, image(key="a"), image(key="b"))
+
+    ports.names.remember_name.assert_not_awaited()
+    assert [(each.filename_hash, each.key_hash, each.old_key_hash) for each in ports.audit.entries] == [(None, None, None)]
