@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from typing import Literal
 
 from common.domain.report import GONE_AFTER, REPORT_EVERY, Report
-from common.domain.scaling import BACKLOG_SECONDS, IDLE_BELOW, Need, estimate_need
+from common.domain.scaling import BACKLOG_SECONDS, CLEAR_WITHIN_SECONDS, IDLE_BELOW, Need, estimate_need
 from common.ports.report_store import Figures
 
 # Jobs are a backlog if one has waited BACKLOG_SECONDS, or if there are so many for each process.
@@ -65,7 +65,7 @@ def differences(figures: Figures) -> dict[Report, dict[str, str]]:
 def summarize(figures: Figures, *, is_one_process: bool) -> Summary:
     """Says whether the workers keep up, in what they differ, and which are unfit."""
     summary = _summarize_jobs(figures, is_one_process=is_one_process)
-    if _has_waited_long(figures):
+    if _has_lasting_backlog(figures):
         summary = _with_shortage(summary, figures, is_one_process=is_one_process)
     if names := sorted({name for each in differences(figures).values() for name in each}):
         summary = replace(summary, text=f"{summary.text}; the workers differ in {', '.join(names)}")
@@ -97,15 +97,31 @@ def _summarize_jobs(figures: Figures, *, is_one_process: bool) -> Summary:
         return Summary("stalled", long_delay, _DELAYED) if long_delay else Summary("keeping-up", "Keeping up", None)
     if not is_busy:
         return Summary("busy", f"{jobs.waiting:,} waiting{also}", None)
+    seconds = _seconds_to_clear(figures)
+    forecast = "" if seconds is None else f", done in {_roughly(seconds)}"
+    would_more_help = not _clears_soon(figures) and _need(figures).workers > len(workers)
+    advice = _ADD[is_one_process].format(2 * len(workers)) if would_more_help else None
+    return Summary("busy", f"{jobs.waiting:,} waiting{forecast}{also}", advice)
+
+
+def _seconds_to_clear(figures: Figures) -> float | None:
+    """Returns how long the waiting jobs will take, or None if no job has ended lately."""
+    rate = sum(each.jobs_per_second for each in running_workers(figures))
     rate = rate or figures.minutes[-2].completed / 60  # slow jobs don't end every few seconds
-    forecast = f", done in {_roughly(jobs.waiting / rate)}" if rate else ""
-    return Summary("busy", f"{jobs.waiting:,} waiting{forecast}{also}", _ADD[is_one_process].format(2 * len(workers)))
+    return figures.jobs.waiting / rate if rate else None
 
 
-def _has_waited_long(figures: Figures) -> bool:
-    """Whether work has waited for a minute. No single render call waits that long, so their queue's age counts."""
+def _clears_soon(figures: Figures) -> bool:
+    """Whether the waiting jobs will be done before a new worker could help."""
+    seconds = _seconds_to_clear(figures)
+    return seconds is not None and seconds < CLEAR_WITHIN_SECONDS
+
+
+def _has_lasting_backlog(figures: Figures) -> bool:
+    """Whether work has waited for a minute, and isn't nearly done. No render call waits that long, so their queue's age counts."""
     calls_since = min((each.calls_since for each in running_workers(figures) if each.calls_since), default=figures.now)
-    return max(timedelta(seconds=figures.jobs.oldest_wait_seconds), figures.now - calls_since) >= LONG_WAIT
+    have_jobs_waited = figures.jobs.oldest_wait_seconds >= LONG_WAIT.total_seconds()
+    return figures.now - calls_since >= LONG_WAIT or (have_jobs_waited and not _clears_soon(figures))
 
 
 def _with_shortage(summary: Summary, figures: Figures, *, is_one_process: bool) -> Summary:

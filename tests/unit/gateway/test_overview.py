@@ -64,7 +64,6 @@ def test_wanted_workers_are_rounded_up(workers, wanted):
         (figures_of(BUSY, 412, 60), True, "2 minutes; about 10 processes are needed", "WORKER_PROCESSES"),
         (figures_of(BUSY, 412, 59), False, "2 minutes", "--scale worker=2`"),
         (figures_of(BUSY, 120_000, 60), False, "about 1,002 workers are needed", "--scale worker=8`"),
-        (figures_of({a_report(busy=0.5): ago(2)}, 1, 60), False, "1 waiting", "--scale worker=2`"),
         (
             figures_of({a_report(busy=1, calls=100, calls_since=ago(60)): ago(2)}),
             False,
@@ -79,6 +78,21 @@ def test_a_shortage_is_named_after_a_minute(figures, is_one_process, ending, adv
     assert (summary.state, summary.text.endswith(ending)) == ("busy", True), summary
     assert advice in summary.advice
     assert "needs a free core" in summary.advice
+
+
+@pytest.mark.parametrize(
+    ("figures", "text"),
+    [
+        (figures_of(BUSY, 100, 10), "100 waiting, done in less than a minute"),
+        (figures_of(BUSY, 100, 600), "100 waiting, done in less than a minute"),
+        (figures_of({a_report(busy=0.5): ago(2)}, 1, 60), "1 waiting"),
+    ],
+    ids=["a burst", "the end of an import", "free processes"],
+)
+def test_no_workers_are_advised_that_would_not_help(figures, text):
+    summary = summarize(figures, is_one_process=False)
+
+    assert (summary.state, summary.text, summary.advice) == ("busy", text, None)
 
 
 async def test_admins_share_one_read_and_others_are_refused(monkeypatch):
