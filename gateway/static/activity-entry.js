@@ -2,9 +2,10 @@
 
 import { activityAddress } from "./address.js"
 import { make } from "./dom.js"
+import { labelOf, noteName } from "./names.js"
 import { user } from "./session.js"
 
-/** @typedef {import("./client/index.js").AuditEntry} AuditEntry */
+/** @typedef {import("./client/index.js").AuditEntry & { actor_name?: string | null, account_name?: string | null }} AuditEntry */
 
 /**
  * The words before and after the target.
@@ -34,21 +35,35 @@ const times = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyl
  * Makes a link to all entries with this value. <bdi> keeps right-to-left names from reordering the sentence.
  * @type {(filter: string, value: string, text?: string) => HTMLElement}
  */
-const searchLink = (filter, value, text = value) => make("a", { href: activityAddress({ [filter]: value }), className: filter }, make("bdi", {}, text))
+const searchLink = (filter, value, text = value) => make("a", { href: activityAddress({ [filter]: value }), className: filter, title: value }, make("bdi", {}, text))
 
 /** @param {string} actor */
 function who(actor) {
   if (actor === "command") return [searchLink("actor", actor, "A command on the server")]
   const [prefix, kind] = Object.entries(ACTORS).find(([prefix]) => actor.startsWith(prefix)) ?? ["", ""]
-  return [`${kind} `, searchLink("actor", actor, actor.slice(prefix.length)), actor === `user:${user().subject}` && " (you)"]
+  const id = actor.slice(prefix.length)
+  return [`${kind} `, searchLink("actor", actor, prefix === "user:" ? labelOf(id) : id), actor === `user:${user().subject}` && " (you)"]
 }
 
-/** @type {(entry: AuditEntry) => HTMLElement} */
-export function entryRow({ at, actor, action, account, target }) {
+/**
+ * `picture` is the file name or image key that found the entries. No other name is known for a deleted image.
+ * @type {(entries: AuditEntry[], picture?: string) => HTMLElement[]}
+ */
+export function entryRows(entries, picture) {
+  for (const { actor, actor_name, account, account_name } of entries) {
+    noteName(account, account_name)
+    if (actor.startsWith("user:")) noteName(actor.slice("user:".length), actor_name)
+  }
+  // A gateway of an earlier release sends no names and ignores `picture`, so its entries may be about any image.
+  return entries.map((entry) => entryRow(entry, "actor_name" in entry ? picture : undefined))
+}
+
+/** @type {(entry: AuditEntry, picture?: string) => HTMLElement} */
+function entryRow({ at, actor, action, account, target }, picture) {
   // A later version may record other actions.
   const [before, after] = ACTIONS[action] ?? [`${action} `]
   const time = make("time", { dateTime: at }, times.format(new Date(at)))
-  const what = make("p", { className: "what" }, before, target && searchLink("target", target), after)
-  const where = make("small", {}, "Account ", searchLink("account", account))
+  const what = make("p", { className: "what" }, before, target && searchLink("target", target, picture), after)
+  const where = make("small", {}, "Account ", searchLink("account", account, labelOf(account)))
   return make("li", { tabIndex: -1 }, time, make("p", { className: "who" }, ...who(actor)), make("div", {}, what, where))
 }

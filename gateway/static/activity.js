@@ -1,9 +1,12 @@
 // The view "Activity": searches the audit trail. The page's address holds the search.
 
-import { entryRow } from "./activity-entry.js"
+import { entryRows } from "./activity-entry.js"
+import { interpret } from "./activity-search.js"
 import { activityAddress } from "./address.js"
 import { service } from "./api.js"
+import { make } from "./dom.js"
 import { become, settings, user } from "./session.js"
+import { Thumb } from "./thumb.js"
 import { TIMEOUT_MILLISECONDS, part, reasonOf } from "./workers-rows.js"
 
 /** @typedef {import("./client/index.js").AuditEntry} AuditEntry */
@@ -11,12 +14,13 @@ import { TIMEOUT_MILLISECONDS, part, reasonOf } from "./workers-rows.js"
 const PAGE_SIZE = 30
 // An image's id alone, or in a link, a URL of the API or this page's address. A later id in a link is a watermark's.
 const IMAGE_ID = /(?:^(?=.{36}$)|\/i\/[^/]+\/|\/(?:images?|status)\/|#)([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})/i
-const NO_MATCH = "No entry matches. Ids and names must be exact, and old entries expire."
-const NO_FILE_NAMES = "Entries hold no file names or paths. Use a link with /i/, choose Activity on the picture in the trash, or search by account."
+const NO_MATCH = "No entry matches. A file name or path must be whole, and old entries expire."
+const BY_LINK = "Entries written by an earlier version, or with REMEMBER_NAMES=false, are found only by the picture's id or a link with /i/."
 const EMPTY = "Nothing is recorded yet, or the entries have expired. With AUDIT_DAYS=0, the service records nothing."
 
 const [form, list, status, problem, more] = ["form", "ul", "[role=status]", "[role=alert]", "#older-entries"].map((each) => part(`#activity ${each}`))
 const fields = [...form.querySelectorAll("input")]
+const choices = part("#meanings")
 let searching = new AbortController()
 
 export function watchActivity() {
@@ -53,8 +57,38 @@ function search() {
   const filters = typedFilters()
   part("#all-entries").hidden = !Object.keys(filters).length
   list.replaceChildren()
-  more.hidden = true
-  readPage(filters, null, searching.signal)
+  more.hidden = choices.hidden = true
+  readFirstPage(query.get("as") === "picture" ? { ...filters, as: "picture" } : filters, searching.signal)
+}
+
+/** @param {AbortSignal} signal */
+const withTimeout = (signal) => AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MILLISECONDS)])
+
+function showReading() {
+  more.onclick = null
+  problem.textContent = ""
+  status.textContent = "Reading …"
+}
+
+/** @type {(error: any, retry: () => void) => void} */
+function showFailure(error, retry) {
+  if (error.status === 403) return showRefusal()
+  status.textContent = ""
+  problem.textContent = `The entries couldn't be read. ${reasonOf(error)}`
+  Object.assign(more, { hidden: false, textContent: "Try again", onclick: retry })
+}
+
+/** @type {(typed: Record<string, string>, signal: AbortSignal) => Promise<void>} */
+async function readFirstPage(typed, signal) {
+  showReading()
+  try {
+    const meaning = await interpret(typed, withTimeout(signal))
+    choices.replaceChildren("Did you mean:", ...meaning.choices.map(({ text, href }) => make("a", { href, className: "button" }, text)))
+    choices.hidden = !meaning.choices.length
+    await readPage(meaning.filters, null, signal)
+  } catch (error) {
+    if (!signal.aborted) showFailure(error, () => readFirstPage(typed, signal))
+  }
 }
 
 /**
@@ -62,24 +96,18 @@ function search() {
  * @type {(filters: Record<string, string>, cursor: string | null, signal: AbortSignal) => Promise<void>}
  */
 async function readPage(filters, cursor, signal) {
-  more.onclick = null
-  problem.textContent = ""
-  status.textContent = "Reading …"
+  showReading()
   try {
-    const request = { query: { ...filters, cursor, limit: PAGE_SIZE }, signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MILLISECONDS)]) }
+    const request = { query: { ...filters, cursor, limit: PAGE_SIZE }, signal: withTimeout(signal) }
     const { items, next_cursor } = /** @type {{ items: AuditEntry[], next_cursor: string | null }} */ (await service.read("api/v1/audit", request))
-    const rows = items.map(entryRow)
+    const rows = entryRows(items, filters.picture)
     list.append(...rows)
     status.textContent = summary(filters, Boolean(next_cursor))
     if (document.activeElement === more) (rows[0] ?? status).focus()
     Object.assign(more, { hidden: !next_cursor, textContent: "Show older entries", onclick: () => readPage(filters, next_cursor, signal) })
-    showFilenames(items, rows, signal)
-  } catch (/** @type {any} */ error) {
-    if (signal.aborted) return
-    if (error.status === 403) return showRefusal()
-    status.textContent = ""
-    problem.textContent = `The entries couldn't be read. ${reasonOf(error)}`
-    Object.assign(more, { hidden: false, textContent: "Try again", onclick: () => readPage(filters, cursor, signal) })
+    showPictures(items, rows, signal)
+  } catch (error) {
+    if (!signal.aborted) showFailure(error, () => readPage(filters, cursor, signal))
   }
 }
 
@@ -87,27 +115,33 @@ async function readPage(filters, cursor, signal) {
 function summary(filters, hasMore) {
   const count = list.childElementCount
   if (count) return `${count.toLocaleString("en")} ${count === 1 ? "entry" : "entries"}${hasMore ? " so far" : ""}`
-  if (/[./]/.test(filters.target ?? "")) return `No entry matches. ${NO_FILE_NAMES}`
+  if (!choices.hidden) return "Choose one of the matches above."
+  if (filters.picture) return `${NO_MATCH} ${BY_LINK}`
   return Object.keys(filters).length ? NO_MATCH : EMPTY
 }
 
 /**
- * Shows file names in place of the ids of images that still exist. It asks one at a time, and stops if the service is busy.
+ * Shows the file names and thumbnails of images that still exist. It asks one at a time, and stops if the service is busy.
  * @type {(entries: AuditEntry[], rows: HTMLElement[], signal: AbortSignal) => Promise<void>}
  */
-async function showFilenames(entries, rows, signal) {
-  /** @type {Map<string, string>} */
-  const names = new Map()
+async function showPictures(entries, rows, signal) {
+  /** @type {Map<string, import("./client/index.js").Image | null>} */
+  const images = new Map()
   for (const [index, { action, target }] of entries.entries()) {
     if (!target || !action.startsWith("image.")) continue
-    if (action === "image.delete") names.set(target, target)
+    if (action === "image.delete") images.set(target, null)
     try {
-      if (!names.has(target)) names.set(target, (await service.get(target)).filename)
+      if (!images.has(target)) images.set(target, await service.get(target))
     } catch (/** @type {any} */ error) {
       if (error.status !== 404) return
-      names.set(target, target)
+      images.set(target, null)
     }
     if (signal.aborted) return
-    part(".target bdi", rows[index]).textContent = names.get(target) || target
+    const image = images.get(target)
+    if (!image) continue
+    part(".target bdi", rows[index]).textContent = image.filename || target
+    const thumb = new Thumb()
+    rows[index].append(make("a", { className: "picture", href: `./#${image.id}`, ariaLabel: `Open ${image.filename}` }, thumb.element))
+    thumb.show(image)
   }
 }

@@ -13,6 +13,7 @@ import { restoreButton, whyNotReplaced } from "./detail-replace.js"
 import { image, onShow, refresh, save, show, storedImage } from "./detail-state.js"
 import { blobAddress, button, find, make, say, sayError } from "./dom.js"
 import { neighbour, rowOf, update } from "./list.js"
+import { fullLabelOf, nameTag } from "./names.js"
 import { user } from "./session.js"
 import { moveToTrash, sayTrashed } from "./trash.js"
 import { isEarlier } from "./versions.js"
@@ -132,6 +133,7 @@ onShow(({ filename, content_type, size_bytes, trashed }) => {
   if (trashed && dialog.open) return leaveTrashed(image)
   find("detail-name").textContent = find("detail-name").title = filename
   find("detail-size").textContent = `${extent(image)} · ${format(content_type)} · ${bytes(size_bytes)} · ${when(image)}`
+  if (user().isAdmin) find("detail-size").prepend("Owner: ", nameTag(image.owner), " · ")
   find("detail-activity").href = activityAddress({ target: image.id })
   showState()
   showFacts(storedImage())
@@ -160,7 +162,7 @@ async function tryAgain({ id, delay }) {
 }
 
 function showFacts({ id, key, owner, metadata }) {
-  const facts = { Id: id, Key: key, Owner: user().isAdmin && owner, Metadata: Object.keys(metadata).length && JSON.stringify(metadata, null, 2) }
+  const facts = { Id: id, Key: key, Owner: user().isAdmin && nameTag(owner, fullLabelOf), Metadata: Object.keys(metadata).length && JSON.stringify(metadata, null, 2) }
   const known = Object.entries(facts).filter(([, value]) => value)
   find("facts").replaceChildren(...known.flatMap(([name, value]) => [make("dt", {}, name), make("dd", {}, value)]))
 }

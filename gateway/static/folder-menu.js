@@ -6,6 +6,7 @@ import { downloadFolder, downloadImages } from "./download.js"
 import { askForFolder } from "./folder-picker.js"
 import { folderOf, forgetFolder, goTo, nameOf, openFolder, rememberFolder } from "./folders.js"
 import { isBusy, moveAll } from "./move-task.js"
+import { labelOf, learnNames } from "./names.js"
 import { user } from "./session.js"
 import { moveToTrash } from "./trash.js"
 import { plural } from "./words.js"
@@ -47,18 +48,19 @@ async function picturesIn(folder) {
     count += 1
     if (count % 500 === 0) say(`Reading the folder: ${plural(count, "picture")} so far …`)
   }
+  if (user().isAdmin) await learnNames([...byOwner.keys()])
   if (byOwner.size < 2) return [...byOwner.values()].flat()
   const select = /** @type {HTMLSelectElement} */ (find("folder-owner"))
   const options = [...byOwner].map(([owner, { length }]) => {
     const isOwn = owner === user().id
-    return make("option", { value: owner, selected: isOwn }, `${isOwn ? "You" : owner}: ${plural(length, "picture")}`)
+    return make("option", { value: owner, selected: isOwn }, `${isOwn ? "You" : labelOf(owner)}: ${plural(length, "picture")}`)
   })
   select.replaceChildren(...options)
   return ((await answerOf(find("owner-dialog"))) && byOwner.get(select.value)) || null
 }
 
 /** @param {Image[]} images */
-const ownerNote = ([first]) => (first && user().isAdmin && first.owner !== user().id ? ` The owner is ${first.owner}.` : "")
+const ownerNote = ([first]) => (first && user().isAdmin && first.owner !== user().id ? ` The owner is ${labelOf(first.owner)}.` : "")
 
 /**
  * Follows a folder to its new place, unless the user has gone elsewhere meanwhile.

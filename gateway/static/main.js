@@ -118,6 +118,7 @@ async function start() {
   await reached(token)
   showUser()
   if (adminView()) {
+    find(`to-${adminView()}`).ariaCurrent = "page"
     showConnection("live")
     showView(true)
     return adminView() === "workers" ? watchWorkers() : watchActivity()

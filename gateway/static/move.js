@@ -6,6 +6,7 @@ import { askForFolder } from "./folder-picker.js"
 import { folderOf, nameOf, openFolder } from "./folders.js"
 import { imageOf } from "./list.js"
 import { isBusy, lastPartOf, moveAll } from "./move-task.js"
+import { labelOf } from "./names.js"
 import { user } from "./session.js"
 import { chosen } from "./tiles.js"
 import { plural } from "./words.js"
@@ -25,7 +26,7 @@ export async function askToMove(images, start = openFolder()) {
   if (!images.length || isBusy()) return
   const owners = [...new Set(images.map(({ owner }) => owner))]
   const isOthers = user().isAdmin && owners.some((owner) => owner !== user().id)
-  const whose = owners.length > 1 ? `They have ${owners.length} owners, and each picture stays with its own.` : `The owner is ${owners[0]}.`
+  const whose = owners.length > 1 ? `They have ${owners.length} owners, and each picture stays with its own.` : `The owner is ${labelOf(owners[0])}.`
   const owner = isOthers && owners.length === 1 ? owners[0] : undefined
   const folder = await askForFolder({ title: `Move ${namesOf(images)}`, start, note: isOthers ? whose : "", owner })
   if (folder !== null) await moveTo(images, folder)

@@ -4,6 +4,7 @@ import { activityAddress } from "./address.js"
 import { linkOf } from "./api.js"
 import { button, copy, make, sayError } from "./dom.js"
 import { folderOf, openFolder } from "./folders.js"
+import { nameTag } from "./names.js"
 import { user } from "./session.js"
 import { Thumb } from "./thumb.js"
 import { chosen } from "./tiles.js"
@@ -19,6 +20,7 @@ export class Row {
   #pick = make("input", { type: "checkbox", className: "pick", disabled: true, tabIndex: -1 })
   #name = make("a", { className: "name", tabIndex: -1 })
   #facts = make("span", { className: "facts" })
+  #owner = user().isAdmin && make("span", { className: "owner" })
   #bar = make("progress", { max: 1, "aria-label": "Sent", hidden: true })
   #state = make("span", { className: "state" })
   #actions = make("span", { className: "actions" })
@@ -29,7 +31,7 @@ export class Row {
     this.does = does
     this.#thumb = new Thumb(file)
     if (file) this.#facts.textContent = bytes(file.size)
-    this.element = make("li", { className: "row" }, this.#thumb.element, this.#pick, this.#name, this.#facts, this.#bar, this.#state, this.#actions)
+    this.element = make("li", { className: "row" }, this.#thumb.element, this.#pick, this.#name, this.#facts, this.#owner, this.#bar, this.#state, this.#actions)
   }
 
   // `part`: how much is sent, from 0 to 1, or why it waits.
@@ -73,6 +75,7 @@ export class Row {
     this.#thumb.show(image)
     this.#facts.replaceChildren(...(image.trashed ? trashFacts(image) : image.status === "failed" ? failureFacts(image) : facts(image)))
     const { isAdmin, isReader } = user()
+    if (this.#owner && old?.owner !== image.owner) this.#owner.replaceChildren("Owner: ", nameTag(image.owner))
     const remove = !isReader && ["Delete", () => this.does.remove([this.image])]
     if (image.trashed) {
       const activity = isAdmin && ["Activity", () => location.assign(activityAddress({ target: this.image.id }))]
@@ -119,8 +122,7 @@ function trashFacts(image) {
 }
 
 function failureFacts(image) {
-  const time = make("time", { dateTime: image.created_at }, `Uploaded ${when(image)}`)
-  return user().isAdmin ? [time, make("bdi", {}, `Owner: ${image.owner}`)] : [time]
+  return [make("time", { dateTime: image.created_at }, `Uploaded ${when(image)}`)]
 }
 
 // Is it large enough, where is it, and how is it described? The grid has no room for those with the class "more".

@@ -2,6 +2,7 @@
 
 import { patient } from "./api.js"
 import { confirmed, say } from "./dom.js"
+import { fullLabelOf, labelOf, learnNames } from "./names.js"
 import { plural } from "./words.js"
 import { onPress, part, reasonOf, showRows, write } from "./workers-rows.js"
 
@@ -42,7 +43,7 @@ export async function* pagesOf(route, body, cursor) {
 const isBusy = (owner) => [...running.keys()].some((batch) => batch.owner === owner)
 
 /** @param {string} owner */
-const sayBusy = (owner) => say(`The jobs of ${owner} are still being changed. Wait until that ends.`)
+const sayBusy = (owner) => say(`The jobs of ${labelOf(owner)} are still being changed. Wait until that ends.`)
 
 /** @param {string} owner */
 export async function askAndCancel(owner) {
@@ -52,10 +53,10 @@ export async function askAndCancel(owner) {
     total += jobs
     say(next_cursor ? `Counting: ${plural(total, "job")} so far …` : "")
   }
-  if (!total) return say(`${owner} has no jobs that can be cancelled. Those of links, remakes and sources always go on.`)
+  if (!total) return say(`${labelOf(owner)} has no jobs that can be cancelled. Those of links, remakes and sources always go on.`)
   // Another account's count may have ended first, and one answer must not confirm both.
   if (part("#question").hasAttribute("open")) return
-  const question = `Cancel ${plural(total, "waiting or delayed job")} of ${owner}? No file is deleted, and you can undo this. It doesn't stop new uploads.`
+  const question = `Cancel ${plural(total, "waiting or delayed job")} of ${fullLabelOf(owner)}? No file is deleted, and you can undo this. It doesn't stop new uploads.`
   if (await confirmed(question, `Cancel ${plural(total, "job")}`, "Keep them")) await run({ owner, text: "Cancelling …", total, jobs: 0 }, cancel)
 }
 
@@ -125,7 +126,12 @@ async function run(batch, steps) {
   showCancellations()
 }
 
-export function showCancellations() {
+export async function restoreCancellations() {
+  await learnNames([...cancellations.values()].map(({ owner }) => owner))
+  showCancellations()
+}
+
+function showCancellations() {
   sessionStorage.setItem("cancellations", JSON.stringify([...cancellations]))
   window.onbeforeunload = () => running.size > 0 || null
   showRows(part("#cancellations ul"), cancellations, showCancellation)
@@ -136,12 +142,12 @@ function showCancellation(row, batch) {
   const { owner, text, jobs, since, cursor } = batch
   const isRunning = running.has(batch)
   const began = since ? `Cancelled at ${new Date(since).toLocaleTimeString()}` : ""
-  write(row, { bdi: owner, "p span": text, small: began })
+  write(row, { bdi: labelOf(owner), "p span": text, small: began })
   Object.assign(part("progress", row), { hidden: !isRunning, value: running.get(batch) ?? 0 })
   part(".answers", row).hidden = isRunning
   part(".continue", row).hidden = Boolean(since && !cursor)
   part(".undo", row).hidden = !jobs
-  for (const button of row.querySelectorAll("button")) button.ariaLabel = `${button.textContent}: ${owner}. ${began}`
+  for (const button of row.querySelectorAll("button")) button.ariaLabel = `${button.textContent}: ${labelOf(owner)}. ${began}`
   onPress(part(".continue", row), () => (cursor ? run(batch, cancel) : askAndCancel(owner)))
   onPress(part(".undo", row), () => run(batch, undo))
   part(".dismiss", row).onclick = () => {

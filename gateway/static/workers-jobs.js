@@ -2,6 +2,7 @@
 
 import { service } from "./api.js"
 import { say } from "./dom.js"
+import { fullLabelOf, labelOf, learnNames } from "./names.js"
 import { afterRetry, plural } from "./words.js"
 import { askAndCancel, pagesOf } from "./workers-cancel.js"
 import { TIMEOUT_MILLISECONDS, duration, onPress, part, reasonOf, showRows, write } from "./workers-rows.js"
@@ -33,6 +34,11 @@ export function watchJobs() {
   if (STATES.includes(jobs)) openJobs(jobs, owner || undefined)
 }
 
+function title() {
+  const { state, owner, cursors } = listed
+  return `${state[0].toUpperCase()}${state.slice(1)} jobs${owner ? ` of ${fullLabelOf(owner)}` : ""}${cursors.length ? `, page ${cursors.length + 1}` : ""}`
+}
+
 function close() {
   part(`#jobs-${listed.state}`).focus()
   openJobs("")
@@ -45,8 +51,7 @@ export function openJobs(state, owner, cursors = []) {
   for (const each of STATES) part(`#jobs-${each}`).ariaExpanded = String(each === state)
   section.hidden = !state
   if (!state) return
-  const title = `${state[0].toUpperCase()}${state.slice(1)} jobs${owner ? ` of ${owner}` : ""}${cursors.length ? `, page ${cursors.length + 1}` : ""}`
-  write(section, { h3: title, ".hint": "One moment …", "#jobs-problem": "" })
+  write(section, { h3: title(), ".hint": "One moment …", "#jobs-problem": "" })
   part("#job-list").replaceChildren()
   part("#all-accounts").hidden = !owner
   part("#cancel-listed").hidden = !owner || !["waiting", "delayed"].includes(state)
@@ -65,8 +70,9 @@ export async function readJobs() {
     const query = { state, owner, limit: PAGE_SIZE, cursor: cursors.at(-1) }
     /** @type {{ items: Job[], next_cursor: string | null }} */
     const { items, next_cursor } = await service.read("api/v1/jobs", { query, signal: AbortSignal.timeout(TIMEOUT_MILLISECONDS) })
+    await learnNames(owner ? [owner] : items.map((job) => job.owner))
     if (asked !== listed) return
-    write(section, { ".hint": `There are no ${state} jobs${cursors.length || next_cursor ? " on this page" : ""}.`, "#jobs-problem": "" })
+    write(section, { h3: title(), ".hint": `There are no ${state} jobs${cursors.length || next_cursor ? " on this page" : ""}.`, "#jobs-problem": "" })
     showRows(part("#job-list"), new Map(items.map((each) => [each.id, each])), showJob, { isSorted: true })
     Object.assign(part("#next-jobs"), { hidden: !next_cursor, onclick: () => next_cursor && openJobs(state, owner, [...cursors, next_cursor]) })
   } catch (error) {
@@ -81,16 +87,24 @@ function showJob(row, job) {
   write(row, {
     a: filename,
     code: processing,
-    ".account": owner,
     time: state === "failed" ? `${age} ago` : `for ${age}`,
     ".error": last_error ?? "",
     small: detailsOf(job),
   })
   part("a", row).setAttribute("href", `./#${image_id}`)
   Object.assign(part("time", row), { dateTime: since, title: new Date(since).toLocaleString() })
-  part(".account", row).onclick = () => openJobs(state, owner)
+  showOwner(row, owner, state)
   Object.assign(part(".retry", row), { hidden: state !== "delayed", ariaLabel: `Retry now: ${filename}` })
   onPress(part(".retry", row), async () => say(afterRetry(await service.retry(image_id))))
+}
+
+/**
+ * Fills the row's button that lists the owner's jobs in this state.
+ * @type {(row: HTMLElement, owner: string, state: string) => void}
+ */
+export function showOwner(row, owner, state) {
+  write(row, { ".account": labelOf(owner) })
+  Object.assign(part(".account", row), { title: `Show the jobs of ${owner}`, onclick: () => openJobs(state, owner) })
 }
 
 /** @param {Job} job */

@@ -2,11 +2,12 @@
 
 import { patient, service, sleep } from "./api.js"
 import { confirmed, make, say } from "./dom.js"
+import { labelOf, learnNames } from "./names.js"
 import { become, login, settings, user } from "./session.js"
 import { plural } from "./words.js"
-import { askAndCancel, showCancellations } from "./workers-cancel.js"
+import { askAndCancel, restoreCancellations } from "./workers-cancel.js"
 import { drawHour } from "./workers-chart.js"
-import { STATES, openJobs, readJobs, watchJobs } from "./workers-jobs.js"
+import { STATES, readJobs, showOwner, watchJobs } from "./workers-jobs.js"
 import { TIMEOUT_MILLISECONDS, duration, onPress, part, reasonOf, showRows, write } from "./workers-rows.js"
 
 /**
@@ -38,7 +39,7 @@ export async function watchWorkers() {
   if (!user().isAdmin) return showRefusal()
   login.addEventListener("needed", () => showStale("Log in to go on."))
   watchJobs()
-  showCancellations()
+  restoreCancellations()
   let wake = () => {}
   view.addEventListener("outdated", () => wake())
   while (true) {
@@ -47,7 +48,10 @@ export async function watchWorkers() {
     })
     if (document.hidden) await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }))
     try {
-      show(await service.read("api/v1/overview", { signal: AbortSignal.timeout(TIMEOUT_MILLISECONDS) }))
+      /** @type {Parameters<typeof show>[0]} */
+      const overview = await service.read("api/v1/overview", { signal: AbortSignal.timeout(TIMEOUT_MILLISECONDS) })
+      await learnNames((overview.accounts ?? []).map(({ account }) => account))
+      show(overview)
     } catch (error) {
       if (/** @type {{ status?: number }} */ (error).status === 403) return showRefusal()
       showStale(`${reasonOf(error)} Trying again …`)
@@ -99,9 +103,9 @@ function show({ summary, jobs, accounts = [], workers, failures, minutes }) {
 
 /** @type {(row: HTMLElement, account: Account) => void} */
 function showAccount(row, { account, waiting }) {
-  write(row, { ".account": account, small: `${waiting.toLocaleString("en")} waiting` })
-  part(".account", row).onclick = () => openJobs("waiting", account)
-  part(".cancel", row).ariaLabel = `Cancel waiting jobs: ${account}`
+  write(row, { small: `${waiting.toLocaleString("en")} waiting` })
+  showOwner(row, account, "waiting")
+  part(".cancel", row).ariaLabel = `Cancel waiting jobs: ${labelOf(account)}`
   onPress(part(".cancel", row), () => askAndCancel(account))
 }
 

@@ -34,13 +34,15 @@ def test_a_link_finds_who_deleted_its_picture(page, stack):
     search(page, "Picture or key", gone["renditions"]["small"]["result"]["url"])
 
     expect(what).to_have_text([f"Deleted the picture {gone['id']} for good"])
-    expect(who).to_have_text(f"User {gone['owner']}")
+    expect(who).to_have_text(f"User user ({gone['owner'][:8]})")
     search(page, "Account", "nobody")
     expect(status).to_contain_text("No entry matches")
     page.go_back()
     expect(status).to_have_text("1 entry")
     search(page, "Picture or key", f"{stack.url}/s/shop/gone.jpg")
-    expect(status).to_contain_text("no file names or paths")
+    expect(what.first).to_have_text("Deleted the picture gone.jpg for good")
+    search(page, "Picture or key", "OTHER.jpg")
+    expect(who.first).to_contain_text("User admin-user")
     search(page, "Picture or key", "")
     search(page, "Done by", gone["owner"])
     expect(what.first).to_contain_text(gone["id"])
@@ -60,11 +62,39 @@ def test_a_picture_leads_to_its_entries_also_from_the_trash(page, stack):
     assert page.locator("#selection").evaluate("(bar) => bar.scrollWidth <= bar.clientWidth")
     page.locator("#selection").get_by_role("button", name="Activity").press("Enter")
     expect(page.locator("#activity .what")).to_have_text(["Put the picture card.jpg into the trash"])
+    expect(page.get_by_role("link", name="Open card.jpg").locator("img.loaded")).to_be_visible()
 
     page.set_viewport_size({"width": 1280, "height": 900})
     page.goto(f"{stack.url}/?view=trash")
     page.get_by_label("Activity: card.jpg").click()
     expect(page.get_by_label("Picture or key")).to_have_value(image["id"])
+
+
+def test_namesakes_are_told_apart_and_found_by_name(page, stack):
+    ids = [f"{start * 8}-0000-4000-8000-{end * 12}" for start, end in ("a1", "a2", "b3")]
+    people = [{"id": each, "name": MARKUP} for each in ids]
+    entry = {"at": "2026-03-01T12:00:00Z", "action": "quota.set", "account": "shop", "target": None, "actor_name": MARKUP}
+
+    def list_entries(route):
+        url = route.request.url
+        route.fulfill(json={"items": [entry | {"actor": f"user:{each}"} for each in ids if each in url or "actor=" not in url]})
+
+    page.route("**/api/v1/audit?*", list_entries)
+    page.route("**/api/v1/names?*", lambda route: route.fulfill(json={"items": people if "img" in route.request.url else []}))
+    page.set_viewport_size(PHONE)
+    open_as_admin(page, f"{stack.url}/?view=activity")
+    who = page.locator("#activity .who a")
+    expect(who).to_have_text([f"{MARKUP} ({each})" for each in (*ids[:2], "bbbbbbbb")])
+
+    search(page, "Done by", "<img")
+    expect(page.locator("#meanings a")).to_have_text([f"Done by {MARKUP} ({each})" for each in ids])
+    assert page.evaluate(FITS)
+    page.locator("#meanings a").last.click()
+    expect(who).to_have_text([f"{MARKUP} (bbbbbbbb)"])
+
+    del people[1:]
+    search(page, "Done by", "<img")
+    expect(who).to_have_text([f"{MARKUP} (aaaaaaaa)"])
 
 
 def test_the_keyboard_reads_older_entries_after_a_failure_and_names_stay_text(page, stack):

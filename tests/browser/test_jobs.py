@@ -273,3 +273,27 @@ def test_each_cancellation_has_an_undo_of_its_own(page, gateway, is_interrupted)
         button(page, "Undo").first.click()
         expect(page.get_by_text("1 job queued again.")).to_have_count(2 - left)
         assert gateway.names("waiting") == waiting
+
+
+def test_each_view_names_the_owner_and_is_one_click_away(page, gateway):
+    gateway.add("shop", "a.jpg")
+    label = f"{MARKUP} (shop)"
+    page.route("**/api/v1/names?id=shop", lambda route: route.fulfill(json={"items": [{"id": "shop", "name": MARKUP}]}))
+    page.set_viewport_size({"width": 1240, "height": 900})
+    page.goto(f"{gateway.url}/?view=activity")
+
+    page.get_by_role("link", name="Workers").click()
+    page.locator("#account-list").get_by_role("button", name=label, exact=True).click()
+    expect(page.locator("#job-list .account")).to_have_text([label])
+    made, waiting = page.locator(".chart").evaluate_all("(charts) => charts.map((each) => each.getBoundingClientRect().bottom)")
+    assert made == waiting
+    page.locator("#cancel-listed").click()
+    expect(page.get_by_role("dialog")).to_contain_text(f"of {label}?")
+    page.keyboard.press("Escape")
+
+    page.get_by_role("link", name="Activity").click()
+    expect(page.get_by_role("link", name="Activity")).to_have_attribute("aria-current", "page")
+    page.get_by_role("link", name="Pictures").click()
+    expect(page.locator(".row .owner")).to_have_text([f"Owner: {label}"])
+    page.get_by_role("link", name="a.jpg").click()
+    expect(page.locator("#detail-size")).to_contain_text(f"Owner: {label}")

@@ -13,6 +13,7 @@ from playwright.sync_api import Page, expect
 
 from common.config.settings import Settings
 from tests.browser.actions import UPLOADS, expect_done, file, log_in, refuse_once, row, send
+from tests.browser.library_view import stored
 from tests.browser.services import migrated_services
 from tests.support.forked import ForkedStack
 from tests.support.keycloak_realm import KeycloakRealm
@@ -104,3 +105,18 @@ def test_a_picture_that_waits_for_a_login_does_not_go_to_another_user(
     send(page, file("own.jpg"))
     expect_done(page, "own.jpg")
     expect(row(page, "private.jpg")).to_have_count(0)
+
+
+def test_an_admin_finds_who_deleted_a_file(page: Page, services_stack: Stack) -> None:
+    logo = stored(services_stack, "logo.png")
+    services_stack.http.delete(logo["links"]["self"], headers=services_stack.as_user()).raise_for_status()
+    page.goto(services_stack.url)
+    page.get_by_role("button", name="Log in").click()
+    log_in(page, "admin-user")
+
+    page.get_by_role("link", name="Activity").click()
+    page.get_by_label("Picture or key").fill("logo.png")
+    page.keyboard.press("Enter")
+
+    expect(page.locator("#activity .what")).to_have_text(["Deleted the picture logo.png for good"])
+    expect(page.locator("#activity .who")).to_have_text([f"User user ({logo['owner'][:8]})"])
