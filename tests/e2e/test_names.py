@@ -1,0 +1,18 @@
+"""A running gateway learns a name from a real token."""
+
+import pytest
+
+from tests.support.commands import run_command
+from tests.support.pictures import photo_jpeg
+from tests.support.polling import wait_until
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("stack", ["services"], indirect=True)
+def test_an_admin_sees_the_name_of_an_uploader(stack, tmp_path):
+    user, admin = stack.as_user("other"), stack.as_user("admin-user")
+    owner = stack.final(user, stack.upload(user, photo_jpeg(64, 48)).json()["id"])["owner"]
+
+    wait_until(lambda: stack.http.get("/api/v1/names", params={"id": owner}, headers=admin).json()["items"], "the name")
+
+    assert f"{owner} (other)" in run_command("accounts", "list", "--url", stack.url, "--user", "admin-user", cwd=tmp_path).stdout
