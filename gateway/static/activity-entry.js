@@ -54,8 +54,7 @@ export function entryRows(entries, picture) {
     noteName(account, account_name)
     if (actor.startsWith("user:")) noteName(actor.slice("user:".length), actor_name)
   }
-  // A gateway of an earlier release sends no names and ignores `picture`, so its entries may be about any image.
-  return entries.map((entry) => entryRow(entry, "actor_name" in entry ? picture : undefined))
+  return entries.map((entry) => entryRow(entry, picture))
 }
 
 /** @type {(entry: AuditEntry, picture?: string) => HTMLElement} */

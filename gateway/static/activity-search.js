@@ -34,24 +34,26 @@ export async function interpret(typed, signal) {
 async function interpretTarget(typed, signal) {
   const { target } = typed
   const isTarget = typed.as !== "picture" && target.length <= MAX_TARGET_LENGTH && (await hasEntries({ target }, signal))
-  if (!isTarget) return { filters: { picture: await pictureIn(target, signal) }, choices: [] }
+  if (!isTarget) return interpretPicture(typed, signal)
   const picture = { text: `The picture ${target}`, href: activityAddress({ ...typed, as: "picture" }) }
   return { filters: { target }, choices: (await hasEntries({ picture: target }, signal)) ? [picture] : [] }
 }
 
 /**
- * Returns an image key or a file name. A source's URL may lack the beginning of the key, and then its file name counts.
- * @type {(text: string, signal: AbortSignal) => Promise<string>}
+ * A source's URL may lack the beginning of the key. Its file name is only offered, because other pictures may have it too.
+ * @type {(typed: Filters, signal: AbortSignal) => Promise<Meaning>}
  */
-async function pictureIn(text, signal) {
-  let path = SOURCE_PATH.exec(text)?.[1]
-  if (!path) return text
+async function interpretPicture(typed, signal) {
+  let path = SOURCE_PATH.exec(typed.target)?.[1]
+  if (!path) return { filters: { picture: typed.target }, choices: [] }
   try {
     path = decodeURIComponent(path)
   } catch {
     // The percent sign is a part of the name.
   }
-  return (await hasEntries({ picture: path }, signal)) ? path : path.split("/").at(-1) || path
+  const name = path.split("/").at(-1) || path
+  const byName = { text: `Any picture named ${name}`, href: activityAddress({ ...typed, target: name, as: "picture" }) }
+  return { filters: { picture: path }, choices: name !== path && (await hasEntries({ picture: name }, signal)) ? [byName] : [] }
 }
 
 /**
