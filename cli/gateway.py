@@ -183,7 +183,7 @@ class GatewayProcess:
                 log.info("gateway started", host=settings.gateway_host, port=settings.gateway_port)
                 await send({"type": "lifespan.startup.complete"})
                 watching = asyncio.create_task(guard.watch())
-                async with watching_erasures(ports), app.state.gateway.names.writing():
+                async with watching_erasures(ports, app.state.gateway.limits.erasing), app.state.gateway.names.writing():
                     await receive()
                 watching.cancel()
                 await asyncio.wait([watching])

@@ -6,6 +6,7 @@ from functools import partial
 from typing import TypeVar
 
 from common.config.settings import Settings
+from common.domain.erasure import ErasingAccounts
 from common.domain.ticket import MAX_UPLOADS
 from common.observability.telemetry import RENDERS_SHED, UPLOADS_SHED
 from gateway.admission import Demand, Limit, Losses, Meter, Shares, WorkBound
@@ -66,6 +67,7 @@ class GatewayLimits:
         passed = Shares(MAX_PASSED_CALLS, PASSED_CALLS_QUEUE)
         self.passed_calls = Limit("pictures that only some workers can make", passed, Losses(), meter=render_meter)
         self.new_links = Limit("new pictures by link", Shares(LONG_QUEUE, LONG_QUEUE), Losses(), WorkBound(calls), render_meter)
+        self.erasing = ErasingAccounts()  # gateway/watch_erasures.py keeps it up to date
         self.memory = MemoryBudget(FILES_IN_MEMORY_BYTES)
         self.downloads = Limit("downloads", Shares(MAX_DOWNLOADS, 2 * MAX_DOWNLOADS))
         # A ZIP passes this before it asks for a download's slot. A request for its address passes only the second.

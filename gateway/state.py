@@ -78,7 +78,7 @@ class Gateway:
         }
         self.cloud_uploads = {name: self._uploads_to(pictures) for name, pictures in self.cloud_pictures.items()}
         self.names = NameRecorder(ports)
-        self.selections = Selections(ports)
+        self.selections = Selections(ports, self.limits.erasing)
         self.overview = SharedOverview(ports, is_one_process=settings.is_one_process)
         keep_for = timedelta(days=settings.event_days)
         self.events = EventFeed(ports, self._describe, keep_for, self.limits.reads, self.stopping)

@@ -1,11 +1,11 @@
-"""Keep `Ports.erasing` up to date, by which a gateway refuses the writes, links and tickets of accounts that are being erased."""
+"""Keep track of the accounts that are being erased, so that a gateway refuses their writes, links and tickets."""
 
 import asyncio
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from common.domain.erasure import POLL_SECONDS, WRITER
+from common.domain.erasure import POLL_SECONDS, WRITER, ErasingAccounts
 from common.errors import AccountErasing, NotMigrated, Unavailable, WrongConfiguration
 from common.observability.telemetry import log
 from common.ports import Ports
@@ -13,9 +13,9 @@ from common.ports.work_limits import WorkLimits
 
 
 @asynccontextmanager
-async def watching_erasures(ports: Ports) -> AsyncIterator[None]:
+async def watching_erasures(ports: Ports, erasing: ErasingAccounts) -> AsyncIterator[None]:
     """Reads the erasures and quotas regularly while the block runs. While the database is unavailable, the last erasures hold."""
-    watching = asyncio.create_task(_watch(ports))
+    watching = asyncio.create_task(_watch(ports, erasing))
     try:
         yield
     finally:
@@ -23,13 +23,13 @@ async def watching_erasures(ports: Ports) -> AsyncIterator[None]:
         await asyncio.wait([watching])
 
 
-async def _watch(ports: Ports) -> None:
+async def _watch(ports: Ports, erasing: ErasingAccounts) -> None:
     is_migrated = False
     while True:
         try:
             if not is_migrated:
                 await ports.images.check()
-            await read_erasures(ports)
+            await read_erasures(ports, erasing)
             await ports.quotas.preload_quotas()
             is_migrated = True
         except (NotMigrated, Unavailable, WrongConfiguration) as error:
@@ -40,19 +40,19 @@ async def _watch(ports: Ports) -> None:
         await asyncio.sleep(POLL_SECONDS)
 
 
-async def read_erasures(ports: Ports) -> None:
+async def read_erasures(ports: Ports, erasing: ErasingAccounts) -> None:
     read_at = time.monotonic()
-    ports.erasing.update(await ports.accounts.erasures(), read_at)
+    erasing.update(await ports.accounts.erasures(), read_at)
 
 
 async def admit_writer(ports: Ports, limits: WorkLimits, account: str) -> None:
     """Names the account for which the request writes, so that the database checks each write.
 
     Raises AccountErasing. Only such an account costs a query, so that it can write as soon as its erasure is done."""
-    if account in ports.erasing:
+    if account in limits.erasing:
         async with limits.reads.slot(account):
-            await read_erasures(ports)
-        if account in ports.erasing:
+            await read_erasures(ports, limits.erasing)
+        if account in limits.erasing:
             raise AccountErasing("This account is being erased, so it takes no changes. Try again when that is done.")
     if writer := WRITER.get():
-        writer.account, writer.unchecked_until = account, ports.erasing.unchecked_until(writer.began_at)
+        writer.account, writer.unchecked_until = account, limits.erasing.unchecked_until(writer.began_at)

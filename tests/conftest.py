@@ -19,6 +19,7 @@ import pytest
 import structlog
 
 from common.config.settings import Settings, load
+from common.domain.new_files import NEW_FILES
 from tests.support.programs import missing
 from tests.support.stand_in_issuer import running_stand_in
 
@@ -108,6 +109,12 @@ def logging_stays_as_it_is(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     structlog.configure(processors=[structlog.dev.ConsoleRenderer(exception_formatter=structlog.dev.plain_traceback)])
     yield
     structlog.reset_defaults()
+
+
+@pytest.fixture(autouse=True)
+def no_new_files() -> None:
+    """The files of an earlier test would count against the bounds until its garbage is collected."""
+    NEW_FILES.clear()
 
 
 @pytest.hookimpl(tryfirst=True)

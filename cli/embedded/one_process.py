@@ -56,7 +56,7 @@ async def running_service(
             app = create_app(settings, ports, issuer, stop, example_url=example_url(settings))
 
             async def serve_and_close() -> None:
-                async with watching_erasures(ports), app.state.gateway.names.writing():
+                async with watching_erasures(ports, app.state.gateway.limits.erasing), app.state.gateway.names.writing():
                     await serve(app, listener, stop, settings.shutdown_seconds, LimitedProtocol)
                 await app.state.gateway.sources.flush()
 

@@ -22,3 +22,7 @@ class NewFiles(WeakValueDictionary[UUID, NewFile]):
         if len(self) >= MAX_FILES or len(content) + sum(len(each.content) for each in self.values()) > MAX_BYTES:
             return None
         return self.setdefault(image_id, NewFile(content))
+
+
+# The bounds are on the memory of a process. In a command, this stays empty.
+NEW_FILES = NewFiles()

@@ -8,9 +8,7 @@ it shows a bug in this program. `check()` returns if the service can do its work
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
-from common.domain.erasure import ErasingAccounts
 from common.domain.job import Recovery
-from common.domain.new_files import NewFiles
 from common.domain.report import Tally
 from common.domain.source import Source
 from common.ports.account_store import AccountStore
@@ -87,8 +85,6 @@ class Ports(Stores):
     tokens: TokenVerifier
     web: WebClient
     known_keys: KnownApiKeys | None = None
-    erasing: ErasingAccounts = field(default_factory=ErasingAccounts)  # only a gateway keeps it up to date
-    new_files: NewFiles = field(default_factory=NewFiles)  # only a gateway has any
     tally: Tally = field(default_factory=Tally)  # only a worker counts
     recovery: Recovery = field(default_factory=Recovery)  # only a worker keeps it up to date
     is_audited: bool = True  # False with AUDIT_DAYS=0

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol, Self, TypeVar
 
+from common.domain.erasure import ErasingAccounts
 from common.observability.timings import Timings
 from common.runtime.coalescer import TaskQueue
 
@@ -122,6 +123,9 @@ class WorkLimits(Protocol):
     def uploads(self) -> Slots: ...
     @property
     def ticket_uploads(self) -> Slots: ...
+    @property
+    def erasing(self) -> ErasingAccounts:
+        """The accounts whose writes, links and tickets aren't admitted at all."""
 
     def spool(self, account: str, expected_bytes: int | None) -> Spool:
         """Returns an empty spool within the process's memory budget. `expected_bytes`: the announced size, if any."""

@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 
 from common.domain.audit import Action
+from common.domain.erasure import ErasingAccounts
 from common.domain.principal import Principal, is_subject
 from common.domain.webhook import EVERYBODY
 from common.errors import AccountErasing, AccountInUse, AccountNotFound, Forbidden
@@ -66,7 +67,7 @@ async def set_quota(ports: Ports, caller: Principal, account: str, max_stored_by
     return await _summary(ports, account, await known_names(ports, [account]), max_stored_bytes, erasing=False)
 
 
-async def erase_account(ports: Ports, caller: Principal, account: str) -> int:
+async def erase_account(ports: Ports, erasing: ErasingAccounts, caller: Principal, account: str) -> int:
     """Begins the erasure, which workers carry out, and returns how many images are left. Repeating it does no harm.
 
     Raises AccountNotFound, and AccountInUse for the caller's own account or a source's owner."""
@@ -80,7 +81,7 @@ async def erase_account(ports: Ports, caller: Principal, account: str) -> int:
     if not summary.erasing:
         await record_action(ports, caller.actor, Action.ACCOUNT_ERASE, account)
     log.info("erasure began", account=account, admin=caller.subject, images=summary.images)
-    await read_erasures(ports)
+    await read_erasures(ports, erasing)
     return summary.images
 
 

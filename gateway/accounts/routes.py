@@ -127,7 +127,9 @@ async def patch_account(caller: Caller, gateway: InGateway, account: Account, re
 async def delete_account(caller: Caller, gateway: InGateway, account: Account) -> Response:
     """Begin to erase all that belongs to an account. This can't be undone. For admins."""
     async with gateway.limits.searches.slot(caller.subject):
-        return json_response(ErasureResource(images=await erase_account(gateway.ports, caller, account)), status=202)
+        return json_response(
+            ErasureResource(images=await erase_account(gateway.ports, gateway.limits.erasing, caller, account)), status=202
+        )
 
 
 def _without_defaults(content: BaseModel) -> Response:

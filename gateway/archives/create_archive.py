@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
+from common.domain.erasure import ErasingAccounts
 from common.domain.principal import Principal
 from common.errors import ImageNotFound, RateLimited, Unavailable
 from common.ports import Ports
@@ -43,8 +44,8 @@ class ArchiveSelection:
 class Selections:
     """The selections are in the selection store, so every gateway finds them."""
 
-    def __init__(self, ports: Ports) -> None:
-        self._ports = ports
+    def __init__(self, ports: Ports, erasing: ErasingAccounts) -> None:
+        self._ports, self._erasing = ports, erasing
         # When each of this process's entries expires, whose it is, and its bytes. The oldest comes first.
         self._charges: deque[tuple[float, str, int]] = deque()
         self._used_bytes: Counter[str] = Counter()
@@ -84,7 +85,7 @@ class Selections:
             yield chunk
 
     async def _check_key(self, selection: ArchiveSelection) -> None:
-        if selection.principal.subject in self._ports.erasing:
+        if selection.principal.subject in self._erasing:
             raise ImageNotFound(_EXPIRED)
         if selection.principal.key_name is None:
             return

@@ -17,6 +17,7 @@ from uuid import UUID
 from common.domain import image_keys
 from common.domain.change import Change
 from common.domain.image import Image, RawObject, Upload
+from common.domain.new_files import NEW_FILES
 from common.domain.source import DIGEST_MARK, SourcePath, path_of_copy
 from common.errors import BlobNotFound, FileLost, ImageNotFound, OriginFailed, SourceUnknown
 from common.observability.telemetry import log
@@ -61,7 +62,7 @@ async def located_original(ports: Ports, upload: Upload) -> AsyncIterator[bytes 
 
     Raises FileLost if the folder's file is gone or has other bytes. Raises OriginFailed if the folder is unavailable, and also
     at the end of the block if the file has changed meanwhile."""
-    if new := ports.new_files.get(upload.id):
+    if new := NEW_FILES.get(upload.id):
         yield new.content
         return
     source_path = path_of_copy(ports.sources.values(), upload)
@@ -165,7 +166,7 @@ async def keep_original(ports: Ports, upload: Upload) -> None:
 
 async def is_stored(ports: Ports, upload: Upload) -> bool:
     """Returns whether the store has the image's file in its full length. Waits if this process is still storing it."""
-    if (new := ports.new_files.get(upload.id)) and new.storing:
+    if (new := NEW_FILES.get(upload.id)) and new.storing:
         await asyncio.wait([new.storing])
     try:
         head = await read_object(ports.blobs, Bucket.RAW, lambda: ports.blobs.head(Bucket.RAW, upload.raw_key, 1))

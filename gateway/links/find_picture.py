@@ -99,7 +99,7 @@ class LinkedPictures:
         if link.expires_at:
             seconds_left(link.expires_at)
         picture = await self._find(client, link)
-        if picture.rendition.owner in self._ports.erasing:
+        if picture.rendition.owner in self._limits.erasing:
             raise ImageNotFound
         return picture
 
@@ -206,7 +206,7 @@ class LinkedPictures:
         return replace(await self._with_body(rendition, stale), key=key)
 
     def _new_job(self, upload: Upload, steps: Processing) -> Job:
-        if upload.owner in self._ports.erasing:
+        if upload.owner in self._limits.erasing:
             raise ImageNotFound
         if any(isinstance(step, AbsentStep) for step in steps.steps):
             parse(steps.canonical)  # raises the error that names the unknown step

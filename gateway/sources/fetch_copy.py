@@ -17,7 +17,7 @@ import structlog
 
 from common.domain.fetch import Finding
 from common.domain.image import Image, OriginCopy, Priority, Upload
-from common.domain.new_files import NewFile
+from common.domain.new_files import NEW_FILES, NewFile
 from common.domain.source import SourcePath
 from common.domain.upload_options import UploadOptions
 from common.domain.variant import SMALL_BYTES
@@ -120,7 +120,7 @@ class CopyFetcher:
             file, options, measure = cast(_Download, download)
             rules, content = self._policy.renditions, file.content
             image = await check_upload(ports, self._limits, rules, source.owner, file, options, _request_id(), account, measure)
-            new = ports.new_files.hold(image.id, content) if isinstance(content, bytes) and not source.is_folder else None
+            new = NEW_FILES.hold(image.id, content) if isinstance(content, bytes) and not source.is_folder else None
             if not (new or source.is_folder):
                 await store_original(ports, image, content, self._limits.transfers.slot(account), durable=False)
         if await add_copy(ports, image):
@@ -130,8 +130,8 @@ class CopyFetcher:
             return Fetched(image, content if isinstance(content, bytes) and len(content) <= SMALL_BYTES else None), "stored"
         holder = await self._commit(fetch, image.sha256, cast(OriginCopy, image.copy).validator)
         # Another gateway has just added the same file, and may not have stored it yet.
-        if new and holder and holder.copy and holder.sha256 == image.sha256 and holder.id not in ports.new_files:
-            ports.new_files[holder.id] = ports.new_files.pop(image.id)
+        if new and holder and holder.copy and holder.sha256 == image.sha256 and holder.id not in NEW_FILES:
+            NEW_FILES[holder.id] = NEW_FILES.pop(image.id)
             self._store_later(holder, new)
         return Fetched(holder), "stored"
 

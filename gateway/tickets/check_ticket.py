@@ -28,7 +28,7 @@ async def valid_ticket(ports: Ports, limits: WorkLimits, secret: str, *, is_dire
     async with limits.reads.slot(holders_of("*")):
         with confirmed_reads(enabled=False):  # anybody can ask, and must not cause a write
             ticket = await ports.tickets.ticket_with(hash_of(secret))
-    if ticket is None or ticket.is_direct != is_direct or ticket.owner in ports.erasing:
+    if ticket is None or ticket.is_direct != is_direct or ticket.owner in limits.erasing:
         raise InvalidTicket("There is no such ticket. Use its address exactly as you got it, or ask for a new one.")
     if ticket.expires_at <= datetime.now(UTC):
         raise TicketExpired("This ticket has expired. Ask for a new ticket.")

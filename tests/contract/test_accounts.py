@@ -213,7 +213,7 @@ async def test_an_admin_who_is_erased_meanwhile_gets_no_archive(world):
 
 
 async def test_only_a_slow_request_costs_a_query(world, images, monkeypatch):
-    await read_erasures(world.ports)
+    await read_erasures(world.ports, world.app.state.gateway.limits.erasing)
     ran = recorded(images)
     for seconds, queries in ((3600, 0), (0, 1)):
         monkeypatch.setattr("common.domain.erasure.UNCHECKED_SECONDS", seconds)
@@ -239,7 +239,7 @@ async def test_an_erasure_that_ends_while_the_token_is_checked_refuses_the_reque
 
     async def slowly(token):
         await work(world)
-        await read_erasures(world.ports)
+        await read_erasures(world.ports, world.app.state.gateway.limits.erasing)
         return await verify(token)
 
     monkeypatch.setattr(world.tokens, "verify", slowly)

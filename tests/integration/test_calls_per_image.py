@@ -174,8 +174,7 @@ async def _running(settings: Settings) -> AsyncIterator[httpx.AsyncClient]:
         lease=timedelta(seconds=30), retry=RetryPolicy(max_attempts=1, max_outages=0), stale_after=timedelta(hours=1)
     )
     async with open_ports(settings) as of_gateway, open_ports(settings) as of_worker, RenderPool(settings) as renderer:
-        of_gateway.erasing.update((), read_at=float("inf"))  # a running gateway keeps this fresh in the background
-        await of_gateway.quotas.preload_quotas()  # and these
+        await of_gateway.quotas.preload_quotas()  # a running gateway keeps these fresh in the background
         claims = Capacity(RENDERS_AT_ONCE)
 
         async def handle(job: JobMessage, _) -> None:
@@ -185,7 +184,9 @@ async def _running(settings: Settings) -> AsyncIterator[httpx.AsyncClient]:
         requests = RequestRenderer(of_worker, renderer, claims.renders, MarkFiles())
         serving = asyncio.create_task(of_worker.renders.serve(requests.render, RENDERS_AT_ONCE, stop))
         tokens = FakeTokenVerifier({"token": Principal(subject="alice", roles=frozenset({"user"}))})
-        gateway = httpx.ASGITransport(create_app(settings, replace(of_gateway, tokens=tokens)))
+        app = create_app(settings, replace(of_gateway, tokens=tokens))
+        app.state.gateway.limits.erasing.update((), read_at=float("inf"))  # as fresh as in a running gateway
+        gateway = httpx.ASGITransport(app)
         headers = {"Authorization": "Bearer token"}
         try:
             async with httpx.AsyncClient(transport=gateway, base_url="http://gateway", headers=headers) as http:

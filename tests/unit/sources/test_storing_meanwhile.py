@@ -51,12 +51,13 @@ async def originals_at_last(world):
 
 async def test_a_second_size_needs_neither_the_store_nor_the_origin(world):
     assert await shown(world, f"{CAT}?w=16") == made(LARGE, "resize:16|quality:80")
-    assert (await originals_at_last(world), world.origin.opened, len(world.ports.new_files)) == ([LARGE], ["cat.jpg"], 0)
+    assert (await originals_at_last(world), world.origin.opened, len(new_files.NEW_FILES)) == ([LARGE], ["cat.jpg"], 0)
 
 
 async def test_another_gateway_fetches_the_file_and_a_failed_store_leaves_it(world):
     first = world.app.state.gateway
-    world.app.state.gateway = Gateway(world.settings, replace(world.ports, new_files=new_files.NewFiles()))
+    new_files.NEW_FILES.clear()  # as in another process
+    world.app.state.gateway = Gateway(world.settings, world.ports)
     assert await shown(world, f"{CAT}?w=16") == made(LARGE, "resize:16|quality:80")
     await flush(world)
     world.app.state.gateway, world.error = first, Unavailable
@@ -115,6 +116,6 @@ async def test_a_file_beyond_the_bounds_is_stored_first(world, monkeypatch, boun
         return world.held == 2
 
     await eventually(is_held, "the second file to reach the store")
-    assert (len(world.ports.new_files), len(await images(world))) == (1, 1)
+    assert (len(new_files.NEW_FILES), len(await images(world))) == (1, 1)
     world.go.set()
     assert await showing == made(LARGE, "resize:32|quality:80")
