@@ -19,7 +19,7 @@ import pytest
 import structlog
 
 from common.config.settings import Settings, load
-from common.domain.new_files import NEW_FILES
+from gateway.images.new_files import NEW_FILES
 from tests.support.programs import missing
 from tests.support.stand_in_issuer import running_stand_in
 

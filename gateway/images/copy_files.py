@@ -17,7 +17,6 @@ from uuid import UUID
 from common.domain import image_keys
 from common.domain.change import Change
 from common.domain.image import Image, RawObject, Upload
-from common.domain.new_files import NEW_FILES
 from common.domain.source import DIGEST_MARK, SourcePath, path_of_copy
 from common.errors import BlobNotFound, FileLost, ImageNotFound, OriginFailed, SourceUnknown
 from common.observability.telemetry import log
@@ -27,6 +26,7 @@ from common.ports.origin import LocalOrigin
 from common.usecases.announce import announce_images
 from common.usecases.fetch_file import matches_checksum
 from common.usecases.read_object import read_object
+from gateway.images.new_files import NEW_FILES
 
 T = TypeVar("T")
 

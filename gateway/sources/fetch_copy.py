@@ -17,7 +17,6 @@ import structlog
 
 from common.domain.fetch import Finding
 from common.domain.image import Image, OriginCopy, Priority, Upload
-from common.domain.new_files import NEW_FILES, NewFile
 from common.domain.source import SourcePath
 from common.domain.upload_options import UploadOptions
 from common.domain.variant import SMALL_BYTES
@@ -31,6 +30,7 @@ from common.ports.work_limits import ReceivedFile, WorkLimits
 from common.usecases.finish_deletion import is_deleted
 from gateway.images.copy_files import announce_discarded
 from gateway.images.get_image import wait_until_final
+from gateway.images.new_files import NEW_FILES, NewFile
 from gateway.sources.opt_in_formats import measure_for_source
 from gateway.sources.unsigned_budget import fetch_account
 from gateway.uploads.accept_upload import StoredFile, UploadPolicy, accept_upload, check_upload, count_accepted, receive_file

@@ -6,13 +6,13 @@ from unittest.mock import patch
 
 import pytest
 
-from common.domain import new_files
 from common.domain.ids import uuid7
 from common.domain.image import Image
 from common.domain.job import jobs_of
 from common.domain.variant import SMALL_BYTES
 from common.errors import Unavailable
 from common.ports.blob_store import Bucket
+from gateway.images import new_files
 from gateway.state import Gateway
 from tests.support.gateway import ALICE
 from tests.support.polling import eventually
