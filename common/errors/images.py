@@ -1,0 +1,78 @@
+"""Images and files that aren't there, or whose state doesn't allow a request."""
+
+from common.errors.base import ImageProcessorError
+
+
+class RenditionOfUpload(ImageProcessorError):
+    """The upload asked for this rendition, so the image's status depends on it, and it can't be deleted."""
+
+    def __init__(self) -> None:
+        super().__init__("The upload asked for this rendition, so it stays as long as the image. Only later ones can be deleted.")
+
+
+class PreconditionFailed(ImageProcessorError):
+    """A change was meant for another version of the image."""
+
+
+class ImageNotFound(ImageProcessorError):
+    """Unknown, or somebody else's."""
+
+    def __init__(self, detail: str = "There is no image with this id. Check the id, or upload the picture again.") -> None:
+        super().__init__(detail)
+
+
+class NoSuchRendition(ImageNotFound):
+    """A name that none of an image's renditions has."""
+
+    def __init__(self, detail: str = "The image has no rendition with this name. Choose one of its `renditions`.") -> None:
+        super().__init__(detail)
+
+
+class FileLost(ImageNotFound):
+    """An image whose stored file is missing or cut short."""
+
+    def __init__(
+        self,
+        detail: str = "The image's file is lost or damaged. If the image has a key and isn't in the trash, "
+        "upload it again under its key. Otherwise `image-processor verify` tells the operator how to restore it.",
+    ) -> None:
+        super().__init__(detail)
+
+
+class SourceUnknown(FileLost):
+    """A copy whose file is only at an origin that this program's settings lack."""
+
+
+class ImageTrashed(ImageNotFound):
+    """An image in the trash, for which its owner wants something new."""
+
+    def __init__(self, detail: str = 'This image is in the trash. Restore it first: PATCH it with {"trashed": false}.') -> None:
+        super().__init__(detail)
+
+
+class InvalidPath(ImageNotFound):
+    """A path at which no picture can be, whatever the origin has."""
+
+
+class CloudUnknown(ImageNotFound):
+    """A cloud name that no source has."""
+
+
+class AddressUnknown(ImageNotFound):
+    """A picture's address that no source covers."""
+
+    def __init__(self, address: str, detail: str) -> None:
+        super().__init__(detail)
+        self.address = address
+
+
+class ResultNotReady(ImageProcessorError):
+    """A result that was asked for too early."""
+
+
+class ProcessingFailed(ImageProcessorError):
+    """A result that will never exist."""
+
+
+class BlobNotFound(ImageProcessorError):
+    """The object store has no such object."""
