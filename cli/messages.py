@@ -1,6 +1,6 @@
 """The errors of the command line, and how commands write errors, numbers and users' texts for people."""
 
-from common.errors import ImageProcessorError, Unavailable, WrongConfiguration
+from common.errors import ImageProcessorError, TryLater, WrongConfiguration
 
 _ESCAPES = {code: f"\\x{code:02x}" for code in (*range(0x20), *range(0x7F, 0xA0))}
 
@@ -23,7 +23,7 @@ def last_words(error: ImageProcessorError | RequestFailed | WrongUsage) -> tuple
             return f"image-processor: {error.detail}", 2
         case WrongUsage():
             return f"image-processor: {error}", 2
-        case Unavailable():
+        case TryLater():
             return f"image-processor: {error.detail} ({error.reason})", 1
         case _:
             return f"image-processor: {error}", 1

@@ -137,6 +137,7 @@ ERRORS: dict[type[ImageProcessorError], Kind] = {
     errors.TooManyRenditions: Kind(409, "too-many-renditions", "Too many renditions"),
     errors.ResultNotReady: Kind(409, "not-ready", "Not ready"),
     errors.ProcessingFailed: Kind(409, "processing-failed", "Processing failed"),
+    errors.TryLater: UNAVAILABLE,
     errors.Unavailable: UNAVAILABLE,
     errors.Full: UNAVAILABLE,
     errors.VariantLost: UNAVAILABLE,
@@ -251,7 +252,7 @@ def _headers(scope: Scope, error: ImageProcessorError) -> dict[str, str]:
                 "RateLimit-Reset": str(error.reset_seconds),
                 "RateLimit-Policy": f"{error.limit};w={error.window_seconds}",
             }
-        case errors.Unavailable() | errors.OriginFailed():
+        case errors.TryLater() | errors.OriginFailed():
             return {"Retry-After": UNAVAILABLE_SECONDS}
         case _:
             return {}
@@ -263,7 +264,7 @@ def _challenge(scope: Scope, **parameters: str) -> str:
     return f"Bearer {', '.join(quoted)}"
 
 
-def log_unavailable(request: Request, error: errors.Unavailable) -> None:
+def log_unavailable(request: Request, error: errors.TryLater) -> None:
     """Warns of a 503. An overload gets one warning a second, and its other reasons go into their requests' lines."""
     if error.service in ("gateway", "workers"):
         if time.monotonic() < getattr(request.app.state, "quiet_until", 0):
@@ -279,7 +280,7 @@ def install_problems(app: FastAPI) -> None:
     def on_error(request: Request, error: ImageProcessorError) -> Response:
         if kind_of(error) is INTERNAL:
             raise error
-        if isinstance(error, errors.Unavailable):
+        if isinstance(error, errors.TryLater):
             log_unavailable(request, error)
         return problem_of(request.scope, error)
 

@@ -10,7 +10,7 @@ from typing import TypeVar
 from cli.messages import counted
 from common.domain.image import Upload
 from common.domain.image_keys import own_key
-from common.errors import Archived, Unavailable, Unreadable, readable_size
+from common.errors import Archived, TryLater, Unreadable, readable_size
 
 T = TypeVar("T")
 RETRY_SECONDS = 2.0
@@ -65,7 +65,7 @@ class Report:
                 return await call()
             except (Unreadable, Archived):
                 raise
-            except Unavailable as error:
+            except TryLater as error:
                 if time.monotonic() >= self._quiet_until:
                     self._quiet_until = time.monotonic() + 30
                     self.note(f"Waiting for the {error.service}: {error.reason}")

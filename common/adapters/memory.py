@@ -16,7 +16,7 @@ from common.adapters.broker_messages import PriorityBuffer
 from common.domain.image import Image, Priority
 from common.domain.job import Job
 from common.domain.message import JobMessage, dead_letter_headers, encode
-from common.errors import Unavailable
+from common.errors import PassedOn, Unavailable
 from common.ports.broker import Delivery
 from common.ports.render_calls import (
     AnyReply,
@@ -59,6 +59,8 @@ class MemoryRenderCalls:
                 except TimeoutError:
                     raise Unavailable("workers", "no worker is running") from None
             return await self._handle(request)
+        except PassedOn as error:  # no other worker can be called
+            raise Unavailable(error.service, error.reason, lacking=error.lacking) from error
         finally:
             self._calls -= 1
 

@@ -10,8 +10,18 @@ from common.errors.base import ImageProcessorError
 DISK_FULL = (errno.ENOSPC, errno.EDQUOT)
 
 
-class Unavailable(ImageProcessorError):
-    """A service that doesn't respond, named by `service`."""
+class TryLater(ImageProcessorError):
+    """Work that has to wait for `service`. Only the log shows `reason`. Catch `Unavailable` to handle only outages."""
+
+    def __init__(self, service: str, reason: str, detail: str | None = None, *, lacking: str | None = None) -> None:
+        verb = "are" if service == "workers" else "is"
+        super().__init__(detail or f"The {service} {verb} unavailable at the moment; try again in a few seconds.", lacking=lacking)
+        self.service = service
+        self.reason = reason
+
+
+class Unavailable(TryLater):
+    """An outage: a service that doesn't respond, named by `service`."""
 
     def __init__(
         self,
@@ -22,11 +32,8 @@ class Unavailable(ImageProcessorError):
         lacking: str | None = None,
         diagnosis: Diagnosis | None = None,
     ) -> None:
-        """`service` is its role: database, object store, queue, cache or identity provider. Only the log shows `reason`."""
-        verb = "are" if service == "workers" else "is"
-        super().__init__(detail or f"The {service} {verb} unavailable at the moment; try again in a few seconds.", lacking=lacking)
-        self.service = service
-        self.reason = reason
+        """`service` is its role: database, object store, queue, cache or identity provider."""
+        super().__init__(service, reason, detail, lacking=lacking)
         self.diagnosis = diagnosis
 
 
@@ -65,7 +72,7 @@ class ResultLost(Unavailable):
         self.job_id, self.key = job_id, key
 
 
-class RemakePending(Unavailable):
+class RemakePending(TryLater):
     """A remake that has to wait for another job of its image."""
 
     def __init__(self) -> None:
@@ -73,7 +80,7 @@ class RemakePending(Unavailable):
         super().__init__("workers", "It waits for another rendition of the image.", detail)
 
 
-class PassedOn(Unavailable):
+class PassedOn(TryLater):
     """Work that needs something which this worker lacks, and another may have. `tried_by`: the kinds of workers that have tried.
 
     `is_for_unfit`: all workers that may have it are unfit."""

@@ -11,7 +11,7 @@ from common.domain import processing
 from common.domain.image import RawObject
 from common.domain.rendition import Failure, FailureCode
 from common.domain.variant import SMALL_BYTES, Variant
-from common.errors import BlobNotFound, InvalidProcessing, RenderFailed, RenderInterrupted, Unavailable
+from common.errors import BlobNotFound, InvalidProcessing, RenderFailed, RenderInterrupted, TryLater, Unavailable
 from common.observability.telemetry import IN_PROGRESS, PROCESSED, log, stage
 from common.ports import Ports
 from common.ports.blob_store import Bucket
@@ -68,7 +68,7 @@ class RequestRenderer:
             failure = Failure(code=FailureCode.SOURCE_MISSING, detail="The uploaded file is gone from the store. Upload it again.")
         except InvalidProcessing as error:
             raise Unavailable("workers", f"a worker doesn't know a step: {error.detail}") from error
-        except Unavailable:
+        except TryLater:
             raise
         except Exception as error:
             log.error("render ended by an error in the program", exc_info=error)

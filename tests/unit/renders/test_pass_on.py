@@ -10,7 +10,7 @@ from common.domain import abilities
 from common.domain.job import Account
 from common.domain.processing import parse
 from common.domain.rendition import FailureCode
-from common.errors import InvalidProcessing, PassedOn, PictureRefused, Unavailable
+from common.errors import InvalidProcessing, PassedOn, PictureRefused, TryLater, Unavailable
 from common.formats import Format
 from common.ports.render_calls import RenderRequest
 from common.ports.renderer import FACE_MODELS
@@ -40,7 +40,7 @@ async def is_passed_on(world, error, tried_by="", **peer):
     request = RenderRequest(account=Account("ann"), original=b"pixels", processing="resize:9", large_key="", tried_by=tried_by)
     try:
         await RequestRenderer(world.ports, world.renderer, RenderSlots(1), None).render(request)
-    except Unavailable as raised:
+    except TryLater as raised:
         return isinstance(raised, PassedOn)
     return False
 
