@@ -29,10 +29,10 @@ from common.usecases.finish_deletion import finish_due_deletions
 from common.usecases.free_results import delete_expired_results
 from common.usecases.guard_database import sleep_or_stop, wait_for_database
 from worker.consume import BrokerOutage, consume
-from worker.jobs.capacity import Capacity
 from worker.jobs.dispatch_due import DispatchPolicy, dispatch_due, refill_queues
 from worker.jobs.end_attempt import ProcessPolicy
-from worker.jobs.process_job import process_job
+from worker.jobs.held_jobs import Capacity
+from worker.jobs.runner import process_job
 from worker.pool.renderer import RENDER, RENDER_WITH_CREDIT, RenderPool
 from worker.pool.sandbox import SANDBOX_NEEDS
 from worker.renders.serve_call import RequestRenderer

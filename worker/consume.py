@@ -16,8 +16,8 @@ from common.errors import Unavailable, UnreadableMessage
 from common.observability.telemetry import DELIVERIES, log
 from common.observability.tracing import span
 from common.ports.broker import Delivery, JobSource
-from worker.jobs.capacity import FOR_NEXT_CLAIMS, Capacity, NotBegun
-from worker.jobs.claim_job import NO_MESSAGE
+from worker.jobs.claimer import NO_MESSAGE
+from worker.jobs.held_jobs import FOR_NEXT_CLAIMS, Capacity, NotBegun
 
 # Gets the message, and a function to call once it has claimed a job for it.
 Handle = Callable[[JobMessage, Callable[[], None]], Awaitable[None]]

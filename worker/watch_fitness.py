@@ -14,7 +14,7 @@ from common.ports.blob_store import Bucket
 from common.runtime.coalescer import Coalescer
 from common.runtime.scratch import restore_scratch_folder
 from common.usecases.guard_database import sleep_or_stop
-from worker.jobs.capacity import Capacity
+from worker.jobs.held_jobs import Capacity
 from worker.jobs.resume_jobs import resume_after_outage
 from worker.upkeep.send_reports import TIMEOUT_SECONDS, Reporter
 

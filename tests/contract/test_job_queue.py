@@ -18,8 +18,8 @@ from tests.support.builders import failed_image
 from tests.support.deliveries import a_job, consuming, job_of, send, take, until, until_depths, until_one_gets_through
 from tests.support.repeats import repeats
 from worker.consume import BrokerOutage, consume
-from worker.jobs.capacity import Capacity
-from worker.jobs.claim_job import claim_jobs
+from worker.jobs.claimer import claim_jobs
+from worker.jobs.held_jobs import Capacity
 from worker.upkeep.watch_due_work import DueWatcher
 
 TRACEPARENT = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"

@@ -43,9 +43,9 @@ from tests.support.polling import eventually
 from tests.support.redis_servers import own_database
 from tests.support.wire import Wire
 from worker.consume import consume
-from worker.jobs.capacity import Capacity
 from worker.jobs.end_attempt import ProcessPolicy
-from worker.jobs.process_job import process_job
+from worker.jobs.held_jobs import Capacity
+from worker.jobs.runner import process_job
 from worker.pool.renderer import RenderPool
 from worker.renders.serve_call import RequestRenderer
 

@@ -26,9 +26,9 @@ from tests.support.pictures import png
 from tests.support.rendering import LIMITS, is_near
 from worker.imaging.pdf.pages import measure_page
 from worker.imaging.rendering import Files, render
-from worker.jobs.capacity import Capacity
 from worker.jobs.end_attempt import ProcessPolicy
-from worker.jobs.process_job import process_job
+from worker.jobs.held_jobs import Capacity
+from worker.jobs.runner import process_job
 from worker.renders.render_slots import RenderSlots
 from worker.renders.serve_call import RequestRenderer
 

@@ -28,9 +28,9 @@ from tests.support.gateway import ALICE
 from tests.support.origins import FakeOrigin
 from tests.support.pictures import photo_jpeg
 from tests.support.sources import NEW, OLD, TellingRenderer, made, shop, signed
-from worker.jobs.capacity import Capacity
 from worker.jobs.end_attempt import ProcessPolicy
-from worker.jobs.process_job import process_job
+from worker.jobs.held_jobs import Capacity
+from worker.jobs.runner import process_job
 from worker.renders.render_slots import RenderSlots
 from worker.renders.serve_call import RequestRenderer
 

@@ -20,9 +20,9 @@ from tests.support.fakes import FakeRenderer
 from tests.support.gateway import ALICE, running
 from tests.support.origins import FakeOrigin
 from tests.support.pictures import photo_jpeg
-from worker.jobs.capacity import Capacity
 from worker.jobs.end_attempt import ProcessPolicy
-from worker.jobs.process_job import process_job
+from worker.jobs.held_jobs import Capacity
+from worker.jobs.runner import process_job
 from worker.renders.render_slots import RenderSlots
 from worker.renders.serve_call import RequestRenderer
 

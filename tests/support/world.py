@@ -30,10 +30,10 @@ from tests.support.fake_api_keys import FakeApiKeyStore
 from tests.support.fake_stores import FakeDatabase, FakeStores, Row
 from tests.support.fakes import FakeBlobStore, FakeEventLog, FakeRenderer, FakeTokenVerifier
 from tests.support.webhooks import NO_WEB, NO_WEBHOOKS
-from worker.jobs.capacity import Capacity
 from worker.jobs.dispatch_due import DispatchPolicy
 from worker.jobs.end_attempt import ProcessPolicy
-from worker.jobs.process_job import process_job
+from worker.jobs.held_jobs import Capacity
+from worker.jobs.runner import process_job
 
 ALICE, BOB = Principal(subject="alice"), Principal(subject="bob")
 ADMIN = Principal(subject="root", roles=frozenset({"admin"}))

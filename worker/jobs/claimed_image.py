@@ -17,8 +17,8 @@ from common.ports import Ports
 from common.usecases.announce import announce
 from common.usecases.fetch_file import MarkFiles, NewPath, full_disk_is_an_outage, temporary_paths
 from common.usecases.publish_job import publish
-from worker.jobs.capacity import Capacity, Claim, NotBegun
 from worker.jobs.end_attempt import ProcessPolicy, ending_errors
+from worker.jobs.held_jobs import Capacity, Claim, NotBegun
 from worker.jobs.source_files import SourceFiles
 
 VISITORS_WAIT = timedelta(seconds=10)

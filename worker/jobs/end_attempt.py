@@ -31,9 +31,9 @@ from common.ports.blob_store import Bucket
 from common.ports.job_store import EndedJob
 from common.usecases.announce import announce, announce_images
 from common.usecases.finish_deletion import is_deleted
-from worker.jobs.capacity import NotBegun
 from worker.jobs.completions import Completions
 from worker.jobs.end_remake import fail_remake
+from worker.jobs.held_jobs import NotBegun
 from worker.jobs.postpone_job import pass_on, postpone, wait_for_file, wait_for_readable
 
 # The worker sends a failed image's dead letter at once. If the broker hasn't confirmed it after this time, the dispatcher sends it.

@@ -47,10 +47,10 @@ from tests.support.gateway import DEFAULTS
 from tests.support.promises import Promises
 from tests.support.virtual_time import in_virtual_time
 from tests.support.world import ALICE, LEASE, RENDITIONS, STALE, World, submitted
-from worker.jobs.capacity import Capacity
 from worker.jobs.dispatch_due import DispatchPolicy, dispatch_due, refill_queues
 from worker.jobs.end_attempt import ProcessPolicy
-from worker.jobs.process_job import process_job
+from worker.jobs.held_jobs import Capacity
+from worker.jobs.runner import process_job
 from worker.upkeep.do_chores import UpkeepPolicy, do_chores, sweep_if_due
 from worker.upkeep.expire_images import empty_trash
 from worker.upkeep.sweep import sweep

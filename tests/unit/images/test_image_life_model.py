@@ -38,10 +38,10 @@ from tests.support.builders import rendition_of
 from tests.support.promises import Promises
 from tests.support.stepped import Outage, Stepped
 from tests.support.world import ADMIN, ALICE, BOB, LEASE, STALE, World
-from worker.jobs.capacity import Capacity
 from worker.jobs.dispatch_due import DispatchPolicy, dispatch_due
 from worker.jobs.end_attempt import ProcessPolicy
-from worker.jobs.process_job import process_job
+from worker.jobs.held_jobs import Capacity
+from worker.jobs.runner import process_job
 from worker.upkeep.sweep import sweep
 
 RETRY = RetryPolicy(max_attempts=2, max_outages=3, first_delay=timedelta(0))

@@ -16,9 +16,9 @@ from tests.support.image_stores import RESULT
 from tests.support.virtual_time import in_virtual_time, now
 from tests.support.world import ALICE, LEASE, World, submitted
 from worker.app import run_worker
-from worker.jobs.capacity import Capacity
-from worker.jobs.claim_job import claim_jobs
+from worker.jobs.claimer import claim_jobs
 from worker.jobs.completions import Completions
+from worker.jobs.held_jobs import Capacity
 
 
 @asynccontextmanager

@@ -18,8 +18,8 @@ from tests.support.fake_stores import FakeStores
 from tests.support.virtual_time import in_virtual_time
 from worker import consume as consume_module
 from worker.consume import consume
-from worker.jobs.capacity import Capacity
-from worker.jobs.claim_job import claim_jobs
+from worker.jobs.claimer import claim_jobs
+from worker.jobs.held_jobs import Capacity
 
 
 @dataclass

@@ -17,7 +17,7 @@ from tests.support.builders import cause
 from tests.support.world import BOB, DISPATCH, LEASE, RETRY, STALE, World
 from worker.jobs.dispatch_due import BATCH, CLAIM_WITHIN, HOLD, dispatch_due, refill_queues
 from worker.jobs.end_attempt import ProcessPolicy
-from worker.jobs.process_job import process_job
+from worker.jobs.runner import process_job
 from worker.upkeep.find_stranded_jobs import find_stranded_jobs
 
 MANY = BATCH + 10

@@ -17,8 +17,8 @@ from tests.support.builders import image
 from tests.support.fake_stores import FakeStores
 from tests.support.image_stores import HOUR
 from tests.support.virtual_time import in_virtual_time
-from worker.jobs.capacity import Capacity
-from worker.jobs.claim_job import claim_jobs
+from worker.jobs.claimer import claim_jobs
+from worker.jobs.held_jobs import Capacity
 
 QUICK, SLOW = {"width": 640, "height": 480}, {"width": 6000, "height": 6000, "processing": "blur:50|blur:60|blur:70"}
 LINK = QUICK | {"priority": Priority.HIGH, "asked_by": AskedBy.LINK}

@@ -35,7 +35,7 @@ from tests.support.world import ALICE, BOB, DISPATCH, LEASE, RETRY, STALE
 from worker.jobs import claimed_image, end_attempt
 from worker.jobs.dispatch_due import BATCH, HOLD, DispatchPolicy, dispatch_due
 from worker.jobs.end_attempt import ProcessPolicy
-from worker.jobs.process_job import process_job
+from worker.jobs.runner import process_job
 
 POLICY = ProcessPolicy(lease=LEASE, retry=RETRY, stale_after=STALE)
 

@@ -17,8 +17,8 @@ from tests.support.virtual_time import in_virtual_time
 from tests.support.world import LEASE, STALE, World
 from worker.app import retry_policy
 from worker.jobs.end_attempt import ProcessPolicy
-from worker.jobs.process_job import process_job
 from worker.jobs.resume_jobs import resume_after_outage
+from worker.jobs.runner import process_job
 
 OUTAGE, RETRY = Unavailable("object store", "refused"), RetryPolicy(max_attempts=50, max_outages=12)
 

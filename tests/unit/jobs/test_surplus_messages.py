@@ -14,7 +14,7 @@ from tests.support.polling import eventually
 from tests.support.virtual_time import in_virtual_time
 from tests.support.world import World
 from worker.app import run_worker
-from worker.jobs import claim_job
+from worker.jobs import claimer
 
 
 @pytest.mark.slow
@@ -22,7 +22,7 @@ from worker.jobs import claim_job
 async def test_a_busy_worker_drops_them_and_leaves_enough_for_the_images_that_wait(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(claim_job, "ALLOWED_SURPLUS", 20)
+    monkeypatch.setattr(claimer, "ALLOWED_SURPLUS", 20)
     world, going_on, stop = World(tmp_path), asyncio.Event(), asyncio.Event()
     world.renderer.meanwhile = going_on.wait
     for _ in range(30):

@@ -197,9 +197,9 @@ async def test_a_lost_lease_is_counted(tmp_path: Path) -> None:
     from common.domain.message import JobMessage
     from tests.support.polling import eventually
     from tests.support.world import RETRY
-    from worker.jobs.capacity import Capacity
     from worker.jobs.end_attempt import ProcessPolicy
-    from worker.jobs.process_job import process_job
+    from worker.jobs.held_jobs import Capacity
+    from worker.jobs.runner import process_job
 
     world = World(tmp_path)
     before = value("leases_lost_total")

@@ -22,12 +22,12 @@ from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.renderer import Renderer, ResultBuffer
 from common.usecases.fetch_file import MarkFiles, NewPath
-from worker.jobs.capacity import Capacity, Claim
-from worker.jobs.claim_job import NO_MESSAGE, claim_jobs
 from worker.jobs.claimed_image import ClaimedImage
+from worker.jobs.claimer import NO_MESSAGE, claim_jobs
 from worker.jobs.completions import Completions
 from worker.jobs.end_attempt import ProcessPolicy, complete_job
 from worker.jobs.end_remake import complete_remake
+from worker.jobs.held_jobs import Capacity, Claim
 from worker.jobs.postpone_job import may_wait_for_unfit
 from worker.jobs.source_files import SourceFiles
 from worker.renders.pass_on import passing_on

@@ -12,7 +12,7 @@ from common.domain.message import JobMessage
 from common.observability.telemetry import PROCESSED, log
 from common.observability.tracing import span
 from common.ports.job_store import JobStore
-from worker.jobs.capacity import MAX_POLL_SECONDS, POLL_SECONDS, Capacity, Claim, NotBegun
+from worker.jobs.held_jobs import MAX_POLL_SECONDS, POLL_SECONDS, Capacity, Claim, NotBegun
 
 # Deleted images leave their messages behind. A busy worker drops those beyond this number, which take 10 MB in the broker.
 ALLOWED_SURPLUS = 10_000
