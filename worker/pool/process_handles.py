@@ -145,7 +145,7 @@ class RenderProcess:
                 self._channel.send(message)
 
     async def begins(self, request: bytes, files: Files) -> bool:
-        """Sends the arguments of `render_in_child`, and returns whether the process has begun with them."""
+        """Sends an encoded ChildRequest, and returns whether the process has begun with it."""
         self.renders += 1
         self._rests.clear()
         try:

@@ -1,6 +1,6 @@
 """What runs in a render process. It is apart from renderer.py so that the fork server imports little and starts fast.
 
-The worker sends pickled requests, each with its open files. The responses are lines of JSON, because the worker doesn't trust them.
+The worker sends each ChildRequest with its open files. The responses are lines of JSON, because the worker doesn't trust them.
 """
 
 import ctypes
@@ -17,7 +17,7 @@ from contextlib import ExitStack, suppress
 from dataclasses import asdict, dataclass
 from functools import cache
 from pathlib import Path
-from typing import Concatenate, NoReturn
+from typing import Concatenate, NamedTuple, NoReturn, Self
 from uuid import UUID
 
 from common.domain.rendition import Failure, FailureCode, Measured, Rendered
@@ -48,6 +48,29 @@ _PR_SET_PDEATHSIG = 1
 # Source: mallopt(3).
 _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD, _M_PERTURB = -1, -3, -6
 _GLIBC = ctypes.CDLL(None) if hasattr(ctypes.CDLL(None), "mallopt") else None
+
+
+class ChildRequest(NamedTuple):
+    """What the worker asks of a render process. `function` names a RenderFunction, as `module:name`, which gets `keywords` too.
+
+    If the render takes more than `cpu_seconds` of CPU time, SIGPROF ends the process, even in the middle of C code. The render may
+    take `more_bytes` of memory, in addition to up to `resident_bytes` that earlier ones left there."""
+
+    mark_count: int
+    function: str
+    processing: str
+    keywords: dict[str, object]
+    limits: Limits
+    cpu_seconds: float
+    more_bytes: int
+    resident_bytes: int
+
+    def encode(self) -> bytes:
+        return pickle.dumps(tuple(self))
+
+    @classmethod
+    def decode(cls, message: bytes) -> Self:
+        return cls(*pickle.loads(message))  # noqa: S301 # nosec B301  # from the worker
 
 
 @dataclass(frozen=True)
@@ -81,30 +104,16 @@ def _statm(pid: int) -> int:
     return os.open("/proc/self/statm", os.O_RDONLY)
 
 
-def render_in_child(
-    last: LastPicture,
-    descriptors: list[int],
-    marks: int,
-    function: str,
-    text: str,
-    how: dict[str, object],
-    limits: Limits,
-    cpu_seconds: float,
-    more_bytes: int,
-    resident_bytes: int,
-) -> Outcome:
-    """Renders a picture within limits. `function` names a RenderFunction, as `module:name`.
-
-    If the render takes more than `cpu_seconds` of CPU time, SIGPROF ends this process, even in the middle of C code. The render may
-    take `more_bytes` of memory, in addition to up to `resident_bytes` that earlier ones left here."""
-    _limit_memory(more_bytes, resident_bytes)
-    signal.setitimer(signal.ITIMER_PROF, cpu_seconds)
+def render_in_child(last: LastPicture, descriptors: list[int], request: ChildRequest) -> Outcome:
+    """Renders a picture within the request's limits."""
+    _limit_memory(request.more_bytes, request.resident_bytes)
+    signal.setitimer(signal.ITIMER_PROF, request.cpu_seconds)
     try:
-        module, _, name = function.partition(":")
+        module, _, name = request.function.partition(":")
         render: RenderFunction = getattr(sys.modules[module], name)
         with ExitStack() as closing:
-            files = Files.received(descriptors, marks, closing, last)
-            return render(files, text, limits, **how)
+            files = Files.received(descriptors, request.mark_count, closing, last)
+            return render(files, request.processing, request.limits, **request.keywords)
     except PictureRefused as error:
         return error.failure
     except PluginFailed as error:
@@ -162,16 +171,16 @@ def serve_renders(server: int, channel: socket.socket, sandbox: Sandbox) -> NoRe
         last = LastPicture()
         while True:
             message, descriptors, *_ = socket.recv_fds(channel, MESSAGE_BYTES, MAX_FILES)
-            request = message.lstrip(REST + FORGET)  # several messages may arrive as one
-            if message and not request:
+            encoded = message.lstrip(REST + FORGET)  # several messages may arrive as one
+            if message and not encoded:
                 if FORGET in message:
                     last.forget()
                 release_freed_memory()
                 continue
             respond(channel.fileno(), is_confined)
-            arguments = pickle.loads(request)  # noqa: S301 # nosec B301  # from the worker
-            outcome = render_in_child(last, descriptors, *arguments)
-            respond(channel.fileno(), outcome, OUTGROWN if _release_memory(last, resident_bytes=arguments[-1]) else b"")
+            request = ChildRequest.decode(encoded)
+            outcome = render_in_child(last, descriptors, request)
+            respond(channel.fileno(), outcome, OUTGROWN if _release_memory(last, request.resident_bytes) else b"")
     finally:
         os._exit(1)
 

@@ -15,7 +15,6 @@ Only open files and small values travel between the processes. The caller limits
 
 import asyncio
 import os
-import pickle
 import signal
 from collections.abc import AsyncIterator, Sequence
 from contextlib import ExitStack, asynccontextmanager, suppress
@@ -40,7 +39,7 @@ from worker.pool.files import Files
 from worker.pool.idle_processes import IdleProcesses, default_idle_bytes
 from worker.pool.installed import fonts_and_packages
 from worker.pool.process_handles import ForkServer, RenderProcess
-from worker.pool.render_process import DiskFull, Outcome, PluginFault, RenderFunction
+from worker.pool.render_process import ChildRequest, DiskFull, Outcome, PluginFault, RenderFunction
 from worker.pool.responses import crashed, take_result
 from worker.pool.shared_size import shared_processing
 from worker.pool.unnamed_files import open_source, open_target, read_only, unnamed_file
@@ -178,8 +177,16 @@ class RenderPool:
     ) -> Outcome:
         """Raises RenderFailed if the child ends, and Unavailable if none begins or the fork server ends again and again."""
         settings = self._settings
-        limits = settings.limits, cpu_seconds, settings.render_memory_bytes, settings.render_resident_bytes
-        request = pickle.dumps((len(files.marks), function, processing.canonical, how, *limits))
+        request = ChildRequest(
+            mark_count=len(files.marks),
+            function=function,
+            processing=processing.canonical,
+            keywords=how,
+            limits=settings.limits,
+            cpu_seconds=cpu_seconds,
+            more_bytes=settings.render_memory_bytes,
+            resident_bytes=settings.render_resident_bytes,
+        ).encode()
         try:
             async with self._occupy(1):
                 if processing.needs_faces:
