@@ -31,7 +31,7 @@ from gateway.images.get_image import get_image, wait_until_final
 from gateway.rate_limit import check_rate
 from gateway.sources.opt_in_formats import refusal_for
 from gateway.tickets.check_ticket import count_for_owner
-from gateway.uploads.accept_upload import UploadPolicy, check_upload, count_accepted
+from gateway.uploads.accept_upload import UploadPolicy, UploadRequest, check_upload, count_accepted
 from gateway.uploads.import_image import downloaded
 from gateway.uploads.measure_file import measure_file
 from gateway.uploads.restore_original import restore_original
@@ -165,7 +165,8 @@ class CloudUploads:
         )
         sender, rules = self._sender(preset), self._policy.renditions
         measure = partial(self._measure, file, preset)
-        return await check_upload(self._ports, self._limits, rules, self._owner, file, options, request_id, sender, measure)
+        upload = UploadRequest(owner=self._owner, file=file, options=options, request_id=request_id, sender=sender, measure=measure)
+        return await check_upload(self._ports, self._limits, rules, upload)
 
     def _sender(self, preset: UploadPreset | None) -> str:
         """Returns the account whose slots the upload's work takes."""

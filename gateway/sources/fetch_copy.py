@@ -33,7 +33,15 @@ from gateway.images.get_image import wait_until_final
 from gateway.images.new_files import NEW_FILES, NewFile
 from gateway.sources.opt_in_formats import measure_for_source
 from gateway.sources.unsigned_budget import fetch_account
-from gateway.uploads.accept_upload import StoredFile, UploadPolicy, accept_upload, check_upload, count_accepted, receive_file
+from gateway.uploads.accept_upload import (
+    StoredFile,
+    UploadPolicy,
+    UploadRequest,
+    accept_upload,
+    check_upload,
+    count_accepted,
+    receive_file,
+)
 from gateway.uploads.measure_file import Measure
 from gateway.uploads.store_upload import add_copy, store_original
 
@@ -119,7 +127,10 @@ class CopyFetcher:
         async with self._download(fetch, "", in_place=source.is_folder) as download:
             file, options, measure = cast(_Download, download)
             rules, content = self._policy.renditions, file.content
-            image = await check_upload(ports, self._limits, rules, source.owner, file, options, _request_id(), account, measure)
+            upload = UploadRequest(
+                owner=source.owner, file=file, options=options, request_id=_request_id(), sender=account, measure=measure
+            )
+            image = await check_upload(ports, self._limits, rules, upload)
             new = NEW_FILES.hold(image.id, content) if isinstance(content, bytes) and not source.is_folder else None
             if not (new or source.is_folder):
                 await store_original(ports, image, content, self._limits.transfers.slot(account), durable=False)
@@ -204,19 +215,10 @@ class CopyFetcher:
 
         It is stored durably, because it also takes the owner's labels."""
         owner, options, sender = path.source.owner, replace(download.options, replace=True), fetch_account(path.source.owner)
-        return await accept_upload(
-            self._ports,
-            self._limits,
-            self._policy,
-            owner,
-            download.file,
-            options,
-            None,
-            _request_id(),
-            sender=sender,
-            measure=download.measure,
-            actor=None,
+        upload = UploadRequest(
+            owner=owner, file=download.file, options=options, request_id=_request_id(), sender=sender, measure=download.measure
         )
+        return await accept_upload(self._ports, self._limits, self._policy, upload, actor=None)
 
     async def _wait_for_check(self, new: Image) -> None:
         """Returns when the new copy has the key, or is deleted because it can't be decoded. Raises Unavailable after too long."""

@@ -19,7 +19,7 @@ from common.ports.renderer import Measured
 from common.ports.work_limits import ReceivedFile, WorkLimits
 from gateway.rate_limit import check_rate
 from gateway.tickets.check_ticket import check_owners_rate, count_for_owner, holders_of, own_account, upload_slot, valid_ticket
-from gateway.uploads.accept_upload import UploadPolicy, accept_upload, check_taken
+from gateway.uploads.accept_upload import UploadPolicy, UploadRequest, accept_upload, check_taken
 from gateway.uploads.measure_file import measure_file
 
 ReceiveFile = Callable[[str, int], AbstractAsyncContextManager[ReceivedFile]]
@@ -44,21 +44,17 @@ async def accept_by_ticket(
     async with upload_slot(limits, ticket), receive(sender, min(ticket.max_bytes, policy.max_file_bytes)) as file:
         options, count = stored_options(ticket), partial(count_for_owner, ports, limits, ticket.owner)
         measure = partial(_measure_for_holder, ports, limits, ticket, file)
-        image = await accept_upload(
-            ports,
-            limits,
-            policy,
-            ticket.owner,
-            file,
-            options,
-            own_key,
-            request_id,
-            ticket.id,
-            actor=Actor(f"ticket:{ticket.id}", ticket.owner),
+        upload = UploadRequest(
+            owner=ticket.owner,
+            file=file,
+            options=options,
+            request_id=request_id,
+            idempotency_key=own_key,
+            ticket_id=ticket.id,
             sender=sender,
-            on_new=count,
             measure=measure,
         )
+        image = await accept_upload(ports, limits, policy, upload, actor=Actor(f"ticket:{ticket.id}", ticket.owner), on_new=count)
     # The ticket was read before the upload, so it lacks this name.
     return replace(ticket, sent_names={image.id: safe_name(file.filename, image.content_type)}), image
 

@@ -35,7 +35,7 @@ from common.ports.work_limits import ReceivedFile, WorkLimits
 from gateway.images.get_image import get_image
 from gateway.rate_limit import check_rate
 from gateway.tickets.check_ticket import holders_of, own_account, upload_slot, valid_ticket
-from gateway.uploads.accept_upload import StoredFile, UploadPolicy, accept_upload, receive_file
+from gateway.uploads.accept_upload import StoredFile, UploadPolicy, UploadRequest, accept_upload, receive_file
 from gateway.uploads.restore_original import restore_original
 from gateway.watch_erasures import admit_writer
 
@@ -111,9 +111,15 @@ async def _accept(
     key, size_bytes, sha256 = ticket.incoming_key, ticket.max_bytes, str(ticket.sha256)
 
     async def accept(file: ReceivedFile | StoredFile) -> Image:
-        return await accept_upload(
-            ports, limits, policy, ticket.owner, file, stored_options(ticket), idempotency_key, request_id, ticket.id, actor=actor
+        upload = UploadRequest(
+            owner=ticket.owner,
+            file=file,
+            options=stored_options(ticket),
+            request_id=request_id,
+            idempotency_key=idempotency_key,
+            ticket_id=ticket.id,
         )
+        return await accept_upload(ports, limits, policy, upload, actor=actor)
 
     def stored(head: bytes | Path) -> StoredFile:
         return StoredFile(key=key, content=head, filename=ticket.filename, size_bytes=size_bytes, sha256=sha256)

@@ -54,56 +54,58 @@ class StoredFile:
     sha256: str
 
 
+@dataclass(slots=True, kw_only=True)
+class UploadRequest:
+    """A picture that is to become an image of `owner`. `store_upload` explains `idempotency_key` and `ticket_id`.
+
+    `sender`: whose slots the work takes, if not the owner's.
+    `measure`: for a format that is measured in the sandbox, if the owner doesn't pay for that, or it may lack its opt-in."""
+
+    owner: str
+    file: ReceivedFile | StoredFile
+    options: UploadOptions
+    request_id: str
+    idempotency_key: str | None = None
+    ticket_id: UUID | None = None
+    sender: str | None = None
+    measure: Measure | None = None
+
+
 async def accept_upload(
     ports: Ports,
     limits: WorkLimits,
     policy: UploadPolicy,
-    owner: str,
-    file: ReceivedFile | StoredFile,
-    options: UploadOptions,
-    key: str | None,
-    request_id: str,
-    ticket_id: UUID | None = None,
+    request: UploadRequest,
     *,
     actor: Actor | None,
-    sender: str | None = None,
     on_new: Callable[[], Awaitable[None]] | None = None,
-    measure: Measure | None = None,
 ) -> Image:
-    """Checks the picture against the limits and the options, and stores it. `key`: the Idempotency-Key.
-    `store_upload` explains `ticket_id` and `actor`. `sender`: whose slots the work takes, if not the owner's.
+    """Checks the picture against the limits and the options, and stores it. `store_upload` explains `actor`.
     `on_new` is called if the image is stored, and isn't an earlier one that the upload repeats.
-    `measure`: for a format that is measured in the sandbox, if the owner doesn't pay for that, or it may lack its opt-in.
 
     Raises UnsupportedMedia, TooLarge, InvalidProcessing, and what `store_upload` does."""
-    rules, sender = policy.renditions, sender or owner
-    new = await check_upload(ports, limits, rules, owner, file, options, request_id, sender, measure)
+    rules, owner, file, options = policy.renditions, request.owner, request.file, request.options
+    new = await check_upload(ports, limits, rules, request)
     await keep_marks(ports, owner, options.renditions.values())
-    new_slot = partial(limits.transfers.slot, sender)
+    new_slot = partial(limits.transfers.slot, request.sender or owner)
     source = file.key if isinstance(file, StoredFile) else file.content
     store = partial(store_upload, actor=actor, is_default=options.is_default, working=limits.uploads.working)
-    image = await store(ports, new, source, rules.stale_after, key, rules.max_stored_bytes, new_slot, ticket_id)
+    image = await store(
+        ports, new, source, rules.stale_after, request.idempotency_key, rules.max_stored_bytes, new_slot, request.ticket_id
+    )
     if on_new and image.id == new.id:
         await on_new()
     count_accepted(image)
     return image
 
 
-async def check_upload(
-    ports: Ports,
-    limits: WorkLimits,
-    rules: RenditionPolicy,
-    owner: str,
-    file: ReceivedFile | StoredFile,
-    options: UploadOptions,
-    request_id: str,
-    sender: str,
-    measure: Measure | None = None,
-) -> Image:
+async def check_upload(ports: Ports, limits: WorkLimits, rules: RenditionPolicy, request: UploadRequest) -> Image:
     """Returns the new image, which isn't stored yet. Raises UnsupportedMedia, TooLarge, InvalidProcessing and Unavailable."""
+    owner, options, measure = request.owner, request.options, request.measure
+    sender = request.sender or owner
     marks = sizes_of(await check_marks(ports, owner, options.renditions.values()))
-    image_id, content = uuid7(), file.content
-    check = partial(_checked_image, image_id, owner, file, options, rules, marks, request_id)
+    image_id, content = uuid7(), request.file.content
+    check = partial(_checked_image, image_id, request, rules, marks)
     is_short = sum(len(each.steps) for each in options.renditions.values()) <= QUICK_PROCESSING_STEPS
     if is_short and isinstance(content, bytes) and (header := inspect_quickly(content, rules.limits)):
         return check(header)
@@ -132,15 +134,13 @@ def check_taken(options: UploadOptions, kind: Format) -> None:
 
 def _checked_image(
     image_id: UUID,
-    owner: str,
-    file: ReceivedFile | StoredFile,
-    options: UploadOptions,
+    request: UploadRequest,
     policy: RenditionPolicy,
     marks: MarkSizes,
-    request_id: str,
     header: Header,
     measured: Measured | None = None,
 ) -> Image:
+    file, options = request.file, request.options
     check_taken(options, header.kind)
     size, names, pages = header.upright_size, options.renditions, measured.pages if measured else None
     for steps in names.values():
@@ -152,7 +152,7 @@ def _checked_image(
     }
     upload = Upload(
         id=image_id,
-        owner=owner,
+        owner=request.owner,
         filename=safe_name(file.filename, header.kind),
         content_type=header.kind.value,
         size_bytes=file.size_bytes,
@@ -162,7 +162,7 @@ def _checked_image(
         frames=header.frames,
         pages=pages,
         duration=measured.duration if measured else None,
-        request_id=request_id,
+        request_id=request.request_id,
         traceparent=traceparent(),
         names={} if list(names) == [DEFAULT_NAME] else {name: steps.canonical for name, steps in names.items()},
         tags=options.tags,

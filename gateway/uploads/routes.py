@@ -17,7 +17,7 @@ from gateway.requests.parameters import DESCRIBED, EXAMPLES
 from gateway.requests.uploads import FIELDS, KeyHeader, form_fields, options_of, received_form
 from gateway.responses.uploads import accepted
 from gateway.state import gateway_of
-from gateway.uploads.accept_upload import accept_upload
+from gateway.uploads.accept_upload import UploadRequest, accept_upload
 from gateway.uploads.import_image import downloaded
 
 ADDRESSES = ("/api/v1/upload", IMAGES, "/upload")
@@ -47,10 +47,12 @@ async def upload(caller: Caller, request: Request, key: KeyHeader = None) -> Res
             body = await read_json(request, ImportRequest)
             options = body.checked(caller, settings)
             async with downloaded(ports, limits, policy, owner, body.url, body.filename) as file:
-                return await accept_upload(ports, limits, policy, owner, file, options, key, request_id, actor=caller.actor)
+                sent = UploadRequest(owner=owner, file=file, options=options, request_id=request_id, idempotency_key=key)
+                return await accept_upload(ports, limits, policy, sent, actor=caller.actor)
         async with received_form(request, gateway, owner, form_fields(settings), policy.max_form_bytes) as form:
             options = options_of(form, caller, settings)
-            return await accept_upload(ports, limits, policy, owner, form, options, key, request_id, actor=caller.actor)
+            sent = UploadRequest(owner=owner, file=form, options=options, request_id=request_id, idempotency_key=key)
+            return await accept_upload(ports, limits, policy, sent, actor=caller.actor)
 
     with confirmed_reads(enabled=False):  # an upload commits, also when it is repeated
         return await accepted(request, gateway, caller, accept)
