@@ -32,8 +32,8 @@ def placeholder_mark(*, is_final: bool) -> str:
     return "" if is_final else "provisional"
 
 
-def upload_id_of_evicted() -> UUID:
-    """Returns the `upload_id` for an evicted rendition: the id of an image that doesn't exist.
+def image_id_of_evicted() -> UUID:
+    """Returns the image id for an evicted rendition: the id of an image that doesn't exist.
 
     The row then leaves the unique index of the image's renditions at once, and its deletion doesn't touch the image's events."""
     return uuid7()

@@ -13,6 +13,7 @@ from common.adapters.sql.accounts.tickets import to_ticket
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.erasure_check import name_digest
 from common.adapters.sql.events.tables import DELIVERIES, EVENTS, WEBHOOKS
+from common.adapters.sql.images.meanings import IS_FIRST
 from common.adapters.sql.images.rows import mark_many_deleted
 from common.adapters.sql.images.tables import IMAGES, KEYS
 from common.adapters.sql.jobs.tables import BACKLOG_COUNTS
@@ -63,7 +64,7 @@ class SqlAccountStore:
     async def mark_images_deleted(self, account: str, limit: int, due_in: timedelta) -> list[list[Job]]:
         # A range, so that only the owner's index has this order. With `=`, PostgreSQL may read all older images of others.
         is_owned = _C.owner.between(account, account) if self._db.is_postgres else _C.owner == account
-        firsts = select(_C.id).where(is_owned, _C.upload_id.is_(None), ~_C.deleted, _is_erasing(account))
+        firsts = select(_C.id).where(is_owned, IS_FIRST, ~_C.deleted, _is_erasing(account))
         async with self._db.transaction() as connection:
             locked = await connection.scalars(firsts.order_by(_C.owner, _C.id).limit(limit).with_for_update(skip_locked=True))
             return await mark_many_deleted(self._db, connection, locked.all(), due_in)

@@ -12,6 +12,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.conversions import to_job
 from common.adapters.sql.images.folders import Matches, bytes_under, folders_in, ids_in_folder, matches
+from common.adapters.sql.images.meanings import IS_FIRST, is_further_of, is_row_of, is_row_of_any
 from common.adapters.sql.images.owner_limits import usage_of
 from common.adapters.sql.images.paging import Paging, written_out
 from common.adapters.sql.images.rare_images import among_rare
@@ -114,7 +115,7 @@ class SqlCatalog:
 
     def _in_order(self, paging: Paging, *, is_broad: bool) -> Select[Any]:
         """`is_broad`: no other index than the owner's serves the filters."""
-        uploads, owner, before = select(IMAGES).where(~_C.deleted, _C.upload_id.is_(None)), paging.owner, paging.before
+        uploads, owner, before = select(IMAGES).where(~_C.deleted, IS_FIRST), paging.owner, paging.before
         if owner is not None and is_broad and self._db.is_postgres:
             # A range, so that only the owner's index has this order. With `=`, PostgreSQL may read all newer images of others.
             if paging.oldest_first:
@@ -135,11 +136,11 @@ class SqlCatalog:
         return [(row.tag, row.images) for row in await self._db.scan(statement)]
 
     async def first_jobs(self, image_ids: Sequence[UUID]) -> Sequence[Job]:
-        rows = select(IMAGES).where(_C.id.in_(image_ids), ~_C.deleted, _C.upload_id.is_(None))
+        rows = select(IMAGES).where(_C.id.in_(image_ids), ~_C.deleted, IS_FIRST)
         return [to_job(row) for row in (await self._db.scan(rows)).mappings()]
 
     async def all_jobs(self, image_ids: Sequence[UUID]) -> Sequence[Job]:
-        rows = select(IMAGES).where(or_(_C.id.in_(image_ids), _C.upload_id.in_(image_ids)))
+        rows = select(IMAGES).where(is_row_of_any(image_ids))
         return [to_job(row) for row in (await self._db.scan(rows)).mappings() if not row["deleted"]]
 
     async def images_by_id(self, image_ids: Sequence[UUID]) -> Sequence[Image]:
@@ -167,7 +168,7 @@ class SqlCatalog:
 
 def _failures(before: UUID | None, limit: int, of_id: UUID | None = None) -> Select[Any]:
     # With NOT_COMPLETED, SQLite would read all failed rows to find one image's.
-    indexed = NOT_COMPLETED if of_id is None else or_(_C.id == of_id, _C.upload_id == of_id)
+    indexed = NOT_COMPLETED if of_id is None else is_row_of(of_id)
     rows = select(IMAGES).where(~_C.deleted, _C.status == ImageStatus.FAILED, indexed).order_by(_C.id.desc()).limit(limit)
     return rows if before is None else rows.where(_C.id < before)
 
@@ -218,7 +219,7 @@ def _with_status(uploads: Select[Any], status: ImageStatus | None) -> list[Selec
 def joint_status_is(status: ImageStatus) -> ColumnElement[bool]:
     """The condition that all renditions that the upload asked for have this status, taken together: see `ImageStatus.of_all`."""
     further = IMAGES.alias()
-    of_upload = exists().where(further.c.upload_id == _C.id, further.c.asked_by == AskedBy.UPLOAD)
+    of_upload = exists().where(is_further_of(_C.id, further), further.c.asked_by == AskedBy.UPLOAD)
 
     def any_is(*statuses: ImageStatus) -> ColumnElement[bool]:
         return or_(_C.status.in_(statuses), of_upload.where(further.c.status.in_(statuses)))

@@ -6,7 +6,7 @@ The locks follow the order in image_keys.py: the keys, the image's first row, th
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import ColumnElement, delete, or_, select, type_coerce, update
+from sqlalchemy import ColumnElement, delete, select, type_coerce, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.columns import UtcDateTime
@@ -14,6 +14,7 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.events.log import write_invalidation
 from common.adapters.sql.images.conversions import label_columns, to_job, to_upload
 from common.adapters.sql.images.image_keys import LOCKING_KEYS, leave_without_key, lock_holder, waiting_upload, withdraw_failed
+from common.adapters.sql.images.meanings import IS_LISTED, is_further_of, is_row_of
 from common.adapters.sql.images.rows import lock_further_rows, locked_image, whole_images
 from common.adapters.sql.images.tables import IMAGES, IN_TRASH, KEYS
 from common.adapters.sql.images.trash_and_versions import HAS_FORMER_KEY
@@ -22,7 +23,7 @@ from common.adapters.sql.sources.pins import is_pinned
 from common.domain import image_keys
 from common.domain.change import Change
 from common.domain.image import Image, Priority
-from common.domain.rendition import AskedBy, ImageStatus
+from common.domain.rendition import ImageStatus
 from common.ports.image_store import ChangedImage
 
 _C = IMAGES.c
@@ -79,7 +80,7 @@ async def _apply(db: Database, connection: AsyncConnection, image: Image, change
         await _override_priority(connection, image.id, Priority.LOW if changed.is_trashed else None)
     if changed.filename != image.filename:
         await lock_further_rows(connection, image.id)
-        await connection.execute(update(IMAGES).where(_C.upload_id == image.id).values(filename=changed.filename))
+        await connection.execute(update(IMAGES).where(is_further_of(image.id)).values(filename=changed.filename))
     if (changed.key, changed.is_trashed, changed.focus) != (image.key, image.is_trashed, image.focus):
         await write_invalidation(db, connection, image.owner, image.id, [image.key, changed.key])
     values = {name: getattr(changed, name) for name in _SAME_NAME if getattr(changed, name) != getattr(image, name)}
@@ -91,7 +92,7 @@ async def _apply(db: Database, connection: AsyncConnection, image: Image, change
 async def _override_priority(connection: AsyncConnection, image_id: UUID, priority: Priority | None) -> None:
     """Sets `remake_priority` in jobs that have no result yet. The scheduler prefers it, and `priority` stays for a restore."""
     await lock_further_rows(connection, image_id)
-    jobs = update(IMAGES).where(or_(_C.id == image_id, _C.upload_id == image_id), _C.asked_by != AskedBy.LINK)
+    jobs = update(IMAGES).where(is_row_of(image_id), IS_LISTED)
     await connection.execute(jobs.where(_C.status != ImageStatus.COMPLETED).values(remake_priority=priority))
 
 

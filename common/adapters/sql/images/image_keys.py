@@ -18,6 +18,7 @@ from common.adapters.sql.connections.prepared import PreparedStatement
 from common.adapters.sql.events.log import write_invalidation
 from common.adapters.sql.images.catalog import joint_status_is
 from common.adapters.sql.images.conversions import label_columns, to_job, to_upload
+from common.adapters.sql.images.meanings import IMAGE_ID, IS_COPY
 from common.adapters.sql.images.rows import ROWS_OF_IMAGE, discard, locked_image, whole_images
 from common.adapters.sql.images.tables import IMAGES, IN_TRASH
 from common.adapters.sql.images.trash_and_versions import HAS_FORMER_KEY
@@ -72,13 +73,11 @@ class SqlImageKeyStore:
         kinds += [(IN_TRASH, _C.trashed_key == key)] if trashed else []
         found = union(*(select(_C.id).where(*kind) for kind in kinds)).subquery()
         rows = select(IMAGES).join_from(found, IMAGES, _C.id == found.c.id)
-        rows = rows.where(
-            _C.owner.concat("") == owner, _C.copy_checked_at.is_(None), *([] if trashed else [_C.trashed_at.is_(None)])
-        )
+        rows = rows.where(_C.owner.concat("") == owner, ~IS_COPY, *([] if trashed else [_C.trashed_at.is_(None)]))
         return [to_upload(row) for row in (await self._db.scan(rows.order_by(found.c.id.desc()).limit(limit))).mappings()]
 
     async def waiting_copies(self, owner: str, key: str) -> list[Upload]:
-        waiting = (_WANTS_KEY, _C.wanted_key == key, _C.owner.concat("") == owner, _C.copy_checked_at.is_not(None))
+        waiting = (_WANTS_KEY, _C.wanted_key == key, _C.owner.concat("") == owner, IS_COPY)
         return [to_upload(row) for row in (await self._db.execute(select(IMAGES).where(*waiting))).mappings()]
 
     async def mark_linked(self, image_id: UUID) -> bool:
@@ -92,13 +91,13 @@ class SqlImageKeyStore:
         return (await self._db.execute(select(_C.id).where(_C.id == image_id, ~_C.deleted, IS_PINNED))).scalar() is not None
 
     async def discard_copy(self, image_id: UUID) -> Image | None:
-        is_copy = (_C.id == image_id) & _C.copy_checked_at.is_not(None)
+        is_copy = (_C.id == image_id) & IS_COPY
         async with self._db.transaction() as connection:
             copy = await locked_image(connection, is_copy)
             return copy and await withdraw_copy(self._db, connection, copy)
 
     async def finish_replacements(self, limit: int) -> list[Image]:
-        is_failed_copy = _C.copy_checked_at.is_not(None) & joint_status_is(ImageStatus.FAILED)
+        is_failed_copy = IS_COPY & joint_status_is(ImageStatus.FAILED)
         ended = select(_C.id).where(_WANTS_KEY, or_(joint_status_is(ImageStatus.COMPLETED), is_failed_copy))
         changed: list[Image] = []
         for image_id in (await self._db.execute(ended.order_by(_C.id).limit(limit))).scalars():
@@ -115,7 +114,7 @@ class SqlImageKeyStore:
 
 async def end_replacement_job(db: Database, job_id: UUID, ending: Update, parameters: dict[str, Any]) -> EndedJob | None:
     """Ends a job that a replacement's upload asked for. Returns None for any other job, or if the fence refuses."""
-    of_replacement = select(func.coalesce(_C.upload_id, _C.id)).where(_C.id == job_id, ~IS_PLAIN)
+    of_replacement = select(IMAGE_ID).where(_C.id == job_id, ~IS_PLAIN)
     if (image_id := (await db.execute(of_replacement)).scalar()) is None:
         return None
     async with db.transaction() as connection:
@@ -148,7 +147,7 @@ async def withdraw_copy(db: Database, connection: AsyncConnection, copy: Image) 
 
 async def waiting_upload(connection: AsyncConnection, owner: str, key: str | None) -> Image | None:
     """Returns the newest upload that wants the key and hasn't failed. Call `lock_holder` first."""
-    wants_it = (_WANTS_KEY, _C.wanted_key == key, _C.owner == owner, _C.copy_checked_at.is_(None))
+    wants_it = (_WANTS_KEY, _C.wanted_key == key, _C.owner == owner, ~IS_COPY)
     newest = select(IMAGES).where(*wants_it, ~joint_status_is(ImageStatus.FAILED)).order_by(_C.id.desc()).limit(1)
     return next(iter(await whole_images(connection, [to_job(row) for row in (await connection.execute(newest)).mappings()])), None)
 
@@ -211,7 +210,7 @@ async def withdraw_failed(
     """Turns the failed uploads that want a locked key into earlier versions, and returns them.
 
     A deletion doesn't lock the key, so an image that takes a free key calls this too. Replacements of `arriving_id` stay."""
-    wants_it = (_WANTS_KEY, _C.wanted_key == key, _C.owner.concat("") == owner, _C.copy_checked_at.is_(None))
+    wants_it = (_WANTS_KEY, _C.wanted_key == key, _C.owner.concat("") == owner, ~IS_COPY)
     rows = await connection.execute(select(IMAGES).where(*wants_it).with_for_update())
     waiting = await whole_images(connection, [to_job(row) for row in rows.mappings()])
     failed = [each for each in waiting if each.status is ImageStatus.FAILED]

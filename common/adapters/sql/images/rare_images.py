@@ -5,6 +5,7 @@ from typing import Any
 from sqlalchemy import ColumnElement, Select, any_, func, select, text
 from sqlalchemy.ext.asyncio import AsyncConnection
 
+from common.adapters.sql.images.meanings import image_id_in
 from common.adapters.sql.images.paging import written_out
 from common.adapters.sql.images.tables import IMAGES, NOT_COMPLETED
 from common.adapters.sql.images.trash_and_versions import HAS_FORMER_KEY
@@ -13,11 +14,11 @@ from common.ports.catalog import ListFilter
 
 # With more rows than this, a scan usually fills the page sooner.
 MAX_RARE_ROWS = 5000
-_RARE = IMAGES.alias("rare").c
-_NOT_COMPLETED = select(func.coalesce(_RARE.upload_id, _RARE.id)).where(NOT_COMPLETED)
+_RARE = IMAGES.alias("rare")
+_NOT_COMPLETED = select(image_id_in(_RARE)).where(NOT_COMPLETED)
 _FAILED = _NOT_COMPLETED.where(text("status = 'failed'"))
 _UNFINISHED = _NOT_COMPLETED.where(text("status IN ('uploaded', 'queued', 'processing')"))
-_EARLIER = select(_RARE.id).where(HAS_FORMER_KEY)
+_EARLIER = select(_RARE.c.id).where(HAS_FORMER_KEY)
 
 
 async def among_rare(connection: AsyncConnection, wanted: ListFilter) -> ColumnElement[bool] | None:
@@ -26,7 +27,7 @@ async def among_rare(connection: AsyncConnection, wanted: ListFilter) -> ColumnE
         return None
     ids: Select[Any] = _EARLIER if wanted.only_earlier else _FAILED if wanted.status is ImageStatus.FAILED else _UNFINISHED
     if wanted.former_key:
-        ids = _EARLIER.where(_RARE.former_key == wanted.former_key)
+        ids = _EARLIER.where(_RARE.c.former_key == wanted.former_key)
     counting = select(func.count()).select_from(ids.limit(written_out(MAX_RARE_ROWS + 1)).subquery())
     if (await connection.execute(counting)).scalar_one() > MAX_RARE_ROWS:
         return None

@@ -11,6 +11,7 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import Parameters, PreparedStatement, Steps
 from common.adapters.sql.events.tables import EVENTS
 from common.adapters.sql.images.conversions import OF_REMAKE, OF_RESULT, new_row, to_job
+from common.adapters.sql.images.meanings import STORED_IMAGE_ID, is_first_of, is_further_of
 from common.adapters.sql.images.owner_limits import QuotaCheck
 from common.adapters.sql.images.tables import IMAGES, RETIRED_RESULTS
 from common.adapters.sql.jobs.scheduler import OF_ACCOUNT, account_name, new_turn
@@ -33,8 +34,8 @@ class SqlRemakeStore:
         db = self._db = database
         locking, changing = select(IMAGES).where(~_C.deleted).with_for_update(), update(IMAGES).where(_C.id == JOB_ID)
         turn = new_turn(OF_ACCOUNT, bindparam("turn_cost", type_=_C.cost.type), is_postgres=db.is_postgres)
-        self._locking_first = db.prepared(locking.where(_C.id == JOB_ID, _C.upload_id.is_(None)))
-        self._locking_further = db.prepared(locking.where(_C.upload_id == JOB_ID).order_by(_C.id))
+        self._locking_first = db.prepared(locking.where(is_first_of(JOB_ID)))
+        self._locking_further = db.prepared(locking.where(is_further_of(JOB_ID)).order_by(_C.id))
         # The parameters of these set the columns of their names.
         self._changing = db.prepared(changing)
         # `queued_at`: as after `take_due`, the job can be claimed, but doesn't count as having a message.
@@ -80,7 +81,7 @@ class SqlRemakeStore:
         for job_id in dropped - edit.deleted:
             yield self._removing, {"job_id": job_id}
         for job_id in edit.deleted:
-            yield self._deleting, {"job_id": job_id, "upload_id": sentinels.upload_id_of_evicted(), "due_in": grace}
+            yield self._deleting, {"job_id": job_id, STORED_IMAGE_ID.name: sentinels.image_id_of_evicted(), "due_in": grace}
         if dropped and edit.first.upload.is_copy:  # links to the rendition may be in use
             yield self._pinning, image
         for job in edit.jobs.values():

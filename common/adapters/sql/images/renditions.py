@@ -11,6 +11,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.columns import Row, first_as
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.conversions import OLD_SUFFIX, to_job
+from common.adapters.sql.images.meanings import is_first_of, is_further_of
 from common.adapters.sql.images.owner_limits import OwnerLimiter, check_quota
 from common.adapters.sql.images.remakes import SqlRemakeStore
 from common.adapters.sql.images.rows import inserting, new_rows
@@ -26,11 +27,11 @@ _C = IMAGES.c
 _ID = bindparam("of_image", type_=_C.id.type)
 _PROCESSING = bindparam("of_processing", type_=Text)
 HAS_PROCESSING = _C.processing.in_([_PROCESSING, _PROCESSING + OLD_SUFFIX])
-IS_THE_RENDITION = or_((_C.id == _ID) & _C.upload_id.is_(None), _C.upload_id == _ID) & HAS_PROCESSING & ~_C.deleted
+IS_THE_RENDITION = or_(is_first_of(_ID), is_further_of(_ID)) & HAS_PROCESSING & ~_C.deleted
 _FIRST = IMAGES.alias("first").c
 _IS_TRASHED = select(_FIRST.id).where(_FIRST.id == _ID, _FIRST.trashed_at.is_not(None)).exists()
 _HAVING_MORE = update(IMAGES).where(_C.id == _ID).values(has_more=True, version=_C.version + 1)
-_LOCKING_FURTHER = select(IMAGES).where(_C.upload_id == _ID, ~_C.deleted).order_by(_C.id).with_for_update()
+_LOCKING_FURTHER = select(IMAGES).where(is_further_of(_ID), ~_C.deleted).order_by(_C.id).with_for_update()
 
 
 class SqlRenditionStore:
@@ -40,7 +41,7 @@ class SqlRenditionStore:
         self._edits = SqlRemakeStore(database)
         self._add = self._db.prepared(inserting(self._db))
         self._locking = select(IMAGES).where(_C.id == _ID, ~_C.deleted, _C.trashed_at.is_(None)).with_for_update()
-        self._counting_further = select(func.count()).where(_C.upload_id == _ID, ~IS_LEGACY_VARIANT)
+        self._counting_further = select(func.count()).where(is_further_of(_ID), ~IS_LEGACY_VARIANT)
         rendition = select(IMAGES).where(IS_THE_RENDITION).limit(1)
         self._rendition = self._db.prepared(rendition.where(~_IS_TRASHED))
         self._locking_rendition = self._db.prepared(rendition.with_for_update())

@@ -12,21 +12,28 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.events.log import write_invalidation, write_invalidations
 from common.adapters.sql.images.conversions import new_row, to_job
-from common.adapters.sql.images.tables import IMAGES, KEYS, UPLOAD_FIRST
+from common.adapters.sql.images.meanings import (
+    IS_LISTED,
+    STORED_IMAGE_ID,
+    UPLOAD_FIRST,
+    is_first_of,
+    is_further_of,
+    is_further_of_any,
+)
+from common.adapters.sql.images.tables import IMAGES, KEYS
 from common.adapters.sql.jobs.scheduler import OF_ACCOUNT, account_name, new_turn
 from common.adapters.sql.sources.tables import LINKED_COPIES
 from common.domain.cost import turn_costs
 from common.domain.image import Image
 from common.domain.job import Job, image_of
-from common.domain.rendition import AskedBy
 
 _C = IMAGES.c
 _UPLOADS = bindparam("of_uploads", type_=_C.id.type, expanding=True)
 # With the uploads' own rows, because all rows of an upload have to be as they were at the same moment.
-_SEEN = or_(_C.id.in_(_UPLOADS), _C.upload_id.in_(_UPLOADS) & (_C.asked_by != AskedBy.LINK))
+_SEEN = or_(_C.id.in_(_UPLOADS), is_further_of_any(_UPLOADS) & IS_LISTED)
 _ROWS_OF = select(IMAGES).where(_SEEN, ~_C.deleted).order_by(*UPLOAD_FIRST)
 _IMAGE = bindparam("of_image", type_=_C.id.type)
-_SEEN_OF_IMAGE = or_(_C.id == _IMAGE, (_C.upload_id == _IMAGE) & (_C.asked_by != AskedBy.LINK))
+_SEEN_OF_IMAGE = or_(_C.id == _IMAGE, is_further_of(_IMAGE) & IS_LISTED)
 ROWS_OF_IMAGE = select(IMAGES).where(_SEEN_OF_IMAGE, ~_C.deleted).order_by(*UPLOAD_FIRST)
 
 
@@ -46,13 +53,13 @@ async def locked_image(connection: AsyncConnection, first: ColumnElement[bool]) 
 
 
 def first_row(image_id: UUID, owner: str | None) -> ColumnElement[bool]:
-    first = (_C.id == image_id) & _C.upload_id.is_(None)
+    first = is_first_of(image_id)
     return first if owner is None else first & (_C.owner == owner)
 
 
 async def lock_further_rows(connection: AsyncConnection, image_id: UUID) -> None:
     """Locks in the same order as workers do, to avoid a deadlock."""
-    await connection.execute(select(_C.id).where(_C.upload_id == image_id).order_by(_C.id).with_for_update())
+    await connection.execute(select(_C.id).where(is_further_of(image_id)).order_by(_C.id).with_for_update())
 
 
 def inserting(db: Database) -> postgresql.Insert | sqlite.Insert:
@@ -90,7 +97,7 @@ async def mark_rows_deleted(db: Database, connection: AsyncConnection, first: Co
     row = (await connection.execute(marking.where(first))).mappings().one_or_none()
     if row is None:
         return []
-    if row["upload_id"] is None:
+    if row[STORED_IMAGE_ID.name] is None:
         await write_invalidation(db, connection, row["owner"], row["id"], [row["key"]])
     await connection.execute(delete(KEYS).where(KEYS.c.image_id == row["id"]))
     if row["copy_checked_at"]:
@@ -98,7 +105,7 @@ async def mark_rows_deleted(db: Database, connection: AsyncConnection, first: Co
     if not row["has_more"]:
         return [to_job(row)]
     await lock_further_rows(connection, row["id"])
-    further = (await connection.execute(marking.where(_C.upload_id == row["id"]))).mappings().all()
+    further = (await connection.execute(marking.where(is_further_of(row["id"])))).mappings().all()
     return [to_job(each) for each in (row, *further)]
 
 
@@ -110,14 +117,14 @@ async def mark_many_deleted(
     The invalidations name no paths, so the images must not be a source's."""
     if not image_ids:
         return []
-    marking, is_further = _marking(db, due_in), _C.upload_id.in_(image_ids)
+    marking, is_further = _marking(db, due_in), is_further_of_any(image_ids)
     jobs = {row["id"]: [to_job(row)] for row in (await connection.execute(marking.where(_C.id.in_(image_ids)))).mappings()}
     await write_invalidations(db, connection, [first for (first,) in jobs.values()])
     for table in (KEYS, LINKED_COPIES):
         await connection.execute(delete(table).where(table.c.image_id.in_(image_ids)))
     await connection.execute(select(_C.id).where(is_further).order_by(_C.id).with_for_update())
     for row in (await connection.execute(marking.where(is_further))).mappings():
-        jobs[row["upload_id"]].append(to_job(row))
+        jobs[row[STORED_IMAGE_ID.name]].append(to_job(row))
     return list(jobs.values())
 
 

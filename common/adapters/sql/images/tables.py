@@ -201,8 +201,6 @@ class IdempotencyKeyRow(SQLModel, table=True):
 
 
 IMAGES: Table = SQLModel.metadata.tables["images"]
-# The order of an upload's rows. A rendition has the lower id if its gateway's clock is behind.
-UPLOAD_FIRST = (IMAGES.c.upload_id.is_not(None), IMAGES.c.id)
 KEYS: Table = SQLModel.metadata.tables["idempotency_keys"]
 TAGS: Table = SQLModel.metadata.tables["image_tags"]
 TEXTS: Table = SQLModel.metadata.tables["image_texts"]

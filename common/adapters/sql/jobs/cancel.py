@@ -8,6 +8,7 @@ from sqlalchemy import case, func, select, update
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.conversions import to_job
+from common.adapters.sql.images.meanings import STORED_IMAGE_ID
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.jobs.states import failed_columns, is_cancellable
 from common.domain.job import Job
@@ -22,14 +23,14 @@ async def cancel(db: Database, job_ids: Sequence[UUID]) -> list[Job]:
     # CASE keeps the planner to the primary key.
     cancelling = update(IMAGES).where(case((is_cancellable(db), 1), else_=0) == 1).returning(IMAGES)
     cancelling = cancelling.values(**failed_columns(db, CANCELLATION), due_at=None, queued_at=None)
-    locking = select(_C.id, _C.upload_id).where(_C.id.in_(job_ids)).with_for_update(skip_locked=True)
+    locking = select(_C.id, STORED_IMAGE_ID).where(_C.id.in_(job_ids)).with_for_update(skip_locked=True)
     by_image: dict[UUID, list[UUID]] = {}
     jobs: list[Job] = []
     async with db.transaction() as connection:
         if db.is_postgres:  # the trigger of events locks images in any order, so two batches could deadlock
             await connection.execute(select(func.pg_advisory_xact_lock(_CANCEL_LOCK)))
-        for row in await connection.execute(locking):
-            by_image.setdefault(row.upload_id or row.id, []).append(row.id)
+        for job_id, image_id in await connection.execute(locking):
+            by_image.setdefault(image_id or job_id, []).append(job_id)
         # If one statement ended several jobs of an image, PostgreSQL would write the image's event for each.
         for ids in zip_longest(*by_image.values()):
             jobs += map(to_job, (await connection.execute(cancelling.where(_C.id.in_(list(filter(None, ids)))))).mappings())

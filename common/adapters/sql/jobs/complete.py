@@ -8,6 +8,7 @@ from sqlalchemy import ColumnElement, Update, bindparam, case, select, update
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.conversions import OF_RESULT
 from common.adapters.sql.images.image_keys import IS_PLAIN
+from common.adapters.sql.images.meanings import IS_FIRST
 from common.adapters.sql.images.placeholders import PLACEHOLDER_STATE
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.jobs.states import completed_columns, is_final, is_one_of
@@ -30,7 +31,7 @@ def completing_batch(db: Database, size: int) -> Update:
     is_chosen: ColumnElement[bool] = _C.id.in_(ids)
     if size > 1:
         free = select(_C.id).where(is_chosen).with_for_update(skip_locked=True).cte("free")
-        is_chosen = is_one_of(db, select(free.c.id)) & _C.upload_id.is_(None) & _C.has_more.is_not(True)
+        is_chosen = is_one_of(db, select(free.c.id)) & IS_FIRST & _C.has_more.is_not(True)
     return (
         update(IMAGES)
         .where(is_chosen, _C.fence == given("fence"), ~is_final(), ~_C.deleted, IS_PLAIN)

@@ -27,6 +27,7 @@ from common.adapters.sql.columns import UtcDateTime, first_as
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import PreparedStatement
 from common.adapters.sql.images.conversions import to_job
+from common.adapters.sql.images.meanings import IMAGE_ID, is_row_of
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.index_order import InIndexOrder
 from common.adapters.sql.jobs import scheduler
@@ -101,10 +102,10 @@ class SqlDispatchStore:
         return sorted(taken, key=lambda job: job.id)
 
     async def make_stranded_due(self, limit: int) -> None:
-        now, other, image_id = self._db.current_time(), IMAGES.alias("other"), func.coalesce(_C.upload_id, _C.id)
+        now, other = self._db.current_time(), IMAGES.alias("other")
         # CASE keeps the planner from the indexes of turns, which have the whole backlog.
         waits = case((scheduler.WAITING, 1), else_=0) == 1
-        has_turn = select(other.c.id).where(or_(other.c.id == image_id, other.c.upload_id == image_id), waits).correlate(IMAGES)
+        has_turn = select(other.c.id).where(is_row_of(IMAGE_ID, other), waits).correlate(IMAGES)
         is_stranded = ~_IS_INDEXED & (_C.due_at <= now) & has_turn.limit(1).scalar_subquery().is_(None)
         unfinished = select(_C.id).where(_C.due_at.is_not(None)).order_by(_C.owner, _C.due_at, _C.id).correlate(None)
         oldest, owner = unfinished.with_only_columns(_C.owner, _C.due_at <= now).limit(1), ""

@@ -7,10 +7,11 @@ from functools import cached_property
 from itertools import islice
 from uuid import UUID
 
-from sqlalchemy import ARRAY, any_, bindparam, func, or_, select, update
+from sqlalchemy import ARRAY, any_, bindparam, func, select, update
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import PreparedStatement
+from common.adapters.sql.images.meanings import is_row_of, is_row_of_any
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.jobs.states import now_in
 from common.domain.rendition import AskedBy, ImageStatus
@@ -70,10 +71,10 @@ class PublishedBatch:
     def _marking_published(self) -> PreparedStatement:
         if self._db.is_postgres:
             array = bindparam("of_images", type_=ARRAY(_C.id.type))
-            of_images = or_(_C.id == any_(array), _C.upload_id == any_(array))
+            of_images = is_row_of(any_(array))
         else:
             ids = bindparam("of_images", type_=_C.id.type, expanding=True)
-            of_images = or_(_C.id.in_(ids), _C.upload_id.in_(ids))
+            of_images = is_row_of_any(ids)
         # `lower` only keeps PostgreSQL from `images_status`, as in states.py.
         is_new = (func.lower(_C.status) == ImageStatus.UPLOADED.value) & (_C.asked_by == AskedBy.UPLOAD) & ~_C.deleted
         # A locked row is usually being claimed. If not, the dispatcher finds it.

@@ -11,6 +11,7 @@ from sqlalchemy import ColumnElement, Row, Select, case, delete, func, select, t
 from common.adapters.sql.columns import UtcDateTime
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import PreparedStatement
+from common.adapters.sql.images.meanings import IMAGE_ID
 from common.adapters.sql.images.tables import IMAGES, NOT_COMPLETED
 from common.adapters.sql.jobs.backlog import JobGroup, busiest_accounts, count_backlog, minute_of
 from common.adapters.sql.jobs.listing import list_jobs
@@ -111,7 +112,7 @@ def _select_last_reports() -> Select[Any]:
 
 
 def _select_failures() -> Select[Any]:
-    images = func.count(func.coalesce(_C.upload_id, _C.id).distinct())
+    images = func.count(IMAGE_ID.distinct())
     return (
         select(FAILURE_CODE.label("code"), func.count().label("jobs"), images.label("images"))
         .where(text("status = 'failed'"), NOT_COMPLETED, ~_C.deleted)

@@ -7,6 +7,7 @@ from uuid import UUID
 from sqlalchemy import ColumnElement, Select, and_, case, func, select, true, tuple_
 
 from common.adapters.sql.connections.database import Database
+from common.adapters.sql.images.meanings import IMAGE_ID, STORED_IMAGE_ID
 from common.adapters.sql.images.paging import written_out
 from common.adapters.sql.images.tables import IMAGES, NOT_COMPLETED, TAGS
 from common.adapters.sql.images.tags import stored_variants
@@ -50,8 +51,7 @@ def _newest_first(column: ColumnElement[str], status: str, before: UUID | None) 
 
 
 def _conditions(db: Database, selection: JobSelection, tags: list[str]) -> Iterator[ColumnElement[bool]]:
-    image_id = func.coalesce(_C.upload_id, _C.id)
-    uploaded_at = func.coalesce(select(_FIRST.created_at).where(_FIRST.id == _C.upload_id).scalar_subquery(), _C.created_at)
+    uploaded_at = func.coalesce(select(_FIRST.created_at).where(_FIRST.id == STORED_IMAGE_ID).scalar_subquery(), _C.created_at)
     if selection.owner is not None:
         yield _C.owner == selection.owner
     has_code = FAILURE_CODE.in_([selection.code]) if selection.code else FAILURE_CODE != FailureCode.CANCELLED
@@ -62,4 +62,4 @@ def _conditions(db: Database, selection: JobSelection, tags: list[str]) -> Itera
         yield selection.failed_until >= FAILED_AT
     if tags:
         # Not EXISTS, for which PostgreSQL may read all images of the tag.
-        yield select(func.count()).where(TAGS.c.tag.in_(tags), TAGS.c.image_id == image_id).scalar_subquery() > 0
+        yield select(func.count()).where(TAGS.c.tag.in_(tags), TAGS.c.image_id == IMAGE_ID).scalar_subquery() > 0

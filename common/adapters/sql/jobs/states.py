@@ -23,7 +23,8 @@ from sqlalchemy import (
 )
 
 from common.adapters.sql.connections.database import Database
-from common.adapters.sql.images.tables import IMAGES, UPLOAD_FIRST
+from common.adapters.sql.images.meanings import CRASHES, IS_COPY, UPLOAD_FIRST, crashes_column, is_row_of
+from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.jobs import scheduler
 from common.domain import legacy_sentences
 from common.domain.job import CRASHES_BEFORE_QUARANTINE, LEASE_ENDED
@@ -36,7 +37,7 @@ JOB_STATUS = func.coalesce(_C.remake_status, _C.status)
 JOB_ID, FENCE = bindparam("job_id", type_=_C.id.type), bindparam("of_fence", type_=_C.fence.type)
 # Not parameters: SQLite would compare their values with the partial indexes, and so prepare the statement again for each call.
 _IS_UPLOADED = _C.status == literal_column("'uploaded'")
-NOT_QUARANTINED = _C.deaths < literal_column(str(CRASHES_BEFORE_QUARANTINE))
+NOT_QUARANTINED = CRASHES < literal_column(str(CRASHES_BEFORE_QUARANTINE))  # noqa: SIM300 - a column
 _UPLOAD = bindparam("image_id", type_=_C.id.type)
 # `lower` only keeps PostgreSQL from `images_status`. With old statistics, it would read all of that for one image.
 HAS_FAILED = ~_C.deleted & (func.lower(_C.status, type_=_C.status.type) == ImageStatus.FAILED)
@@ -70,7 +71,7 @@ def is_pausing(db: Database) -> ColumnElement[bool]:
 
 
 def is_cancellable(db: Database) -> ColumnElement[bool]:
-    is_owners = (_C.asked_by == AskedBy.NAME) | ((_C.asked_by == AskedBy.UPLOAD) & ~_C.by_source & _C.copy_checked_at.is_(None))
+    is_owners = (_C.asked_by == AskedBy.NAME) | ((_C.asked_by == AskedBy.UPLOAD) & ~_C.by_source & ~IS_COPY)
     return is_owners & _C.status.not_in(FINAL) & ((_C.status == ImageStatus.QUEUED) | may_be_claimed(db)) & ~_C.deleted
 
 
@@ -90,7 +91,7 @@ def lock_claimable(db: Database, *conditions: ColumnElement[bool]) -> CTE:
 
     Waits for whoever else has locked them. A worker is often as fast as the gateway that marks them as queued, and to skip them
     would leave them without a worker and without a message."""
-    of_upload = or_(_C.id == _UPLOAD, _C.upload_id == _UPLOAD) & ~_C.deleted
+    of_upload = is_row_of(_UPLOAD) & ~_C.deleted
     rows = select(_C.id, _C.queued_at).where(of_upload, ~is_final(), may_be_claimed(db), NOT_QUARANTINED, *conditions)
     if db.is_postgres:
         # One order of locks avoids deadlocks. SQLite locks the whole database.
@@ -176,7 +177,7 @@ def retrying(db: Database, chosen: ColumnElement[bool]) -> Update:
             fence=_C.fence + 1,
             attempts=0,
             outages=0,
-            deaths=0,
+            **crashes_column(0),
             first_error=None,
             first_error_at=None,
             last_error=None,
@@ -189,7 +190,7 @@ def crash_columns(db: Database) -> dict[str, Any]:
     """Counts a worker's crash in those rows that are in `processing`. A deleted image's worker has only lost its fence."""
     crashed = (JOB_STATUS == ImageStatus.PROCESSING) & ~_C.deleted
     once = case((crashed, 1), else_=0)
-    return {**error_where(db, crashed, LEASE_ENDED), "outages": _C.outages + once, "deaths": _C.deaths + once}
+    return {**error_where(db, crashed, LEASE_ENDED), "outages": _C.outages + once, **crashes_column(CRASHES + once)}
 
 
 def error_where(db: Database, ended: ColumnElement[bool], cause: Cause) -> dict[str, Any]:

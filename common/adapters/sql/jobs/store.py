@@ -17,8 +17,9 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import PreparedStatement
 from common.adapters.sql.images.conversions import OF_RESULT, to_job
 from common.adapters.sql.images.image_keys import IS_PLAIN, end_replacement_job
+from common.adapters.sql.images.meanings import UPLOAD_FIRST, crashes_column
 from common.adapters.sql.images.placeholders import PlaceholderLender
-from common.adapters.sql.images.tables import IMAGES, UPLOAD_FIRST
+from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.jobs import scheduler
 from common.adapters.sql.jobs.cancel import cancel
 from common.adapters.sql.jobs.claim import claiming, claiming_next, claiming_others, trading_turns
@@ -110,7 +111,7 @@ class SqlJobStore:
             "attempts": _C.attempts - 1,
             "due_at": self._db.after(due_in),
             "queued_at": None,
-            **(error_where(self._db, true(), error) | {"deaths": 0} if error else {}),
+            **(error_where(self._db, true(), error) | crashes_column(0) if error else {}),
         }
         changed = await self._db.execute(update(IMAGES).where(_C.id.in_(select(begun.c.id))).values(queued).returning(IMAGES))
         return [to_job(row) for row in changed.mappings()]
@@ -122,7 +123,7 @@ class SqlJobStore:
                 **error_where(self._db, true(), error),
                 # If the worker was presumed dead, this attempt has been counted already.
                 outages=_C.outages + case((JOB_STATUS == ImageStatus.PROCESSING, int(outage)), else_=0),
-                deaths=0,
+                **crashes_column(0),
                 due_at=self._db.after(due_in),
                 queued_at=None,
             )

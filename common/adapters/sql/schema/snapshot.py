@@ -10,6 +10,7 @@ from uuid import UUID
 from sqlalchemy import select
 from sqlalchemy.dialects import sqlite
 
+from common.adapters.sql.images.meanings import IS_COPY
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.sources.pins import IS_PINNED
 from common.adapters.sql.sources.tables import LINKED_COPIES, VARIANTS
@@ -134,7 +135,7 @@ class Snapshot:
 
 def _is_unused_copy() -> str:
     """Returns a condition on a row of `images`."""
-    inner = select(IMAGES.c.id).where(IMAGES.c.copy_checked_at.is_not(None), ~IS_PINNED)
+    inner = select(IMAGES.c.id).where(IS_COPY, ~IS_PINNED)
     return f"id IN ({inner.compile(dialect=sqlite.dialect())})"
 
 

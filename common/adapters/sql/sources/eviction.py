@@ -12,6 +12,7 @@ from sqlalchemy.sql import literal_column, text
 
 from common.adapters.sql.columns import Row
 from common.adapters.sql.connections.database import Database
+from common.adapters.sql.images.meanings import IS_FIRST, IS_FURTHER, STORED_IMAGE_ID
 from common.adapters.sql.images.rows import locked_image, mark_rows_deleted
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.jobs.scheduler import account_name, new_turn
@@ -61,7 +62,7 @@ def adding_up(source: str) -> Select[Any]:
 
 def least_used_rows(source: str, limit: int, *, of_copies: bool) -> Select[Any]:
     rows = select(_C.id, _C.use_score, _BYTES.label("size_bytes")).where(_CHARGED, _C.charged_to == source)
-    of_kind = rows.where(_C.upload_id.is_(None) if of_copies else _C.upload_id.is_not(None))
+    of_kind = rows.where(IS_FIRST if of_copies else IS_FURTHER)
     return of_kind.order_by(_C.use_score, _BYTES.desc()).limit(limit)
 
 
@@ -69,10 +70,10 @@ async def evict_legacy_variants(db: Database, job_ids: Collection[UUID], *, skip
     """Evicts the jobs that are still legacy variants, and returns their ids.
 
     Use `skip_locked` for the rows of several images, because waiting for them could deadlock."""
-    nobody = case(*((_C.id == each, literal(sentinels.upload_id_of_evicted(), _C.id.type)) for each in job_ids))
+    nobody = case(*((_C.id == each, literal(sentinels.image_id_of_evicted(), _C.id.type)) for each in job_ids))
     gone = {"deleted": True, "version": _C.version + 1, "updated_at": db.current_time(), "due_at": db.after(DELETION_GRACE)}
     rows = select(_C.id).where(_C.id.in_(list(job_ids)), IS_LEGACY_VARIANT).with_for_update(skip_locked=skip_locked).cte("sizes")
-    evicting = update(IMAGES).where(_C.id.in_(select(rows.c.id))).values(**gone, upload_id=nobody).returning(_C.id)
+    evicting = update(IMAGES).where(_C.id.in_(select(rows.c.id))).values({**gone, STORED_IMAGE_ID.name: nobody}).returning(_C.id)
     return list((await db.execute(evicting)).scalars())
 
 

@@ -8,6 +8,7 @@ from sqlalchemy import Text, bindparam, delete, literal_column, select, update
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.conversions import copy_columns, to_upload
 from common.adapters.sql.images.image_keys import lock_holder, withdraw_copy
+from common.adapters.sql.images.meanings import IS_COPY
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.sources.findings import NEVER, OF_PURGE, record_finding, this_moment
 from common.adapters.sql.sources.tables import FETCHES, PURGES
@@ -52,7 +53,7 @@ class SqlPathStore:
         await self._db.execute(adding.on_conflict_do_update(index_elements=[PURGES.c.key_digest], set_=again))
 
     async def mark_purged(self, image_id: UUID, copy: OriginCopy) -> None:
-        is_shown = _C.copy_checked_at.is_not(None) & _C.copy_validator.is_distinct_from(HIDDEN_VALIDATOR) & ~_C.deleted
+        is_shown = IS_COPY & _C.copy_validator.is_distinct_from(HIDDEN_VALIDATOR) & ~_C.deleted
         await self._db.execute(update(IMAGES).where(_C.id == image_id, is_shown).values(copy_columns(copy)))
 
     async def forget_paths(self, fetches_kept: timedelta, purges_kept: timedelta, limit: int) -> int:

@@ -10,6 +10,7 @@ from sqlalchemy import Integer, bindparam, delete, func, select
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import Steps
+from common.adapters.sql.images.meanings import is_further_of
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.sources import eviction
 from common.adapters.sql.sources.eviction import IS_LEGACY_VARIANT, TODAY, least_used_rows, raised
@@ -94,7 +95,7 @@ class SqlVariantStore:
         await eviction.evict_legacy_variants(self._db, [job_id], skip_locked=False)
 
     async def evict_legacy_variants_of(self, image_id: UUID) -> None:
-        sizes = select(IMAGES.c.id).where(IMAGES.c.upload_id == image_id, IS_LEGACY_VARIANT)
+        sizes = select(IMAGES.c.id).where(is_further_of(image_id), IS_LEGACY_VARIANT)
         for job_id in (await self._db.execute(sizes)).scalars().all():
             await self.evict_legacy_variant(job_id)
 
