@@ -18,88 +18,100 @@ KEY_LIFE = timedelta(hours=24)
 
 
 class ImageRow(SQLModel, table=True):
-    """One job. The first job of an image has no `upload_id`, and `has_more` if there are others. They repeat its columns about
-    the file.
+    """One rendition of an image, with the job that makes it. Nobody sees a `deleted` row, which stays until its objects are gone.
 
-    `due_at`: from when on somebody should put the image on the queue (again); null once it is finished.
-    `queued_at`: when its message was put in the queue; null while a worker has the image or while it waits for its next attempt.
-    It equals `due_at` while the dispatcher sends the message.
-    `turn`: the job's place among those that wait (see jobs/scheduler.py); null if it is claimed with another job of its image.
-    `cost`: what a turn that begins with this job is estimated to take, in milliseconds.
-    `result_size_bytes`: until there is a result, how large it may become. `names`, `tags`, `metadata_json`: JSON.
-    `deaths`: the job's `crashes`. common/domain/sentinels.py explains the values that have a second meaning.
-    `processing` and the content types: conversions.py names the forms that earlier releases wrote.
-    `accepted_at`: of an image that came with a key, when that was, by the database's clock. The later one wins the key.
-    `by_source`: also set in the rows with which a copy was stored. `focus`: as in `0.3x0.7`.
-    `remake_…`: a completed job's `Remake`. Meanwhile, the columns of turns, leases and attempts are that remake's.
-    `deleted`: nobody sees the image, and the row stays only until its objects are removed.
-
-    Releases up to 1.31.0 change rows without the last columns. So `cause_code` and `tried_by` count only while `cause_at` equals
-    `last_error_at`. `failed_at` and `remake_was_unreadable` count only while the fence after each equals `fence`."""
+    meanings.py names the kinds of rows, and conversions.py the forms that earlier releases wrote.
+    common/domain/sentinels.py explains the values that have a second meaning."""
 
     __tablename__ = "images"
 
     id: UUID = Field(primary_key=True)
+    version: int
+    created_at: datetime = Field(sa_type=UtcDateTime)
+    updated_at: datetime = Field(sa_type=UtcDateTime)
+    deleted: bool
+
+    # The upload: the file, its labels and its key. An image's further rows repeat the columns about the file.
+    # `upload_id` is the image's id, and null in its first row. That row `has_more` if there are others.
+    # `names`, `tags` and `metadata_json` are JSON, and `focus` looks like `0.3x0.7`.
+    # `accepted_at` is when an image came with a key, by the database's clock. The later image wins the key.
+    upload_id: UUID | None
+    has_more: bool
     owner: str = Field(sa_type=Text)
-    status: str = Field(sa_type=Text)
     filename: str = Field(sa_type=Text)
     content_type: str = Field(sa_type=Text)
     size_bytes: int = Field(sa_type=BigInteger)
     sha256: str = Field(sa_type=Text)
     width: int
     height: int
+    frames: int
+    names: str | None = Field(sa_type=Text)
+    tags: str | None = Field(sa_type=Text)
+    metadata_json: str | None = Field(sa_type=Text)
+    focus: str | None = Field(sa_type=Text)
+    key: str | None = Field(sa_type=Text)
+    replaces: UUID | None
+    wanted_key: str | None = Field(sa_type=Text)
+    former_key: str | None = Field(sa_type=Text)
+    accepted_at: datetime | None = Field(sa_type=UtcDateTime)
+    trashed_at: datetime | None = Field(sa_type=UtcDateTime)
+    trashed_key: str | None = Field(sa_type=Text)
+    copy_validator: str | None = Field(sa_type=Text)
+    copy_checked_at: datetime | None = Field(sa_type=UtcDateTime)
+
+    # The rendition: what was asked for, and its result or failure.
+    # Until there is a result, `result_size_bytes` says how large it may become.
+    # `by_source` is also set in the rows with which a copy was stored.
+    # `failed_at` counts only while `failed_fence` equals `fence`, because releases up to 1.31.0 wrote neither of the two.
     processing: str = Field(sa_type=Text)
-    priority: str = Field(sa_type=Text)
-    fence: int
-    attempts: int
-    outages: int
-    version: int
-    failure_code: str | None = Field(sa_type=Text)
-    failure_detail: str | None = Field(sa_type=Text)
+    is_legacy: bool
+    asked_by: str = Field(sa_type=Text)
+    status: str = Field(sa_type=Text)
     result_key: str | None = Field(sa_type=Text)
     result_content_type: str | None = Field(sa_type=Text)
     result_size_bytes: int | None = Field(sa_type=BigInteger)
     result_sha256: str | None = Field(sa_type=Text)
     result_width: int | None
     result_height: int | None
-    created_at: datetime = Field(sa_type=UtcDateTime)
-    updated_at: datetime = Field(sa_type=UtcDateTime)
+    result_color: str | None = Field(sa_type=Text)
+    result_thumbhash: str | None = Field(sa_type=Text)
     completed_at: datetime | None = Field(sa_type=UtcDateTime)
+    failure_code: str | None = Field(sa_type=Text)
+    failure_detail: str | None = Field(sa_type=Text)
+    failed_at: datetime | None = Field(sa_type=UtcDateTime)
+    failed_fence: int | None = Field(sa_type=BigInteger)
+    by_source: bool
+    charged_to: str | None = Field(sa_type=Text)
+    use_score: int | None
+
+    # The job: when a worker makes the rendition, and how the attempts went. `deaths` is the stored name of its crashes.
+    # From `due_at` on, somebody should put the job on the queue (again). It is null once the job is finished.
+    # `queued_at` is when its message was put in the queue, and equals `due_at` while the dispatcher sends the message.
+    # It is null while a worker has the job, or while the job waits for its next attempt.
+    # `turn` is its place among the waiting jobs (see jobs/scheduler.py), or null if it is claimed with another job of its image.
+    # `cost` estimates the milliseconds of a turn that begins with this job.
+    # `cause_code` and `tried_by` count only while `cause_at` equals `last_error_at`, because releases up to 1.31.0 lacked them.
+    priority: str = Field(sa_type=Text)
     due_at: datetime | None = Field(sa_type=UtcDateTime)
     queued_at: datetime | None = Field(sa_type=UtcDateTime)
-    request_id: str = Field(sa_type=Text)
-    deleted: bool
+    turn: int | None = Field(sa_type=BigInteger)
+    cost: int = Field(sa_type=BigInteger)
+    fence: int
+    attempts: int
+    outages: int
+    deaths: int
     first_error: str | None = Field(sa_type=Text)
     first_error_at: datetime | None = Field(sa_type=UtcDateTime)
     last_error: str | None = Field(sa_type=Text)
     last_error_at: datetime | None = Field(sa_type=UtcDateTime)
+    cause_code: str | None = Field(sa_type=Text)
+    cause_at: datetime | None = Field(sa_type=UtcDateTime)
+    tried_by: str | None = Field(sa_type=Text)
+    request_id: str = Field(sa_type=Text)
     traceparent: str | None = Field(sa_type=Text)
-    deaths: int
-    frames: int
-    upload_id: UUID | None
-    has_more: bool
-    asked_by: str = Field(sa_type=Text)
-    names: str | None = Field(sa_type=Text)
-    result_color: str | None = Field(sa_type=Text)
-    result_thumbhash: str | None = Field(sa_type=Text)
-    tags: str | None = Field(sa_type=Text)
-    metadata_json: str | None = Field(sa_type=Text)
-    key: str | None = Field(sa_type=Text)
-    is_legacy: bool
-    turn: int | None = Field(sa_type=BigInteger)
-    cost: int = Field(sa_type=BigInteger)
-    copy_validator: str | None = Field(sa_type=Text)
-    copy_checked_at: datetime | None = Field(sa_type=UtcDateTime)
-    replaces: UUID | None
-    wanted_key: str | None = Field(sa_type=Text)
-    former_key: str | None = Field(sa_type=Text)
-    accepted_at: datetime | None = Field(sa_type=UtcDateTime)
-    focus: str | None = Field(sa_type=Text)
-    by_source: bool
-    charged_to: str | None = Field(sa_type=Text)
-    use_score: int | None
-    trashed_at: datetime | None = Field(sa_type=UtcDateTime)
-    trashed_key: str | None = Field(sa_type=Text)
+
+    # The remake: a completed rendition is made again. Meanwhile, the job's turn, lease and attempts are the remake's.
+    # `remake_was_unreadable` counts only while `remake_failed_fence` equals `fence`.
     remake_status: str | None = Field(sa_type=Text)
     remake_processing: str | None = Field(sa_type=Text)
     remake_name: str | None = Field(sa_type=Text)
@@ -109,14 +121,9 @@ class ImageRow(SQLModel, table=True):
     remake_is_for_link: bool | None
     remake_reserved_bytes: int | None = Field(sa_type=BigInteger)
     remade_at: datetime | None = Field(sa_type=UtcDateTime)
-    repair_asked_at: datetime | None = Field(sa_type=UtcDateTime)
-    cause_code: str | None = Field(sa_type=Text)
-    tried_by: str | None = Field(sa_type=Text)
-    cause_at: datetime | None = Field(sa_type=UtcDateTime)
-    failed_at: datetime | None = Field(sa_type=UtcDateTime)
-    failed_fence: int | None = Field(sa_type=BigInteger)
     remake_was_unreadable: bool | None
     remake_failed_fence: int | None = Field(sa_type=BigInteger)
+    repair_asked_at: datetime | None = Field(sa_type=UtcDateTime)
 
 
 class RetiredResultRow(SQLModel, table=True):
