@@ -22,7 +22,7 @@ ACCOUNT_BYTES = 4 * 1024 * 1024
 MIN_BYTES = 16 * 1024
 # How often a download checks that its API key still works.
 RECHECK_SECONDS = 1.0
-# A selection's `key_hash` and `trashed_until` are an entry of their own, where release 1.31.0 reads and writes them.
+# A selection's `key_hash` and `trashed_until` are an entry of their own, where release 1.39.0 reads and writes them.
 _CONDITIONS = ":conditions"
 _ID_BYTES = 16
 _EXPIRED = "This download has expired, or its address is wrong. Start the download again."
