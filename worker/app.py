@@ -15,6 +15,7 @@ from starlette.routing import Route
 from common.config.settings import Settings
 from common.domain.job import RetryPolicy
 from common.domain.message import JobMessage
+from common.domain.report import Tally
 from common.errors import WrongConfiguration
 from common.observability.probes import PROBES
 from common.observability.telemetry import log
@@ -29,10 +30,13 @@ from common.usecases.finish_deletion import finish_due_deletions
 from common.usecases.free_results import delete_expired_results
 from common.usecases.guard_database import sleep_or_stop, wait_for_database
 from worker.consume import BrokerOutage, consume
+from worker.jobs.claimer import Claimer
 from worker.jobs.dispatch_due import DispatchPolicy, dispatch_due, refill_queues
 from worker.jobs.end_attempt import ProcessPolicy
-from worker.jobs.held_jobs import Capacity
-from worker.jobs.runner import process_job
+from worker.jobs.fitness import Fitness
+from worker.jobs.held_jobs import HeldJobs
+from worker.jobs.resume_jobs import Recovery
+from worker.jobs.runner import JobRunner
 from worker.pool.renderer import RENDER, RENDER_WITH_CREDIT, RenderPool
 from worker.pool.sandbox import SANDBOX_NEEDS
 from worker.renders.serve_call import RequestRenderer
@@ -54,7 +58,7 @@ BUSY_POLLS_PER_REFILL = 5
 
 @asynccontextmanager
 async def open_renderer(settings: Settings) -> AsyncIterator[Renderer]:
-    """Starts the pool, with the spare process of `Capacity`. Raises WrongConfiguration if it is unfit to render."""
+    """Starts the pool, with the spare process of `HeldJobs`. Raises WrongConfiguration if it is unfit to render."""
     async with RenderPool(settings, RENDER_WITH_CREDIT if settings.keep_copyright else RENDER, spare_processes=1) as renderer:
         await check_rendering(renderer)
         renderer.end_idle_processes()
@@ -82,120 +86,115 @@ async def run_worker(
     """Works until `stop` is set, and then finishes the running jobs. First waits until the database is available and migrated.
 
     `with_health=False` if a gateway in the same process serves the health checks."""
-    drained, capacity = asyncio.Event(), Capacity(settings.worker_processes)
-    reporter = Reporter(ports, renderer, capacity.renders, capacity.claim_ids)
+    drained, worker = asyncio.Event(), _Worker(settings, ports, renderer, stop)
     async with asyncio.TaskGroup() as tasks:
         if with_health:
             warn_of_platform_port(settings.worker_port, "WORKER_PORT")
             listener = listen(settings.worker_host, settings.worker_port, "WORKER_PORT")
-            tasks.create_task(serve(create_health_app(ports, lambda: reporter.fault), listener, drained, 1))
+            tasks.create_task(serve(create_health_app(ports, lambda: worker.reporter.fault), listener, drained, 1))
         try:
             # Health checks are served meanwhile, so that nobody restarts a worker that only waits.
             await wait_for_database(ports, stop)
             if not stop.is_set():
-                await _work(settings, ports, renderer, capacity, reporter, stop)
+                await worker.run()
         finally:
             drained.set()
     log.info("worker stopped")
 
 
-async def _work(
-    settings: Settings, ports: Ports, renderer: Renderer, capacity: Capacity, reporter: Reporter, stop: asyncio.Event
-) -> None:
-    watcher, marks = DueWatcher(ports.upkeep), MarkFiles()
-    outage = BrokerOutage(ports.messages, watcher.wakeups(DueWork.WAITING))
-    health = FitnessWatcher(ports, reporter, capacity, is_alone=settings.is_one_process)
-    async with reporter.reporting(), asyncio.TaskGroup() as tasks:
-        watching = tasks.create_task(health.run())
-        await health.has_decided.wait()
-        tasks.create_task(stop.wait()).add_done_callback(lambda _: watching.cancel())
-        requests = RequestRenderer(ports, renderer, capacity.renders, marks)
-        tasks.create_task(ports.renders.serve(requests.render, settings.worker_processes, stop, health, requests.kind))
+class _Worker:
+    """A worker's parts, and the loops that run them."""
 
-        async def measure_surplus() -> None:
-            capacity.surplus_messages = await measure(ports)
+    def __init__(self, settings: Settings, ports: Ports, renderer: Renderer, stop: asyncio.Event) -> None:
+        self._settings, self._ports, self._renderer, self._stop = settings, ports, renderer, stop
+        self._held, self._fitness = HeldJobs(settings.worker_processes), Fitness()
+        self._claimer = Claimer(self._held, self._fitness)
+        self._marks, self._tally, self._recovery = MarkFiles(), Tally(), Recovery()
+        self._due = DueWatcher(ports.upkeep)
+        self.reporter = Reporter(ports, renderer, self._held.renders, self._held.claim_ids, self._tally)
 
-        tasks.create_task(stop.wait()).add_done_callback(lambda _: capacity.stop())
-        tasks.create_task(_do_due_work(settings, ports, capacity, watcher, outage, stop))
-        tasks.create_task(_repeat(stop, settings.measure_interval_seconds, measure_surplus))
-        upkeep, pause = upkeep_policy(settings), partial(_pause, stop)
-        often = min(LONGEST_TICK_SECONDS, settings.sweep_interval_seconds / 2)
-        # Each in a loop of its own, so that none waits for another.
-        chores = (
-            partial(do_chores, ports, upkeep),
-            partial(sweep_if_due, ports, upkeep, pause),
-            partial(delete_expired_results, ports),
-        )
-        doing_chores = [tasks.create_task(_repeat(stop, often, chore)) for chore in chores]
-        try:
-            await _consume(settings, ports, renderer, capacity, marks, outage, stop)
-        finally:
-            stop.set()
-            # A sweep may take longer than a worker has to stop. Like a crash, this does no harm.
-            for task in doing_chores:
-                task.cancel()
+    async def run(self) -> None:
+        settings, ports, stop = self._settings, self._ports, self._stop
+        outage = BrokerOutage(ports.messages, self._due.wakeups(DueWork.WAITING))
+        health = FitnessWatcher(ports, self.reporter, self._fitness, self._recovery, is_alone=settings.is_one_process)
+        async with self.reporter.reporting(), asyncio.TaskGroup() as tasks:
+            watching = tasks.create_task(health.run())
+            await health.has_decided.wait()
+            tasks.create_task(stop.wait()).add_done_callback(lambda _: watching.cancel())
+            tasks.create_task(self._serve_render_calls(health))
+            tasks.create_task(stop.wait()).add_done_callback(lambda _: self._held.stop())
+            tasks.create_task(self._do_due_work(outage))
+            tasks.create_task(_repeat(stop, settings.measure_interval_seconds, self._measure_backlog))
+            chores = self._start_chores(tasks)
+            try:
+                await self._run_jobs(outage)
+            finally:
+                stop.set()
+                # A sweep may take longer than a worker has to stop. Like a crash, this does no harm.
+                for task in chores:
+                    task.cancel()
 
-
-async def _do_due_work(
-    settings: Settings, ports: Ports, capacity: Capacity, watcher: DueWatcher, outage: BrokerOutage, stop: asyncio.Event
-) -> None:
-    polls = count()
-    policy = DispatchPolicy(stale_after=timedelta(seconds=settings.stale_seconds), retry=retry_policy(settings))
-
-    async def whenever(kind: DueWork, work: Callable[[], Awaitable[None]]) -> None:
-        async for _ in watcher.wakeups(kind):
-            await work()
-
-    async def refill() -> None:
-        if capacity.lacks_messages or next(polls) % BUSY_POLLS_PER_REFILL == 0:
-            await refill_queues(ports, policy.stale_after, is_idle=capacity.lacks_messages)
-
-    async def dispatch() -> None:
-        # At once, to give up a picture that kills workers before its old message makes this one claim it.
-        await dispatch_due(ports, policy, stop.is_set)
-        await whenever(DueWork.JOBS, lambda: dispatch_due(ports, policy, stop.is_set, outage.is_ongoing))
-
-    async with asyncio.TaskGroup() as tasks:
+    async def _do_due_work(self, outage: BrokerOutage) -> None:
+        settings, ports, stop = self._settings, self._ports, self._stop
+        policy = DispatchPolicy(stale_after=timedelta(seconds=settings.stale_seconds), retry=retry_policy(settings))
         often = policy.stale_after / 10
-        refilling = tasks.create_task(whenever(DueWork.WAITING, refill))
-        tasks.create_task(_repeat(stop, often.total_seconds(), lambda: find_stranded_jobs(ports, often)))
-        tasks.create_task(dispatch())
-        tasks.create_task(whenever(DueWork.JOBS, lambda: finish_due_deletions(ports)))
-        tasks.create_task(whenever(DueWork.ERASURES, lambda: erase_accounts(ports, stop)))
-        tasks.create_task(Deliveries(ports, delivery_policy(settings)).run(watcher.wakeups(DueWork.DELIVERIES), stop))
-        # The last task, so that the others already wait for its first poll.
-        tasks.create_task(_repeat(stop, settings.dispatch_interval_seconds, watcher.poll))
-        await stop.wait()
-        watcher.stop()
-        refilling.cancel()
+        async with asyncio.TaskGroup() as tasks:
+            refilling = tasks.create_task(self._refill_queues(policy))
+            tasks.create_task(_repeat(stop, often.total_seconds(), lambda: find_stranded_jobs(ports, often)))
+            tasks.create_task(self._dispatch(policy, outage))
+            tasks.create_task(self._whenever(DueWork.JOBS, lambda: finish_due_deletions(ports)))
+            tasks.create_task(self._whenever(DueWork.ERASURES, lambda: erase_accounts(ports, stop)))
+            tasks.create_task(Deliveries(ports, delivery_policy(settings)).run(self._due.wakeups(DueWork.DELIVERIES), stop))
+            # The last task, so that the others already wait for its first poll.
+            tasks.create_task(_repeat(stop, settings.dispatch_interval_seconds, self._due.poll))
+            await stop.wait()
+            self._due.stop()
+            refilling.cancel()
 
+    async def _run_jobs(self, outage: BrokerOutage) -> None:
+        settings, ports, claimer, policy = self._settings, self._ports, self._claimer, _process_policy(self._settings)
+        runner = JobRunner(ports, self._renderer, policy, claimer, marks=self._marks, tally=self._tally, recovery=self._recovery)
 
-async def _consume(
-    settings: Settings,
-    ports: Ports,
-    renderer: Renderer,
-    capacity: Capacity,
-    marks: MarkFiles,
-    outage: BrokerOutage,
-    stop: asyncio.Event,
-) -> None:
-    lease = timedelta(seconds=settings.lease_seconds)
-    stale_after = timedelta(seconds=settings.stale_seconds)
-    policy = ProcessPolicy(
-        lease=lease,
-        retry=retry_policy(settings),
-        database_timeout=lease,
-        stale_after=stale_after,
-        limits=settings.limits,
-        render_seconds=settings.render_seconds,
-    )
+        async def handle(message: JobMessage, on_claim: Callable[[], None]) -> None:
+            mark_working()
+            await runner.run(message, on_claim)
 
-    async def handle(message: JobMessage, on_claim: Callable[[], None]) -> None:
-        mark_working()
-        await process_job(ports, renderer, policy, message, capacity, marks, on_claim)
+        log.info("worker started", processes=settings.worker_processes, capacity=claimer.prefetch)
+        await consume(ports.messages, handle, claimer.prefetch, self._stop, settings.shutdown_seconds, outage, self._fitness)
 
-    log.info("worker started", processes=settings.worker_processes, capacity=capacity.prefetch)
-    await consume(ports.messages, handle, capacity.prefetch, stop, settings.shutdown_seconds, outage, capacity)
+    async def _serve_render_calls(self, health: FitnessWatcher) -> None:
+        requests = RequestRenderer(self._ports, self._renderer, self._held.renders, self._marks, self._tally)
+        await self._ports.renders.serve(requests.render, self._settings.worker_processes, self._stop, health, requests.kind)
+
+    async def _measure_backlog(self) -> None:
+        self._claimer.record_jobless_messages(await measure(self._ports, self._tally))
+
+    def _start_chores(self, tasks: asyncio.TaskGroup) -> list[asyncio.Task[None]]:
+        """Gives each chore a loop of its own, so that none waits for another."""
+        upkeep, pause = upkeep_policy(self._settings), partial(_pause, self._stop)
+        often = min(LONGEST_TICK_SECONDS, self._settings.sweep_interval_seconds / 2)
+        chores = (
+            partial(do_chores, self._ports, upkeep),
+            partial(sweep_if_due, self._ports, upkeep, pause),
+            partial(delete_expired_results, self._ports),
+        )
+        return [tasks.create_task(_repeat(self._stop, often, chore)) for chore in chores]
+
+    async def _refill_queues(self, policy: DispatchPolicy) -> None:
+        polls = count()
+        async for _ in self._due.wakeups(DueWork.WAITING):
+            if self._claimer.lacks_messages or next(polls) % BUSY_POLLS_PER_REFILL == 0:
+                await refill_queues(self._ports, policy.stale_after, is_idle=self._claimer.lacks_messages)
+
+    async def _dispatch(self, policy: DispatchPolicy, outage: BrokerOutage) -> None:
+        # At once, to give up a picture that kills workers before its old message makes this one claim it.
+        await dispatch_due(self._ports, self._tally, policy, self._stop.is_set)
+        async for _ in self._due.wakeups(DueWork.JOBS):
+            await dispatch_due(self._ports, self._tally, policy, self._stop.is_set, outage.is_ongoing)
+
+    async def _whenever(self, kind: DueWork, work: Callable[[], Awaitable[None]]) -> None:
+        async for _ in self._due.wakeups(kind):
+            await work()
 
 
 async def _repeat(stop: asyncio.Event, seconds: float, work: Callable[[], Awaitable[None]]) -> None:
@@ -208,6 +207,19 @@ async def _repeat(stop: asyncio.Event, seconds: float, work: Callable[[], Awaita
 async def _pause(stop: asyncio.Event, seconds: float) -> bool:
     await sleep_or_stop(stop, seconds)
     return not stop.is_set()
+
+
+def _process_policy(settings: Settings) -> ProcessPolicy:
+    lease = timedelta(seconds=settings.lease_seconds)
+    stale_after = timedelta(seconds=settings.stale_seconds)
+    return ProcessPolicy(
+        lease=lease,
+        retry=retry_policy(settings),
+        database_timeout=lease,
+        stale_after=stale_after,
+        limits=settings.limits,
+        render_seconds=settings.render_seconds,
+    )
 
 
 def upkeep_policy(settings: Settings) -> UpkeepPolicy:

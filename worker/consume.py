@@ -16,8 +16,9 @@ from common.errors import Unavailable, UnreadableMessage
 from common.observability.telemetry import DELIVERIES, log
 from common.observability.tracing import span
 from common.ports.broker import Delivery, JobSource
-from worker.jobs.claimer import NO_MESSAGE
-from worker.jobs.held_jobs import FOR_NEXT_CLAIMS, Capacity, NotBegun
+from worker.jobs.claim import NotBegun
+from worker.jobs.claimer import FOR_NEXT_CLAIMS, NO_MESSAGE
+from worker.jobs.fitness import Fitness
 
 # Gets the message, and a function to call once it has claimed a job for it.
 Handle = Callable[[JobMessage, Callable[[], None]], Awaitable[None]]
@@ -56,16 +57,16 @@ async def consume(
     stop: asyncio.Event,
     shutdown_seconds: float,
     outage: BrokerOutage | None = None,
-    capacity: Capacity | None = None,
+    fitness: Fitness | None = None,
 ) -> None:
-    """Handles messages, of which up to `prefetch` are unacknowledged, until `stop` is set. Receives none while it stands aside.
+    """Handles messages, of which up to `prefetch` are unacknowledged, until `stop` is set. `fitness` may suspend that.
 
     At the stop, it lets the running jobs finish for `shutdown_seconds`, and cancels and requeues the rest."""
     messages = _Messages(handle, prefetch)
     running = messages.running
     try:
-        if outage and capacity:
-            await _race(messages.receive_unless_aside(source, outage, capacity), messages.claim_during(outage), stop.wait())
+        if outage and fitness:
+            await _race(messages.receive_unless_deferring(source, outage, fitness), messages.claim_during(outage), stop.wait())
         else:
             await _race(messages.receive(source), stop.wait())
     finally:
@@ -88,6 +89,7 @@ async def _race(*works: Coroutine[None, None, object]) -> None:
         try:
             await asyncio.wait(tasks)
         finally:
+            # If this task is cancelled during the first wait, the others must still finish closing their deliveries.
             await asyncio.wait(tasks)
     for task in tasks:
         if not task.cancelled():
@@ -103,7 +105,8 @@ class _Messages:
     def __init__(self, handle: Handle, prefetch: int) -> None:
         self._handle, self._prefetch = handle, prefetch
         self._free = asyncio.Semaphore(prefetch)
-        self._with_job: set[object] = set()
+        self._processes = prefetch - FOR_NEXT_CLAIMS
+        self._keeping_message: set[object] = set()  # the tasks that keep their message until their jobs end
         self.running: set[asyncio.Task[None]] = set()
 
     async def receive(self, source: JobSource) -> None:
@@ -119,16 +122,17 @@ class _Messages:
         await self._free.acquire()
         self._free.release()
 
-    async def receive_unless_aside(self, source: JobSource, outage: BrokerOutage, capacity: Capacity) -> None:
-        """A worker that stands aside closes its deliveries, or the broker would keep a share of the messages for it."""
+    async def receive_unless_deferring(self, source: JobSource, outage: BrokerOutage, fitness: Fitness) -> None:
+        """A worker that defers to its peers closes its deliveries, or the broker would keep a share of the messages for it."""
         while True:
-            capacity.standing_changed.clear()
-            # Standing aside is no outage: the dispatcher must still send messages, for the other workers.
-            outage.expect_messages_in(math.inf if capacity.stands_aside else CONNECT_SECONDS)
-            await _race(capacity.standing_changed.wait(), *([] if capacity.stands_aside else [self.receive(source)]))
+            changed = fitness.next_change()
+            # Deferring is no outage: the dispatcher must still send messages, for the other workers.
+            outage.expect_messages_in(math.inf if fitness.defers_to_peers else CONNECT_SECONDS)
+            receiving = [] if fitness.defers_to_peers else [self.receive(source)]
+            await _race(changed.wait(), *receiving)
 
     async def claim_during(self, outage: BrokerOutage) -> None:
-        """Claims one job after another without a message, until none waits. Each claim waits for capacity, as a message's does."""
+        """Claims one job after another without a message, until none waits. Each claim waits for room, as a message's does."""
         async for _ in outage.polls:
             while outage.is_ongoing():
                 has_claimed: asyncio.Queue[bool] = asyncio.Queue()
@@ -157,15 +161,17 @@ class _Messages:
 
         def on_claim() -> None:
             nonlocal is_acknowledged
-            if is_acknowledged := len(self._with_job) >= self._prefetch - FOR_NEXT_CLAIMS:
+            is_claimed_ahead = len(self._keeping_message) >= self._processes
+            if is_claimed_ahead:
+                is_acknowledged = True
                 self._start(self._respond(delivery, MessageOutcome.ACK))
             else:
-                self._with_job.add(task)
+                self._keeping_message.add(task)
 
         try:
             outcome = await _outcome_of(delivery, lambda message: self._handle(message, on_claim))
         finally:
-            self._with_job.discard(task)
+            self._keeping_message.discard(task)
             if not is_acknowledged:
                 await self._respond(delivery, outcome)
 

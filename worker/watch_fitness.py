@@ -14,12 +14,12 @@ from common.ports.blob_store import Bucket
 from common.runtime.coalescer import Coalescer
 from common.runtime.scratch import restore_scratch_folder
 from common.usecases.guard_database import sleep_or_stop
-from worker.jobs.held_jobs import Capacity
-from worker.jobs.resume_jobs import resume_after_outage
+from worker.jobs.fitness import Fitness
+from worker.jobs.resume_jobs import Recovery
 from worker.upkeep.send_reports import TIMEOUT_SECONDS, Reporter
 
 CHECK_SECONDS = CHECK_EVERY_SECONDS = 5.0
-# Calls may have no worker until one that stands aside sees that its last peer has failed too.
+# Calls may have no worker until one that defers to its peers sees that the last of them has failed too.
 TICK_SECONDS = 1.0
 # No image has this key. `BlobStore.check` wouldn't do: it uses other connections than transfers, and can't be cancelled.
 PROBE_KEY = str(UUID(int=0))
@@ -37,10 +37,14 @@ class FitnessWatcher:
 
     `is_alone`: there are no peers, so any other report is of an earlier run."""
 
-    def __init__(self, ports: Ports, reporter: Reporter, capacity: Capacity, *, is_alone: bool) -> None:
-        self._ports, self._reporter, self._capacity, self._is_alone = ports, reporter, capacity, is_alone
+    def __init__(self, ports: Ports, reporter: Reporter, fitness: Fitness, recovery: Recovery, *, is_alone: bool) -> None:
+        self._ports, self._reporter, self._fitness, self._is_alone = ports, reporter, fitness, is_alone
         self._probes = Coalescer(self._probe, cancel_abandoned=True)
-        self.stands_aside, self.has_decided = False, asyncio.Event()
+        self._recovery, self.has_decided = recovery, asyncio.Event()
+
+    @property
+    def defers_to_peers(self) -> bool:
+        return self._fitness.defers_to_peers
 
     async def run(self) -> None:
         """Checks until it is cancelled. An idle worker checks too, because its peers rely on its reports."""
@@ -50,27 +54,28 @@ class FitnessWatcher:
                     await asyncio.wait([probe], timeout=TICK_SECONDS)
                     await self._decide()
             if not self._reporter.fault:
-                await resume_after_outage(self._ports)
+                await self._recovery.resume_after_outage(self._ports)
             await asyncio.sleep(TICK_SECONDS)
-            if not self.stands_aside:
-                await sleep_or_stop(self._capacity.met_outage, CHECK_EVERY_SECONDS - TICK_SECONDS)
+            if not self.defers_to_peers:
+                await sleep_or_stop(self._fitness.met_outage, CHECK_EVERY_SECONDS - TICK_SECONDS)
 
     async def should_release(self, error: Unavailable) -> bool:
         # The fault may be one object's. Such a call would pass from worker to worker.
-        self._capacity.met_outage.set()
+        self._fitness.record_outage()
         if not self._reporter.fault and await self._has_fit_peer():
             await self._probes.run(PROBE_KEY)
         await self._decide()
-        return self.stands_aside
+        return self.defers_to_peers
 
     async def _probe(self, key: str) -> None:
         reporter, before = self._reporter, self._reporter.fault
         fault, reason = await self._find_fault(key)
-        reporter.fault, reporter.reaches_store, self._capacity.is_unfit = fault, fault != NO_STORE, fault is not None
+        reporter.record_check(fault, reaches_store=fault != NO_STORE)
+        self._fitness.record_check(is_unfit=fault is not None)
         UNFIT.set(fault is not None)
         if fault != before:
             (log.warning if fault else log.info)(f"this worker {fault or 'is fit again'}", reason=reason)
-            # Before it reads its peers' reports, so that two workers don't stand aside for each other.
+            # Before it reads its peers' reports, so that two workers don't defer to each other.
             await reporter.send(has_stopped=False)
 
     async def _find_fault(self, key: str) -> tuple[str | None, str]:
@@ -82,8 +87,8 @@ class FitnessWatcher:
             fault = NO_FOLDER
             await asyncio.to_thread(_try_folder)
             # Only after a failure, because stores charge for writes, and may keep every version.
-            if self._capacity.met_outage.is_set() or self._reporter.fault == NO_WRITES:
-                self._capacity.met_outage.clear()
+            if self._fitness.met_outage.is_set() or self._reporter.fault == NO_WRITES:
+                self._fitness.forget_outage()
                 fault, key = NO_WRITES, f"{self._reporter.id}/1"  # like a result's key, so the sweep removes a leftover
                 await asyncio.wait_for(blobs.put(Bucket.PROCESSED, key, b"probe", "text/plain"), CHECK_SECONDS)
                 with suppress(Unavailable):
@@ -93,8 +98,7 @@ class FitnessWatcher:
         return None, ""
 
     async def _decide(self) -> None:
-        self.stands_aside = self._reporter.fault is not None and await self._has_fit_peer()
-        self._capacity.stand_aside(self.stands_aside)
+        self._fitness.defer_to_peers(self._reporter.fault is not None and await self._has_fit_peer())
         self.has_decided.set()
 
     async def _has_fit_peer(self) -> bool:

@@ -224,14 +224,6 @@ def image_of(jobs: Sequence[Job]) -> Image:
     return Image.of(first.upload, renditions, first.priority, first.created_at, deleted=first.deleted, kept_placeholder=placeholder)
 
 
-@dataclass(slots=True)
-class Recovery:
-    """When a worker was last fit, and until when it resumes the jobs of an outage, by its event loop's clock."""
-
-    fit_at: float | None = None
-    ends_at: float = 0
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RetryPolicy:
     """How often a job is tried, and how long it waits in between.

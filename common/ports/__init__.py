@@ -8,8 +8,6 @@ it shows a bug in this program. `check()` returns if the service can do its work
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
-from common.domain.job import Recovery
-from common.domain.report import Tally
 from common.domain.source import Source
 from common.ports.account_store import AccountStore
 from common.ports.api_key_store import ApiKeyStore, KnownApiKeys
@@ -85,8 +83,6 @@ class Ports(Stores):
     tokens: TokenVerifier
     web: WebClient
     known_keys: KnownApiKeys | None = None
-    tally: Tally = field(default_factory=Tally)  # only a worker counts
-    recovery: Recovery = field(default_factory=Recovery)  # only a worker keeps it up to date
     is_audited: bool = True  # False with AUDIT_DAYS=0
     remembers_names: bool = True  # REMEMBER_NAMES
     shares_blobs: bool = False  # another installation may need the objects, so `blobs.delete` leaves them

@@ -126,9 +126,10 @@ RenderHandler = Callable[[AnyRequest], Awaitable[AnyReply]]
 
 
 class WorkerHealth(Protocol):
-    """Decides when a worker leaves calls to others. While it `stands_aside`, it takes none, and releases those that it has."""
+    """Decides when a worker leaves calls to others. While it `defers_to_peers`, it takes none, and releases those that it has."""
 
-    stands_aside: bool
+    @property
+    def defers_to_peers(self) -> bool: ...
 
     async def should_release(self, error: Unavailable) -> bool:
         """Returns whether another worker should get the call that this error has ended. Raises nothing."""

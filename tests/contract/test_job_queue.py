@@ -16,10 +16,9 @@ from common.errors import Unavailable
 from tests.support.brokers import BROKERS, own_queues, running_valkey
 from tests.support.builders import failed_image
 from tests.support.deliveries import a_job, consuming, job_of, send, take, until, until_depths, until_one_gets_through
+from tests.support.job_runner import new_claimer
 from tests.support.repeats import repeats
 from worker.consume import BrokerOutage, consume
-from worker.jobs.claimer import claim_jobs
-from worker.jobs.held_jobs import Capacity
 from worker.upkeep.watch_due_work import DueWatcher
 
 TRACEPARENT = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
@@ -116,25 +115,25 @@ async def test_a_worker_sets_aside_what_another_program_sent_and_goes_on(queues,
 
 
 @on(*BROKERS)
-async def test_a_worker_that_stands_aside_holds_no_message_back_and_returns(queues, no_borrowing):
-    queue, stop, capacity, handled = queues.open(), asyncio.Event(), Capacity(1), []
+async def test_a_worker_that_defers_to_peers_holds_no_message_back_and_returns(queues, no_borrowing):
+    queue, stop, claimer, handled = queues.open(), asyncio.Event(), new_claimer(1), []
     outage = BrokerOutage(queue, DueWatcher(None).wakeups(None))
 
     async def handle(message, _):
         handled.append(message.job_id)
-        async with claim_jobs(AsyncMock(**{"claim_batch.return_value": []}), capacity, message, None):
+        async with claimer.claiming(AsyncMock(**{"claim_batch.return_value": []}), message, None):
             pass
 
     async with asyncio.TaskGroup() as tasks:
-        async with capacity.claiming:
+        async with claimer.lock:
             jobs = await send(queue, count=10)
-            tasks.create_task(consume(queue, handle, 3, stop, 5, outage, capacity))
+            tasks.create_task(consume(queue, handle, 3, stop, 5, outage, claimer.fitness))
             await until(lambda: len(handled) == 3, "the worker to hold messages")
-            capacity.stand_aside(True)
+            claimer.fitness.defer_to_peers(True)
         async with consuming(queues.open()) as arrived:
             await until(lambda: set(arrived) == set(jobs), "the other worker to get every message", 20)
 
-        capacity.stand_aside(False)
+        claimer.fitness.defer_to_peers(False)
         [job] = await send(queue)
         await until(lambda: job.job_id in handled, "the worker to receive again")
         stop.set()

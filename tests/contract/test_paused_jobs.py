@@ -10,6 +10,7 @@ from cli.renditions.plans import Update
 from common.domain.image import Priority
 from common.domain.processing import parse
 from common.domain.rendition import AskedBy, DelayCode, FailureCode
+from common.domain.report import Tally
 from common.ports.blob_store import Bucket
 from gateway.images.add_rendition import add_rendition, further_rendition
 from tests.support.builders import cause
@@ -59,7 +60,7 @@ async def test_new_steps_wait_for_a_denied_file_but_the_command_does_not(world, 
     assert [(await world.apply(update))[3] for _ in range(2)] == [failures] * 2
     world.blobs.objects[key] = content
     await world.images.make_all_due()
-    await dispatch_due(world.ports, DISPATCH)
+    await dispatch_due(world.ports, Tally(), DISPATCH)
     await world.work()
 
     assert await world.apply(update) == (0, 2, 0, 0)

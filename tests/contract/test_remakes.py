@@ -18,6 +18,7 @@ from common.domain.image import Image, Priority
 from common.domain.job import Account
 from common.domain.processing import parse
 from common.domain.rendition import AskedBy, FailureCode, ImageStatus
+from common.domain.report import Tally
 from common.errors import FileLost, ImageNotFound, QuotaExceeded, RemakePending, RenditionOfUpload, TooManyRenditions, Unavailable
 from common.ports.blob_store import Bucket
 from common.usecases.finish_deletion import finish_deletion, finish_due_deletions
@@ -55,7 +56,7 @@ class Shelf(Library):
             await self.work()
             if not await self.images.make_all_due():
                 return
-            await dispatch_due(self.ports, DISPATCH)
+            await dispatch_due(self.ports, Tally(), DISPATCH)
             await finish_due_deletions(self.ports)
         pytest.fail("a job never ends")
 

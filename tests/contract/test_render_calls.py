@@ -436,11 +436,11 @@ async def test_a_released_call_and_later_ones_go_to_another_worker(stack):
     has_failed, stop = asyncio.Event(), asyncio.Event()
 
     async def should_release(_):
-        health.stands_aside = True
+        health.defers_to_peers = True
         has_failed.set()
         return True
 
-    health = SimpleNamespace(stands_aside=False, should_release=should_release)
+    health = SimpleNamespace(defers_to_peers=False, should_release=should_release)
     handle = AsyncMock(side_effect=Unavailable("object store", "no route"))
     serving = asyncio.create_task(stack.open_calls().serve(handle, 1, stop, health))
     with capture_logs() as lines:
@@ -453,15 +453,15 @@ async def test_a_released_call_and_later_ones_go_to_another_worker(stack):
 
     healthy.stop.set()
     await healthy.task
-    health.stands_aside, handle.side_effect = False, [failure := Failure(code=FailureCode.CORRUPT_IMAGE, detail="Cut.")]
+    health.defers_to_peers, handle.side_effect = False, [failure := Failure(code=FailureCode.CORRUPT_IMAGE, detail="Cut.")]
     assert await stack.gateway.call(request_for("c")) == failure
     stop.set()
     await serving
 
 
 @between_processes
-async def test_a_worker_that_stands_aside_releases_a_call_that_hangs(stack):
-    health, hangs, stop = SimpleNamespace(stands_aside=False), asyncio.Event(), asyncio.Event()
+async def test_a_worker_that_defers_to_peers_releases_a_call_that_hangs(stack):
+    health, hangs, stop = SimpleNamespace(defers_to_peers=False), asyncio.Event(), asyncio.Event()
 
     async def hang(_):
         hangs.set()
@@ -470,7 +470,7 @@ async def test_a_worker_that_stands_aside_releases_a_call_that_hangs(stack):
     serving = asyncio.create_task(stack.open_calls().serve(hang, 1, stop, health))
     call = asyncio.create_task(stack.picture_of(request_for("a")))
     await asyncio.wait_for(hangs.wait(), 20)
-    health.stands_aside = True
+    health.defers_to_peers = True
     stack.start_worker()
     assert await asyncio.wait_for(call, 20) == b"pixels"
     stop.set()

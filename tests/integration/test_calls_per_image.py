@@ -30,6 +30,7 @@ from common.config.settings import Settings, load
 from common.domain.job import RetryPolicy
 from common.domain.message import JobMessage
 from common.domain.principal import Principal
+from common.domain.report import Tally
 from common.ports.job_store import MAX_BATCH
 from common.usecases.fetch_file import MarkFiles
 from common.wiring import open_ports
@@ -38,14 +39,13 @@ from tests.support import wire
 from tests.support.broker import open_broker
 from tests.support.databases import postgres_database
 from tests.support.fakes import FakeTokenVerifier
+from tests.support.job_runner import new_claimer, process_job
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import eventually
 from tests.support.redis_servers import own_database
 from tests.support.wire import Wire
 from worker.consume import consume
 from worker.jobs.end_attempt import ProcessPolicy
-from worker.jobs.held_jobs import Capacity
-from worker.jobs.runner import process_job
 from worker.pool.renderer import RenderPool
 from worker.renders.serve_call import RequestRenderer
 
@@ -175,13 +175,13 @@ async def _running(settings: Settings) -> AsyncIterator[httpx.AsyncClient]:
     )
     async with open_ports(settings) as of_gateway, open_ports(settings) as of_worker, RenderPool(settings) as renderer:
         await of_gateway.quotas.preload_quotas()  # a running gateway keeps these fresh in the background
-        claims = Capacity(RENDERS_AT_ONCE)
+        claims = new_claimer(RENDERS_AT_ONCE)
 
         async def handle(job: JobMessage, _) -> None:
             await process_job(of_worker, renderer, policy, job, claims)
 
         consuming = asyncio.create_task(consume(of_worker.messages, handle, RENDERS_AT_ONCE + 1, stop, 10))
-        requests = RequestRenderer(of_worker, renderer, claims.renders, MarkFiles())
+        requests = RequestRenderer(of_worker, renderer, claims.held.renders, MarkFiles(), Tally())
         serving = asyncio.create_task(of_worker.renders.serve(requests.render, RENDERS_AT_ONCE, stop))
         tokens = FakeTokenVerifier({"token": Principal(subject="alice", roles=frozenset({"user"}))})
         app = create_app(settings, replace(of_gateway, tokens=tokens))

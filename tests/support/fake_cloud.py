@@ -17,18 +17,18 @@ from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.job import RetryPolicy
 from common.domain.leeway import Leeway
 from common.domain.message import decode
+from common.domain.report import Tally
 from common.usecases.fetch_file import MarkFiles
 from common.wiring.sources import open_budgets
 from gateway.cloudinary import upload_picture
 from tests.support.fakes import FakeRenderer
 from tests.support.gateway import running
+from tests.support.job_runner import new_claimer, process_job
 from tests.support.pictures import png
 from tests.support.rendering import LIMITS, is_near
 from worker.imaging.pdf.pages import measure_page
 from worker.imaging.rendering import Files, render
 from worker.jobs.end_attempt import ProcessPolicy
-from worker.jobs.held_jobs import Capacity
-from worker.jobs.runner import process_job
 from worker.renders.render_slots import RenderSlots
 from worker.renders.serve_call import RequestRenderer
 
@@ -110,7 +110,7 @@ async def _work(world):
     policy = ProcessPolicy(lease=timedelta(minutes=1), retry=RetryPolicy(), stale_after=timedelta(minutes=10))
     async for delivery in world.queue.deliveries(1):
         job = decode(delivery.body, delivery.request_id, delivery.priority)
-        await process_job(world.ports, _Renderer(), policy, job, Capacity(1))
+        await process_job(world.ports, _Renderer(), policy, job, new_claimer(1))
         await delivery.ack()
 
 
@@ -121,7 +121,7 @@ async def cloud(settings=None, beside=None, ports=None, **fields):
     async with running(sources={"shop": own | fields, **(beside or {})}, **(settings or {})) as world:
         world.ports = replace(world.ports, budgets=open_budgets(world.settings, WindowRateLimiter), **(ports or {}))
         world.app.state.gateway = type(world.app.state.gateway)(world.settings, world.ports)
-        requests = RequestRenderer(world.ports, _Renderer(), RenderSlots(1), MarkFiles())
+        requests = RequestRenderer(world.ports, _Renderer(), RenderSlots(1), MarkFiles(), Tally())
         shop = Shop(world)
         shop.worker = asyncio.create_task(_work(world))
         tasks = [shop.worker, asyncio.create_task(world.ports.renders.serve(requests.render, 1, asyncio.Event()))]

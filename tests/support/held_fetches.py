@@ -21,16 +21,16 @@ from common.adapters.memory import MemoryRenderCalls
 from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.job import RetryPolicy
 from common.domain.message import JobMessage
+from common.domain.report import Tally
 from common.errors import OriginFailed
 from gateway.sources import find_image, recent_failures, records
 from gateway.state import Gateway
 from tests.support.gateway import ALICE
+from tests.support.job_runner import new_claimer, process_job
 from tests.support.origins import FakeOrigin
 from tests.support.pictures import photo_jpeg
 from tests.support.sources import NEW, OLD, TellingRenderer, made, shop, signed
 from worker.jobs.end_attempt import ProcessPolicy
-from worker.jobs.held_jobs import Capacity
-from worker.jobs.runner import process_job
 from worker.renders.render_slots import RenderSlots
 from worker.renders.serve_call import RequestRenderer
 
@@ -168,7 +168,7 @@ class HeldService:
 
     async def work(self, number=0):
         async with self._step():
-            await process_job(self.ports, TellingRenderer(), _POLICY, self.replacements.pop(number), Capacity(1))
+            await process_job(self.ports, TellingRenderer(), _POLICY, self.replacements.pop(number), new_claimer(1))
 
     async def finish(self, *, leaving=()):
         """Ends all other fetches and all replacements, the oldest first."""
@@ -235,7 +235,7 @@ async def held_service(stores=None, max_age=LONG_SECONDS):
         service = HeldService(world, stores or world.images)
         for each in _patches(service):
             stack.enter_context(each)
-        renderer = RequestRenderer(service.ports, world.renderer, RenderSlots(1), world.marks)
+        renderer = RequestRenderer(service.ports, world.renderer, RenderSlots(1), world.marks, Tally())
         serving = asyncio.create_task(service.ports.renders.serve(renderer.render, 1, stop := asyncio.Event()))
         stack.push_async_callback(asyncio.wait, [serving])
         stack.callback(stop.set)

@@ -10,6 +10,7 @@ from common.domain.image import Image
 from common.domain.job import Job, RetryPolicy
 from common.domain.message import decode
 from common.domain.rendition import FailureCode, ImageStatus
+from common.domain.report import Tally
 from common.errors import ImageNotFound
 from common.ports.blob_store import Bucket
 from common.usecases.finish_deletion import finish_due_deletions
@@ -99,7 +100,7 @@ class Promises:
             await finish_due_deletions(self.world.ports)
             await refill_queues(self.world.ports, STALE, timedelta(0))
             await find_stranded_jobs(self.world.ports, STEP)
-            await dispatch_due(self.world.ports, DispatchPolicy(stale_after=STALE, retry=self.retry))
+            await dispatch_due(self.world.ports, Tally(), DispatchPolicy(stale_after=STALE, retry=self.retry))
             await self.check_readers_see_the_rows()
             await self.world.work(self.retry)
             await self.check_readers_see_the_rows()

@@ -84,10 +84,11 @@ class Cluster:
 
     async def _work(self, pod, start_seconds):
         await asyncio.sleep(start_seconds)
-        ports, slots = SimpleNamespace(upkeep=self, renders=self, reports=self._reports, gauge=None, tally=Tally()), RenderSlots(1)
-        self._start(self._measure(pod, ports))
+        ports, slots = SimpleNamespace(upkeep=self, renders=self, reports=self._reports, gauge=None), RenderSlots(1)
+        tally = Tally()
+        self._start(self._measure(pod, ports, tally))
         self._start(self._scrape(pod))
-        async with Reporter(ports, SimpleNamespace(is_sandboxed=True, abilities=str), slots, list).reporting():
+        async with Reporter(ports, SimpleNamespace(is_sandboxed=True, abilities=str), slots, list, tally).reporting():
             while not pod.is_stopping:
                 if not self._queue or self._time >= self.store_fails_at:
                     await self._arrived.wait()
@@ -98,9 +99,9 @@ class Cluster:
                     await asyncio.sleep(self._render_seconds)
                 self._rendering -= 1
 
-    async def _measure(self, pod, ports):
+    async def _measure(self, pod, ports, tally):
         while not pod.is_stopping:
-            await measure(ports)
+            await measure(ports, tally)
             pod.exported = WORKERS_WANTED.collect()[0].samples[0].value
             await asyncio.sleep(PERIOD_SECONDS * self._random.uniform(0.5, 1.5))
 

@@ -14,15 +14,15 @@ from common.domain.job import RetryPolicy
 from common.domain.link import signature_of
 from common.domain.message import decode
 from common.domain.rendition import FailureCode
+from common.domain.report import Tally
 from common.errors import PictureRefused
 from common.usecases.fetch_file import MarkFiles
 from tests.support.fakes import FakeRenderer
 from tests.support.gateway import ALICE, running
+from tests.support.job_runner import new_claimer, process_job
 from tests.support.origins import FakeOrigin
 from tests.support.pictures import photo_jpeg
 from worker.jobs.end_attempt import ProcessPolicy
-from worker.jobs.held_jobs import Capacity
-from worker.jobs.runner import process_job
 from worker.renders.render_slots import RenderSlots
 from worker.renders.serve_call import RequestRenderer
 
@@ -48,7 +48,7 @@ async def work(world):
     policy = ProcessPolicy(lease=timedelta(minutes=1), retry=RetryPolicy(), stale_after=timedelta(minutes=10))
     async for delivery in world.queue.deliveries(1):
         job = decode(delivery.body, delivery.request_id, delivery.priority)
-        await process_job(world.ports, TellingRenderer(), policy, job, Capacity(1))
+        await process_job(world.ports, TellingRenderer(), policy, job, new_claimer(1))
         await delivery.ack()
 
 
@@ -60,7 +60,8 @@ async def shop(settings=None, beside=None, **fields):
         world.origin.files["cat.jpg"] = OLD
         world.ports.budgets["shop"] = WindowRateLimiter(600, 60)
         world.renderer, world.marks = TellingRenderer(), MarkFiles()
-        requests = RequestRenderer(world.ports, world.renderer, RenderSlots(1), world.marks)
+        world.tally = Tally()
+        requests = RequestRenderer(world.ports, world.renderer, RenderSlots(1), world.marks, world.tally)
         tasks = [
             asyncio.create_task(each) for each in (work(world), world.ports.renders.serve(requests.render, 1, asyncio.Event()))
         ]

@@ -19,6 +19,7 @@ from common.domain.message import JobMessage, decode
 from common.domain.principal import Principal
 from common.domain.processing import Processing, parse
 from common.domain.rendition import FailureCode, ImageStatus, Rendered
+from common.domain.report import Tally
 from common.errors import PictureRefused, RenderInterrupted
 from common.formats import Limits
 from common.observability.tracing import traceparent
@@ -29,11 +30,11 @@ from tests.support.caches import known
 from tests.support.fake_api_keys import FakeApiKeyStore
 from tests.support.fake_stores import FakeDatabase, FakeStores, Row
 from tests.support.fakes import FakeBlobStore, FakeEventLog, FakeRenderer, FakeTokenVerifier
+from tests.support.job_runner import new_claimer, process_job
 from tests.support.webhooks import NO_WEB, NO_WEBHOOKS
 from worker.jobs.dispatch_due import DispatchPolicy
 from worker.jobs.end_attempt import ProcessPolicy
-from worker.jobs.held_jobs import Capacity
-from worker.jobs.runner import process_job
+from worker.jobs.resume_jobs import Recovery
 
 ALICE, BOB = Principal(subject="alice"), Principal(subject="bob")
 ADMIN = Principal(subject="root", roles=frozenset({"admin"}))
@@ -154,7 +155,7 @@ class World:
         self.blobs, self.queue, self.notifier = FakeBlobStore(), MemoryQueue(), MemoryStatusNotifier()
         self.cache = MemoryStatusCache(lambda: self.now.timestamp())
         self.renderer = ScriptedRenderer()
-        self.slots = Capacity(1)
+        self.claimer, self.tally, self.recovery = new_claimer(1), Tally(), Recovery()
         self.handover = MemorySelectionStore()
         self.ports = Ports(
             **self.images.ports,
@@ -205,7 +206,7 @@ class World:
         """Returns what became of it."""
         policy = ProcessPolicy(lease=LEASE, retry=retry, stale_after=STALE)
         job = JobMessage(job_id=image.id, request_id=image.request_id)
-        await process_job(ports or self.ports, self.renderer, policy, job, Capacity(1))
+        await process_job(ports or self.ports, self.renderer, policy, job, new_claimer(1), tally=self.tally, recovery=self.recovery)
         return await self.images.get(image.id)
 
     async def work(self, retry: RetryPolicy = RETRY) -> None:
@@ -215,7 +216,7 @@ class World:
                 delivery = await anext(deliveries)
                 job = decode(delivery.body, delivery.request_id, delivery.priority)
                 await process_job(
-                    self.ports, self.renderer, ProcessPolicy(lease=LEASE, retry=retry, stale_after=STALE), job, self.slots
+                    self.ports, self.renderer, ProcessPolicy(lease=LEASE, retry=retry, stale_after=STALE), job, self.claimer
                 )
                 await delivery.ack()
 

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection
-from contextlib import AsyncExitStack, asynccontextmanager, nullcontext, suppress
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, nullcontext, suppress
 from datetime import timedelta
 from typing import Self
 from uuid import UUID
@@ -17,16 +17,17 @@ from common.ports import Ports
 from common.usecases.announce import announce
 from common.usecases.fetch_file import MarkFiles, NewPath, full_disk_is_an_outage, temporary_paths
 from common.usecases.publish_job import publish
-from worker.jobs.end_attempt import ProcessPolicy, ending_errors
-from worker.jobs.held_jobs import Capacity, Claim, NotBegun
+from worker.jobs.claim import Claim, NotBegun, now
+from worker.jobs.end_attempt import ProcessPolicy
+from worker.jobs.held_jobs import HeldJobs
 from worker.jobs.source_files import SourceFiles
 
 VISITORS_WAIT = timedelta(seconds=10)
 
 
 class ClaimedImage:
-    def __init__(self, ports: Ports, policy: ProcessPolicy, capacity: Capacity, claim: Claim, marks: MarkFiles) -> None:
-        self._ports, self._policy, self._capacity, self._claim = ports, policy, capacity, claim
+    def __init__(self, ports: Ports, policy: ProcessPolicy, held: HeldJobs, claim: Claim, marks: MarkFiles) -> None:
+        self._ports, self._policy, self._held, self._claim = ports, policy, held, claim
         self.files = SourceFiles(ports, marks)
         self.completing = asyncio.Lock()  # the jobs complete one by one, because each locks the image's first row
         self._unbegun = [claim.job]
@@ -45,7 +46,7 @@ class ClaimedImage:
                         yield self
             finally:
                 self.files.close()
-                self._capacity.end_rendering(self._claim)
+                self._held.end_rendering(self._claim)
                 if self._unbegun:
                     await asyncio.shield(self._release())
             # The dispatcher would do this, too, but it may be busy with the backlog of another owner.
@@ -62,7 +63,6 @@ class ClaimedImage:
 
     async def next_job(self) -> Job | None:
         """Returns the claimed job, and then the image's other waiting ones, until none is left or the image's turn is over."""
-        now = asyncio.get_running_loop().time
         if self._turn_ends_at is None:
             await self._claim_others()
             with suppress(InvalidProcessing):  # a later version's step: that rendition's own attempt reports it
@@ -70,21 +70,26 @@ class ClaimedImage:
             self._turn_ends_at = now() + TURN_SECONDS
             await self._announce(self._unbegun)
             return self._unbegun.pop(0)
-        if self._capacity.is_stopping or any(task.done() and task.exception() for task in self._storing):
+        if self._held.is_stopping or any(task.done() and task.exception() for task in self._storing):
             return None
         if await self._claim_others():
             await self._announce(self._unbegun)
-        has_turn = now() < max(self._turn_ends_at, self.files.kept_until)
-        if self._unbegun and self._is_abandoned(self._unbegun[0]):
-            has_turn &= self.files.kept_until > self._turn_ends_at  # only to save a slow decoding
-        return self._unbegun.pop(0) if self._unbegun and (has_turn or await self._may_go_on(self._unbegun[0])) else None
+        if self._unbegun and (self._has_turn(self._unbegun[0], self._turn_ends_at) or await self._may_go_on(self._unbegun[0])):
+            return self._unbegun.pop(0)
+        return None
+
+    def _has_turn(self, job: Job, turn_ends_at: float) -> bool:
+        """A slow decoding extends the image's turn, so that it needn't be repeated. An abandoned link has a turn only then."""
+        was_slow_to_decode = self.files.kept_until > turn_ends_at
+        if was_slow_to_decode:
+            return now() < self.files.kept_until
+        return now() < turn_ends_at and not self._is_abandoned(job)
 
     @asynccontextmanager
-    async def attempt(self, job: Job) -> AsyncIterator[NewPath]:
-        """Renews the job's lease during the block, and names its temporary files. An error ends in the job's row."""
+    async def attempt(self, job: Job, ending: AbstractAsyncContextManager[None]) -> AsyncIterator[NewPath]:
+        """Renews the job's lease during the block, and names its temporary files. `ending` handles its errors."""
         if job.attempts == 1 and not (job.is_retried or job.last_error or job.remake):
             QUEUE_SECONDS.labels(job.priority).observe(job.age_seconds)
-        ending = ending_errors(self._ports, self._policy, job, lambda: self._capacity.pause_after_outage(self._claim))
         try:
             async with ending, _renewing_leases(self._ports, [job], self._policy.lease):
                 with IN_PROGRESS.track_inprogress(), full_disk_is_an_outage(), temporary_paths() as new_path:
@@ -120,7 +125,7 @@ class ClaimedImage:
             log.warning("other renditions not claimed", service=error.service, reason=error.reason)
             return []
         self._lacks_others = False
-        self._claim.others += tuple(others)
+        self._claim.add_others(others)
         self._unbegun += sorted(others, key=lambda each: (each.asked_by is AskedBy.LINK, self._is_abandoned(each)))
         return others
 

@@ -49,10 +49,15 @@ class Completions:
             with suppress(TimeoutError):
                 async with asyncio.timeout(min(WAIT_SHARE * job.age_seconds, MAX_WAIT_SECONDS)):
                     await batch.is_due.wait()
-        if batch is self._batch:
-            self._batch = _Batch()
-            batch.is_due.set()
-            if len(batch.completions) > 1:
-                batch.storing = asyncio.create_task(self._store.complete_batch(batch.completions))
+        is_first_to_stop_waiting = batch is self._batch
+        if is_first_to_stop_waiting:
+            self._close_batch()
         # The jobs of a claim are only cancelled together.
         return (await batch.storing).get(job.id) if batch.storing else None
+
+    def _close_batch(self) -> None:
+        """Wakes the batch's other jobs, and starts their shared statement. Later jobs join a new batch."""
+        batch, self._batch = self._batch, _Batch()
+        batch.is_due.set()
+        if len(batch.completions) > 1:
+            batch.storing = asyncio.create_task(self._store.complete_batch(batch.completions))

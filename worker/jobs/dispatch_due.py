@@ -14,6 +14,7 @@ from datetime import timedelta
 from common.domain.image import Priority
 from common.domain.job import Job, RetryPolicy
 from common.domain.rendition import Failure, FailureCode
+from common.domain.report import Tally
 from common.errors import Unavailable
 from common.observability.telemetry import DISPATCHED, about, log
 from common.observability.tracing import span
@@ -41,6 +42,7 @@ class DispatchPolicy:
 
 async def dispatch_due(
     ports: Ports,
+    tally: Tally,
     policy: DispatchPolicy,
     is_stopping: Callable[[], bool] = lambda: False,
     lacks_broker: Callable[[], bool] = lambda: False,
@@ -48,7 +50,7 @@ async def dispatch_due(
     """Dispatches until nothing is due, a service is unavailable, or the worker stops."""
     try:
         async for taken in _due_batches(ports):
-            if not await _dispatch_all(ports, policy, taken, lacks_broker) or is_stopping():
+            if not await _dispatch_all(ports, tally, policy, taken, lacks_broker) or is_stopping():
                 return
     except Unavailable as error:
         DISPATCHED.labels("unavailable").inc()
@@ -90,7 +92,9 @@ async def _due_batches(ports: Ports) -> AsyncIterator[list[Job]]:
             owner = of_owner[0].owner
 
 
-async def _dispatch_all(ports: Ports, policy: DispatchPolicy, jobs: list[Job], lacks_broker: Callable[[], bool]) -> bool:
+async def _dispatch_all(
+    ports: Ports, tally: Tally, policy: DispatchPolicy, jobs: list[Job], lacks_broker: Callable[[], bool]
+) -> bool:
     """Returns whether all queues took their messages. One that is full or too slow doesn't delay the others."""
     closed: set[str] = set()
     sent: set[Hashable] = set()
@@ -101,7 +105,7 @@ async def _dispatch_all(ports: Ports, policy: DispatchPolicy, jobs: list[Job], l
             continue
         with about(job), span("dispatch", parent=job.upload.traceparent):
             try:
-                await _dispatch(ports, policy, job, sent, lacks_broker=lacks_broker())
+                await _dispatch(ports, tally, policy, job, sent, lacks_broker=lacks_broker())
             except Unavailable as error:
                 DISPATCHED.labels("unavailable").inc()
                 log.warning("image not dispatched", service=error.service, reason=error.reason, queue=queue)
@@ -109,7 +113,9 @@ async def _dispatch_all(ports: Ports, policy: DispatchPolicy, jobs: list[Job], l
     return not closed
 
 
-async def _dispatch(ports: Ports, policy: DispatchPolicy, job: Job, sent: set[Hashable], *, lacks_broker: bool) -> None:
+async def _dispatch(
+    ports: Ports, tally: Tally, policy: DispatchPolicy, job: Job, sent: set[Hashable], *, lacks_broker: bool
+) -> None:
     """`sent`: the groups that already have a message. One message covers all of a group's renditions, except quarantined ones."""
     if job.state.has_outcome:
         if job.failure is not None:
@@ -118,7 +124,7 @@ async def _dispatch(ports: Ports, policy: DispatchPolicy, job: Job, sent: set[Ha
         return
     if job.crashes:
         detail = f"Processing was attempted {job.attempts} times. The last {job.crashes} times, the worker died. Tell the operator."
-        if await give_up(ports, policy.retry, job, Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=detail), None):
+        if await give_up(ports, tally, policy.retry, job, Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=detail), None):
             DISPATCHED.labels("given-up").inc()
             return
         log.warning("a worker died while it processed the image", deaths=job.crashes, alone_next=job.is_quarantined)

@@ -11,6 +11,7 @@ from datetime import timedelta
 
 from common.domain.job import Job, RetryPolicy
 from common.domain.rendition import Cause, DelayCode, Failure, FailureCode, Result
+from common.domain.report import Tally
 from common.domain.sentinels import empty_result_key, placeholder_mark
 from common.errors import (
     Archived,
@@ -31,10 +32,11 @@ from common.ports.blob_store import Bucket
 from common.ports.job_store import EndedJob
 from common.usecases.announce import announce, announce_images
 from common.usecases.finish_deletion import is_deleted
+from worker.jobs.claim import NotBegun
 from worker.jobs.completions import Completions
 from worker.jobs.end_remake import fail_remake
-from worker.jobs.held_jobs import NotBegun
 from worker.jobs.postpone_job import pass_on, postpone, wait_for_file, wait_for_readable
+from worker.jobs.resume_jobs import Recovery
 
 # The worker sends a failed image's dead letter at once. If the broker hasn't confirmed it after this time, the dispatcher sends it.
 DEAD_LETTER_GRACE = timedelta(seconds=10)
@@ -57,7 +59,7 @@ class ProcessPolicy:
     render_seconds: float = 30
 
 
-async def complete_job(ports: Ports, job: Job, result: Result, completions: Completions) -> None:
+async def complete_job(ports: Ports, tally: Tally, job: Job, result: Result, completions: Completions) -> None:
     if job.is_original_only:
         # Its picture isn't stored. Only the placeholder is worth keeping.
         result = replace(result, key=empty_result_key(job.id), size_bytes=0, sha256=placeholder_mark(is_final=True))
@@ -68,13 +70,15 @@ async def complete_job(ports: Ports, job: Job, result: Result, completions: Comp
         log.warning("result dropped: the image is gone or was taken over", attempt=job.attempts)
         await ports.blobs.delete(Bucket.PROCESSED, job.result_key)
         return
-    ports.tally.completed += 1
+    tally.completed += 1
     await _announce_end(ports, job, ended)
     log.info("image completed", attempt=job.attempts, width=result.width, height=result.height, size_bytes=result.size_bytes)
 
 
 @asynccontextmanager
-async def ending_errors(ports: Ports, policy: ProcessPolicy, job: Job, on_outage: Callable[[], None]) -> AsyncIterator[None]:
+async def ending_errors(
+    ports: Ports, tally: Tally, recovery: Recovery, policy: ProcessPolicy, job: Job, on_outage: Callable[[], None]
+) -> AsyncIterator[None]:
     """Decides whose fault an error in the block is, and stores what follows for the job."""
     try:
         yield
@@ -82,13 +86,13 @@ async def ending_errors(ports: Ports, policy: ProcessPolicy, job: Job, on_outage
         raise
     except PictureRefused as error:
         if not (isinstance(error.__cause__, BlobNotFound) and await wait_for_file(ports, job, policy.retry)):
-            await _fail(ports, job, Failure(code=error.failure_code, detail=error.detail), error.detail)
+            await _fail(ports, tally, job, Failure(code=error.failure_code, detail=error.detail), error.detail)
     except BlobNotFound:
         missing = Failure(code=FailureCode.SOURCE_MISSING, detail="The uploaded file is gone from the store. Upload it again.")
         if not await wait_for_file(ports, job, policy.retry):
-            await _fail(ports, job, missing, missing.detail)
+            await _fail(ports, tally, job, missing, missing.detail)
     except RenderInterrupted as error:
-        if not await give_up(ports, policy.retry, job, Failure(code=error.failure_code, detail=error.detail), error.detail):
+        if not await give_up(ports, tally, policy.retry, job, Failure(code=error.failure_code, detail=error.detail), error.detail):
             cause = Cause(DelayCode.ATTEMPT_FAILED, error.detail)
             await _retry(ports, job, policy.retry.delay(job), cause, error.failure_code, outage=False)
     except PassedOn as error:
@@ -97,7 +101,7 @@ async def ending_errors(ports: Ports, policy: ProcessPolicy, job: Job, on_outage
         detail = f"A worker lacks a plugin, or is too old for {error.step_with_arguments or 'a step'}."
         await postpone(ports, job, policy.retry, Cause(DelayCode.MISSING_ABILITY, detail))
     except (Unreadable, Archived) as error:
-        await wait_for_readable(ports, job, policy.retry, error)
+        await wait_for_readable(ports, tally, job, policy.retry, error)
     except RemakePending as error:
         await postpone(ports, job, policy.retry, Cause(DelayCode.OTHER_RENDITION, error.reason))
     except Unavailable as error:
@@ -108,7 +112,9 @@ async def ending_errors(ports: Ports, policy: ProcessPolicy, job: Job, on_outage
         on_outage()
         what = f"The {error.service} was {'full' if isinstance(error, Full) else 'unavailable'}"
         cause = Cause(DelayCode.OUTAGE, f"{what}.")
-        await _retry_after_outage(ports, policy, job, f"{what} on every attempt. Try again later.", cause, error.service)
+        await _retry_after_outage(
+            ports, tally, recovery, policy, job, f"{what} on every attempt. Try again later.", cause, error.service
+        )
     except asyncio.CancelledError:
         await asyncio.shield(_requeue_at_once(ports, job))
         raise
@@ -116,27 +122,29 @@ async def ending_errors(ports: Ports, policy: ProcessPolicy, job: Job, on_outage
         log.error("attempt ended by an error in the program", exc_info=error)
         detail = "An error in the service keeps it from processing this picture. The picture is not to blame. Tell the operator."
         cause = Cause(DelayCode.PROGRAM_ERROR, f"An error in the program: {type(error).__name__}.")
-        await _retry_after_outage(ports, policy, job, detail, cause, PROGRAM_ERROR)
+        await _retry_after_outage(ports, tally, recovery, policy, job, detail, cause, PROGRAM_ERROR)
 
 
-async def give_up(ports: Ports, retry: RetryPolicy, job: Job, failure: Failure, error: str | None, *, outage: bool = False) -> bool:
+async def give_up(
+    ports: Ports, tally: Tally, retry: RetryPolicy, job: Job, failure: Failure, error: str | None, *, outage: bool = False
+) -> bool:
     """Fails the job if its attempts are used up, and returns whether they are. `error`: how the last one ended, if known."""
     if is_last := retry.gives_up(job, outage=outage):
-        await _fail(ports, job, failure, error)
+        await _fail(ports, tally, job, failure, error)
     return is_last
 
 
-async def _fail(ports: Ports, job: Job, failure: Failure, error: str | None) -> None:
+async def _fail(ports: Ports, tally: Tally, job: Job, failure: Failure, error: str | None) -> None:
     """Marks the job as failed, and sends its dead letter. The row stays due until the broker has confirmed that."""
     if job.remake:
-        await fail_remake(ports, job, failure)
+        await fail_remake(ports, tally, job, failure)
         return
     ended = await ports.jobs.fail(job.id, job.fence, failure, DEAD_LETTER_GRACE, error)
     PROCESSED.labels(failure.code if ended else "fenced").inc()
     if ended is None:
         await _drop_result_of_deleted(ports, job)
         return
-    ports.tally.failed += 1
+    tally.failed += 1
     await _announce_end(ports, job, ended)
     log.warning("image failed", code=failure.code, detail=failure.detail, attempt=job.attempts)
     try:
@@ -174,17 +182,19 @@ async def _retry(ports: Ports, job: Job, delay: timedelta, cause: Cause, reason:
     log.warning("image will be retried", after_seconds=round(delay.total_seconds(), 3), detail=cause.detail, attempt=job.attempts)
 
 
-async def _retry_after_outage(ports: Ports, policy: ProcessPolicy, job: Job, detail: str, cause: Cause, reason: str) -> None:
+async def _retry_after_outage(
+    ports: Ports, tally: Tally, recovery: Recovery, policy: ProcessPolicy, job: Job, detail: str, cause: Cause, reason: str
+) -> None:
     """Doesn't use up the picture's own attempts, so this goes on for hours. `detail`: of the failure, if the job is given up."""
     now, failure = asyncio.get_running_loop().time, Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=detail)
     deadline = now() + policy.database_timeout.total_seconds()
     while True:
         try:
-            if not await give_up(ports, policy.retry, job, failure, cause.detail, outage=True):
+            if not await give_up(ports, tally, policy.retry, job, failure, cause.detail, outage=True):
                 await _retry(ports, job, policy.retry.delay(job), cause, reason, outage=True)
             return
         except Unavailable:
-            ports.recovery.fit_at = float("-inf")  # the check of fitness doesn't see the database's outages
+            recovery.record_outage()  # the check of fitness doesn't see the database's outages
             if now() + STORE_AGAIN_SECONDS > deadline:
                 raise
         await asyncio.sleep(STORE_AGAIN_SECONDS)

@@ -10,6 +10,7 @@ from common.domain.job import Job
 from common.domain.processing import parse
 from common.domain.remake import end_remake, swap_result
 from common.domain.rendition import Failure, FailureCode, Priority, Result
+from common.domain.report import Tally
 from common.errors import BlobNotFound, PictureRefused, RemakePending, RenderInterrupted, StoreFault, Unreadable
 from common.observability.telemetry import PROCESSED, log
 from common.ports import Ports
@@ -19,17 +20,17 @@ from common.usecases.fetch_file import is_lost, stored_sha256
 from common.usecases.free_results import can_be_made_again
 
 
-async def complete_remake(ports: Ports, job: Job, result: Result, today: RenderLimits) -> None:
+async def complete_remake(ports: Ports, tally: Tally, job: Job, result: Result, today: RenderLimits) -> None:
     """Raises RemakePending if another job has to end first, PictureRefused, and RenderInterrupted if the store loses a file."""
     await _check_stored(ports, result.key, result.size_bytes)
     try:
-        await _swap_in(ports, job, result, today)
+        await _swap_in(ports, tally, job, result, today)
     except Unreadable as error:
         # The store has just read the new picture. Waiting for the old one without a limit would block that one's repair.
         raise RenderInterrupted(FailureCode.SOURCE_MISSING, error.detail) from error
 
 
-async def _swap_in(ports: Ports, job: Job, result: Result, today: RenderLimits) -> None:
+async def _swap_in(ports: Ports, tally: Tally, job: Job, result: Result, today: RenderLimits) -> None:
     new_ids, stored = (uuid7(), uuid7()), {result.key: result}
     result = await _checked_picture(ports, job) or result
     # The render has shown that the original is whole.
@@ -54,16 +55,16 @@ async def _swap_in(ports: Ports, job: Job, result: Result, today: RenderLimits) 
         await _delete(ports, set(stored))
         raise
     if await _announce(ports, edit, "completed"):
-        ports.tally.completed += 1
+        tally.completed += 1
         log.info("rendition remade", attempt=job.attempts, width=result.width, height=result.height, size_bytes=result.size_bytes)
     await _delete(ports, set(stored) - (edit.result_keys if edit else set()))
 
 
-async def fail_remake(ports: Ports, job: Job, failure: Failure) -> None:
+async def fail_remake(ports: Ports, tally: Tally, job: Job, failure: Failure) -> None:
     if await _announce(
         ports, await ports.remakes.edit(job.image_id, partial(end_remake, claimed=job, failure=failure)), failure.code
     ):
-        ports.tally.failed += 1
+        tally.failed += 1
         log.warning("remake failed, so the old picture stays", code=failure.code, detail=failure.detail, attempt=job.attempts)
 
 

@@ -6,6 +6,7 @@ from datetime import timedelta
 from common.domain.job import FILE_DENIED, Job, RetryPolicy
 from common.domain.remake import changes_steps
 from common.domain.rendition import AskedBy, Cause, DelayCode, Failure, FailureCode
+from common.domain.report import Tally
 from common.errors import Archived, PassedOn, Unreadable
 from common.observability.telemetry import PROCESSED, log
 from common.ports import Ports
@@ -49,12 +50,14 @@ async def wait_for_file(ports: Ports, job: Job, retry: RetryPolicy) -> bool:
     return waits
 
 
-async def wait_for_readable(ports: Ports, job: Job, retry: RetryPolicy, error: Unreadable | Archived) -> None:
+async def wait_for_readable(ports: Ports, tally: Tally, job: Job, retry: RetryPolicy, error: Unreadable | Archived) -> None:
     """Postpones the job, or ends a remake that needn't wait. A degraded cluster looks the same, so no image fails for this."""
     is_unreadable = isinstance(error, Unreadable)
     edit = await ports.remakes.edit(job.image_id, lambda _: None) if job.remake else None
     if edit and not (is_unreadable and changes_steps(edit, job)):
-        await fail_remake(ports, job, Failure(code=FailureCode.SOURCE_MISSING, detail=error.detail, is_unreadable=is_unreadable))
+        await fail_remake(
+            ports, tally, job, Failure(code=FailureCode.SOURCE_MISSING, detail=error.detail, is_unreadable=is_unreadable)
+        )
     else:
         code = DelayCode.UNREADABLE_FILE if is_unreadable else DelayCode.ARCHIVED_FILE
         await postpone(ports, job, retry, Cause(code, error.detail))

@@ -14,15 +14,25 @@ SHORT_PAUSE = timedelta(seconds=4)
 BATCH = 500
 
 
-async def resume_after_outage(ports: Ports) -> None:
-    """Call this after each check that finds the worker fit. It asks the database only at the start and after an outage."""
-    recovery, clock = ports.recovery, asyncio.get_running_loop().time
-    if recovery.fit_at is not None and clock() - recovery.fit_at > OUTAGE_SECONDS:
-        recovery.ends_at = clock() + RECOVERY_SECONDS
-    try:
-        if (recovery.fit_at is None or clock() < recovery.ends_at) and await ports.upkeep.claim_chore("resume jobs", SHORT_PAUSE):
-            while count := await ports.dispatch.end_outage_pauses(SHORT_PAUSE, BATCH):
-                log.info("jobs resumed after an outage", jobs=count)
-        recovery.fit_at = clock()
-    except Exception as error:  # noqa: BLE001 - the pauses also end by themselves
-        log.warning("resuming jobs postponed", reason=getattr(error, "reason", repr(error)))
+class Recovery:
+    """Knows when this worker was last fit, and until when it resumes the jobs of an outage, by the event loop's clock."""
+
+    def __init__(self) -> None:
+        self._fit_at: float | None = None
+        self._ends_at = 0.0
+
+    def record_outage(self) -> None:
+        self._fit_at = float("-inf")
+
+    async def resume_after_outage(self, ports: Ports) -> None:
+        """Call this after each check that finds the worker fit. It asks the database only at the start and after an outage."""
+        clock = asyncio.get_running_loop().time
+        if self._fit_at is not None and clock() - self._fit_at > OUTAGE_SECONDS:
+            self._ends_at = clock() + RECOVERY_SECONDS
+        try:
+            if (self._fit_at is None or clock() < self._ends_at) and await ports.upkeep.claim_chore("resume jobs", SHORT_PAUSE):
+                while count := await ports.dispatch.end_outage_pauses(SHORT_PAUSE, BATCH):
+                    log.info("jobs resumed after an outage", jobs=count)
+            self._fit_at = clock()
+        except Exception as error:  # noqa: BLE001 - the pauses also end by themselves
+            log.warning("resuming jobs postponed", reason=getattr(error, "reason", repr(error)))

@@ -10,6 +10,7 @@ from pathlib import Path
 from common.domain import processing
 from common.domain.image import RawObject
 from common.domain.rendition import Failure, FailureCode
+from common.domain.report import Tally
 from common.domain.variant import SMALL_BYTES, Variant
 from common.errors import BlobNotFound, InvalidProcessing, RenderFailed, RenderInterrupted, TryLater, Unavailable
 from common.observability.telemetry import IN_PROGRESS, PROCESSED, log, stage
@@ -30,7 +31,8 @@ parse_cached = lru_cache(maxsize=256)(processing.parse)
 class RequestRenderer:
     """Renders or measures what gateways request, in this worker's render processes."""
 
-    def __init__(self, ports: Ports, renderer: Renderer, slots: RenderSlots, marks: MarkFiles) -> None:
+    def __init__(self, ports: Ports, renderer: Renderer, slots: RenderSlots, marks: MarkFiles, tally: Tally) -> None:
+        self._tally = tally
         self._ports, self._renderer, self._slots, self._marks = ports, renderer, slots, marks
         # More requests start than can render, so the next ones fetch their files. The others take no memory yet.
         self._started = RenderSlots(2 * slots.count)
@@ -76,7 +78,7 @@ class RequestRenderer:
         else:
             if isinstance(picture, RenderedPicture):
                 PROCESSED.labels("completed").inc()
-                self._ports.tally.variants += 1
+                self._tally.variants += 1
             return picture
         if isinstance(request, MeasureRequest):  # the upload is refused, so no picture has failed
             return failure

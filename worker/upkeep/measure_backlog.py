@@ -4,7 +4,7 @@ import math
 
 from common.domain.image import Priority
 from common.domain.rendition import ImageStatus
-from common.domain.report import GONE_AFTER
+from common.domain.report import GONE_AFTER, Tally
 from common.domain.scaling import estimate_need
 from common.errors import Unavailable
 from common.observability.telemetry import (
@@ -22,7 +22,7 @@ from common.ports import Ports
 QUEUES = [*Priority, "dead"]
 
 
-async def measure(ports: Ports) -> int:
+async def measure(ports: Ports, tally: Tally) -> int:
     """Sets the metrics once. If a service is unavailable, its metrics become NaN, so that nobody takes an old number for a new one.
 
     Returns how many more messages the queues have than there are unfinished images, or 0 if that isn't known."""
@@ -30,7 +30,7 @@ async def measure(ports: Ports) -> int:
     try:
         backlog = await ports.upkeep.backlog()
         render_calls = await ports.renders.waiting()
-        await _measure_need(ports, backlog.claimable, render_calls)
+        await _measure_need(ports, tally, backlog.claimable, render_calls)
     except Unavailable as error:
         log.debug("backlog not measured", reason=error.reason)
         WORKERS_WANTED.set(0)
@@ -41,8 +41,8 @@ async def measure(ports: Ports) -> int:
             OLDEST_SECONDS.labels(status).set(math.nan)
     else:
         counted = sum(backlog.images.values())
-        ports.tally.waiting = counted - backlog.images[ImageStatus.PROCESSING]
-        # An old count lacks the newest jobs, whose messages would seem to be surplus.
+        tally.waiting = counted - backlog.images[ImageStatus.PROCESSING]
+        # An old count lacks the newest jobs, whose messages would seem to have no job.
         unfinished = counted if backlog.is_exact else None
         DISPATCH_LAG_SECONDS.set(backlog.overdue_seconds)
         UNDELIVERED_SECONDS.set(backlog.undelivered_seconds)
@@ -59,9 +59,9 @@ async def measure(ports: Ports) -> int:
     return 0 if unfinished is None else max(0, sum(depths.get(queue, 0) for queue in Priority) - unfinished)
 
 
-async def _measure_need(ports: Ports, jobs: int, render_calls: int) -> None:
+async def _measure_need(ports: Ports, tally: Tally, jobs: int, render_calls: int) -> None:
     """Sets the wanted workers. The waiting calls go into the next report, because the overview reads only the database."""
-    workers, tally = await ports.reports.live_reports(GONE_AFTER), ports.tally
+    workers = await ports.reports.live_reports(GONE_AFTER)
     # The calls include those that are being rendered.
     tally.calls = max(0, render_calls - sum(each.processes for each in workers))
     tally.calls_since = (tally.calls_since or await ports.upkeep.now()) if tally.calls else None

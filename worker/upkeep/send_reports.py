@@ -10,7 +10,7 @@ from dataclasses import asdict
 from datetime import datetime
 
 from common.domain.ids import uuid7
-from common.domain.report import REPORT_EVERY, Report
+from common.domain.report import REPORT_EVERY, Report, Tally
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.renderer import Renderer
@@ -26,7 +26,10 @@ LAST_REPORT_SECONDS = 1.0
 class Reporter:
     """Sends one worker's reports."""
 
-    def __init__(self, ports: Ports, renderer: Renderer, slots: RenderSlots, claim_ids: Callable[[], list[str]]) -> None:
+    def __init__(
+        self, ports: Ports, renderer: Renderer, slots: RenderSlots, claim_ids: Callable[[], list[str]], tally: Tally
+    ) -> None:
+        self._tally = tally
         self._ports, self._renderer, self._slots, self._claim_ids = ports, renderer, slots, claim_ids
         self.id, self._number, self._is_failing = uuid7(), 0, False
         self._started_at: datetime | None = None
@@ -50,6 +53,9 @@ class Reporter:
                 while task.cancel():  # again, because closing a silent connection hangs too
                     await asyncio.wait([task], timeout=0.1)
 
+    def record_check(self, fault: str | None, *, reaches_store: bool) -> None:
+        self.fault, self.reaches_store = fault, reaches_store
+
     async def _run(self, stopped: asyncio.Event) -> None:
         while not stopped.is_set():
             await self.send(has_stopped=False)
@@ -69,7 +75,7 @@ class Reporter:
             self._is_failing = True
 
     def _next_report(self, started_at: datetime, *, has_stopped: bool) -> Report:
-        tally = self._ports.tally
+        tally = self._tally
         self._samples.append((asyncio.get_running_loop().time(), self._slots.busy_seconds(), tally.completed + tally.failed))
         seconds, busy_seconds, jobs = (last - first for first, last in zip(self._samples[0], self._samples[-1], strict=True))
         counts, tally.waiting = asdict(tally), 0

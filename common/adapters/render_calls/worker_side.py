@@ -88,7 +88,7 @@ async def serve_queue(
             skipped = {call.account for call in calls.values()} if is_busy else set()
             # Calls that were taken ahead don't use up other accounts' spare calls.
             has_room = len(calls) < processes + SPARE_CALLS or len(skipped) <= SPARE_CALLS
-            if has_room and not (health and health.stands_aside) and (taken := await _take(queue, {*skipped, kind()})):
+            if has_room and not (health and health.defers_to_peers) and (taken := await _take(queue, {*skipped, kind()})):
                 has_file = taken.message.find(b"\n") < len(taken.message) - 1
                 serving = asyncio.create_task(_serve_call(queue, blobs, handle_and_record, taken, health))
                 calls[serving] = _Call(taken.account, has_file, time.monotonic())
@@ -194,8 +194,8 @@ async def _has_replied(queue: CallQueue, taken: Taken, picture: PictureMessage, 
 
 
 async def _renew(queue: CallQueue, call_id: UUID, health: WorkerHealth | None) -> None:
-    """Renews the lease until the worker stands aside."""
-    while not (health and health.stands_aside):
+    """Renews the lease until the worker defers to its peers."""
+    while not (health and health.defers_to_peers):
         await asyncio.sleep(LEASE_SECONDS / 4)
         with suppress(Unavailable):
             await queue.renew(call_id)

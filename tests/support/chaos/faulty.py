@@ -64,7 +64,7 @@ def run(arguments: Sequence[str]) -> None:
     parser.add_argument("kind", choices=("gateway", "worker", "serve"))
     options = parser.parse_args(arguments)
     if options.at == "jobs.complete_batch":  # on a busy machine, no picture would be quick enough for a batch
-        patch("worker.jobs.held_jobs.Capacity.batch_seconds", 60).start()
+        patch("worker.jobs.held_jobs.HeldJobs.batch_seconds", 60).start()
         patch.multiple("worker.jobs.completions", WAIT_SHARE=100, MAX_WAIT_SECONDS=10).start()
 
     @asynccontextmanager

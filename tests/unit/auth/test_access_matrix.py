@@ -15,6 +15,7 @@ from common.adapters.dev_issuer import DevIssuer
 from common.domain.cloudinary import API_PREFIX
 from common.domain.ids import uuid7
 from common.domain.processing import DEFAULT
+from common.domain.report import Tally
 from common.resources import WEBHOOKS
 from common.usecases.fetch_file import MarkFiles
 from gateway.app import create_app
@@ -77,7 +78,7 @@ class Recorded:
 async def world() -> AsyncIterator[World]:
     """One for all, because each test makes images of its own."""
     async with running() as world:
-        requests = RequestRenderer(world.ports, FakeRenderer(), RenderSlots(1), MarkFiles())
+        requests = RequestRenderer(world.ports, FakeRenderer(), RenderSlots(1), MarkFiles(), Tally())
         world.ports.renders.call = requests.render  # type: ignore[method-assign, assignment]
         yield world
 

@@ -13,6 +13,7 @@ from common.domain.ids import uuid7
 from common.domain.image import Image
 from common.domain.principal import Principal
 from common.domain.rendition import FailureCode, ImageStatus
+from common.domain.report import Tally
 from common.errors import PictureRefused
 from common.ports import Ports
 from tests.support.caches import known
@@ -50,7 +51,7 @@ async def test_a_retried_image_has_all_its_attempts_again_and_completes(world: W
     seen = await known(world.cache, image.id)
     assert seen is not None
     assert seen.status is ImageStatus.QUEUED
-    await dispatch_due(world.ports, DISPATCH)
+    await dispatch_due(world.ports, Tally(), DISPATCH)
     await world.work()
     row = world.images.rows[image.id].job
     assert (row.status, row.attempts) == (ImageStatus.COMPLETED, 1)

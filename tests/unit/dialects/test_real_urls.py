@@ -12,6 +12,7 @@ from cli.check_urls.access_log import requests_in
 from cli.check_urls.recognise import recognised
 from cli.check_urls.verdicts import Judge
 from common.adapters.rate_limiter import WindowRateLimiter
+from common.domain.report import Tally
 from common.usecases.fetch_file import MarkFiles
 from tests.support.fakes import FakeRenderer
 from tests.support.gateway import running
@@ -81,7 +82,7 @@ async def upload_public_ids(world):
 
 
 async def work(world):
-    requests = RequestRenderer(world.ports, FakeRenderer(), RenderSlots(1), MarkFiles())
+    requests = RequestRenderer(world.ports, FakeRenderer(), RenderSlots(1), MarkFiles(), Tally())
     await world.ports.renders.serve(requests.render, 1, asyncio.Event())
 
 

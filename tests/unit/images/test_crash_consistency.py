@@ -22,6 +22,7 @@ from common.domain.image import Image
 from common.domain.job import RetryPolicy, image_of
 from common.domain.message import JobMessage
 from common.domain.rendition import AskedBy, FailureCode, ImageStatus
+from common.domain.report import Tally
 from common.errors import IdempotencyMismatch, ImageNotFound, RenderInterrupted, Unavailable
 from common.ports import Ports
 from common.ports.blob_store import IN_MEMORY_BYTES, BlobStore, Bucket
@@ -44,13 +45,12 @@ from gateway.limits import GatewayLimits as GatewayLimits
 from tests.support.builders import rendition_of
 from tests.support.disturbed import Disturbed, Down, Dying, Failing, Killed, Stopped
 from tests.support.gateway import DEFAULTS
+from tests.support.job_runner import new_claimer, process_job
 from tests.support.promises import Promises
 from tests.support.virtual_time import in_virtual_time
 from tests.support.world import ALICE, LEASE, RENDITIONS, STALE, World, submitted
 from worker.jobs.dispatch_due import DispatchPolicy, dispatch_due, refill_queues
 from worker.jobs.end_attempt import ProcessPolicy
-from worker.jobs.held_jobs import Capacity
-from worker.jobs.runner import process_job
 from worker.upkeep.do_chores import UpkeepPolicy, do_chores, sweep_if_due
 from worker.upkeep.expire_images import empty_trash
 from worker.upkeep.sweep import sweep
@@ -195,7 +195,7 @@ async def process(life: Life, ports: Ports) -> None:
 async def process_from_the_queue(life: Life, ports: Ports) -> None:
     policy = ProcessPolicy(lease=LEASE, retry=RETRY, stale_after=STALE)
     job = JobMessage(job_id=life.image.id, request_id="request-1", queue=life.image.priority)
-    await process_job(ports, life.renderer, policy, job, Capacity(1))
+    await process_job(ports, life.renderer, policy, job, new_claimer(1))
 
 
 async def process_without_the_store(life: Life, ports: Ports) -> None:
@@ -284,7 +284,7 @@ async def one_without_its_dead_letter(life: Life) -> None:
 
 
 async def dispatch(_: Life, ports: Ports) -> None:
-    await dispatch_due(ports, DISPATCH)
+    await dispatch_due(ports, Tally(), DISPATCH)
 
 
 # ---- Deletions

@@ -18,6 +18,7 @@ from common.domain.image import Image
 from common.domain.job import image_of
 from common.domain.principal import Principal
 from common.domain.rendition import ImageStatus
+from common.domain.report import Tally
 from common.errors import ImageNotFound, Unavailable
 from common.ports import Ports
 from common.ports.blob_store import Bucket
@@ -58,7 +59,7 @@ async def finish_later(world: World) -> None:
     """What workers do when the time has come."""
     world.let_pass(GRACE)
     await finish_due_deletions(world.ports)
-    await dispatch_due(world.ports, DISPATCH)
+    await dispatch_due(world.ports, Tally(), DISPATCH)
 
 
 async def unavailable(*_: Any, **__: Any) -> Any:
@@ -309,7 +310,7 @@ async def test_failing_deletions_delay_no_job(world: World, monkeypatch: pytest.
     job = await world.image_in(ImageStatus.UPLOADED)
     world.let_pass(GRACE)
 
-    await dispatch_due(world.ports, DISPATCH)
+    await dispatch_due(world.ports, Tally(), DISPATCH)
 
     assert (await get_image(world.ports, ALICE, job.id)).status is ImageStatus.QUEUED
     # and a round of deletions asks the store for no more than a batch, at once

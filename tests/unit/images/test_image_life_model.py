@@ -27,6 +27,7 @@ from common.domain.image import Priority
 from common.domain.job import RetryPolicy
 from common.domain.message import JobMessage
 from common.domain.rendition import AskedBy, ImageStatus
+from common.domain.report import Tally
 from common.errors import ImageNotFound
 from common.formats import Limits
 from common.ports import Ports
@@ -35,13 +36,12 @@ from gateway.images.add_rendition import RenditionPolicy, add_rendition
 from gateway.images.delete_image import delete_image
 from gateway.images.get_image import get_image
 from tests.support.builders import rendition_of
+from tests.support.job_runner import new_claimer, process_job
 from tests.support.promises import Promises
 from tests.support.stepped import Outage, Stepped
 from tests.support.world import ADMIN, ALICE, BOB, LEASE, STALE, World
 from worker.jobs.dispatch_due import DispatchPolicy, dispatch_due
 from worker.jobs.end_attempt import ProcessPolicy
-from worker.jobs.held_jobs import Capacity
-from worker.jobs.runner import process_job
 from worker.upkeep.sweep import sweep
 
 RETRY = RetryPolicy(max_attempts=2, max_outages=3, first_delay=timedelta(0))
@@ -83,7 +83,7 @@ class LossyWorld(World):
         while self.lossy.messages:
             job = self.lossy.messages.pop()
             await process_job(
-                self.ports, self.renderer, ProcessPolicy(lease=LEASE, retry=retry, stale_after=STALE), job, self.slots
+                self.ports, self.renderer, ProcessPolicy(lease=LEASE, retry=retry, stale_after=STALE), job, self.claimer
             )
 
     async def waiting(self) -> int:
@@ -109,7 +109,7 @@ class Lives(RuleBasedStateMachine):
         self.promises = Promises(self.world, RETRY)
         self.outages: dict[str, Outage] = {}
         self.actors: dict[str, Stepped] = {}
-        self.slots = {name: Capacity(1) for name in ("worker", "another worker")}
+        self.claimers = {name: new_claimer(1) for name in ("worker", "another worker")}
         self.uploaded_with: dict[tuple[str, str], tuple[bytes, UUID]] = {}
         self.readings: list[Reading] = []
         self.deleted_at: dict[UUID, int] = {}
@@ -211,7 +211,7 @@ class Lives(RuleBasedStateMachine):
         async def do(ports: Ports) -> None:
             is_done = False
             try:
-                await process_job(ports, self.world.renderer, PROCESS, job, self.slots[name])
+                await process_job(ports, self.world.renderer, PROCESS, job, self.claimers[name])
                 is_done = True
             finally:
                 if not is_done:
@@ -222,7 +222,7 @@ class Lives(RuleBasedStateMachine):
     @rule(name=st.sampled_from(["dispatcher", "another dispatcher"]))
     def dispatch(self, name: str) -> None:
         if self.is_free(name):
-            self.begin(name, lambda ports: dispatch_due(ports, DISPATCH))
+            self.begin(name, lambda ports: dispatch_due(ports, Tally(), DISPATCH))
 
     @precondition(lambda self: self.is_free("deleter"))
     @rule()

@@ -13,12 +13,12 @@ from common.domain.image import Priority
 from common.domain.message import JobMessage
 from common.domain.processing import parse
 from tests.support.image_stores import RESULT
+from tests.support.job_runner import new_claimer
 from tests.support.virtual_time import in_virtual_time, now
 from tests.support.world import ALICE, LEASE, World, submitted
 from worker.app import run_worker
-from worker.jobs.claimer import claim_jobs
 from worker.jobs.completions import Completions
-from worker.jobs.held_jobs import Capacity
+from worker.jobs.held_jobs import HeldJobs
 
 
 @asynccontextmanager
@@ -100,11 +100,11 @@ async def test_a_completion_waits_a_tenth_of_its_jobs_wait(tmp_path, waited_seco
 @in_virtual_time
 async def test_a_stalled_batch_takes_no_later_jobs_message(tmp_path, monkeypatch):
     """Another worker has received the messages of the batch's jobs."""
-    monkeypatch.setattr(Capacity, "batch_seconds", 60)
-    world, capacity = World(tmp_path), Capacity(4)
+    monkeypatch.setattr(HeldJobs, "batch_seconds", 60)
+    world, claimer = World(tmp_path), new_claimer(4)
 
     def claiming(image):
-        return claim_jobs(world.ports.jobs, capacity, JobMessage(job_id=image.id, request_id="", queue=Priority.HIGH), LEASE)
+        return claimer.claiming(world.ports.jobs, JobMessage(job_id=image.id, request_id="", queue=Priority.HIGH), LEASE)
 
     first, _ = await world.submit(), await world.submit()
     async with claiming(first) as stalled:

@@ -15,11 +15,10 @@ from common.domain.message import JobMessage, decode, encode
 from common.errors import ImageNotFound, Unavailable
 from common.ports.broker import Delivery
 from tests.support.fake_stores import FakeStores
+from tests.support.job_runner import new_claimer
 from tests.support.virtual_time import in_virtual_time
 from worker import consume as consume_module
 from worker.consume import consume
-from worker.jobs.claimer import claim_jobs
-from worker.jobs.held_jobs import Capacity
 
 
 @dataclass
@@ -97,11 +96,11 @@ async def test_a_job_that_was_done_is_acked() -> None:
 async def test_a_quarantined_job_never_runs_beside_another() -> None:
     jobs = [JobMessage(job_id=uuid7(), request_id="request-1", is_quarantined=number == 1) for number in range(4)]
     source, done = FakeSource([FakeDelivery(encode(each)) for each in jobs]), asyncio.Event()
-    steps, capacity = [], Capacity(2)
+    steps, claimer = [], new_claimer(2)
 
     async def handle(given: JobMessage, _) -> None:
         number = [each.job_id for each in jobs].index(given.job_id)
-        async with claim_jobs(FakeStores(), capacity, given, timedelta(seconds=1)):
+        async with claimer.claiming(FakeStores(), given, timedelta(seconds=1)):
             steps.append(("begins", number))
             for _ in range(10):
                 await asyncio.sleep(0)

@@ -12,12 +12,13 @@ from common.adapters.broker_messages import PriorityBuffer
 from common.domain.image import Image, Priority
 from common.domain.message import decode
 from common.domain.rendition import ImageStatus
+from common.domain.report import Tally
 from common.errors import Unavailable
 from tests.support.builders import cause
+from tests.support.job_runner import process_job
 from tests.support.world import BOB, DISPATCH, LEASE, RETRY, STALE, World
 from worker.jobs.dispatch_due import BATCH, CLAIM_WITHIN, HOLD, dispatch_due, refill_queues
 from worker.jobs.end_attempt import ProcessPolicy
-from worker.jobs.runner import process_job
 from worker.upkeep.find_stranded_jobs import find_stranded_jobs
 
 MANY = BATCH + 10
@@ -36,7 +37,7 @@ async def submitted(world: World, count: int, priority: Priority = Priority.HIGH
 async def dispatched(world: World) -> dict[str, int]:
     """Returns how many messages there are once what has become stale is dispatched."""
     world.let_pass(STALE)
-    await dispatch_due(world.ports, DISPATCH)
+    await dispatch_due(world.ports, Tally(), DISPATCH)
     await refill_queues(world.ports, STALE, timedelta(0))
     return await world.queue.depths()
 
@@ -103,7 +104,7 @@ async def test_stranded_renditions_get_one_message(world):
     world.let_pass(STALE)
 
     await find_stranded_jobs(world.ports, STALE)
-    await dispatch_due(world.ports, DISPATCH)
+    await dispatch_due(world.ports, Tally(), DISPATCH)
 
     assert (await world.queue.depths())["high"] == 1
     await world.work()
@@ -176,7 +177,7 @@ async def test_images_that_swapped_messages_are_all_done(world: World) -> None:
             job = decode(delivery.body, delivery.request_id, delivery.priority)
             world.let_pass(CLAIM_WITHIN)
             await process_job(
-                world.ports, world.renderer, ProcessPolicy(lease=LEASE, retry=RETRY, stale_after=STALE), job, world.slots
+                world.ports, world.renderer, ProcessPolicy(lease=LEASE, retry=RETRY, stale_after=STALE), job, world.claimer
             )
             await delivery.ack()
     done = [row.job.owner for row in world.images.rows.values() if row.job.status.is_final]
@@ -206,11 +207,11 @@ async def test_what_the_broker_never_took_is_sent_as_soon_as_it_is_back(world: W
     with monkeypatch.context() as outage:
         outage.setattr(world.queue, "publish", unavailable)
         for _ in range(3 * STALE // 2 // HOLD):
-            await dispatch_due(world.ports, DISPATCH)
+            await dispatch_due(world.ports, Tally(), DISPATCH)
             world.let_pass(HOLD)
 
     # when
-    await dispatch_due(world.ports, DISPATCH)
+    await dispatch_due(world.ports, Tally(), DISPATCH)
 
     # then
     assert (await world.queue.depths())["high"] == 1
@@ -229,7 +230,7 @@ async def test_what_a_full_queue_refuses_is_not_claimed_for_anothers_message(wor
     # when the queue refuses its message
     with monkeypatch.context() as refusal:
         refusal.setattr(world.queue, "publish", full)
-        await dispatch_due(world.ports, DISPATCH)
+        await dispatch_due(world.ports, Tally(), DISPATCH)
 
     # then the other one keeps its own
     claimed = await world.images.claim_next(LEASE)
@@ -241,7 +242,7 @@ async def test_a_worker_that_stops_leaves_the_next_batches_to_others(world):
     await submitted(world, MANY)
     make_retries_due(world)
 
-    await dispatch_due(world.ports, DISPATCH, is_stopping=lambda: True)
+    await dispatch_due(world.ports, Tally(), DISPATCH, is_stopping=lambda: True)
 
     assert len(await world.ports.dispatch.take_due(BATCH, HOLD)) == MANY - BATCH
 

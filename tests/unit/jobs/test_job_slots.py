@@ -16,9 +16,8 @@ from common.domain.rendition import AskedBy
 from tests.support.builders import image
 from tests.support.fake_stores import FakeStores
 from tests.support.image_stores import HOUR
+from tests.support.job_runner import new_claimer
 from tests.support.virtual_time import in_virtual_time
-from worker.jobs.claimer import claim_jobs
-from worker.jobs.held_jobs import Capacity
 
 QUICK, SLOW = {"width": 640, "height": 480}, {"width": 6000, "height": 6000, "processing": "blur:50|blur:60|blur:70"}
 LINK = QUICK | {"priority": Priority.HIGH, "asked_by": AskedBy.LINK}
@@ -29,7 +28,7 @@ class Worker:
     """A picture takes as long as estimated, or as `seconds` says for its owner."""
 
     def __init__(self, processes, seconds):
-        self.images, self.slots = FakeStores(), Capacity(processes)
+        self.images, self.claimer = FakeStores(), new_claimer(processes)
         self.spent, self.at_once, self.most_at_once = Counter(), 0, 0
         self._seconds, self._messages, self._done = seconds, asyncio.Queue(), {}
 
@@ -48,18 +47,18 @@ class Worker:
 
     async def work(self):
         while True:
-            async with claim_jobs(self.images, self.slots, await self._messages.get(), HOUR) as claims:
+            async with self.claimer.claiming(self.images, await self._messages.get(), HOUR) as claims:
                 await asyncio.gather(*map(self._render, claims))
 
     async def _render(self, claim):
         job = claim.job
         await asyncio.sleep(0.005)  # the file is fetched
-        async with self.slots.process(claim, job):
+        async with self.claimer.held.process(claim, job):
             self.at_once += 1
             self.most_at_once = max(self.most_at_once, self.at_once)
             await asyncio.sleep(seconds := self._seconds.get(job.owner) or estimated_seconds(job))
             self.at_once -= 1
-        self.slots.end_rendering(claim)
+        self.claimer.held.end_rendering(claim)
         self.spent[job.owner] += seconds
         del self.images.rows[job.id]
         self._done.pop(job.id).set()
@@ -69,7 +68,7 @@ class Worker:
 async def working(processes, floods, **seconds):
     worker = Worker(processes, seconds)
     tasks = deque(asyncio.create_task(worker.flood(*flood)) for flood in floods.items() for _ in range(8))
-    tasks += [asyncio.create_task(worker.work()) for _ in range(worker.slots.prefetch)]
+    tasks += [asyncio.create_task(worker.work()) for _ in range(worker.claimer.prefetch)]
     yield worker
     for task in tasks:
         assert not task.done()

@@ -19,6 +19,7 @@ from common.domain.image import Image, Priority
 from common.domain.job import RetryPolicy
 from common.domain.message import JobMessage, decode
 from common.domain.rendition import AskedBy, FailureCode, ImageStatus, Result
+from common.domain.report import Tally
 from common.errors import ImageNotFound, InvalidProcessing, PictureRefused, RenderInterrupted, Unavailable
 from common.observability.tracing import span
 from common.ports.blob_store import Bucket
@@ -29,13 +30,13 @@ from tests.support import builders
 from tests.support import world as worlds
 from tests.support.builders import failed_image, rendition_of
 from tests.support.caches import known
+from tests.support.job_runner import process_job
 from tests.support.spans import recorded
 from tests.support.virtual_time import in_virtual_time
 from tests.support.world import ALICE, BOB, DISPATCH, LEASE, RETRY, STALE
 from worker.jobs import claimed_image, end_attempt
 from worker.jobs.dispatch_due import BATCH, HOLD, DispatchPolicy, dispatch_due
 from worker.jobs.end_attempt import ProcessPolicy
-from worker.jobs.runner import process_job
 
 POLICY = ProcessPolicy(lease=LEASE, retry=RETRY, stale_after=STALE)
 
@@ -135,7 +136,7 @@ async def test_an_image_whose_turn_it_is_has_its_own_log_and_trace(world: World)
             seen.append(structlog.contextvars.get_contextvars())
 
         world.renderer.meanwhile = observe
-        await process_job(world.ports, world.renderer, POLICY, dataclasses.replace(world.job, queue=Priority.HIGH), world.slots)
+        await process_job(world.ports, world.renderer, POLICY, dataclasses.replace(world.job, queue=Priority.HIGH), world.claimer)
 
     found = await world.images.get(first.id)
     assert found is not None
@@ -293,7 +294,7 @@ async def test_links_and_their_owners_renditions_get_a_message_each(
     await world.submit(principal=BOB)
     monkeypatch.setattr(world.queue, "publish", publish := AsyncMock(wraps=world.queue.publish))
 
-    await (world.process(rows[0]) if is_left_by == "a worker" else dispatch_due(world.ports, DISPATCH))
+    await (world.process(rows[0]) if is_left_by == "a worker" else dispatch_due(world.ports, Tally(), DISPATCH))
 
     sent = {call.args[0].job_id for call in publish.call_args_list}
     assert sorted(row.asked_by for row in rows if row.id in sent) == [AskedBy.LINK, AskedBy.NAME]
@@ -325,7 +326,7 @@ async def test_renditions_for_links_give_way_to_their_owners_other_images(
     await world.submit(world.upload_of(b"good", priority=Priority.NORMAL))
 
     # when
-    await process_job(world.ports, world.renderer, POLICY, JobMessage(job_id=rows[0].id, request_id=""), world.slots)
+    await process_job(world.ports, world.renderer, POLICY, JobMessage(job_id=rows[0].id, request_id=""), world.claimer)
 
     # then
     assert sum(world.images.rows[row.id].job.status.is_final for row in rows) == made
@@ -582,7 +583,7 @@ async def test_the_lease_is_renewed_while_a_render_runs_long(world: World, monke
         world.renderer,
         ProcessPolicy(lease=timedelta(seconds=0.03), retry=RETRY, stale_after=STALE),
         world.job,
-        world.slots,
+        world.claimer,
     )
 
     image = await world.images.get(world.image.id)
@@ -609,7 +610,7 @@ async def test_a_renewal_that_fails_is_tried_again(world: World, monkeypatch: py
         world.renderer,
         ProcessPolicy(lease=timedelta(seconds=0.03), retry=RETRY, stale_after=STALE),
         world.job,
-        world.slots,
+        world.claimer,
     )
 
     assert (await get_image(world.ports, ALICE, world.image.id)).status is ImageStatus.COMPLETED
@@ -634,7 +635,7 @@ async def test_a_brief_database_outage_costs_no_attempt(world: World, monkeypatc
     monkeypatch.setattr(world.images, "complete", unavailable)
     # when
     long_timeout = ProcessPolicy(lease=LEASE, retry=RETRY, stale_after=STALE, database_timeout=LEASE)
-    await process_job(world.ports, world.renderer, long_timeout, world.job, world.slots)
+    await process_job(world.ports, world.renderer, long_timeout, world.job, world.claimer)
     # then
     image = await world.images.job(world.image.id)
     assert image is not None
@@ -660,7 +661,7 @@ async def test_a_dead_letter_that_could_not_be_sent_is_sent_by_the_dispatcher(
     # when it is back
     monkeypatch.setattr(world.queue, "publish_dead", send)
     await world.images.make_all_due()
-    await dispatch_due(world.ports, DISPATCH)
+    await dispatch_due(world.ports, Tally(), DISPATCH)
 
     # then, once
     assert len(world.dead()) == 1
@@ -670,7 +671,7 @@ async def test_a_dead_letter_that_could_not_be_sent_is_sent_by_the_dispatcher(
 async def test_the_dispatcher_publishes_what_is_due_and_marks_it_queued(world: World) -> None:
     await world.images.make_all_due()
 
-    await dispatch_due(world.ports, DISPATCH)
+    await dispatch_due(world.ports, Tally(), DISPATCH)
 
     image = await world.images.get(world.image.id)
     assert image is not None
@@ -700,7 +701,7 @@ async def test_a_queue_that_takes_nothing_holds_up_no_other(world: World, monkey
     await world.images.make_all_due()
 
     # when
-    await dispatch_due(world.ports, DISPATCH)
+    await dispatch_due(world.ports, Tally(), DISPATCH)
 
     # then, and the full queue was not asked again and again
     assert await world.images.take_due(2 * BATCH, timedelta(0)) == []
@@ -719,7 +720,7 @@ async def test_dead_letters_that_nobody_takes_hold_up_no_images(world: World, mo
     await sent(world)
     await world.images.make_all_due()
 
-    await dispatch_due(world.ports, DISPATCH)
+    await dispatch_due(world.ports, Tally(), DISPATCH)
 
     assert waiting.id in [job.job_id for job in await sent(world)]
 
@@ -740,7 +741,7 @@ async def test_an_image_deleted_while_the_dispatcher_waits_is_not_seen_again(wor
     monkeypatch.setattr(world.queue, "publish", silent)
 
     # when
-    await dispatch_due(world.ports, DISPATCH)
+    await dispatch_due(world.ports, Tally(), DISPATCH)
 
     # then
     with pytest.raises(ImageNotFound):
@@ -755,7 +756,7 @@ async def test_a_picture_is_not_to_blame_for_workers_that_die(world: World) -> N
     for _ in range(DEADLY.retry.max_crashes - 1):
         assert await world.images.claim(world.image.id, LEASE) is not None
         world.let_pass(LEASE)
-        await dispatch_due(world.ports, DEADLY)
+        await dispatch_due(world.ports, Tally(), DEADLY)
 
     image = await world.process(world.image, retry=DEADLY.retry)
 
@@ -780,7 +781,7 @@ async def test_a_picture_that_workers_die_of_fails_and_its_neighbours_do_not(wor
     for _ in range(DEADLY.retry.max_crashes + 1):
         world.let_pass(STALE)
         await world.images.make_all_due()
-        await dispatch_due(world.ports, DEADLY)
+        await dispatch_due(world.ports, Tally(), DEADLY)
         await work_until_it_dies(await sent(world))
 
     ends = [await world.images.get(image.id) for image in (killer, *neighbours)]
@@ -809,11 +810,11 @@ async def test_an_outage_while_dispatching_loses_nothing(world: World, monkeypat
         raise Unavailable("queue", "away")
 
     monkeypatch.setattr(world.queue, "publish", unavailable)
-    await dispatch_due(world.ports, DISPATCH)
+    await dispatch_due(world.ports, Tally(), DISPATCH)
     monkeypatch.undo()
 
     world.let_pass(HOLD)
-    await dispatch_due(world.ports, DISPATCH)
+    await dispatch_due(world.ports, Tally(), DISPATCH)
     delivery = await anext(world.queue.deliveries(1))
     assert str(world.image.id) in delivery.body.decode()
 
@@ -840,7 +841,7 @@ async def test_a_job_waits_for_models_or_a_plugin_without_using_up_attempts(worl
     world.renderer.error = lack
     for _ in range(RETRY.max_outages + 1):
         await world.process_it()
-        await dispatch_due(world.ports, DISPATCH)
+        await dispatch_due(world.ports, Tally(), DISPATCH)
     world.renderer.error = Unavailable("object store", "refused")
     assert (await world.process_it()).status is ImageStatus.QUEUED
 

@@ -8,17 +8,17 @@ from unittest.mock import Mock, patch
 import pytest
 
 from common.config.settings import load
-from common.domain.job import Recovery, RetryPolicy
+from common.domain.job import RetryPolicy
 from common.domain.message import JobMessage
 from common.domain.rendition import FailureCode, ImageStatus
 from common.errors import Full, RenderInterrupted, Unavailable, Unreadable
 from common.ports.blob_store import Bucket
+from tests.support.job_runner import process_job
 from tests.support.virtual_time import in_virtual_time
 from tests.support.world import LEASE, STALE, World
 from worker.app import retry_policy
 from worker.jobs.end_attempt import ProcessPolicy
-from worker.jobs.resume_jobs import resume_after_outage
-from worker.jobs.runner import process_job
+from worker.jobs.resume_jobs import Recovery
 
 OUTAGE, RETRY = Unavailable("object store", "refused"), RetryPolicy(max_attempts=50, max_outages=12)
 
@@ -36,7 +36,7 @@ async def work(world, image, seconds, error=None, *, is_fit=True, retry=RETRY):
         await asyncio.sleep(5)
         world.let_pass(timedelta(seconds=5))
         if is_fit:
-            await resume_after_outage(world.ports)
+            await world.recovery.resume_after_outage(world.ports)
         await world.process(image, retry=retry)
     return await world.images.job(image.id)
 
@@ -54,17 +54,17 @@ async def work(world, image, seconds, error=None, *, is_fit=True, retry=RETRY):
 @pytest.mark.parametrize("is_restarted", [False, True])
 @in_virtual_time
 async def test_only_an_outages_jobs_resume(world, error, resumes, is_restarted):
-    await resume_after_outage(world.ports)
+    await world.recovery.resume_after_outage(world.ports)
     await work(world, image := await world.submit(), 200, error, is_fit=False)
     if is_restarted:
-        world.ports = replace(world.ports, recovery=Recovery())
+        world.recovery = Recovery()
 
     assert (await work(world, image, 5)).status.is_final == resumes
 
 
 @in_virtual_time
 async def test_an_attempt_that_fails_just_after_the_outage_resumes_too(world):
-    await resume_after_outage(world.ports)
+    await world.recovery.resume_after_outage(world.ports)
     await work(world, image := await world.submit(), 200, OUTAGE, is_fit=False)
     await work(world, image, 30, OUTAGE)
 
@@ -73,14 +73,16 @@ async def test_an_attempt_that_fails_just_after_the_outage_resumes_too(world):
 
 @in_virtual_time
 async def test_jobs_resume_after_an_outage_of_the_database(world):
-    await resume_after_outage(world.ports)
+    await world.recovery.resume_after_outage(world.ports)
     image, world.renderer.error = await world.submit(), Unavailable("database", "refused")
     policy = ProcessPolicy(lease=LEASE, retry=RetryPolicy(first_delay=STALE), stale_after=STALE, database_timeout=LEASE)
     message, refusal = JobMessage(job_id=image.id, request_id=""), Mock(side_effect=world.renderer.error)
     with patch.object(world.ports.jobs, "requeue", refusal), patch.object(world.ports.upkeep, "claim_chore", refusal):
-        attempt = asyncio.create_task(process_job(world.ports, world.renderer, policy, message, world.slots))
+        attempt = asyncio.create_task(
+            process_job(world.ports, world.renderer, policy, message, world.claimer, recovery=world.recovery)
+        )
         await asyncio.sleep(1.5)
-        await resume_after_outage(world.ports)
+        await world.recovery.resume_after_outage(world.ports)
     await attempt
 
     assert (await work(world, image, 5)).status is ImageStatus.COMPLETED
@@ -105,9 +107,11 @@ async def test_a_store_that_comes_and_goes_fails_no_image_sooner(world):
 @in_virtual_time
 async def test_forty_workers_share_one_search_and_then_ask_nothing(world):
     ports = replace(world.ports, upkeep=Mock(wraps=world.ports.upkeep), dispatch=Mock(wraps=world.ports.dispatch))
-    workers, calls = [replace(ports, recovery=Recovery(fit_at=-100)) for _ in range(40)], []
+    workers, calls = [Recovery() for _ in range(40)], []
+    for each in workers:
+        each.record_outage()
     for _ in range(20):
-        await asyncio.gather(*map(resume_after_outage, workers), asyncio.sleep(5))
+        await asyncio.gather(*(each.resume_after_outage(ports) for each in workers), asyncio.sleep(5))
         calls.append((len(ports.upkeep.mock_calls), len(ports.dispatch.mock_calls)))
 
     assert (calls[0], calls[13]) == ((40, 1), calls[-1])

@@ -22,7 +22,7 @@ from worker.jobs import claimer
 async def test_a_busy_worker_drops_them_and_leaves_enough_for_the_images_that_wait(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(claimer, "ALLOWED_SURPLUS", 20)
+    monkeypatch.setattr(claimer, "MAX_JOBLESS_MESSAGES", 20)
     world, going_on, stop = World(tmp_path), asyncio.Event(), asyncio.Event()
     world.renderer.meanwhile = going_on.wait
     for _ in range(30):

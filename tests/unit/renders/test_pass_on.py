@@ -10,6 +10,7 @@ from common.domain import abilities
 from common.domain.job import Account
 from common.domain.processing import parse
 from common.domain.rendition import FailureCode
+from common.domain.report import Tally
 from common.errors import InvalidProcessing, PassedOn, PictureRefused, TryLater, Unavailable
 from common.formats import Format
 from common.ports.render_calls import RenderRequest
@@ -39,7 +40,7 @@ async def is_passed_on(world, error, tried_by="", **peer):
     world.renderer.error, world.ports.reports.saved = error, [a_report(**peer)]
     request = RenderRequest(account=Account("ann"), original=b"pixels", processing="resize:9", large_key="", tried_by=tried_by)
     try:
-        await RequestRenderer(world.ports, world.renderer, RenderSlots(1), None).render(request)
+        await RequestRenderer(world.ports, world.renderer, RenderSlots(1), None, Tally()).render(request)
     except TryLater as raised:
         return isinstance(raised, PassedOn)
     return False
@@ -52,7 +53,7 @@ async def test_a_job_fails_only_when_every_kind_of_worker_has_tried(world, last_
     for fonts in "aabab":
         world.renderer.abilities = lambda fonts=fonts: f"fonts ({fonts})"
         assert (await world.process(image)).status == "queued"
-        await dispatch_due(world.ports, DISPATCH)
+        await dispatch_due(world.ports, Tally(), DISPATCH)
 
     world.renderer.abilities, world.renderer.error = lambda: "fonts (c)", last_error
     image = await world.process(image)
@@ -69,7 +70,7 @@ async def test_a_job_waits_15_minutes_for_an_unfit_workers_fonts(world, fault, l
         world.renderer.error = error
         statuses.append((await world.process(image)).status)
         world.now += timedelta(minutes=minutes)
-        await dispatch_due(world.ports, DISPATCH)
+        await dispatch_due(world.ports, Tally(), DISPATCH)
 
     image = await world.process(image)
 

@@ -9,6 +9,7 @@ import pytest
 from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.job import Account
 from common.domain.rendition import Failure, FailureCode, Measured
+from common.domain.report import Tally
 from common.ports.render_calls import RenderedPicture, RenderRequest
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import eventually
@@ -63,7 +64,7 @@ async def test_only_two_costly_frames_are_admitted_at_once():
 async def test_worker_measures_pictures_and_failures():
     photo = photo_jpeg(640, 480)
     async with shop() as world, RenderPool(world.settings) as pool:
-        requests = RequestRenderer(world.ports, pool, RenderSlots(1), world.marks)
+        requests = RequestRenderer(world.ports, pool, RenderSlots(1), world.marks, Tally())
         for original, kind in (photo, RenderedPicture), (photo[: len(photo) // 2], Failure):
             reply = await requests.render(
                 RenderRequest(account=Account("ann"), original=original, processing="resize:99", large_key="large")

@@ -46,7 +46,7 @@ async def test_the_backlog_and_its_age_are_measured(world: World) -> None:
     await world.image_in(ImageStatus.QUEUED)
     world.let_pass(STALE + timedelta(seconds=5))
 
-    await measure(world.ports)
+    await measure(world.ports, world.tally)
 
     assert [value("backlog", status=status) for status in ("uploaded", "queued", "processing")] == [1, 2, 1]
     assert 600 < value("oldest_seconds", status="queued") < 610
@@ -62,7 +62,7 @@ async def test_waiting_render_calls_count_in_the_backlog_but_hide_no_surplus(wor
     await world.queue.publish(JobMessage(job_id=uuid4(), request_id="surplus"), Priority.HIGH)
     monkeypatch.setattr(world.ports.renders, "waiting", waiting)
 
-    assert await measure(world.ports) == 1
+    assert await measure(world.ports, world.tally) == 1
     assert value("backlog", status="queued") == 6
 
 
@@ -72,8 +72,8 @@ async def test_waiting_calls_want_workers_and_go_into_the_report(world):
     began = world.now
     for calls, wanted, since in ((61, 2, began), (121, 3, began), (1, 1, None)):
         ports.renders.report_queued(calls)
-        await measure(ports)
-        assert (value("workers_wanted"), ports.tally.calls, ports.tally.calls_since) == (wanted, calls - 1, since)
+        await measure(ports, world.tally)
+        assert (value("workers_wanted"), world.tally.calls, world.tally.calls_since) == (wanted, calls - 1, since)
         world.let_pass(timedelta(seconds=15))
 
 
@@ -86,7 +86,7 @@ async def test_an_old_count_makes_no_message_surplus(world, monkeypatch):
     monkeypatch.setattr(world.images, "backlog", backlog)
     await world.submit()
 
-    assert await measure(world.ports) == 0
+    assert await measure(world.ports, world.tally) == 0
 
 
 async def test_requests_behind_a_gateways_render_slots_count_in_the_backlog(world):
@@ -100,13 +100,13 @@ async def test_requests_behind_a_gateways_render_slots_count_in_the_backlog(worl
 
     visitors = [asyncio.create_task(visit()) for _ in range(110)]
     await asyncio.sleep(0)
-    await measure(ports)
+    await measure(ports, world.tally)
     assert (slots.running, value("backlog", status="queued")) == (6, 110)
 
     for visitor in visitors:
         visitor.cancel()
     await asyncio.wait(visitors)
-    await measure(ports)
+    await measure(ports, world.tally)
     assert 90 < value("backlog", status="queued") <= 104  # those that were shed
 
 
@@ -134,7 +134,7 @@ async def test_what_is_in_the_queues(world: World) -> None:
     await world.submit()
     await world.image_in(ImageStatus.FAILED)
 
-    await measure(world.ports)
+    await measure(world.ports, world.tally)
 
     assert value("queue_depth", queue="dead") == 1
     assert value("queue_depth", queue="high") == 2
@@ -144,10 +144,10 @@ async def test_what_is_in_the_queues(world: World) -> None:
 async def test_an_unavailable_store_leaves_no_stale_metrics(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     await world.submit()
     await world.ports.reports.save_report(a_report(busy=1))
-    await measure(world.ports)
+    await measure(world.ports, world.tally)
 
     monkeypatch.setattr(world.images, "backlog", unavailable)
-    await measure(world.ports)
+    await measure(world.ports, world.tally)
     assert value("workers_wanted") == 0
     assert math.isnan(value("backlog", status="queued"))
     assert math.isnan(value("oldest_seconds", status="queued"))
@@ -156,7 +156,7 @@ async def test_an_unavailable_store_leaves_no_stale_metrics(world: World, monkey
 
     monkeypatch.undo()
     monkeypatch.setattr(world.queue, "depths", unavailable)
-    await measure(world.ports)
+    await measure(world.ports, world.tally)
     assert value("backlog", status="queued") == 1
     assert math.isnan(value("queue_depth", queue="high"))
 
@@ -195,11 +195,10 @@ async def test_how_many_attempts_an_image_took(world: World) -> None:
 
 async def test_a_lost_lease_is_counted(tmp_path: Path) -> None:
     from common.domain.message import JobMessage
+    from tests.support.job_runner import new_claimer, process_job
     from tests.support.polling import eventually
     from tests.support.world import RETRY
     from worker.jobs.end_attempt import ProcessPolicy
-    from worker.jobs.held_jobs import Capacity
-    from worker.jobs.runner import process_job
 
     world = World(tmp_path)
     before = value("leases_lost_total")
@@ -217,5 +216,5 @@ async def test_a_lost_lease_is_counted(tmp_path: Path) -> None:
 
     world.renderer.meanwhile = taken_over
     policy = ProcessPolicy(lease=timedelta(milliseconds=60), retry=RETRY, stale_after=STALE)
-    await process_job(world.ports, world.renderer, policy, JobMessage(job_id=image.id, request_id="r"), Capacity(1))
+    await process_job(world.ports, world.renderer, policy, JobMessage(job_id=image.id, request_id="r"), new_claimer(1))
     assert value("leases_lost_total") == before + 1

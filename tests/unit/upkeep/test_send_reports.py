@@ -49,7 +49,7 @@ async def test_a_faulty_report_delays_neither_jobs_nor_the_stop(tmp_path, fault)
 
     await work_for(world, 27)
 
-    assert world.ports.tally.completed == 1
+    assert saving.call_args.args[0].completed == 1
     assert saving.call_count > 2
     assert now() < 28.5
 
@@ -59,7 +59,7 @@ async def test_a_variant_counts_once_and_not_as_a_job():
         for width in (10, 20, 20):
             await shown(world, f"{CAT}?w={width}")
 
-        assert (world.ports.tally.variants, world.ports.tally.completed) == (2, 0)
+        assert (world.tally.variants, world.tally.completed) == (2, 0)
 
 
 @in_virtual_time

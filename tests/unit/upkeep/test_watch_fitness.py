@@ -37,7 +37,7 @@ async def worker_in(world):
 
 
 @in_virtual_time
-async def test_a_sick_worker_stands_aside_only_for_a_healthy_one(tmp_path):
+async def test_a_sick_worker_defers_only_to_a_healthy_one(tmp_path):
     world = World(tmp_path)
     async with worker_in(world) as (first, first_store), worker_in(world) as (second, second_store):
         assert not await first.should_release(REFUSED)  # one object's fault
@@ -48,7 +48,7 @@ async def test_a_sick_worker_stands_aside_only_for_a_healthy_one(tmp_path):
         second_store.side_effect = REFUSED
         assert not await second.should_release(REFUSED)
         await asyncio.sleep(1.5)
-        assert (first.stands_aside, second.stands_aside) == (False, False)
+        assert (first.defers_to_peers, second.defers_to_peers) == (False, False)
 
 
 @in_virtual_time
@@ -62,10 +62,10 @@ async def test_a_silent_store_is_noticed_without_a_call_and_so_is_its_return(tmp
         assert (await health.should_release(REFUSED), now()) == (False, began)  # the only worker delays no reply
         async with worker_in(world):
             await asyncio.sleep(10)
-            assert health.stands_aside
+            assert health.defers_to_peers
             store.side_effect = None
             await asyncio.sleep(7)
-            assert not health.stands_aside
+            assert not health.defers_to_peers
 
 
 FAULTS = {
@@ -117,7 +117,7 @@ async def test_an_unfit_worker_leaves_jobs_to_a_fit_one_until_it_recovers(tmp_pa
 
 
 @in_virtual_time
-async def test_a_worker_that_stands_aside_sends_messages_for_due_jobs(tmp_path):
+async def test_a_worker_that_defers_to_peers_sends_messages_for_due_jobs(tmp_path):
     world = World(tmp_path)
     with patch.object(world.blobs, "head", side_effect=REFUSED):
         async with working(world, a_report()):
@@ -144,7 +144,7 @@ async def test_without_a_fit_peer_jobs_that_succeed_run_at_full_speed(tmp_path, 
 
 @in_virtual_time
 async def test_refused_writes_slow_a_lone_worker_and_jobs_resume_only_after_them(tmp_path, monkeypatch):
-    monkeypatch.setattr("worker.watch_fitness.resume_after_outage", resume := AsyncMock())
+    monkeypatch.setattr("worker.jobs.resume_jobs.Recovery.resume_after_outage", resume := AsyncMock())
     world = World(tmp_path)
     for _ in range(100):
         await world.submit()

@@ -1,0 +1,54 @@
+"""A job that this worker has claimed, and how far it has got."""
+
+import asyncio
+import math
+from dataclasses import dataclass
+
+from common.domain.job import Job
+
+# A job is slow if it is expected to take longer than this, or has done so already.
+SLOW_SECONDS = 0.5
+
+
+class NotBegun(Exception):
+    """The worker leaves a job or a message to others, because it is stopping, defers to its peers, or has claimed too much."""
+
+
+@dataclass(eq=False, slots=True)
+class Claim:
+    """A claimed job, which stands for its image's other renditions too. Times are by the event loop's clock.
+
+    `lacks_message`: it came with another job's claim, and no message has been acknowledged for it yet."""
+
+    job: Job
+    claimed_at: float
+    expected_seconds: float
+    is_for_spare: bool
+    fetched_at: float = math.inf
+    has_begun: bool = False
+    render_seconds: float = 0.0
+    others: tuple[Job, ...] = ()
+    lacks_message: bool = False
+
+    @property
+    def is_slow(self) -> bool:
+        return self.expected_seconds > SLOW_SECONDS or now() - self.fetched_at >= SLOW_SECONDS
+
+    def record_fetch(self) -> None:
+        self.fetched_at = now()
+
+    def begin(self) -> None:
+        self.has_begun = True
+
+    def record_render(self, seconds: float) -> None:
+        self.render_seconds += seconds
+
+    def add_others(self, jobs: list[Job]) -> None:
+        self.others += tuple(jobs)
+
+    def match_message(self) -> None:
+        self.lacks_message = False
+
+
+def now() -> float:
+    return asyncio.get_running_loop().time()
