@@ -1,7 +1,6 @@
 """Translates the rows and responses of releases up to 1.31.0, which have a sentence in place of a code. No other module reads one.
 
-Release 1.31.0 also decides by the sentences for an outage, a denied or unreadable file and an overload. So they keep their wording
-while it may run beside this version.
+The sentence for an unreadable file keeps its wording: a failed remake is judged by it once its row's fence has moved on.
 """
 
 import re
@@ -27,13 +26,8 @@ _PHRASES = {
 }
 
 
-def stored_sentence(cause: Cause) -> str:
-    """Returns a row's `last_error`, from which 1.31.0 reads the kinds of workers that have tried."""
-    return cause.detail + _TRIED_BY + cause.tried_by if cause.tried_by else cause.detail
-
-
 def shown_sentence(stored: str) -> str:
-    """Returns the detail that `stored_sentence` was given."""
+    """Returns a stored error without the kinds of workers that have tried, which releases up to 1.39.0 append."""
     return stored.partition(_TRIED_BY)[0]
 
 

@@ -30,6 +30,7 @@ async def test_a_sentence_counts_only_if_it_came_after_the_code(images):
     job = await claimed(images)
     job = await images.requeue(job.id, job.fence, HOUR, Cause(DelayCode.PASSED_ON, "It was full.", "kind-1"), outage=True)
     assert (job.cause_code, job.tried_by, job.last_error.detail) == ("passed-on", "kind-1", "It was full.")
+    assert (await images.execute(select(IMAGES.c.last_error))).scalar_one() == "It was full."
     assert await images.end_outage_pauses(MINUTE, 10) == 0
 
     later = job.last_error.at + MINUTE

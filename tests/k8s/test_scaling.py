@@ -144,17 +144,15 @@ def test_the_backlog_that_the_plain_autoscaler_reads_is_the_one_that_workers_exp
 @pytest.mark.parametrize(
     ("pods", "workers"),
     [
-        # Each pod's workers wanted (_ if it lacks the gauge), and its backlog in each of two states.
+        # Each pod's workers wanted, and its backlog in each of two states.
         pytest.param([(3.5, 0), (3.25, 0)], 3.5, id="busy without a backlog"),
         pytest.param([(0, 75), (0, 75)], 0, id="delayed jobs"),
-        pytest.param([("_", 75), ("_", 75)], 5, id="old workers"),
-        pytest.param([("_", 75), (2, 75)], 2, id="old and new workers"),
-        pytest.param([("_", 75), ("NaN", "NaN")], 5, id="the first new worker starts"),
+        pytest.param([(2, 75), ("NaN", "NaN")], 2, id="a worker starts"),
         pytest.param([(3, "NaN")], 3, id="the database is unavailable"),
         pytest.param([("NaN", "NaN")], None, id="nobody has measured"),
     ],
 )
-def test_the_adapter_counts_the_backlog_only_without_workers_wanted(pods, workers, tmp_path):
+def test_the_adapter_serves_the_workers_wanted_whatever_the_backlog(pods, workers, tmp_path):
     target = autoscalers("prod with backlog-hpa")["worker"][0]["spec"]["metrics"][0]["external"]["target"]["averageValue"]
     [rule] = yaml.safe_load(PROMETHEUS_ADAPTER.read_text())["rules"]["external"]
     query = rule["metricsQuery"].replace("<<.LabelMatchers>>", 'namespace="ours"')

@@ -54,7 +54,6 @@ spec:
         value: "30"
       authenticationRef: { name: rabbitmq }
     # Every worker exports the whole system's number, so any may respond. It covers pictures by path, which have no message.
-    # Workers of 1.31.0 and earlier lack it: the trigger then fails, and only the broker's adds workers.
     - type: metrics-api
       metricType: AverageValue
       metadata:

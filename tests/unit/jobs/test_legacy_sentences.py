@@ -2,7 +2,6 @@
 
 import pytest
 
-from common.domain.job import FILE_DENIED
 from common.domain.legacy_sentences import problem_code, read_cause
 from common.errors import Unreadable
 
@@ -40,5 +39,5 @@ def test_a_503_gets_its_code(detail, code):
     assert problem_code(detail) == code
 
 
-def test_the_sentences_that_it_compares_are_still_written():
-    assert (FILE_DENIED, Unreadable("").detail) == (DENIED, UNREADABLE)
+def test_the_sentence_for_an_unreadable_file_is_still_written():
+    assert Unreadable("").detail == UNREADABLE

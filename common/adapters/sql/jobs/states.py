@@ -195,7 +195,7 @@ def crash_columns(db: Database) -> dict[str, Any]:
 
 def error_where(db: Database, ended: ColumnElement[bool], cause: Cause) -> dict[str, Any]:
     """Stores the cause in those rows whose attempt has `ended`."""
-    is_first, sentence = ended & _C.first_error.is_(None), legacy_sentences.stored_sentence(cause)
+    is_first, sentence = ended & _C.first_error.is_(None), cause.detail
     at = literal(cause.since, _C.cause_at.type) if cause.since else db.current_time()
     last = {"last_error": sentence, "last_error_at": at, "cause_code": cause.code.value, "tried_by": cause.tried_by, "cause_at": at}
     return {
