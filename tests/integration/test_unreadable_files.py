@@ -55,7 +55,7 @@ async def shelf(request, minio, store, tmp_path):
 
     blobs, rot = (store, minio.rot) if request.param == "minio" else (FileBlobStore(tmp_path), make_loop)
     async with served_library(tmp_path, blobs=blobs) as shelf:
-        shelf.rot, shelf.slots.pause_after_outage = rot, Mock()
+        shelf.rot, shelf.claimer.fitness.pause_after_outage = rot, Mock()
         yield shelf
 
 
@@ -144,7 +144,7 @@ async def test_remake_ends_and_keeps_the_old_picture(shelf):
     job = await first_job(shelf)
     assert (job.remake, job.result) == (None, old.result)
     assert "unreadable" in job.remake_failure.detail
-    shelf.slots.pause_after_outage.assert_not_called()
+    shelf.claimer.fitness.pause_after_outage.assert_not_called()
 
 
 async def test_unreadable_old_picture_ends_a_remake_only_after_its_attempts(shelf):

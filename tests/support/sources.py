@@ -44,11 +44,11 @@ class TellingRenderer(FakeRenderer):
         return await super().render(source, target, processing, owner)
 
 
-async def work(world):
+async def work(world, tally=None):
     policy = ProcessPolicy(lease=timedelta(minutes=1), retry=RetryPolicy(), stale_after=timedelta(minutes=10))
     async for delivery in world.queue.deliveries(1):
         job = decode(delivery.body, delivery.request_id, delivery.priority)
-        await process_job(world.ports, TellingRenderer(), policy, job, new_claimer(1))
+        await process_job(world.ports, TellingRenderer(), policy, job, new_claimer(1), tally=tally)
         await delivery.ack()
 
 
@@ -63,7 +63,8 @@ async def shop(settings=None, beside=None, **fields):
         world.tally = Tally()
         requests = RequestRenderer(world.ports, world.renderer, RenderSlots(1), world.marks, world.tally)
         tasks = [
-            asyncio.create_task(each) for each in (work(world), world.ports.renders.serve(requests.render, 1, asyncio.Event()))
+            asyncio.create_task(each)
+            for each in (work(world, world.tally), world.ports.renders.serve(requests.render, 1, asyncio.Event()))
         ]
         try:
             yield world
