@@ -490,7 +490,7 @@ DEEDS = {
         one_that_was_kept_for_long,
         expire,
         f"keys.finish_replacements upkeep.claim_chore upkeep.now upkeep.scan images.mark_deleted {GONE} upkeep.scan "
-        "upkeep.claim_chore upkeep.now upkeep.trashed_before "
+        "upkeep.claim_chore upkeep.now upkeep.trashed_before upkeep.now "
         "upkeep.claim_chore upkeep.forget_deliveries tickets.forget_tickets "
         "upkeep.scan blobs.head upkeep.claim_chore",
     ),
