@@ -151,6 +151,9 @@ def translated(time_limit_seconds: float | None) -> Iterator[None]:
         if missing := cause_of(error, asyncpg.InsufficientPrivilegeError):
             # An operator has changed the role's rights. That isn't the picture's fault, and can be corrected at any time.
             raise Unavailable("database", f"this role may not do that: {missing}") from error
+        # SQLAlchemy counts more as a ProgrammingError than we do, such as a missing database.
+        if (refusal := cause_of(error, asyncpg.PostgresError)) and not isinstance(refusal, (*BUGS, asyncpg.DataError)):
+            raise _translated(error, refusal) from error
         raise
     except exc.DBAPIError as error:
         raise _translated(error, error.orig.__cause__ or error.orig if error.orig is not None else error) from error
