@@ -6,6 +6,7 @@ ITU-T T.871, 10.1 (JFIF); ITU-T T.872, 6.5.3 (Adobe's segment).
 """
 
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass
 
 from common.formats import Size
@@ -42,9 +43,10 @@ _INSTEAD = "a baseline or progressive JPEG with Huffman coding and 8 bits a samp
 class JpegHeader(Header):
     """`samplings`: for the number of each component, how finely it is sampled, across and down. `scans_at`: where the first scan's
     marker is. `restart_interval`: how many units of a scan lie between two restarts; 0 if there are none.
-    `height_at`: where the two bytes of the height are."""
+    `height_at`: where the two bytes of the height are. `table_numbers`: each component's quantization table."""
 
     samplings: dict[int, Size]
+    table_numbers: bytes
     is_progressive: bool
     scans_at: int
     height_at: int
@@ -55,7 +57,7 @@ class JpegHeader(Header):
 
 def read_jpeg(data: FileBytes) -> JpegHeader:
     at, interval, exif = 2, 0, b""
-    frame: tuple[Size, dict[int, Size], bool, int] | None = None
+    frame: tuple[Size, dict[int, Size], bytes, bool, int] | None = None
     profile: list[Extent] = []
     while True:
         data.spend(_STEPS_A_SEGMENT)
@@ -88,14 +90,16 @@ def read_jpeg(data: FileBytes) -> JpegHeader:
         at += length
     if not frame:
         raise data.damaged("it does not say how large the picture is")
+    size, samplings, table_numbers, is_progressive, height_at = frame
     return JpegHeader(
         kind=data.kind,
-        size=frame[0],
+        size=size,
         orientation=orientation_in(exif),
-        samplings=frame[1],
-        is_progressive=frame[2],
+        samplings=samplings,
+        table_numbers=table_numbers,
+        is_progressive=is_progressive,
         scans_at=at - 2,
-        height_at=frame[3],
+        height_at=height_at,
         restart_interval=interval,
         exif=exif,
         profile_pieces=tuple(profile),
@@ -117,21 +121,31 @@ def with_jfif(bare: bytes, header: JpegHeader, max_bytes: int) -> bytes:
     """Adds JFIF's segment to a file whose metadata were removed, because python-docx and others know a JPEG only by JFIF or EXIF.
 
     Returns the file as it is if it has the segment, is neither gray nor YCbCr, or would have more than `max_bytes`."""
-    at, is_rgb = 2, bytes(header.samplings.keys()) == b"RGB"
-    while (found := find_marker(bare, at)) and found[0] != SCAN:
-        marker, start = found
-        at = start if marker in _RESTARTS else start + int.from_bytes(bare[start : start + 2])
-        body = bare[start + 2 : at]
-        if marker == _APP0 and body.startswith(b"JFIF\0"):
-            return bare
+    if any(marker == _APP0 and body.startswith(b"JFIF\0") for marker, body in leading_segments(bare)):
+        return bare
+    return bare[:2] + JFIF + bare[2:] if is_gray_or_ycbcr(bare, header) and len(bare) + len(JFIF) <= max_bytes else bare
+
+
+def is_gray_or_ycbcr(jpeg: bytes, header: JpegHeader) -> bool:
+    """Returns whether the first component is luma, and the others, if any, are colour differences."""
+    is_rgb = bytes(header.samplings.keys()) == b"RGB"
+    for marker, body in leading_segments(jpeg):
         if marker == _APP14 and body.startswith(b"Adobe") and (transform := body[11:12]):
             is_rgb = transform == b"\0"
-    is_gray_or_ycbcr = len(header.samplings) == 1 or (len(header.samplings) == 3 and not is_rgb)
-    return bare[:2] + JFIF + bare[2:] if is_gray_or_ycbcr and len(bare) + len(JFIF) <= max_bytes else bare
+    return len(header.samplings) == 1 or (len(header.samplings) == 3 and not is_rgb)
 
 
-def _read_frame(data: FileBytes, at: int, length: int) -> tuple[Size, dict[int, Size]]:
-    """Returns the picture's size and the sampling of its components."""
+def leading_segments(jpeg: bytes) -> Iterator[tuple[int, bytes]]:
+    """Yields the marker and the contents of each segment before the first scan, for a file that `read_jpeg` has accepted."""
+    at = 2
+    while (found := find_marker(jpeg, at)) and found[0] != SCAN:
+        marker, start = found
+        at = start if marker in _RESTARTS else start + int.from_bytes(jpeg[start : start + 2])
+        yield marker, jpeg[start + 2 : at]
+
+
+def _read_frame(data: FileBytes, at: int, length: int) -> tuple[Size, dict[int, Size], bytes]:
+    """Returns the picture's size, and the samplings and quantization tables of its components."""
     _, bits, height, width, count = data.unpack(">HBHHB", at)
     if bits != 8:
         raise data.unsupported(f"{bits} bits a sample", _INSTEAD)
@@ -145,4 +159,4 @@ def _read_frame(data: FileBytes, at: int, length: int) -> tuple[Size, dict[int, 
         raise data.damaged("its colour components make no sense")
     if any(max(across) % samples for samples in across) or any(max(down) % samples for samples in down):
         raise data.unsupported("colours sampled in a ratio that is no whole number", _INSTEAD)
-    return (width, height), samplings
+    return (width, height), samplings, components[2::3]

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from math import ceil
 
+from common.domain.encoder_effort import Effort
 from common.domain.processing import Processing
 from common.domain.steps import Fit, Grayscale, Resize
 from common.formats import Size
@@ -28,7 +29,8 @@ def shared_processing(size: Size, requested: Sequence[Processing]) -> Processing
     needs_colours = any(each.needs_colours for _, each in sizes)
     # The majority decides the gamut. The others decode the file themselves if its colours are wide.
     keeps_gamut = 2 * sum(each.keeps_gamut and each.needs_colours for _, each in sizes) > len(sizes)
-    return Processing(steps=(resize,) if needs_colours else (resize, Grayscale()), keeps_gamut=keeps_gamut)
+    effort = Effort.HIGH if any(each.effort is Effort.HIGH for _, each in sizes) else Effort.NORMAL
+    return Processing(steps=(resize,) if needs_colours else (resize, Grayscale()), keeps_gamut=keeps_gamut, effort=effort)
 
 
 def needed_size(size: Size, requested: Processing) -> Size | None:

@@ -29,7 +29,8 @@ def _share(source: Path, size: Size, renditions: list[str]) -> Processing | None
 
 
 def _gray_on_its_side(picture: Image.Image) -> bytes:
-    return with_exif(jpeg(picture.convert("L"), progressive=True), exif_block(6))
+    """Isn't progressive, or each size would leave out other scans (see test_jpeg_detail.py)."""
+    return with_exif(jpeg(picture.convert("L")), exif_block(6))
 
 
 def _rendered(source: Path, steps: str) -> Image.Image:

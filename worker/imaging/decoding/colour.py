@@ -4,10 +4,12 @@ For `gamut:p3`, the profile leads to Display P3 instead (see worker/imaging/gamu
 """
 
 import io
+from contextlib import suppress
 from functools import cached_property, lru_cache
 from typing import Any
 
 import numpy as np
+from numpy.typing import NDArray
 from PIL import Image, ImageChops, ImageCms, ImageFilter
 
 from worker.imaging.decoding.hdr import tone_map_in_place
@@ -32,6 +34,12 @@ _MAX_PLAIN_BYTES = 1 << 14
 _GRID_POINTS = 33
 # In a smaller picture, LittleCMS takes less time than preparing the grid does.
 LEAST_GRID_PIXELS = 30_000
+# A smaller gray result would save only a few percent of its render.
+_LEAST_GRAY_GRID_PIXELS = 250_000
+# Pillow's weights of red, green and blue in a gray level. Source: ITU-R BT.601.
+_LUMA = (0.299, 0.587, 0.114)
+# A bend is a second difference of the grid's gray levels, in eighths of a level. Up to this one, interpolation is within 3 levels.
+_BENDS_A_LEVEL, _MAX_BEND = 8, 20
 
 
 class Profile(ImageCms.ImageCmsProfile):
@@ -55,12 +63,31 @@ class _PlainProfile(Profile):
         """Interpolates between converted colours. pillow-simd does that several times as fast as LittleCMS converts them.
 
         None if the profile's curves bend too sharply for that."""
-        levels = np.linspace(0, 255, _GRID_POINTS).round().astype(np.uint8)
-        colours = np.stack(np.meshgrid(levels, levels, levels, indexing="ij")[::-1], axis=-1)  # red changes fastest
+        colours = _grid_colours().round().astype(np.uint8)
         converted = self.transform.apply(Image.frombytes("RGB", (_GRID_POINTS**3, 1), colours.tobytes()))
         table: Any = np.frombuffer(converted.tobytes(), np.uint8) / np.float32(255)
         grid, grays = ImageFilter.Color3DLUT(_GRID_POINTS, table), Image.frombytes("RGB", (256, 1), _SAMPLE[: 3 * 256])
         return grid if _distance(grays.filter(grid), self.transform.apply(grays)) <= _NEARLY_SAME else None
+
+    @cached_property
+    def gray_grid(self) -> ImageFilter.Color3DLUT | None:
+        """Interpolates a colour's gray level into the first channel, and how sharply the levels bend there into the second."""
+        if self.grid is None:
+            return None
+        # The grid's colours were rounded for LittleCMS. Unless that is made up for, smooth areas get faint bands.
+        rounding = (_grid_colours() - _grid_colours().round()) / 255
+        grays = ((np.reshape(self.grid.table, rounding.shape) + rounding) * _LUMA).sum(axis=-1)
+        bends = np.zeros_like(grays)
+        for axis in range(3):
+            ends = [(1, 1) if each == axis else (0, 0) for each in range(3)]
+            bends = np.maximum(bends, np.pad(abs(np.diff(grays, 2, axis)), ends, "edge"))
+        table: Any = np.stack([grays, _BENDS_A_LEVEL * bends, np.zeros_like(grays)], axis=-1).astype(np.float32)
+        return ImageFilter.Color3DLUT(_GRID_POINTS, table)
+
+
+def _grid_colours() -> NDArray[np.float64]:
+    levels = np.linspace(0, 255, _GRID_POINTS)
+    return np.stack(np.meshgrid(levels, levels, levels, indexing="ij")[::-1], axis=-1)  # red changes fastest
 
 
 def profile_in(data: bytes | None, *, to_p3: bool = False) -> Profile | None:
@@ -136,6 +163,32 @@ def to_target(picture: Image.Image, profile: Profile | None, *, is_quick: bool =
     if profile is not None:
         image = _converted(image, profile, is_quick=is_quick)
     return image.convert("RGB") if image.mode == "CMYK" else image
+
+
+def to_gray(image: Image.Image, profile: Profile | None) -> Image.Image:
+    """Returns an RGB picture's gray levels after `to_target`, within 3 levels and in less time.
+
+    The grid is wrong by more near the edge of the target's gamut, so LittleCMS converts the pixels that lie there."""
+    is_faster = IS_PILLOW_SIMD and image.width * image.height >= _LEAST_GRAY_GRID_PIXELS
+    if is_faster and isinstance(profile, _PlainProfile) and not profile.hdr_numbers:
+        with suppress(ImageCms.PyCMSError):  # the profile isn't for RGB, or is broken
+            if profile.gray_grid is not None:
+                return _gray_by_grid(image, profile.gray_grid, profile.transform)
+    return to_target(image, profile).convert("L")
+
+
+def _gray_by_grid(image: Image.Image, grid: ImageFilter.Color3DLUT, transform: ImageCms.ImageCmsTransform) -> Image.Image:
+    gray, bends, _ = image.filter(grid).split()
+    inexact = np.flatnonzero(np.asarray(bends) > _MAX_BEND)
+    if not len(inexact):
+        return gray
+    if len(inexact) > image.width * image.height // 2:
+        return transform.apply(image).convert("L")
+    colours = np.frombuffer(image.tobytes("raw", "RGBX"), np.uint32)[inexact]
+    exact = transform.apply(Image.frombytes("RGB", (len(inexact), 1), colours.tobytes(), "raw", "RGBX")).convert("L")
+    levels = np.array(gray)
+    levels.put(inexact, np.asarray(exact))
+    return Image.frombytes("L", image.size, levels.tobytes())
 
 
 def _eight_bit(picture: Image.Image) -> Image.Image:

@@ -4,35 +4,26 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from decimal import Decimal
 from math import ceil
-from typing import Any
 
 from PIL import Image
 
+from common.domain.encoder_effort import Effort
 from common.domain.processing import Processing
 from common.domain.steps import Crop, Fit, Resize
 from common.formats import Size
 from common.formats.header import upright
 from common.formats.jpeg import JpegHeader
-from worker.imaging.decoding.colour import LEAST_GRID_PIXELS, Profile, to_target
-from worker.imaging.decoding.damage import Damaged, check_memory
+from worker.imaging.decoding.colour import LEAST_GRID_PIXELS, Profile, to_gray, to_target
 from worker.imaging.decoding.embedded_profiles import profile_for
-from worker.imaging.decoding.jpeg_scans import Scans, ceil_div, coefficient_bytes
-from worker.imaging.decoding.picture import Frame, as_stored, blank, pillows_decoder, still, turned_upright
+from worker.imaging.decoding.jpeg_drawing import MODES, draw_jpeg
+from worker.imaging.decoding.jpeg_scans import ceil_div
+from worker.imaging.decoding.picture import Frame, as_stored, blank, still, turned_upright
 from worker.imaging.faces.framing import Closeup, closeness, framed
 from worker.imaging.steps import lanczos
 from worker.imaging.steps.drawing import carried_out
 from worker.imaging.steps.lanczos import Box
 from worker.imaging.steps.resampling import Gray, covered, quickly_resampled, resampled
 
-# By the number of components: the mode, and Pillow's raw mode. CMYK is stored inverted, as Adobe does and all others follow.
-_MODES = {1: ("L", "L"), 3: ("RGB", "RGB"), 4: ("CMYK", "CMYK;I")}
-# As much as a decoder reads ahead: 64 bits.
-_PADDING, _ONE_MORE, _END = b"\xff\0" * 8, b"\xff\0", b"\xff\xd9"
-# Together with _PADDING, these begin with every combination of two bits. So they complete a code that was cut off in different
-# ways.
-_OTHER_PADDINGS = (bytes(8), b"\x55" * 8, b"\xaa" * 8)
-# Twice the height of a scan's largest unit.
-_LAST_ROWS = 64
 # libjpeg interpolates colours, so a pixel of a baseline file depends on up to this many rows below it.
 _CONTEXT_ROWS = 2
 # `fill:auto` needs a picture with sides of this many pixels, however small its result is.
@@ -71,24 +62,30 @@ def decode_jpeg(data: bytes, header: JpegHeader, processing: Processing, *, is_q
     if (resize := processing.leading_resize) and resize.needs_faces:
         return iter([_around_face(data, header, processing, resize, is_quick=is_quick)])
     profile = profile_for(data, header, processing)
-    mode, raw_mode = _MODES[len(header.samplings)]
+    mode, raw_mode = MODES[len(header.samplings)]
     if mode == "RGB" and not processing.needs_colours and profile is None:
         mode = raw_mode = "L"  # libjpeg leaves the colours out; converting a profile would need them
     if is_quick and isinstance(first := processing.leading_step, Crop):
         return iter([_around_crop(data, header, first, (mode, raw_mode), profile)])
     reduction, part, target = _plan(header, processing.leading_resize, margin=1 if is_quick else 2)
     size = ceil_div(header.size[0], reduction), ceil_div(header.size[1], reduction)
+    is_exact = processing.effort is Effort.HIGH
+    scale = None if is_exact else max(target[0] / (part[2] - part[0]), target[1] / (part[3] - part[1])) / reduction
     shrunk = quickly_resampled if is_quick else resampled
     if mode == "L" and profile is None and not (is_quick and lanczos.USES_PIC_SCALE):
         gray = Gray.blank(size)
-        draw_jpeg(data, header, gray.image, raw_mode, reduction)
+        draw_jpeg(data, header, gray.image, raw_mode, reduction, scale)
         image = gray.resampled(target, part)
     else:
         image = blank(mode, size)
-        draw_jpeg(data, header, image, raw_mode, reduction)
+        draw_jpeg(data, header, image, raw_mode, reduction, scale)
         if mode == "RGB" and target[0] * target[1] < size[0] * size[1]:
             # Converting a profile takes longer than all else, so it gets the fewer pixels.
-            image = to_target(shrunk(image, target, part), profile, is_quick=is_quick)
+            image = shrunk(image, target, part)
+            if processing.needs_colours or is_exact or is_quick:
+                image = to_target(image, profile, is_quick=is_quick)
+            else:
+                image = to_gray(image, profile)
         else:
             image = to_target(image, profile, is_quick=is_quick)
             if reduction > 1 or (is_quick and target[0] * target[1] < size[0] * size[1]):
@@ -124,7 +121,7 @@ def _around_face(data: bytes, header: JpegHeader, processing: Processing, resize
     """Looks for the face at a size that depends on the file alone, so that every result has the same crop. Decodes the file again
     if the crop needs more pixels than that."""
     reduction = _reduction(header.size, (_FACE_SIDE, _FACE_SIDE), resize, 1)
-    mode, raw_mode = _MODES[len(header.samplings)]
+    mode, raw_mode = MODES[len(header.samplings)]
     image = blank(mode, (ceil_div(header.size[0], reduction), ceil_div(header.size[1], reduction)))
     draw_jpeg(data, header, image, raw_mode, reduction)
     image = turned_upright(to_target(image, profile_for(data, header, processing)), header.orientation)
@@ -166,70 +163,3 @@ def _reduction(stored: Size, target: Size, resize: Resize, margin: int) -> int:
     # If the aspect ratio stays, the longer side decides: the other one may have been rounded to a single pixel.
     scale = scales[stored.index(max(stored))] if resize.fit is Fit.FIT else min(scales)
     return max(step for step in (1, 2, 4, 8) if step <= max(1, scale))
-
-
-def check_whole_jpeg(jpeg: bytes, header: JpegHeader) -> None:
-    """Raises Damaged if any of its pixels are missing."""
-    mode, raw_mode = _MODES[len(header.samplings)]
-    smallest = ceil_div(header.size[0], 8), ceil_div(header.size[1], 8)
-    draw_jpeg(jpeg, header, Image.new(mode, smallest), raw_mode, 8)
-
-
-def draw_jpeg(jpeg: bytes, header: JpegHeader, image: Image.Image, raw_mode: str, reduction: int) -> None:
-    """Decodes a JPEG into `image`, at 1/`reduction` of its size. Raises Damaged if coded data end early.
-
-    If data are missing, libjpeg makes up the rest, with a warning that Pillow doesn't pass on. So this feeds it one stretch of data
-    at a time, with a few meaningless bytes in place of the marker at the end. After a whole stretch, libjpeg skips them and waits
-    for the marker. In a broken one, it takes them for data and waits for more. They are all ones, which is the longest code there
-    is."""
-    scans = Scans(jpeg, header)
-    if scans.are_collected:
-        check_memory(coefficient_bytes(header))
-    if not scans.has_end:
-        _check_last_bytes(jpeg, scans)
-    _draw(jpeg, scans, image, raw_mode, reduction, _PADDING)
-
-
-def _check_last_bytes(jpeg: bytes, scans: Scans) -> None:
-    """Raises Damaged if the last bytes of coded data are missing in a file without an end marker. In that case, the picture's last
-    rows depend on which bytes take their place."""
-    (width, height), (mode, raw_mode) = scans.header.size, _MODES[len(scans.header.samplings)]
-    endings = set()
-    for padding in (_PADDING, *_OTHER_PADDINGS):
-        image = Image.new(mode, (width, height))
-        _draw(jpeg, scans, image, raw_mode, 1, padding)
-        endings.add(image.crop((0, max(0, height - _LAST_ROWS), width, height)).tobytes())
-    if len(endings) > 1:
-        raise Damaged("the last scan is cut off")
-
-
-def _draw(jpeg: bytes, scans: Scans, image: Image.Image, raw_mode: str, reduction: int, padding: bytes) -> None:
-    feed, view, position = Feed(pillows_decoder("jpeg", image, raw_mode, "", reduction, 0)), memoryview(jpeg), 0
-    for end in scans.stretches:
-        if feed.takes(view[position:end]) or feed.takes(padding):
-            return
-        # In the middle of a scan, the decoder may have used up everything by chance, but not twice in a row.
-        if feed.rest or feed.takes(_ONE_MORE) or feed.rest:
-            raise Damaged("a scan ends early")
-        position = end
-    # A single scan is complete before its marker comes.
-    if not scans.are_collected or not feed.takes(_END):
-        raise Damaged("the last scan ends early")
-
-
-class Feed:
-    """Gives a decoder its file in pieces."""
-
-    def __init__(self, decoder: Any) -> None:
-        self._decoder = decoder
-        self.rest = b""
-        """What the decoder hasn't used yet, and needs again together with more."""
-
-    def takes(self, more: bytes | memoryview) -> bool:
-        """Gives the decoder more data. Returns whether the picture is complete."""
-        given = b"".join((self.rest, more)) if self.rest else more
-        used, error = self._decoder.decode(given)
-        if used < 0 and error < 0:
-            raise Damaged(f"decoder error {error}")
-        self.rest = bytes(given[used:]) if used >= 0 else b""
-        return bool(used < 0)

@@ -4,6 +4,7 @@ Source: ITU-T T.81, annexes A.2 (units of a scan), B (markers), G (progression).
 """
 
 import re
+from dataclasses import dataclass
 
 from common.formats import Size
 from common.formats.jpeg import FRAMES, RESTART_INTERVAL, SCAN, JpegHeader, find_marker
@@ -25,7 +26,7 @@ def coefficient_bytes(header: JpegHeader) -> int:
     return across * down * sum(right * below for right, below in header.samplings.values()) * 128
 
 
-def _max_sampling(header: JpegHeader) -> Size:
+def max_sampling(header: JpegHeader) -> Size:
     """Returns the finest sampling of a component, across and down."""
     across, down = zip(*header.samplings.values(), strict=True)
     return max(across), max(down)
@@ -33,8 +34,24 @@ def _max_sampling(header: JpegHeader) -> Size:
 
 def _units(header: JpegHeader) -> Size:
     """Returns how many units of a scan with all components the picture has, across and down."""
-    across, down = _max_sampling(header)
+    across, down = max_sampling(header)
     return ceil_div(header.size[0], 8 * across), ceil_div(header.size[1], 8 * down)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False)
+class Scan:
+    """A scan, from its marker at `start` to the `end` of its coded data."""
+
+    start: int
+    end: int
+    stretches: list[int]
+    """Where each stretch of coded data ends. A stretch is the scan, or a part of it between two restarts."""
+    components: tuple[int, ...]
+    has_details: bool
+    """Whether a progressive scan has AC coefficients. If not, it has the blocks' mean levels."""
+    is_refinement: bool
+    """Whether it adds one bit, `lowest_bit`, to the coefficients of earlier scans."""
+    lowest_bit: int
 
 
 class Scans:
@@ -42,11 +59,9 @@ class Scans:
 
     def __init__(self, jpeg: bytes, header: JpegHeader) -> None:
         self.header = header
-        self.stretches: list[int] = []
-        """Where each stretch of coded data ends. A stretch is a scan, or a part of one between two restarts."""
+        self.each: list[Scan] = []
         self.has_end = True
         """Whether a marker follows the last stretch. If not, it may have been cut off."""
-        self._count = 0
         self._jpeg = jpeg
         self._interval = header.restart_interval
         # For each component, how many low bits of each coefficient are missing; -1 if all of it is.
@@ -56,7 +71,12 @@ class Scans:
     @property
     def are_collected(self) -> bool:
         """Whether a decoder keeps all of the picture's coefficients until the last scan has come."""
-        return self.header.is_progressive or self._count > 1
+        return self.header.is_progressive or len(self.each) > 1
+
+    @property
+    def has_all_bits(self) -> bool:
+        """Whether the file has its end, and scans for every bit of every coefficient."""
+        return self.has_end and not any(any(bits) for bits in self._missing.values())
 
     def _read(self) -> None:
         at = self.header.scans_at
@@ -97,12 +117,20 @@ class Scans:
             raise Damaged("a scan header that makes no sense")
         for name in names:
             self._mark(name, first, last, bits >> 4, bits & 15)
-        self._count += 1
-        if self._count > _MAX_SCANS:
+        if len(self.each) >= _MAX_SCANS:
             raise Damaged("more scans than there is anything to tell")
         found = (_AFTER_RESTARTS if self._interval else _AFTER_SCAN).search(self._jpeg, start)
         end = self._without_fill(start, found.start() if found else len(self._jpeg))
-        self.stretches += self._between_restarts(names, start, end) if self._interval else [end]
+        scan = Scan(
+            start=start - len(header) - 4,  # the marker and the length have two bytes each
+            end=end,
+            stretches=self._between_restarts(names, start, end) if self._interval else [end],
+            components=tuple(names),
+            has_details=first > 0,
+            is_refinement=bits >> 4 > 0,
+            lowest_bit=bits & 15,
+        )
+        self.each.append(scan)
         return end
 
     def _mark(self, name: int, first: int, last: int, high: int, low: int) -> None:
@@ -135,7 +163,7 @@ class Scans:
         """Returns how many units a scan has. If it has several components, each unit contains all of them, else one block."""
         across, down = _units(self.header)
         if len(names) == 1:
-            (width, height), (max_across, max_down) = self.header.size, _max_sampling(self.header)
+            (width, height), (max_across, max_down) = self.header.size, max_sampling(self.header)
             own_across, own_down = self.header.samplings[names[0]]
             across = ceil_div(ceil_div(width * own_across, max_across), 8)
             down = ceil_div(ceil_div(height * own_down, max_down), 8)

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from PIL import Image
 
 from common.formats.jpeg import FRAMES, JFIF, RESTART_INTERVAL, SCAN, JpegHeader, find_marker, with_jfif
-from worker.imaging.decoding.jpeg import Feed
+from worker.imaging.decoding.jpeg_drawing import Feed
 from worker.imaging.decoding.jpeg_scans import Scans, ceil_div
 from worker.imaging.decoding.picture import pillows_decoder
 from worker.imaging.reuse.checks import require
@@ -56,7 +56,8 @@ def bare_jpeg(data: bytes, header: JpegHeader) -> bytes:
 def _pieces(data: bytes, header: JpegHeader) -> Iterator[tuple[int, bytes, bytes]]:
     """Yields each marker up to the end of the last scan, with its whole segment and the coded data that follow it."""
     at, segments = len(_START), 0
-    for end in Scans(data, header).stretches:
+    ends = [end for scan in Scans(data, header).each for end in scan.stretches]
+    for end in ends:
         while True:
             marker, start = find_marker(data, at) or (0, 0)
             is_restart = marker in RESTARTS

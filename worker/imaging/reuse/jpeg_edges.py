@@ -12,7 +12,7 @@ from PIL import Image
 
 from common.formats import Size
 from common.formats.jpeg import FRAMES, SCAN, JpegHeader
-from worker.imaging.decoding.jpeg import Feed
+from worker.imaging.decoding.jpeg_drawing import Feed
 from worker.imaging.decoding.jpeg_scans import ceil_div
 from worker.imaging.decoding.picture import blank, pillows_decoder
 from worker.imaging.reuse.checks import require
