@@ -15,26 +15,29 @@ import math
 import statistics
 import tempfile
 import time
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any
 
-from PIL import Image
+from PIL import Image, ImageCms, ImageOps
 from rich.console import Console
+from rich.markup import escape
 from rich.progress import track
 from rich.table import Column, Table
 
 from bench import installed, processes
 from bench.accounts import ACCOUNTS, own_accounts
 from bench.as_shipped import install_checkout
+from bench.camera_photos import phone_photo, progressive_photo
 from bench.results import show, write_results
 from bench.services import server_processes
 from bench.systems import MANY_ACCOUNTS, PLAIN_CELERY, SAME_JOB, WAITING, Clients, System, ours, rivals
 from bench.weight import score_against
 from common.config.settings import load
-from tests.support.pictures import jpeg, photo
+from tests.support.pictures import photo_jpeg
 
 PROCESSES = ("gateway", "worker", "postgres", "rabbitmq", "redis", "minio", "keycloak")
 RIVALS = (PLAIN_CELERY, SAME_JOB)
@@ -44,23 +47,27 @@ RIVALS = (PLAIN_CELERY, SAME_JOB)
 class Load:
     """What the clients upload, and how many images they keep in progress. `turn_factor` lengthens a turn."""
 
+    name: str
     label: str
-    size: tuple[int, int]
+    make: Callable[[], bytes]
     in_progress: int = 8
     turn_factor: int = 1
 
     @cached_property
     def picture(self) -> bytes:
-        return jpeg(photo(*self.size))
+        return self.make()
 
 
-SMALL, BACKLOG = "640x480", "640x480-backlog"
-LOADS = {
-    SMALL: Load("640 × 480", (640, 480)),
-    BACKLOG: Load("640 × 480, 64 in progress", (640, 480), in_progress=64, turn_factor=2),
-    "1920x1280": Load("1920 × 1280", (1920, 1280)),
-    "12mp": Load("12 megapixels", (4000, 3000)),
-}
+SMALL = Load("640x480", "640 × 480", partial(photo_jpeg, 640, 480))
+BACKLOG = Load("640x480-backlog", "640 × 480, 64 in progress", SMALL.make, in_progress=64, turn_factor=2)
+CAMERAS = [Load("phone", "a phone's photo", phone_photo), Load("progressive", "a progressive photo", progressive_photo)]
+LOADS = [
+    SMALL,
+    BACKLOG,
+    Load("1920x1280", "1920 × 1280", partial(photo_jpeg, 1920, 1280)),
+    Load("12mp", "12 megapixels", partial(photo_jpeg, 4000, 3000)),
+    *CAMERAS,
+]
 
 
 @dataclass(frozen=True)
@@ -108,10 +115,13 @@ class Measured:
         return statistics.fmean(turn.images / turn.seconds for turn in self.turns)
 
 
-def run(out: Path, *, quick: bool, rounds: int | None) -> None:
+def run(out: Path, *, quick: bool, rounds: int | None, photos: Sequence[Path] = ()) -> None:
+    """With `photos`, measures those files and the generated cameras' photos, and no other rows."""
     console, effort = Console(width=140), QUICK if quick else FULL
     effort = replace(effort, rounds=rounds or effort.rounds)
-    names = [SMALL, BACKLOG] if quick else list(LOADS)
+    loads = [SMALL, BACKLOG] if quick else LOADS
+    if photos:
+        loads = [*CAMERAS, *(Load(file.name, escape(file.name), file.read_bytes) for file in photos)]
     server_processes(load())  # fails before the installation if a service is missing
     with console.status("installing this checkout as in its containers; the first time takes a few minutes"):
         install_checkout()
@@ -124,8 +134,8 @@ def run(out: Path, *, quick: bool, rounds: int | None) -> None:
             systems = {PLAIN_CELERY: others[PLAIN_CELERY], "ours": systems["ours"], SAME_JOB: others[SAME_JOB]} | systems
         else:
             console.print("celery is not installed; scripts/bench peers installs it", style="dim")
-        found, idle = _take_turns(console, systems, names, effort)
-        scores = [_compare_results(systems, [LOADS[name] for name in names if name != BACKLOG])] if PLAIN_CELERY in systems else []
+        found, idle = _take_turns(console, systems, loads, effort)
+        scores = [_compare_results(systems, [each for each in loads if each != BACKLOG])] if PLAIN_CELERY in systems else []
     rows = [_row(contender, picture, measured, idle) for (contender, picture), measured in found.items()]
     show(console, out, "pipeline", _tables(rows))
     console.print(f"Written: {write_results(out, 'pipeline', rows, x='picture', y='cpu_ms', by='contender')}")
@@ -134,7 +144,7 @@ def run(out: Path, *, quick: bool, rounds: int | None) -> None:
 
 
 def _compare_with_celery(
-    console: Console, out: Path, found: dict[tuple[str, str], Measured], idle: dict[str, float], scores: list[Table | str]
+    console: Console, out: Path, found: dict[tuple[str, Load], Measured], idle: dict[str, float], scores: list[Table | str]
 ) -> None:
     columns = (Column(title, justify="right") for title in (*RIVALS, "ours", "ours ÷ plain", "ours ÷ same-job"))
     table, rows = Table("", *columns, title="CPU ms for an upload, in all processes and services", title_justify="left"), []
@@ -145,12 +155,12 @@ def _compare_with_celery(
         theirs = [found[rival, picture].cpu_ms_by_turn(idle, *PROCESSES) for rival in RIVALS]
         ratios = [ratio_with_margin(own, each) for each in theirs]
         table.add_row(
-            LOADS[picture].label + contender.removeprefix("ours"),
+            picture.label + contender.removeprefix("ours"),
             *(f"{statistics.fmean(each):.1f}" for each in (*theirs, own)),
             *(f"{ratio:.2f} ± {margin:.2f}" if margin else f"{ratio:.2f}" for ratio, margin in ratios),
         )
         rows += [
-            {"picture": picture, "contender": f"{contender} ÷ {rival}", "to_celery": ratio, "margin": margin}
+            {"picture": picture.name, "contender": f"{contender} ÷ {rival}", "to_celery": ratio, "margin": margin}
             for rival, (ratio, margin) in zip(RIVALS, ratios, strict=True)
         ]
     show(console, out, "celery", [table, *scores])
@@ -169,13 +179,16 @@ def ratio_with_margin(values: list[float], bases: list[float]) -> tuple[float, f
 def _compare_results(systems: dict[str, System], loads: list[Load]) -> Table | str:
     if not installed.SSIMULACRA2.is_installed and (reason := installed.install(installed.SSIMULACRA2)):
         return f"There are no scores, because SSIMULACRA2 couldn't be built with cargo: {reason}"
-    columns = (Column(title, justify="right") for title in ("Celery's score", "our score", "Celery's kB", "our kB"))
-    table = Table("", *columns, title="The results' SSIMULACRA2 against a full decode", title_justify="left")
+    contenders = (*RIVALS, "ours")
+    columns = (Column(title, justify="right") for title in contenders)
+    table = Table("", *columns, title="The results' SSIMULACRA2 against a full decode, and their kB", title_justify="left")
     for sent in loads:
-        results = {each: asyncio.run(_result(systems[each], sent.picture)) for each in (PLAIN_CELERY, "ours")}
-        reference = _fully_decoded(sent.picture)
-        scores = (f"{score_against(reference, result, each):.1f}" for each, result in results.items())
-        table.add_row(sent.label, *scores, *(f"{len(result) / 1000:.1f}" for result in results.values()))
+        cells = []
+        for each in contenders:
+            result = asyncio.run(_result(systems[each], sent.picture))
+            reference = _fully_decoded(sent.picture, result, is_turned=each != PLAIN_CELERY)
+            cells.append(f"{score_against(reference, result, each):.1f} ({len(result) / 1000:.0f})")
+        table.add_row(sent.label, *cells)
     return table
 
 
@@ -184,35 +197,38 @@ async def _result(system: System, picture: bytes) -> bytes:
         return await clients.result_of(picture)
 
 
-def _fully_decoded(picture: bytes) -> bytes:
-    """Does the systems' job with all the pixels, and returns a PNG."""
-    with Image.open(io.BytesIO(picture)) as image, io.BytesIO() as file:
-        image.convert("L").resize((800, round(image.height * 800 / image.width)), Image.Resampling.LANCZOS).save(file, "PNG")
+def _fully_decoded(picture: bytes, result: bytes, *, is_turned: bool) -> bytes:
+    """Does the systems' job with all the pixels, in sRGB. Returns a PNG of the result's size."""
+    with Image.open(io.BytesIO(picture)) as image, Image.open(io.BytesIO(result)) as made, io.BytesIO() as file:
+        if is_turned:
+            ImageOps.exif_transpose(image, in_place=True)
+        if image.mode == "RGB" and (profile := image.info.get("icc_profile")):
+            ImageCms.profileToProfile(image, io.BytesIO(profile), ImageCms.createProfile("sRGB"), inPlace=True)
+        image.convert("L").resize(made.size, Image.Resampling.LANCZOS).save(file, "PNG")
         return file.getvalue()
 
 
 def _take_turns(
-    console: Console, systems: dict[str, System], names: list[str], effort: Effort
-) -> tuple[dict[tuple[str, str], Measured], dict[str, float]]:
+    console: Console, systems: dict[str, System], loads: list[Load], effort: Effort
+) -> tuple[dict[tuple[str, Load], Measured], dict[str, float]]:
     """Returns the measurements, and what the services use when idle, in CPU seconds a second."""
     found, idle = {}, []
-    for name in names:
-        sent = LOADS[name]
+    for sent in loads:
         # What accounts and waiting change hardly depends on the picture, so they get only the one where it shows most.
-        contenders = [each for each in systems if name == SMALL or each not in (MANY_ACCOUNTS, WAITING)]
+        contenders = [each for each in systems if sent == SMALL or each not in (MANY_ACCOUNTS, WAITING)]
         for contender in contenders:  # loads programs, makes connections and fills caches
-            asyncio.run(_turn(systems[contender], sent, effort.warm_up_seconds if name == SMALL else effort.turn_seconds))
-            found[contender, name] = Measured()
+            asyncio.run(_turn(systems[contender], sent, effort.warm_up_seconds if sent == loads[0] else effort.turn_seconds))
+            found[contender, sent] = Measured()
         for _ in track(range(effort.rounds), sent.label, console=console):
             idle.append(_idle_cpu(effort.idle_seconds))
             for contender in contenders:
                 if contender == MANY_ACCOUNTS:  # its render processes have released their memory during the others' turns
                     asyncio.run(_turn(systems[contender], sent, effort.turn_seconds))
-                found[contender, name].turns.append(asyncio.run(_turn(systems[contender], sent, effort.turn_seconds)))
+                found[contender, sent].turns.append(asyncio.run(_turn(systems[contender], sent, effort.turn_seconds)))
             contenders.reverse()  # so that none gains from its place
-    for (contender, name), measured in track(found.items(), "time to completed", console=console):
-        if name != BACKLOG:
-            asyncio.run(_time(systems[contender], LOADS[name].picture, effort, measured))
+    for (contender, sent), measured in track(found.items(), "time to completed", console=console):
+        if sent != BACKLOG:
+            asyncio.run(_time(systems[contender], sent.picture, effort, measured))
     return found, {name: statistics.median(sample[name] for sample in idle) for name in idle[0]}
 
 
@@ -261,9 +277,10 @@ async def _one(clients: Clients, picture: bytes) -> float:
     return time.monotonic() - began
 
 
-def _row(contender: str, picture: str, measured: Measured, idle: dict[str, float]) -> dict[str, Any]:
+def _row(contender: str, picture: Load, measured: Measured, idle: dict[str, float]) -> dict[str, Any]:
     return {
-        "picture": picture,
+        "picture": picture.name,
+        "label": picture.label,
         "contender": contender,
         "images_per_second": measured.rate,
         "cpu_ms": measured.cpu_ms(idle, *PROCESSES),
@@ -278,7 +295,7 @@ def _tables(rows: list[dict[str, Any]]) -> list[Table | str]:
 
     cpu, speed = table("CPU ms for an upload", *PROCESSES), table("Speed", "images a second", "ms until completed")
     for row in rows:
-        labels = LOADS[row["picture"]].label, row["contender"]
+        labels = row["label"], row["contender"]
         cpu.add_row(*labels, *(f"{each:.1f}" for each in row["cpu_ms_by_process"].values()))
         speed.add_row(*labels, f"{row['images_per_second']:.1f}", f"{row['idle_p50_ms']:.0f}" if row["idle_p50_ms"] else "-")
     return [cpu, speed]

@@ -52,10 +52,22 @@ def pipeline(
     turns: Annotated[
         int | None, typer.Option(metavar="N", min=1, help="turns for each row; default 16 for cpu, 3 for distance")
     ] = None,
+    photos: Annotated[
+        Path | None,
+        typer.Option(metavar="FOLDER", exists=True, file_okay=False, help="measure only its JPEGs, beside the generated photos"),
+    ] = None,
     quick: Annotated[bool, typer.Option("--quick", help="one picture, one turn each: whether it works, not how fast")] = False,
     out: Out = Path("bench-results"),
 ) -> None:
     """Uploads on the real services, beside Celery: `cpu` measures CPU time and scores, and `distance` rates near and far."""
+    if photos:
+        files = sorted(file for file in photos.glob("[!.]*") if file.suffix.lower() in (".jpg", ".jpeg"))
+        if not files:
+            raise typer.BadParameter("the folder has no .jpg or .jpeg file", param_hint="--photos")
+        if only is PipelinePart.DISTANCE:
+            raise typer.BadParameter("it measures CPU time, so leave out --only distance", param_hint="--photos")
+        pipelines.run(out, quick=quick, rounds=turns, photos=files)
+        return
     if only is not PipelinePart.DISTANCE:
         pipelines.run(out, quick=quick, rounds=turns)
     if only is not PipelinePart.CPU:

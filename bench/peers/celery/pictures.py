@@ -1,28 +1,56 @@
-"""The work that both Celery systems do on a picture. Pillow decodes no more than the result needs."""
+"""The work that the Celery systems do on a picture. Pillow decodes no more than the result needs."""
 
 import io
 import os
+from collections.abc import Callable
+from functools import lru_cache
 
 from minio import Minio
-from PIL import Image
+from PIL import ExifTags, Image, ImageCms, ImageOps
 
 store = Minio(os.environ["MINIO_ENDPOINT"], os.environ["MINIO_ACCESS_KEY"], os.environ["MINIO_SECRET_KEY"], secure=False)
 RAW, PROCESSED = os.environ["RAW_BUCKET"], os.environ["PROCESSED_BUCKET"]
 
 
-def render(key: str) -> None:
+def as_stored(image: Image.Image) -> Image.Image:
+    """Ignores the orientation and the profile."""
+    size = 800, round(image.height * 800 / image.width)
+    image.draft("L", size)
+    return image.convert("L").resize(size, Image.Resampling.LANCZOS)
+
+
+def as_shown(image: Image.Image) -> Image.Image:
+    """Converts the profile and turns the picture after resizing it, when it has the fewest pixels."""
+    is_sideways = image.getexif().get(ExifTags.Base.Orientation) in (5, 6, 7, 8)
+    scale = 800 / (image.height if is_sideways else image.width)
+    size = round(image.width * scale), round(image.height * scale)
+    transform = to_srgb(image.info.get("icc_profile")) if image.mode == "RGB" else None
+    _, box = image.draft("RGB" if transform else "L", size)
+    small = image.resize(size, Image.Resampling.LANCZOS, box)
+    if transform:
+        transform.apply_in_place(small)
+    gray = small if small.mode == "L" else small.convert("L")
+    ImageOps.exif_transpose(gray, in_place=True)
+    return gray
+
+
+@lru_cache(8)
+def to_srgb(embedded: bytes | None) -> ImageCms.ImageCmsTransform | None:
+    if not embedded or "sRGB" in ImageCms.getProfileDescription(io.BytesIO(embedded)):
+        return None
+    return ImageCms.buildTransform(io.BytesIO(embedded), ImageCms.createProfile("sRGB"), "RGB", "RGB")
+
+
+def render(key: str, process: Callable[[Image.Image], Image.Image] = as_stored) -> None:
     response = store.get_object(RAW, key)
     try:
         content = response.read()
     finally:
         response.close()
         response.release_conn()
-    with Image.open(io.BytesIO(content)) as image:
-        height = round(image.height * 800 / image.width)
-        image.draft("L", (800, height))
-        gray = image.convert("L")
     result = io.BytesIO()
-    gray.resize((800, height), Image.Resampling.LANCZOS).save(result, "JPEG", quality=85)
+    with Image.open(io.BytesIO(content)) as image:
+        process(image).save(result, "JPEG", quality=85)
     length = result.tell()
     result.seek(0)
     store.put_object(PROCESSED, key, result, length, content_type="image/jpeg")

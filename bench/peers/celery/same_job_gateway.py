@@ -7,8 +7,8 @@ from typing import Annotated, Any
 from uuid import uuid4
 
 import jwt
-from fastapi import Depends, FastAPI, HTTPException, Request, UploadFile
-from pictures import RAW, store
+from fastapi import Depends, FastAPI, HTTPException, Request, Response, UploadFile
+from pictures import PROCESSED, RAW, store
 from PIL import Image, UnidentifiedImageError
 from same_job_tasks import execute, process, redis
 
@@ -58,3 +58,10 @@ def state(key: str, owner: Annotated[str, Depends(caller)]) -> dict[str, str]:
     if row := execute("SELECT status FROM pictures WHERE id = %s AND owner = %s", key, owner):
         return {"id": key, "status": row[0]}
     raise HTTPException(404)
+
+
+@api.get("/images/{key}/content")
+def content(key: str, owner: Annotated[str, Depends(caller)]) -> Response:
+    state(key, owner)
+    with store.get_object(PROCESSED, key) as stored:
+        return Response(stored.read(), media_type="image/jpeg")

@@ -4,7 +4,7 @@ import os
 from functools import cache
 
 from celery import Celery
-from pictures import render
+from pictures import as_shown, render
 from psycopg_pool import ConnectionPool
 from redis import Redis
 
@@ -35,7 +35,7 @@ def execute(statement: str, *values: object) -> tuple[str, ...] | None:
 @app.task
 def process(key: str, owner: str) -> None:
     execute("UPDATE pictures SET status = 'STARTED' WHERE id = %s", key)
-    render(key)
+    render(key, as_shown)
     execute("UPDATE pictures SET status = 'SUCCESS' WHERE id = %s", key)
     # Celery's own result backend uses this channel, so the same clients serve for both systems.
     redis.pipeline(transaction=False).set(f"{owner}:{key}", "SUCCESS", ex=60).publish(f"celery-task-meta-{key}", "").execute()

@@ -1,0 +1,26 @@
+"""Generates JPEGs that cost about as much as cameras' photos. `bench pipeline --photos FOLDER` compares them with real ones."""
+
+import numpy as np
+from PIL import Image
+
+from tests.support.pictures import exif_block, jpeg, photo, with_exif
+from worker.imaging.decoding.icc_profiles import display_p3
+
+_SIZE = 4032, 3024
+_HELD_UPRIGHT = 6
+
+
+def phone_photo() -> bytes:
+    """Has about 3 MB, is in Display P3, and must be turned."""
+    return with_exif(jpeg(_grainy(3.7), quality=92, optimize=True, icc_profile=display_p3()), exif_block(_HELD_UPRIGHT))
+
+
+def progressive_photo() -> bytes:
+    """Has about 1.3 MB, and libjpeg's usual scans and quality."""
+    return jpeg(_grainy(5.6), quality=75, progressive=True)
+
+
+def _grainy(levels: float) -> Image.Image:
+    """Adds a sensor's noise, which takes most of a real photo's bytes. `levels` is its standard deviation."""
+    noise = np.random.default_rng(1).standard_normal((_SIZE[1], _SIZE[0], 1), np.float32)
+    return Image.fromarray((np.asarray(photo(*_SIZE)) + levels * noise).clip(0, 255).astype(np.uint8))
