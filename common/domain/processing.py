@@ -105,6 +105,12 @@ class Processing:
         return True
 
     @property
+    def needs_exact_pixels(self) -> bool:
+        """Whether the effort is high, or a step searches the picture. A difference of one level can change what it finds."""
+        searches = any(isinstance(step, Trim) or (isinstance(step, Resize) and step.focus is None) for step in self.steps)
+        return self.effort is Effort.HIGH or searches or self.needs_faces
+
+    @property
     def leading_step(self) -> Step | None:
         """The step that comes first, if there is one. Making the picture gray before it makes no difference."""
         return next((step for step in self.steps if not isinstance(step, Grayscale)), None)

@@ -29,7 +29,7 @@ def shared_processing(size: Size, requested: Sequence[Processing]) -> Processing
     needs_colours = any(each.needs_colours for _, each in sizes)
     # The majority decides the gamut. The others decode the file themselves if its colours are wide.
     keeps_gamut = 2 * sum(each.keeps_gamut and each.needs_colours for _, each in sizes) > len(sizes)
-    effort = Effort.HIGH if any(each.effort is Effort.HIGH for _, each in sizes) else Effort.NORMAL
+    effort = Effort.HIGH if any(each.needs_exact_pixels for _, each in sizes) else Effort.NORMAL
     return Processing(steps=(resize,) if needs_colours else (resize, Grayscale()), keeps_gamut=keeps_gamut, effort=effort)
 
 

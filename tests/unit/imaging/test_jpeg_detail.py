@@ -8,7 +8,6 @@ import pytest
 from PIL import Image, ImageChops, ImageStat
 
 from common.domain import processing
-from common.domain.encoder_effort import Effort
 from common.domain.rendition import FailureCode
 from common.errors import ImageProcessorError, PictureRefused
 from common.formats import Format, Limits
@@ -65,6 +64,8 @@ def left_out(monkeypatch):
         ("resize:240", {"qtables": ((2, *[257] * 63),), "quality": -1}, set(), 0),
         ("resize:900", {"quality": 100}, set(), 0),
         ("resize:100x900:fill", {"quality": 100}, set(), 0),
+        ("resize:240|resize:100x100:fill:auto", {"quality": 95}, set(), 0),
+        ("resize:240|trim", {}, set(), 0),
         ("resize:70", {"quality": 20}, LUMA, 0),
         ("grayscale", {}, COLOUR, 0),
         ("resize:240|grayscale", {"keep_rgb": True}, set(), 0),
@@ -88,10 +89,11 @@ def test_pictures_by_path_leave_out_scans_too(left_out):
     assert left_out == LAST_LUMA_BIT
 
 
-def test_a_shared_picture_has_the_highest_effort_of_its_renditions():
-    renditions = [processing.parse(each) for each in ("resize:400", "resize:200|effort:high")]
+@pytest.mark.parametrize("step", ["effort:high", "trim"])
+def test_a_shared_picture_is_exact_if_a_rendition_needs_that(step):
+    renditions = [processing.parse(each) for each in ("resize:400", f"resize:200|{step}")]
 
-    assert shared_processing((4000, 3000), renditions).effort is Effort.HIGH
+    assert shared_processing((4000, 3000), renditions).needs_exact_pixels
 
 
 @pytest.mark.parametrize("options", [{}, {"restart_marker_rows": 1}], ids=str)

@@ -7,7 +7,6 @@ from math import ceil
 
 from PIL import Image
 
-from common.domain.encoder_effort import Effort
 from common.domain.processing import Processing
 from common.domain.steps import Crop, Fit, Resize
 from common.formats import Size
@@ -69,7 +68,7 @@ def decode_jpeg(data: bytes, header: JpegHeader, processing: Processing, *, is_q
         return iter([_around_crop(data, header, first, (mode, raw_mode), profile)])
     reduction, part, target = _plan(header, processing.leading_resize, margin=1 if is_quick else 2)
     size = ceil_div(header.size[0], reduction), ceil_div(header.size[1], reduction)
-    is_exact = processing.effort is Effort.HIGH
+    is_exact = processing.needs_exact_pixels
     scale = None if is_exact else max(target[0] / (part[2] - part[0]), target[1] / (part[3] - part[1])) / reduction
     shrunk = quickly_resampled if is_quick else resampled
     if mode == "L" and profile is None and not (is_quick and lanczos.USES_PIC_SCALE):
