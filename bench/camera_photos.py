@@ -6,7 +6,6 @@ from PIL import Image
 from tests.support.pictures import exif_block, jpeg, photo, with_exif
 from worker.imaging.decoding.icc_profiles import display_p3
 
-# The size of the real photos that these were compared with. At 4032 × 3024, same-job Celery was a tenth slower on one processor.
 _SIZE = 4080, 3072
 _HELD_UPRIGHT = 6
 

@@ -257,9 +257,11 @@ def rivals(folder: Path, realm: str, account: Headers) -> Iterator[dict[str, Sys
     with httpx.Client(mounts=DIRECT, timeout=30) as http:
         keys = http.get(f"{load(keycloak_realm=realm).issuer}/protocol/openid-connect/certs").raise_for_status().text
     python = installed.OPTIMIZED_CELERY.command[0]
+    # glibc keeps freed memory, as in our render processes. Otherwise a picture's cost depends on the pictures before it.
+    variables = {"JWKS": keys, "MALLOC_MMAP_THRESHOLD_": str(32 << 20), "MALLOC_TRIM_THRESHOLD_": str(128 << 20)}
     with (
         celery(folder, 1, app=CeleryApp(python)) as plain,
-        celery(folder, 1, app=CeleryApp(python, "same_job_gateway", "same_job_tasks", {"JWKS": keys}, account)) as same_job,
+        celery(folder, 1, app=CeleryApp(python, "same_job_gateway", "same_job_tasks", variables, account)) as same_job,
     ):
         yield {PLAIN_CELERY: plain, SAME_JOB: same_job}
 
