@@ -118,6 +118,7 @@ class ImageResource(ImageState):
     sha256: str
     width: int
     height: int
+    frames: int | None = Field(description="1 for a still picture; null if it isn't known, as for a video")
     pages: int | None = Field(description="how many a PDF has; null for a picture")
     duration: float | None = Field(description="a video's, in seconds; null for other files")
     processing: str
@@ -151,7 +152,7 @@ class ImageResource(ImageState):
         renditions = {name: RenditionResource.of(each, name, addresses_of) for name, each in image.named().items()}
         values = {name: getattr(image, name) for name in _FROM_IMAGE}
         values |= {"renditions": renditions, "rendition": next(iter(renditions)) if image.first else None}
-        values["purge_at"] = retention.purge_at(image)
+        values |= {"purge_at": retention.purge_at(image), "frames": image.known_frames}
         resource = cls.model_validate(values, from_attributes=True)
         if image.first and image.result and resource.result:
             resource.result.add(addresses_of(image.first), resource.links.content)

@@ -66,7 +66,10 @@ class Step:
     `examples`: one or more whole steps, as users write them. A worker draws the first one when it starts.
     `arguments`: in the order in which they are written. Those with a default come last, and may be left out.
     `adds_alpha`: whether an opaque picture may get transparent parts. The choice of a format and background depends on that.
-    `milliseconds_per_megapixel`: the CPU time of `draw`, by which the service refuses, schedules and budgets work."""
+    `milliseconds_per_megapixel`: the CPU time of `draw`, by which the service refuses, schedules and budgets work.
+    `milliseconds_per_picture`: further CPU time for each picture or frame, whatever its size, such as a model's.
+    `removes_background`: Cloudinary's `e_background_removal` and imgix's `bg-remove` mean this step with its defaults. It implies
+    `adds_alpha`, and `format:auto` keeps the transparency. Only one installed step may have it."""
 
     name: ClassVar[str]
     description: ClassVar[str]
@@ -74,6 +77,8 @@ class Step:
     arguments: ClassVar[tuple[Integer | Number | Choice | Color, ...]] = ()
     adds_alpha: ClassVar[bool] = False
     milliseconds_per_megapixel: ClassVar[int] = 30
+    milliseconds_per_picture: ClassVar[int] = 0
+    removes_background: ClassVar[bool] = False
 
     def load(self) -> None:
         """Imports and reads what `draw` needs. Only workers call it, once, before the sandbox closes. It must start no thread."""

@@ -69,6 +69,7 @@ class Image(TypedDict):
     sha256: str
     width: int
     height: int
+    frames: NotRequired[int | None]
     pages: int | None
     duration: float | None
     priority: Priority

@@ -52,6 +52,7 @@ export interface TicketImage extends Content, Omit<Rendition, "remaking" | "rema
   id: string
   filename: string
   /** How many a PDF has. Null for a picture. */
+  frames?: number | null
   pages: number | null
   /** A video's, in seconds. Null for other files. */
   duration: number | null

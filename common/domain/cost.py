@@ -113,7 +113,9 @@ def _milliseconds(processing: Processing, given: Format, size: Size, frames: int
         size = framing.size_after(size)  # it is drawn at that size
     milliseconds: dict[str, float] = defaultdict(float)
     decoding = milliseconds[_FIRST_DECODING] = given.traits.decoding_milliseconds * _weight(size)
-    for step, size_after in processing.sizes(size):
+    for index, (step, size_after) in enumerate(processing.sizes(size)):
+        redraws = sum(later.cost.decodes for later in processing.steps[index + 1 :]) if step.cost.per_picture else 0
+        milliseconds[step.canonical] += step.cost.per_picture * (1 + redraws)
         if step.cost.decodes:
             milliseconds[step.canonical] += decoding
         if hides_faces(step):  # a step that decodes the upload once more also draws this one again

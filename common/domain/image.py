@@ -95,6 +95,11 @@ class Upload:
     trashed_key: str | None = None
 
     @property
+    def known_frames(self) -> int | None:
+        """None if the frames weren't counted. A video's never are."""
+        return self.frames if self.frames and not self.content_type.startswith("video/") else None
+
+    @property
     def is_copy(self) -> bool:
         return self.copy is not None
 

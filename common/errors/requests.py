@@ -38,8 +38,8 @@ class AddressRefused(InvalidParameter):
 class UnsupportedOptions(InvalidParameter):
     """Options of another service that this one lacks, and that must not be ignored. `names` are all of those in a URL."""
 
-    def __init__(self, names: Sequence[str]) -> None:
-        super().__init__(", ".join(names), "is not supported here; leave it out of the URL")
+    def __init__(self, names: Sequence[str], advice: str = "") -> None:
+        super().__init__(", ".join(names), "is not supported here; leave it out of the URL" + (advice and f". {advice}"))
         self.names = tuple(names)
 
 

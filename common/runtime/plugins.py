@@ -70,6 +70,8 @@ def _add(step: type[PluginStep]) -> None:
     is_own_first = step.name in _ADDED_LATER and not issubclass(STEPS.get(step.name, object), PluginStep)
     if step.name in {*STEPS, *_RESERVED, *FURTHER_STEPS} and not is_own_first:
         raise ValueError(f"the name {step.name} is taken by {getattr(STEPS.get(step.name), 'package', 'the service')}")
+    if step.removes_background and (other := next((each for each in plugin_steps() if each.removes_background), None)):
+        raise ValueError(f"only one step may have removes_background, and {other.name} of {other.package} has it")
     STEPS[step.name] = step
     # A gateway's processes get the presets by pickle, which can't import a class that is made at run time.
     copyreg.pickle(step, lambda each: (_unpickle, (each.canonical,)))

@@ -85,6 +85,8 @@ def _fallbacks(steps: Processing, upload: Upload, accept: str, own: Format) -> t
     """Returns the formats for a client that names neither AVIF nor WebP: the usual one, and the one for a photo."""
     if steps.lossless and not _moves(steps, upload):
         return Format.PNG, Format.PNG
+    if own is Format.JPEG and steps.background is None and any(step.removes_background for step in steps.steps):
+        return Format.PNG, Format.PNG
     if own in SHOWN_EVERYWHERE:
         return own, own
     if _moves(steps, upload):

@@ -46,6 +46,17 @@ class Ghost(Step):
         return image
 
 
+class Cutter(Step):
+    name, description, examples = "cutter", "Takes the left half for the background.", ("cutter",)
+    arguments = (Integer("alpha", 0, 255, default=0),)
+    removes_background, milliseconds_per_picture = True, 2000
+
+    def draw(self, image, alpha):
+        image = image.convert("RGBA")
+        image.paste((0, 0, 0, alpha), (0, 0, image.width // 2, image.height))
+        return image
+
+
 class Moody(Step):
     name, description, examples = "moody", "Does what it is told, right or wrong.", ("moody:gray",)
     arguments = (Choice("mood", ("gray", "opaque", "raise", "exit", "size", "mode", "alpha", "nothing", "read")),)

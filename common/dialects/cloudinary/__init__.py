@@ -6,6 +6,7 @@ from fractions import Fraction
 from functools import partial
 
 from common.dialects import Original, Rights, UrlOptions
+from common.dialects.background_removal import background_remover, refusal_of
 from common.dialects.cloudinary.effects import Region, read_effects, read_redaction
 from common.dialects.cloudinary.layers import Caption, layer_path, read_layer
 from common.dialects.cloudinary.parameters import Parameters, checked_number
@@ -56,7 +57,7 @@ def parse(url: Url, presets: Mapping[str, Processing], bounds: Source | None) ->
     for given in _with_layers_joined(chain):
         reading.add(given)
     if reading.unsupported:
-        raise UnsupportedOptions([*dict.fromkeys(reading.unsupported)])
+        raise refusal_of([*dict.fromkeys(reading.unsupported)])
     picks_format = (named_format or "").partition(":")[0] == "auto"
     output = merged(reading.output, Processing(quality=_quality(quality), first_frame=bool(page)))
     if picks_format:
@@ -126,6 +127,9 @@ class _Reading:
             if isinstance(redaction, Region) and any(isinstance(action, Trim) for action in self.actions):
                 raise UnsupportedOptions(["e_trim before a region"])
             self.actions.append(redaction)
+        if "e_background_removal" in given.rest and (remover := background_remover()):
+            given.flag("e_background_removal")  # its argument only chooses how fine the edges are
+            self.actions.append(remover)
         if sizing := read_sizing(given, self._dpr, self._applied_dpr):
             if sizing.needs_size and any(isinstance(action, Trim) for action in self.actions):
                 raise UnsupportedOptions(["e_trim before a size that depends on it"])
@@ -168,7 +172,8 @@ def _processing(actions: Sequence[Action], output: Processing, names_format: boo
             steps = [action]
         else:
             size = processing.applied_to(original.kind).size_after(original.size)
-            steps = action.steps(size, original.focus if all(isinstance(step, Redact) for step in processing.steps) else None)
+            is_unmoved = all(isinstance(step, Redact) or step.removes_background for step in processing.steps)
+            steps = action.steps(size, original.focus if is_unmoved else None)
         processing = replace(processing, steps=(*processing.steps, *steps))
     # Workers parse the text, with a format that may be picked later, and with a resize that the bounds may add.
     text = replace(processing, format=Format.AVIF).canonical

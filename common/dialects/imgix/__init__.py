@@ -10,6 +10,7 @@ from decimal import Decimal
 from functools import partial
 
 from common.dialects import Original, Rights, UrlOptions
+from common.dialects.background_removal import background_remover, refusal_of
 from common.dialects.imgix.colours import read_recolors
 from common.dialects.imgix.description import read_description
 from common.dialects.imgix.layers import read_marks, read_text_steps
@@ -29,7 +30,7 @@ from common.domain.step_arguments import printable
 from common.domain.steps import Recolor, Step, Trim
 from common.domain.steps.output import MAX_PAGE, SECOND, to_second
 from common.domain.steps.plugin import PluginStep
-from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions
+from common.errors import InvalidParameter, InvalidProcessing
 from common.formats import OUTPUTS, Format
 
 # Without `q`, a picture looks like a JPEG of this quality, as at imgproxy and thumbor.
@@ -69,6 +70,7 @@ def parse(
     description = read_description(given)
     marks, redaction = read_marks(given), read_redaction(given)
     last = (*read_text_steps(given), *([redaction] if redaction else []))
+    removal = _background_removal(given)
     _refuse_unsupported(given.rest)
     edges = read_edges(given)
     face_zoom, recolors = read_face_zoom(given), read_recolors(given)
@@ -96,8 +98,8 @@ def parse(
     )
     ignored += ["lossless"] * (prefers_lossless and output.format in _ALWAYS_LOSSY)
     page = _page(given, ignored)
-    adds_steps = steps or layout.needs_size or steps_for(layout, (1, 1), None)
-    make = partial(_processing, before.steps, layout, (*last, *after.steps), output, page)
+    adds_steps = steps or removal or layout.needs_size or steps_for(layout, (1, 1), None)
+    make = partial(_processing, (*removal, *before.steps), layout, (*last, *after.steps), output, page)
     leeway = Leeway.of_url(names_quality=bool(output.quality), is_lossless=prefers_lossless or output.lossless)
     is_preset = bool(preset) and not (adds_steps or last or asked.background or asked.first_frame)
     signed_only = (_names_of(after) if steps else ()) + ("watermark",) * bool(marks)
@@ -127,16 +129,16 @@ def _processing(
 ) -> Processing:
     """Returns the processing that the parameters mean for this original.
 
-    A preset's steps come first, and those of `steps` last. imgix ignores `page` for anything but a PDF."""
+    The background's removal and a preset's steps come first, and those of `steps` last.
+    imgix ignores `page` for anything but a PDF."""
     if page and original.kind is Format.PDF:
         output = replace(output, page=page)
     if original.kind.is_drawn:
         before = Processing(steps=before).applied_to(original.kind).steps
         layout = replace(layout, fit=_ENLARGING_FITS.get(layout.fit, layout.fit))
     size = Processing(steps=before).size_after(original.size)
-    processing = replace(
-        output, steps=(*before, *steps_for(layout, size, None if before else original.focus), *after)
-    ).with_faces_first()
+    focus = original.focus if all(step.removes_background for step in before) else None
+    processing = replace(output, steps=(*before, *steps_for(layout, size, focus), *after)).with_faces_first()
     # Workers parse the text, with a format that may be picked later.
     may_be_long = before or after or output.keeps_gamut or any(isinstance(step, Recolor) for step in layout.filters)
     text = replace(processing, format=Format.AVIF).canonical if may_be_long else ""
@@ -154,6 +156,12 @@ def _lossless(processing: Processing, original: Original, picks_format: bool) ->
     return replace(processing, lossless=True, quality=None)
 
 
+def _background_removal(given: Query) -> tuple[Step, ...]:
+    """Reads `bg-remove`. Without a plugin for it, the parameter stays, and is refused."""
+    remover = background_remover() if "bg-remove" in given.rest else None
+    return (remover,) if remover and given.switch("bg-remove") else ()
+
+
 def _refuse_unsupported(given: Mapping[str, str]) -> None:
     names = []
     for name, value in given.items():
@@ -167,7 +175,7 @@ def _refuse_unsupported(given: Mapping[str, str]) -> None:
             case _ if is_refused(name, value):
                 names.append(printable(name))
     if names:
-        raise UnsupportedOptions(names)
+        raise refusal_of(names)
 
 
 def _output(given: Query, layout: Layout, ignored: list[Note]) -> Processing:

@@ -55,7 +55,7 @@ class PluginStep(Step):
 
     @property
     def adds_alpha(self) -> bool:
-        return bool(self.declared.adds_alpha)
+        return bool(self.declared.adds_alpha) or self.removes_background
 
     @property
     def values(self) -> dict[str, Any]:
@@ -104,12 +104,26 @@ def step_class(declared: interface.Step, package: str) -> type[PluginStep]:
         raise ValueError(f'examples must be a tuple of steps, as in ("{name}",)')
     if type(declared).draw is interface.Step.draw:
         raise ValueError("the step has no method draw")
-    milliseconds = declared.milliseconds_per_megapixel
-    if not isinstance(milliseconds, int) or milliseconds < 1:
-        raise ValueError("milliseconds_per_megapixel must be a whole number, at least 1")
     _check_arguments(declared.arguments)
-    facts = {"name": name, "description": description, "examples": tuple(examples), "cost": Cost(milliseconds, milliseconds)}
+    if declared.removes_background and any(each.default is None for each in declared.arguments):
+        raise ValueError("with removes_background, every argument needs a default")
+    facts = {
+        "name": name,
+        "description": description,
+        "examples": tuple(examples),
+        "cost": _cost(declared),
+        "removes_background": bool(declared.removes_background),
+    }
     return type(type(declared).__name__, (PluginStep,), {"__slots__": (), "declared": declared, "package": package, **facts})
+
+
+def _cost(declared: interface.Step) -> Cost:
+    per_megapixel, per_picture = declared.milliseconds_per_megapixel, declared.milliseconds_per_picture
+    if not isinstance(per_megapixel, int) or per_megapixel < 1:
+        raise ValueError("milliseconds_per_megapixel must be a whole number, at least 1")
+    if not isinstance(per_picture, int) or per_picture < 0:
+        raise ValueError("milliseconds_per_picture must be a whole number, at least 0")
+    return Cost(per_megapixel, per_megapixel, per_picture=per_picture)
 
 
 def _check_arguments(arguments: tuple[Argument, ...]) -> None:

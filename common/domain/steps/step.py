@@ -10,11 +10,14 @@ from common.formats import Size
 
 
 class Cost(NamedTuple):
-    """CPU milliseconds a megapixel, with pillow-simd and with stock Pillow. `decodes`: the step decodes the upload once more."""
+    """CPU milliseconds a megapixel, with pillow-simd and with stock Pillow. `decodes`: the step decodes the upload once more.
+
+    `per_picture`: further milliseconds for each picture or frame, whatever its size."""
 
     simd: int = 3
     stock: int = 3
     decodes: bool = False
+    per_picture: int = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -24,13 +27,15 @@ class Step:
     `examples`: what `scripts/bench costs` measures, and what the tests draw in every mode.
     `works_on_gray`: whether the result of making the picture gray is the same before and after the step. If so, a JPEG can be
     decoded without its colours.
-    `raw_arguments`: `parse` gets the arguments as they were written, and reads a text with `read_text`."""
+    `raw_arguments`: `parse` gets the arguments as they were written, and reads a text with `read_text`.
+    `removes_background`: only a plugin's step does; see `image_processor_plugin.Step`."""
 
     name: ClassVar[str]
     examples: ClassVar[tuple[str, ...]]
     cost: ClassVar[Cost] = Cost()
     works_on_gray: ClassVar[bool] = False
     raw_arguments: ClassVar[bool] = False
+    removes_background: ClassVar[bool] = False
 
     @classmethod
     def parse(cls, arguments: list[str]) -> Self:

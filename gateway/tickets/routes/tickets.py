@@ -45,7 +45,7 @@ _PUBLIC = {
     "ImageResource": (
         *_OF_FILE,
         *_OF_RENDITION,
-        *("id", "filename", "pages", "duration", "priority", "rendition", "renditions", "placeholder"),
+        *("id", "filename", "frames", "pages", "duration", "priority", "rendition", "renditions", "placeholder"),
         *("created_at", "updated_at", "completed_at"),
     ),
 }

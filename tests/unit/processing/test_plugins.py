@@ -8,7 +8,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from common.config.settings import load
-from common.domain.cost import check_cost
+from common.domain.cost import check_cost, render_seconds
 from common.domain.processing import parse
 from common.domain.rendition import ImageStatus
 from common.domain.size_limits import check_size
@@ -19,7 +19,7 @@ from common.runtime.plugins import load_plugins
 from image_processor_plugin import Choice, Integer, Step
 from tests.support import links, pictures
 from tests.support.gateway import running, slug
-from tests.support.plugins import Border, installed
+from tests.support.plugins import Border, Ghost, installed
 from tests.support.sources import CAT, OLD, made, shop, shown, signed
 from tests.support.world import World
 
@@ -88,6 +88,8 @@ def test_size_and_cost_are_checked_before_anything_is_drawn(plugins):
         ({"arguments": (Integer("a", 0, 1),) * 2}, "a name of its own"),
         ({"arguments": (Choice("a", ("a:b",)),)}, "the words of a"),
         ({"draw": Step.draw}, "no method draw"),
+        ({"milliseconds_per_picture": -1}, "milliseconds_per_picture must be"),
+        ({"removes_background": True}, "every argument needs a default"),
     ],
 )
 def test_a_wrong_declaration_stops_the_start(change, error):
@@ -95,6 +97,20 @@ def test_a_wrong_declaration_stops_the_start(change, error):
         pass
 
     assert raised.value.detail.startswith("plugin tricks 1.0: tests.support.plugins:Border: ")
+
+
+def test_a_second_step_that_removes_backgrounds_stops_the_start():
+    stops = pytest.raises(WrongConfiguration, match=r"only one step .* cutter of tricks")
+    with patch.multiple(Ghost, removes_background=True), stops, installed("Cutter", "Ghost"):
+        pass
+
+
+@pytest.mark.parametrize(
+    ("steps", "frames", "seconds"), [("cutter", 1, 2), ("cutter", 20, 40), ("cutter|trim", 1, 4), ("trim|cutter", 1, 2)]
+)
+def test_a_cost_for_each_picture_counts_whenever_the_step_draws(steps, frames, seconds):
+    with installed("Cutter"):
+        assert render_seconds(parse(steps), Format.GIF, (20, 20), frames) == pytest.approx(seconds, abs=0.1)
 
 
 @pytest.mark.parametrize("name", ["redact", "second", "overlay"])

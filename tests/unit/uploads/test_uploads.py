@@ -4,6 +4,7 @@ import asyncio
 import hashlib
 import tempfile
 from collections.abc import AsyncIterator
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from weakref import WeakSet
@@ -69,6 +70,7 @@ async def test_an_accepted_upload(world: World) -> None:
         "metadata": {},
         "key": None,
         "former_key": None,
+        "frames": 1,
         "pages": None,
         "duration": None,
         "replaces": None,
@@ -123,6 +125,13 @@ async def test_form_fields_before_and_after_the_picture(world: World) -> None:
 
     assert response.status_code == 202, response.text
     assert (stored(world).priority, stored(world).processing) == (Priority.HIGH, "grayscale|resize:32")
+
+
+async def test_the_resource_counts_frames_unless_the_row_lacks_them(world):
+    image = (await world.upload(apng((8, 8), [(0, 0, 8, 8)] * 3))).json()
+
+    assert image["frames"] == 3
+    assert replace(stored(world), frames=0).known_frames is None
 
 
 async def test_an_empty_processing_is_the_default(world: World) -> None:

@@ -68,6 +68,7 @@ async def test_a_video_has_a_duration_and_its_original_is_an_attachment():
         image = (await world.upload(MP4, "film.mp4")).json()
 
         assert [image[name] for name in ("content_type", "width", "duration", "pages")] == ["video/mp4", 640, 12.5, None]
+        assert image["frames"] is None
         assert (await world.get(ORIGINAL, image["id"])).headers["Content-Disposition"].startswith('attachment; filename="film.mp4"')
 
 
