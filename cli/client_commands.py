@@ -1,8 +1,9 @@
-"""The commands that log in and use the API: `token`, `push`, `import`, `export` and `purge`. Each imports what it needs."""
+"""The commands that log in and use the API: `token`, `push`, `import`, `export`, `purge` and `hide`. Each imports what it needs."""
 
 import asyncio
 from pathlib import Path
 from typing import Annotated
+from uuid import UUID
 
 import typer
 
@@ -282,3 +283,33 @@ def purge(
     settings = load()
     login = key_or_login(settings, api_key, user, password, client_id, client_secret)
     run("purge", settings.model_copy(update={"log_level": "error"}), lambda stop: run_purge(settings, url, login, pictures, stop))
+
+
+@app.command()
+def hide(
+    image_id: Annotated[UUID, typer.Argument(metavar="ID", help="the current image")],
+    steps: Annotated[str | None, typer.Argument(metavar="[STEPS]", help="what to hide, as in redact:faces")] = None,
+    file: Annotated[Path | None, typer.Option(help="an edited copy, in place of STEPS")] = None,
+    yes: Annotated[bool, typer.Option("--yes", help="don't ask, and keep earlier versions")] = False,
+    url: GATEWAY = None,
+    api_key: API_KEY = None,
+    user: USER = None,
+    password: PASSWORD = None,
+    client_id: CLIENT_ID = None,
+    client_secret: CLIENT_SECRET = None,
+) -> None:
+    """Hide an area in all pictures of an image.
+
+    It replaces the image with a redacted copy, trashes it, and checks that its links give 404. First it saves the copy and the
+    earlier versions for a look, and asks. Log in as the image's owner. If this was interrupted, run it again.
+
+    Exit codes: 0 if all went well, 1 if something failed, 2 for wrong options, 130 after Ctrl-C."""
+    from cli.api_client import key_or_login
+    from cli.hide.command import requested_edit, run_hide
+    from common.config.settings import load
+
+    settings = load()
+    login = key_or_login(settings, api_key, user, password, client_id, client_secret)
+    edit = requested_edit(steps, file)
+    quiet = settings.model_copy(update={"log_level": "error"})
+    run("hide", quiet, lambda stop: run_hide(settings, url, login, image_id, edit, stop, asks=not yes))

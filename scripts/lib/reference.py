@@ -25,6 +25,7 @@ GUIDES = {
     "backup": "operations/backup.md#one-server",
     "check-urls": "guides/move.md#1-check-your-log",
     "export": "guides/export.md",
+    "hide": "guides/remake.md#hide-an-area-everywhere",
     "import": "guides/import.md",
     "keys revoke": "operations/security.md#api-keys",
     "models install": "guides/install.md#the-face-models",

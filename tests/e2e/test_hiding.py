@@ -1,18 +1,24 @@
-"""The commands of "Hide an area everywhere" in docs/guides/remake.md work as they are printed."""
+"""`image-processor hide` against a running service."""
 
 import os
 import re
-import subprocess
+import sys
 from io import BytesIO
+from itertools import count
 from pathlib import Path
 from random import Random
+from unittest.mock import AsyncMock, patch
 from zipfile import ZipFile
 
 import httpx
 import pytest
 from PIL import Image
 
-from image_processor_client import Client, Password
+from cli.hide import check_links, command, review
+from cli.hide.edits import Steps
+from cli.messages import RequestFailed
+from image_processor_client import AsyncClient, Client, Password
+from tests.support.commands import run_command
 from tests.support.forked import ForkedProcess
 from tests.support.pdf_files import page, pdf
 from tests.support.polling import wait_until
@@ -20,9 +26,10 @@ from tests.support.stack import free_port
 
 pytestmark = pytest.mark.slow
 
-GUIDE = Path(__file__).parents[2] / "docs/guides/remake.md"
-SECTION = GUIDE.read_text().split("## Hide an area everywhere")[1].split("\n## ")[0]
+AREA = "redact:300x80+40+500:000000"
+CORNER = "redact:9x9+0+0:000000"
 SIZE = (1200, 900)
+SAMPLES = Path(__file__).parents[2] / "samples"
 SOURCES = (
     "sources: {shop: {owner: user, public: true, cloudinary_url: 'cloudinary://123:a-secret-of-more-than-32-characters@acme'}}"
 )
@@ -32,7 +39,7 @@ SOURCES = (
 def url(tmp_path_factory):
     folder, port = tmp_path_factory.mktemp("hiding"), free_port()
     (folder / "config.yaml").write_text(SOURCES)
-    service = ForkedProcess(["standalone", "--port", str(port)], {}, folder / "log")
+    service = ForkedProcess(["standalone", "--port", str(port), f"--source=origin={SAMPLES}"], {}, folder / "log")
     try:
         wait_until(lambda: "Ctrl-C" in service.log.read_text() or not service.is_running(), "the service", 60)
         assert service.is_running(), service.log.read_text()
@@ -47,37 +54,27 @@ def client(url):
         yield client
 
 
-def upload(client, folder, color, **options):
-    Image.new("RGB", SIZE, color).save(folder / "car.png")
+def upload(client, folder, color, size=SIZE, **options):
+    Image.new("RGB", size, color).save(folder / "car.png")
     return client.wait(client.upload(folder / "car.png", **options)["id"])
 
 
-def follow_guide(url, token, image, folder, before_upload="", before_trash=""):
-    """Pastes every step into an interactive shell, even after a failure, and returns what the commands print."""
-    blocks = re.findall(r"```sh\n(.*?)```", SECTION.replace("http://localhost:3000", url), re.DOTALL)
-    checks, copy, replace, download, trash, check_links = blocks
-    shell = subprocess.run(
-        ["bash", "--norc", "--noediting", "-i"],
-        input="\n".join([checks, copy, before_upload, replace, download, before_trash, trash, check_links, "echo still open\n"]),
-        cwd=folder,
-        env={"PATH": os.environ["PATH"], "HOME": str(folder), "PS1": "", "PS2": "", "TOKEN": token, "ID": image["id"]},
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        start_new_session=True,
-        check=True,
-        timeout=90,
-    )
-    assert "still open" in shell.stdout
-    return shell.stdout
+def hide(url, image, *arguments, answers=None):
+    """Types the answers into a terminal, or else passes --yes."""
+    if answers is None:
+        return run_command("hide", image["id"], *arguments, "--url", url, "--yes")
+    keyboard, terminal = os.openpty()
+    with os.fdopen(keyboard, "wb", 0) as keys, os.fdopen(terminal) as stdin, patch.object(sys, "stdin", stdin):
+        keys.write("".join(f"{each}\n" for each in answers).encode())
+        return run_command("hide", image["id"], *arguments, "--url", url)
 
 
-def inline_command(start):
-    return re.search(f"`({re.escape(start)}.*?)`", SECTION)[1]
+async def hide_with_hook(url, image, after_response):
+    def http():
+        return httpx.AsyncClient(trust_env=False, verify=False, timeout=60, event_hooks={"response": [after_response]})  # noqa: S501 (no TLS)
 
-
-def link_statuses(output):
-    return re.findall(r"^(\d{3}) http", output, re.MULTILINE)
+    async with AsyncClient(url, Password("user", "password"), http=http()) as client, http() as visitor:
+        await command.hide(client, visitor, image["id"], Steps(CORNER), asks=False)
 
 
 def get(url):
@@ -96,8 +93,9 @@ def test_the_area_is_hidden_everywhere_and_another_picture_of_the_key_stays(url,
     by_path = [f"{url}/s/shop/my%20car?w=400", f"{url}/cloudinary/acme/image/upload/w_400/my%20car.jpg"]
     assert not any(is_hidden(get(each).content) for each in by_path)
 
-    output = follow_guide(url, client.token(), old, tmp_path, before_trash=f"mv versions/{unrelated['id']}.png .")
+    code, output, errors = hide(url, old, AREA, answers="yyn")
 
+    assert code == 0, errors
     assert re.findall(r"^still public: (.*)", output, re.MULTILINE) == [unrelated["id"]]
     [new] = client.images(key=old["key"])
     assert (new["rendition"], new["tags"], (new["width"], new["height"])) == ("wide", ["car"], SIZE)
@@ -113,7 +111,7 @@ def test_the_area_is_hidden_everywhere_and_another_picture_of_the_key_stays(url,
 def test_the_area_is_hidden_in_an_image_without_key_or_renditions(url, client, tmp_path):
     old = upload(client, tmp_path, "white", processing="none")
 
-    follow_guide(url, client.token(), old, tmp_path)
+    assert hide(url, old, AREA).returncode == 0
 
     [new] = client.images(key=old["id"])
     assert is_hidden(client.download(new["id"], original=True))
@@ -126,19 +124,19 @@ def test_an_admin_changes_nothing_and_learns_how_to_get_the_owners_key(url, clie
     with Client(url, Password("admin-user", "password")) as admin:
         before = list(admin.images())
 
-        output = follow_guide(url, admin.token(), old, tmp_path, before_upload="cp car.png hidden.jpg")
+        code, _, output = hide(url, old, AREA, "--user", "admin-user")
 
         assert list(admin.images()) == before
     assert client.get(old["id"]) == old
     assert re.search(rf"keys add hiding-\d+ --account {old['owner']} ", output)
-    assert link_statuses(output) == ["200"]
+    assert (code, get(old["result"]["url"]).status_code) == (1, 200)
 
 
 def test_the_id_of_an_earlier_version_changes_nothing(url, client, tmp_path):
     earlier, _ = [upload(client, tmp_path, color, key="twice", replace=True) for color in ("pink", "white")]
     before = list(client.images())
 
-    assert "the current image's ID" in follow_guide(url, client.token(), earlier, tmp_path)
+    assert "the current image's ID" in hide(url, earlier, AREA).stderr
     assert list(client.images()) == before
 
 
@@ -148,9 +146,8 @@ def test_the_area_is_hidden_in_a_jpeg_near_the_upload_limit(url, client, tmp_pat
     old = client.wait(client.upload(tmp_path / "large.jpg", key="large", processing="resize:200")["id"])
     assert old["size_bytes"] > 9_000_000
 
-    output = follow_guide(url, client.token(), old, tmp_path)
+    assert hide(url, old, AREA).returncode == 0
 
-    assert link_statuses(output) == ["404"], output
     [new] = client.images(key="large")
     picture = Image.open(BytesIO(client.download(new["id"], original=True))).convert("L")
     assert picture.size == size
@@ -163,24 +160,144 @@ def upload_pdf(client, folder):
     return client.wait(client.upload(folder / "two.pdf", key=folder.name, replace=True, renditions=renditions)["id"])
 
 
-@pytest.mark.parametrize(("advice", "names"), [("COPY=hidden.pdf", {"front", "back"}), ("jq 'del", {"front"})])
-def test_a_pdf_with_a_rendition_of_page_two_is_replaced(url, client, tmp_path, advice, names):
+@pytest.mark.parametrize("has_file", [True, False])
+def test_a_pdf_with_a_rendition_of_page_two_is_replaced(url, client, tmp_path, has_file):
     old = upload_pdf(client, tmp_path)
     (tmp_path / "hidden.pdf").write_bytes(pdf(page(""), page("0 0 50 50 re f")))
 
-    output = follow_guide(url, client.token(), old, tmp_path, before_upload=inline_command(advice).replace("NAME", "back"))
+    code, output, errors = hide(url, old, f"--file={tmp_path}/hidden.pdf" if has_file else CORNER)
 
-    assert link_statuses(output) == ["404", "404"], output
+    assert code == 0, errors
+    assert ("2 pages" in output, "rendition back" in output) == (not has_file, not has_file)
     [new] = client.images(key=old["key"])
-    assert (new["status"], set(new["renditions"])) == ("completed", names)
+    assert set(new["renditions"]) == ({"front", "back"} if has_file else {"front"})
+    assert "other STEPS or another file" in hide(url, old, f"--file={tmp_path}/two.pdf").stderr
+    assert "other STEPS or another file" in hide(url, old, AREA).stderr
 
 
 def test_nothing_is_trashed_after_a_refused_upload(url, client, tmp_path):
-    earlier = upload(client, tmp_path, "white", key=tmp_path.name)
+    upload(client, tmp_path, "white", key=tmp_path.name)
     old = upload_pdf(client, tmp_path)
+    (tmp_path / "one.pdf").write_bytes(pdf(page("")))
+    before = list(client.images())
 
-    output = follow_guide(url, client.token(), old, tmp_path)
+    code, _, errors = hide(url, old, f"--file={tmp_path}/one.pdf", answers="yy")
 
-    assert "error: 422" in output
-    assert link_statuses(output) == ["200", "200"]
-    assert not client.get(earlier["id"])["trashed"]
+    assert (code, "422" in errors, list(client.images())) == (1, True, before)
+
+
+def test_nothing_changes_without_consent_or_without_a_hidden_area(url, client, tmp_path):
+    old = upload(client, tmp_path, "white", (40, 30))
+
+    assert run_command("hide", old["id"], CORNER, "--url", url).returncode == 2
+    assert hide(url, old, CORNER, answers="n").returncode == 1
+    assert hide(url, old, "quality:90").returncode == 2
+    assert hide(url, old, f"{CORNER}|{AREA}").returncode == 1
+    assert hide(url, old, f"--file={tmp_path}/car.png").returncode == 1
+    assert next(client.images()) == old
+
+
+def test_the_files_for_a_look_are_private_and_removed(url, client, tmp_path, monkeypatch):
+    earlier, old = [upload(client, tmp_path, color, (40, 30), key="look", replace=True) for color in ("pink", "white")]
+    seen = []
+
+    async def look(_):
+        folder = Path(sys.stdout.getvalue().splitlines()[-1].strip())
+        seen.extend([folder, folder.stat().st_mode & 0o777, {each.name for each in folder.iterdir()}])
+
+    monkeypatch.setattr(review, "confirm", look)
+    hide(url, old, CORNER, answers="")
+
+    assert [seen[0].exists(), *seen[1:]] == [False, 0o700, {"copy.png", f"{earlier['id']}.png"}]
+    assert f"still public: {earlier['id']}" in hide(url, old, CORNER).stdout
+
+
+def test_frames_full_metadata_and_many_renditions_are_kept(url, client, tmp_path):
+    first, second = [Image.new("RGB", (40, 30), color) for color in ("white", "yellow")]
+    first.save(tmp_path / "a.gif", save_all=True, append_images=[second])
+    renditions = {f"r{number}": "resize:20" for number in range(20)}
+    old = client.wait(client.upload(tmp_path / "a.gif", key="gif", metadata={"a": "x" * 4088}, renditions=renditions)["id"])
+    client.add_rendition(old["id"], "z", "resize:10")
+
+    assert hide(url, old, CORNER).returncode == 0
+
+    [new] = client.images(key="gif")
+    assert (new["metadata"], len(new["renditions"])) == (old["metadata"], 21)
+    copy = Image.open(BytesIO(client.download(new["id"], original=True)))
+    copy.seek(1)
+    assert copy.convert("L").getpixel((4, 4)) < 20
+
+
+def cut_after(requests):
+    numbers = count(1)
+
+    async def cut(_):
+        if next(numbers) == requests:
+            raise EOFError
+
+    return cut
+
+
+async def test_the_same_command_finishes_after_a_cut_at_any_request(url, client, tmp_path):
+    for requests in count(1):
+        old = upload(client, tmp_path, "white", (40, 30), processing="resize:20")
+        try:
+            await hide_with_hook(url, old, cut_after(requests))
+            break
+        except EOFError:
+            await hide_with_hook(url, old, cut_after(None))
+        assert [(each["key"], each["replaces"]) for each in client.images(name=old["id"])] == [(old["id"], old["id"])]
+        assert client.get(old["id"])["trashed"]
+    assert requests > 12
+
+
+@pytest.mark.parametrize("moment", ["preview", "last read", "upload"])
+async def test_nothing_is_trashed_if_somebody_replaces_the_image_meanwhile(url, client, tmp_path, moment):
+    old, reads, rivals = upload(client, tmp_path, "white", (40, 30), key=moment), count(1), []
+
+    async def interfere(response):
+        path = response.url.path
+        moments = {
+            "preview": "preview" in path,
+            "last read": path.endswith(old["id"]) and next(reads) == 2,
+            "upload": response.status_code == 202,
+        }
+        if moments[moment] and not rivals:
+            rivals.append(upload(client, tmp_path, "pink", (40, 30), key=moment, replace=True))
+
+    with pytest.raises(RequestFailed, match="Somebody"):
+        await hide_with_hook(url, old, interfere)
+    assert not any(client.get(each["id"])["trashed"] for each in (old, *rivals))
+
+
+@pytest.mark.parametrize("route", ["i", "s"])
+async def test_a_cached_picture_fails_every_run_until_it_is_purged(url, client, tmp_path, monkeypatch, route):
+    monkeypatch.setattr(check_links, "PAUSES_SECONDS", (0,))
+    old = upload(client, tmp_path, "white", (40, 30), key=f"shop/{route}")
+    cached = get(old["result"]["url"] if route == "i" else f"{url}/s/shop/s")
+
+    async def cache(response):
+        if response.url == cached.url:
+            response.status_code, response.headers = cached.status_code, cached.headers
+
+    for _ in range(2):
+        with pytest.raises(RequestFailed, match="a cache still serves"):
+            await hide_with_hook(url, old, cache)
+    await hide_with_hook(url, old, cut_after(None))
+
+
+def test_a_sources_copy_is_refused(url):
+    assert get(f"{url}/s/origin/sample.jpg?w=20").status_code == 200
+    with Client(url, Password("admin-user", "password")) as admin:
+        [copy] = admin.images(key="origin/sample.jpg")
+
+    code, _, errors = hide(url, copy, CORNER, "--user", "admin-user")
+
+    assert (code, "at its origin" in errors) == (1, True)
+
+
+async def test_steps_that_find_no_face_are_refused(client, tmp_path):
+    faceless = AsyncMock(preview=AsyncMock(return_value=b"the same picture in any colour"))
+
+    with pytest.raises(RequestFailed, match="finds no face"):
+        await Steps("redact:faces").copy_of(faceless, upload(client, tmp_path, "white", (40, 30)))

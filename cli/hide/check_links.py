@@ -1,0 +1,55 @@
+"""Asks for the old pictures as a visitor would, without a login and through any cache."""
+
+import asyncio
+import hashlib
+from contextlib import suppress
+from urllib.parse import quote
+
+import httpx
+
+from image_processor_client import AsyncClient, Refused
+from image_processor_client.resources import Image, Result
+
+# Other gateways hear of a change a moment later.
+PAUSES_SECONDS = (0, 0.5, 2)
+
+
+def results_of(*images: Image) -> list[Result]:
+    found = [image["result"] for image in images] + [each["result"] for image in images for each in image["renditions"].values()]
+    return [each for each in found if each]
+
+
+async def path_urls(client: AsyncClient, image: Image) -> set[str]:
+    """Returns the URLs by which sources show the image, plain and with its renditions' steps."""
+    key = image["key"] or ""
+    sources = [each for each in await client.sources() if key.startswith(each["key_prefix"])]
+    urls = {f"{each['url']}/{quote(key.removeprefix(each['key_prefix']))}" for each in sources if each["public"]}
+    for rendition in image["renditions"].values() if sources else ():
+        with suppress(Refused):  # a source needn't allow these steps
+            if url := await client.source_url(image["id"], rendition["processing"]):
+                urls.add(url)
+    return urls
+
+
+async def find_problems(visitor: httpx.AsyncClient, trashed: list[Image], new: Image, paths: set[str]) -> list[str]:
+    """Returns a line for each link that doesn't give 404, and for each path that shows a trashed image."""
+    old_hashes = {each["sha256"] for each in results_of(*trashed)} - {each["sha256"] for each in results_of(new)}
+
+    async def problem_of(url: str) -> str | None:
+        try:
+            response = await visitor.get(url)
+        except httpx.HTTPError as error:
+            return f"can't be checked ({type(error).__name__})"
+        if not response.is_success:
+            is_gone = response.status_code == 404 or (url in paths and response.is_client_error)
+            return None if is_gone else f"can't be checked ({response.status_code})"
+        tags = response.headers.get("Cache-Tag", "") + response.headers.get("Surrogate-Key", "")
+        is_old = any(each["id"] in tags for each in trashed) or hashlib.sha256(response.content).hexdigest() in old_hashes
+        return "a cache still serves" if is_old or url not in paths else None
+
+    problems = dict.fromkeys(sorted(paths | {each["url"] for each in results_of(*trashed)}), "")
+    for seconds in PAUSES_SECONDS:
+        if problems:
+            await asyncio.sleep(seconds)
+            problems = {url: problem for url in problems if (problem := await problem_of(url))}
+    return [f"{problem}: {url}" for url, problem in problems.items()]

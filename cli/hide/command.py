@@ -1,0 +1,86 @@
+"""`image-processor hide`: checks the options, runs the stages in order, and says what is still public."""
+
+import asyncio
+import sys
+from pathlib import Path
+from uuid import UUID
+
+import httpx
+import typer
+
+from cli.api_client import TIMEOUT_SECONDS, Login
+from cli.hide.check_links import find_problems, path_urls, results_of
+from cli.hide.edits import Copy, Edit, EditedFile, Steps, losses
+from cli.hide.replacement import Replacement
+from cli.hide.review import review
+from cli.messages import RequestFailed, WrongUsage, printable
+from cli.running import finishes
+from cli.session import check_steps, exit_if_incomplete, logged_in
+from common.config.settings import Settings
+from common.runtime.connections import DIRECT, trusting_also
+from image_processor_client import AsyncClient, ImageProcessorError
+from image_processor_client.resources import Image
+
+
+def requested_edit(steps: str | None, file: Path | None) -> Edit:
+    """Raises WrongUsage."""
+    if (steps is None) == (file is None):
+        raise WrongUsage("give either STEPS, as in redact:300x80+40+500:000000, or an edited copy with --file")
+    return EditedFile(file) if file else Steps(steps or "")
+
+
+async def run_hide(
+    settings: Settings, url: str | None, login: Login, image_id: UUID, edit: Edit, stop: asyncio.Event, *, asks: bool
+) -> None:
+    """Raises typer.Exit with the exit code, RequestFailed and WrongUsage."""
+    if asks and not (sys.stdin and sys.stdin.isatty()):
+        raise WrongUsage("hide asks before it changes anything. Run it in a terminal, or add --yes")
+    trusted = trusting_also(settings.tls_ca_file)
+    async with (
+        logged_in(settings, url, login, stop) as client,
+        httpx.AsyncClient(timeout=TIMEOUT_SECONDS, mounts=DIRECT, verify=trusted) as visitor,
+    ):
+        await check_steps(client, [edit.identity] if isinstance(edit, Steps) else [])
+        try:
+            is_done = await finishes(hide(client, visitor, str(image_id), edit, asks=asks), stop)
+        except RequestFailed as error:
+            raise RequestFailed(f"{error}\nThe area may still be public.") from None
+        except (ImageProcessorError, OSError) as error:
+            raise RequestFailed(f"{printable(error)}\nThe area may still be public. Fix that, and repeat the command.") from None
+    exit_if_incomplete(is_done=is_done, failed=0)
+
+
+async def hide(client: AsyncClient, visitor: httpx.AsyncClient, image_id: str, edit: Edit, *, asks: bool) -> None:
+    """Does what is left to do. Raises RequestFailed, OSError and the client's errors."""
+    old = await client.get(image_id)
+    replacement = Replacement(client, old, edit)
+    await replacement.check_allowed()
+    if new := await replacement.find_upload():
+        typer.echo(f"Going on with the copy {new['id']} of an earlier run.")
+        copy = Copy(await client.download(new["id"], original=True), Path(new["filename"]).suffix)
+    else:
+        copy = await edit.copy_of(client, old)
+    typer.echo("\n- ".join(["You lose:", *losses(old, edit)]))
+    chosen: set[str] = set()
+    if asks:
+        versions = await replacement.versions(old["key"] or old["former_key"])
+        chosen = await review(client, old, copy, [each for each in versions if each["id"] != image_id and not each["is_copy"]])
+    new = await replacement.complete(new or await replacement.upload(copy))
+    await replacement.trash(new, chosen)
+    typer.echo(f"{new['id']} now has the key {printable(new['key'])}, and {image_id} is in the trash.")
+    await _report(client, visitor, replacement, old, new)
+
+
+async def _report(client: AsyncClient, visitor: httpx.AsyncClient, replacement: Replacement, old: Image, new: Image) -> None:
+    kept = [each["id"] for each in await replacement.versions(new["key"])]
+    for image_id in kept:
+        typer.echo(f"still public: {image_id}")
+    async for each in client.images(owner=old["owner"], sha256=old["sha256"]):
+        if each["id"] not in kept:
+            typer.echo(f"still public: {each['id']} (another upload of the same file)")
+    trashed = [old, *await replacement.versions(new["key"], trashed=True)]
+    purge = f"Purge these cache tags at your CDN: {' '.join(sorted({each['id'] for each in trashed}))}"
+    if problems := await find_problems(visitor, trashed, new, await path_urls(client, new)):
+        raise RequestFailed("\n".join([*problems, purge, "Then repeat the command to check again."]))
+    typer.echo("Its renditions' links give 404." if results_of(old) else "It has no renditions, so try a link that you shared.")
+    typer.echo(f"Caches may still hold other links, and URLs by path. {purge}")

@@ -1,0 +1,139 @@
+"""The two ways to get a redacted copy, by steps or from a file, and what each loses."""
+
+import hashlib
+from dataclasses import dataclass
+from io import BytesIO
+from pathlib import Path
+
+import PIL.Image
+
+from cli.messages import RequestFailed, WrongUsage, printable
+from common.domain.processing import split
+from common.errors import InvalidProcessing
+from image_processor_client import AsyncClient
+from image_processor_client.resources import Image, Rendition
+
+# Any other step could move the picture beneath the areas that renditions and sources hide already.
+OUTPUT_STEPS = ("format", "quality", "max-bytes", "effort", "frame", "background", "gamut")
+ANIMATED_FORMATS = ("png", "gif", "webp")
+MAX_BYTES = 10_000_000  # fits the default MAX_UPLOAD_BYTES
+MAX_FILE_BYTES = 1024**3
+
+
+@dataclass(frozen=True, slots=True)
+class Copy:
+    content: bytes
+    suffix: str
+
+
+class Steps:
+    """The service makes the copy. Raises WrongUsage."""
+
+    is_picture = True
+
+    def __init__(self, text: str) -> None:
+        try:
+            steps = ["".join(step.lower().split()) for step in split(text)]
+        except InvalidProcessing as error:
+            raise WrongUsage(error.detail) from None
+        self.identity = "|".join(steps)
+        self._redactions = [step for step in steps if step.startswith("redact:")]
+        self._output = dict(step.partition(":")[::2] for step in steps if step not in self._redactions)
+        if not self._redactions or self._output.keys() - OUTPUT_STEPS or self._output.get("format") == "auto":
+            raise WrongUsage(
+                "STEPS needs a redact, as in redact:300x80+40+500:000000, and may otherwise have only a fixed "
+                f"{', '.join(OUTPUT_STEPS)}. For other changes, edit a copy and give it with --file."
+            )
+
+    async def copy_of(self, client: AsyncClient, image: Image) -> Copy:
+        """Raises RequestFailed if one of the redactions covers nothing."""
+        kind = self._format(image)
+        for step in self._redactions:
+            # Two colours give the same file only if nothing is painted.
+            target = step.split(":")[1]
+            black, white = [await client.preview(image["id"], f"redact:{target}:{digit * 6}|format:{kind}") for digit in "0f"]
+            if black == white:
+                why = "finds no face" if target == "faces" else "covers nothing"
+                raise RequestFailed(f"{step} {why}. Name an area within {image['width']}x{image['height']} pixels.")
+        is_lossy = kind in ("jpeg", "jpg", "webp", "avif") and self._output.get("quality") != "lossless"
+        output = ({"quality": "95", "max-bytes": str(MAX_BYTES)} if is_lossy else {}) | self._output | {"format": kind}
+        steps = [*self._redactions, *map(":".join, output.items())]
+        return Copy(await client.preview(image["id"], "|".join(steps)), f".{kind}")
+
+    def losses(self, image: Image) -> list[str]:
+        lost = ["EXIF data, and some quality"]
+        if image.get("frames") != 1 and ("frame" in self._output or self._format(image) not in ANIMATED_FORMATS):
+            lost.append("any animation")
+        if self._format(image) in ("jpeg", "jpg", "bmp") and image["content_type"] != "image/jpeg":
+            lost.append("any transparency")
+        return lost
+
+    def _format(self, image: Image) -> str:
+        """Keeps a web format, because renditions that name no format follow the original's."""
+        own = image["content_type"].partition("/")[2]
+        is_opaque = own == "jpeg" or image["pages"] or image["duration"]
+        return self._output.get("format") or (own if own in ANIMATED_FORMATS else "jpeg" if is_opaque else "webp")
+
+
+class EditedFile:
+    """The user has made the copy. It is read once, so the bytes that they approve are the ones sent. Raises WrongUsage."""
+
+    def __init__(self, path: Path) -> None:
+        try:
+            if not path.is_file() or not 0 < path.stat().st_size <= MAX_FILE_BYTES:
+                raise WrongUsage(f"--file: {printable(path)} must be a file of 1 byte to 1 GiB")
+            self._copy = Copy(path.read_bytes(), path.suffix[:10])
+        except OSError as error:
+            raise WrongUsage(f"--file: {error}") from None
+        self.identity = hashlib.sha256(self._copy.content).hexdigest()
+        self._sides = _sorted_sides(self._copy.content)
+        self.is_picture = self._sides is not None
+
+    async def copy_of(self, _: AsyncClient, image: Image) -> Copy:
+        """Raises RequestFailed if the file's size would uncover an area that a rendition hides."""
+        has_redaction = any("redact:" in steps for steps in kept_renditions(image, self).values())
+        if has_redaction and self._sides not in (None, sorted((image["width"], image["height"]))):
+            raise RequestFailed(f"A rendition has a redact, so the file must keep the size {image['width']}x{image['height']}.")
+        return self._copy
+
+    def losses(self, _: Image) -> list[str]:
+        return ["any pages, frames and EXIF data that your file lacks"]
+
+
+Edit = Steps | EditedFile
+
+
+def _sorted_sides(content: bytes) -> list[int] | None:
+    try:
+        with PIL.Image.open(BytesIO(content), formats=("JPEG", "PNG", "GIF", "WEBP", "TIFF", "BMP")) as picture:
+            return sorted(picture.size)
+    except (OSError, ValueError, PIL.Image.DecompressionBombError):
+        return None
+
+
+def kept_renditions(image: Image, edit: Edit) -> dict[str, str]:
+    """Returns the steps of the renditions that the copy gets, beginning with the image's first."""
+    ordered = sorted(image["renditions"].items(), key=lambda item: item[0] != image["rendition"])
+    return {name: each["processing"] for name, each in ordered if not _obstacle(image, each, edit)}
+
+
+def _obstacle(image: Image, rendition: Rendition, edit: Edit) -> str | None:
+    steps = rendition["processing"].split("|")
+    if rendition["status"] == "failed":
+        return "has failed"
+    if any(step.startswith(f"watermark:{image['id']}") for step in steps):
+        return "has the unredacted image as its watermark"
+    if edit.is_picture and any(step.startswith(("page:", "second:", "format:svg")) and step != "page:1" for step in steps):
+        return "can't be made from a plain picture"
+    return None
+
+
+def losses(image: Image, edit: Edit) -> list[str]:
+    """Returns what the image has and its copy won't have."""
+    lost = ["the old id and its links, the file name and any focus", *edit.losses(image)]
+    if edit.is_picture and (image["pages"] or 0) > 1:
+        lost.append(f"all but one of the PDF's {image['pages']} pages; to keep them, give an edited PDF with --file")
+    if edit.is_picture and (image["duration"] or image["content_type"] in ("image/svg+xml", "application/pdf")):
+        lost.append(f"the type {image['content_type']}, because the copy is a plain picture")
+    renditions = image["renditions"].items()
+    return lost + [f"the rendition {name}, which {why}" for name, each in renditions if (why := _obstacle(image, each, edit))]

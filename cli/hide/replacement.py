@@ -1,0 +1,112 @@
+"""Puts a redacted copy in an image's place. Refusals are RequestFailed.
+
+The copy's file name records the image and the edit, so a later run recognizes it on any machine. Tags and metadata may be full.
+"""
+
+import hashlib
+import secrets
+import shlex
+
+from cli.hide.edits import Copy, Edit, kept_renditions
+from cli.messages import RequestFailed, printable
+from image_processor_client import AsyncClient, ProcessingFailed
+from image_processor_client.resources import Image
+
+MAX_UPLOAD_RENDITIONS = 20
+
+
+class Replacement:
+    def __init__(self, client: AsyncClient, old: Image, edit: Edit) -> None:
+        self._client, self._old, self._edit = client, old, edit
+        self._name_prefix = f"hidden-{old['id']}-"
+
+    async def check_allowed(self) -> None:
+        """An admin's upload would land in the admin's own account, and replace nothing."""
+        if self._old["is_copy"]:
+            raise RequestFailed("This is a source's copy. Replace the file at its origin, then DELETE the copy.")
+        if await self._client.account() != self._old["owner"]:
+            raise RequestFailed(
+                "Log in as the image's owner, even if you are an admin. Get an API key with: image-processor keys add "
+                f"hiding-{secrets.randbelow(10**6)} --account {printable(shlex.quote(self._old['owner']))} --expires 1d "
+                "(for serve, add --data DIR)"
+            )
+
+    async def find_upload(self) -> Image | None:
+        """Returns the copy that the same command has uploaded, or None if the image is current and has no copy yet."""
+        old = self._old
+        named = self._client.images(owner=old["owner"], name=self._name_prefix)
+        copies = [each async for each in named if each["status"] != "failed" and not each["former_key"]]
+        for each in copies:
+            if each["filename"].startswith(self._name(each["sha256"])):
+                return each
+        if copies:
+            raise RequestFailed(
+                f"The copy {copies[0]['id']} was made with other STEPS or another file. "
+                "Repeat that command to finish it. To hide more, then use the copy's ID."
+            )
+        is_waiting = old["replaces"] and old["status"] != "completed"
+        if not old["key"] and (old["trashed"] or old["former_key"] or is_waiting):
+            raise RequestFailed(
+                "This is an earlier version, an unfinished replacement or in the trash. Give the current image's ID."
+            )
+        return None
+
+    async def upload(self, copy: Copy) -> Image:
+        client, old = self._client, self._old
+        sha256 = hashlib.sha256(copy.content).hexdigest()
+        if sha256 == old["sha256"]:
+            raise RequestFailed("The copy is the same file as the original, so it hides nothing more. Check STEPS or --file.")
+        renditions = kept_renditions(old, self._edit)
+        now, etag = await client.get_with_etag(old["id"])
+        is_in_place = (now["key"], now["former_key"], now["trashed"]) == (old["key"], old["former_key"], False)
+        if not is_in_place or kept_renditions(now, self._edit) != renditions:
+            raise RequestFailed("Somebody has changed the image meanwhile. Start again with the current image's ID.")
+        if not old["key"]:
+            await client.update(old["id"], key=old["id"], if_match=etag)
+        return await client.upload(
+            copy.content,
+            filename=self._name(sha256) + copy.suffix,
+            key=old["key"] or old["id"],
+            replace=True,
+            processing=None if renditions else "none",
+            renditions=dict(list(renditions.items())[:MAX_UPLOAD_RENDITIONS]) or None,
+        )
+
+    async def complete(self, new: Image) -> Image:
+        """Returns the copy once it has taken the key from the image, and has all renditions."""
+        client, old = self._client, self._old
+        if new["replaces"] != old["id"]:
+            raise RequestFailed(
+                f"Somebody has changed the image during the upload, so the copy {new['id']} replaces "
+                f"{new['replaces'] or 'nothing'} instead. Nothing was trashed. Look at the key's versions on the web page."
+            )
+        try:
+            new = await client.wait(new["id"])
+        except ProcessingFailed as error:
+            raise RequestFailed(f"The copy {new['id']} has failed, and replaces nothing: {printable(error)}") from None
+        if not old["trashed"]:
+            for name, steps in kept_renditions(old, self._edit).items():
+                if name not in new["renditions"] or new["renditions"][name]["status"] != "completed":
+                    await client.add_rendition(new["id"], name, steps)
+        return new
+
+    async def versions(self, key: str | None, *, trashed: bool = False) -> list[Image]:
+        """Returns the images that have lost this key."""
+        if not key:
+            return []
+        return [each async for each in self._client.images(owner=self._old["owner"], former_key=key, trashed=trashed)]
+
+    async def trash(self, new: Image, chosen: set[str]) -> None:
+        """Trashes the image and the chosen versions, but none that has become a current picture again."""
+        old_id = self._old["id"]
+        earlier = {each["id"] for each in await self.versions(new["key"])}
+        if not new["key"] or not (old_id in earlier or self._old["trashed"]):
+            raise RequestFailed(
+                f"Somebody has replaced or moved the image or its copy {new['id']} meanwhile. Nothing was trashed. "
+                "Look at the key's versions on the web page."
+            )
+        for image_id in sorted(earlier & {old_id, *chosen}, key=lambda each: each != old_id):
+            await self._client.trash(image_id)
+
+    def _name(self, sha256: str) -> str:
+        return self._name_prefix + hashlib.sha256(f"{self._edit.identity} {sha256}".encode()).hexdigest()[:16]

@@ -1,0 +1,44 @@
+"""Lets a person look at the copy and the earlier versions, and decide."""
+
+import asyncio
+import os
+import select
+import sys
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import typer
+
+from cli.hide.edits import Copy
+from cli.messages import RequestFailed
+from common.domain.filenames import fitting_name
+from image_processor_client import AsyncClient, Refused
+from image_processor_client.resources import Image
+
+
+async def review(client: AsyncClient, old: Image, copy: Copy, versions: list[Image]) -> set[str]:
+    """Returns the ids of the earlier versions to trash. Raises RequestFailed if the person declines the copy."""
+    with TemporaryDirectory(prefix="hide-") as folder:
+        await asyncio.to_thread(Path(folder, f"copy{copy.suffix}").write_bytes, copy.content)
+        names = {}
+        for each in versions:
+            name = fitting_name(each["id"], each["content_type"])
+            try:
+                await client.save(each["id"], Path(folder, name), original=True)
+                names[each["id"]] = name
+            except Refused as error:
+                typer.echo(f"The earlier version {each['id']} can't be shown, so it stays: {error}")
+        typer.echo(f"Look at the files in this private folder, which is removed after your answers:\n  {folder}")
+        if not await confirm(f"Replace {old['id']} with copy{copy.suffix}, and trash it?"):
+            raise RequestFailed("This run has changed nothing.")
+        question = "Trash the earlier version {} too? It may be another picture."
+        return {image_id for image_id, name in names.items() if await confirm(question.format(name))}
+
+
+async def confirm(question: str) -> bool:
+    """Polls the terminal, because `input` would block Ctrl-C and a service that runs in this process."""
+    typer.echo(f"{question} [y/N] ", nl=False, err=True)
+    while True:
+        if select.select([sys.stdin], [], [], 0)[0]:
+            return os.read(sys.stdin.fileno(), 4096).strip().lower() in (b"y", b"yes")
+        await asyncio.sleep(0.05)
