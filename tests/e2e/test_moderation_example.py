@@ -1,0 +1,175 @@
+"""examples/moderation beside `serve`. Red stands for a forbidden picture."""
+
+import io
+import json
+import os
+import runpy
+import shutil
+import signal
+import subprocess
+import sys
+from pathlib import Path
+from types import SimpleNamespace
+
+import httpx
+import pytest
+from PIL import Image
+
+from image_processor_client import ApiKey, Client, Refused
+from tests.support.forked import ForkedServer
+from tests.support.onnx_models import make_model, onnx_environment
+from tests.support.pdf_files import page, pdf
+from tests.support.video_files import video
+
+ROOT = Path(__file__).parents[2]
+EXAMPLE = ROOT / "examples/moderation"
+MEANS = "means (float[1, 3, H, W] pixels) => (float[1, 3] scores) { scores = ReduceMean <axes = [2, 3], keepdims = 0> (pixels) }"
+example = SimpleNamespace(**runpy.run_path(str(EXAMPLE / "moderate.py")))
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("moderation")
+    shutil.copy(EXAMPLE / "config.yaml", folder)
+    server = ForkedServer(folder, {})
+    server.start_gateway()
+    yield server
+    server.close()
+
+
+@pytest.fixture
+def service(server):
+    with Client(server.url, ApiKey(server.token("visitors"))) as service:
+        yield service
+        for image in list(service.images()):
+            service.delete(image["id"])
+
+
+@pytest.fixture
+def run(server, tmp_path):
+    def run(*arguments, program="moderate.py", status=0):
+        own = {"IMAGE_PROCESSOR_KEY": server.token("visitors"), "MODERATION_MODEL": str(tmp_path), "PYTHONDONTWRITEBYTECODE": "1"}
+        command = [sys.executable, EXAMPLE / program, *arguments, *(["--url", server.url] if arguments else [])]
+        done = subprocess.run(
+            command, env=os.environ | onnx_environment(tmp_path) | own, capture_output=True, text=True, timeout=300
+        )
+        assert done.returncode == status, done.stderr
+        return done.stdout
+
+    return run
+
+
+def picture(*colours, kind="PNG", size=(32, 32)):
+    first, *others = (Image.new("RGBA", size, colour) for colour in colours)
+    first.save(file := io.BytesIO(), kind, save_all=bool(others), append_images=others)
+    return file.getvalue()
+
+
+def upload(service, content):
+    return httpx.post(example.issue_ticket(service)["url"], files={"image": content}, timeout=60).raise_for_status().json()["id"]
+
+
+def state(server, service, image_id):
+    """Returns the image's tag, and checks that it is public only if it is accepted."""
+    (tag,) = service.get(image_id)["tags"]
+    assert httpx.get(f"{server.url}/s/visitors/{image_id}", timeout=60).status_code == (200 if tag == example.ACCEPTED else 404)
+    return tag.removeprefix("moderation:")
+
+
+def test_only_accepted_uploads_become_public(server, service, run, tmp_path):
+    make_model(tmp_path / "model.onnx", MEANS)
+    (tmp_path / "model.json").write_text(json.dumps({"side": 8, "mean": 0, "std": 0.1, "unwanted": {"red": [0]}}))
+    blue_page = page("0 0 1 rg 0 0 300 150 re f")
+    cases = {
+        "harmless": (picture("blue"), "accepted"),
+        "forbidden": (picture("red"), "refused"),
+        "doubtful": (picture("yellow"), "review"),
+        "animation": (picture("blue", "green", kind="GIF"), "accepted"),
+        **{kind: (picture("blue", "red", "green", kind=kind), "refused") for kind in ("GIF", "PNG", "WEBP")},
+        "transparent": (picture("#0000ff80"), "accepted"),
+        "faint": (picture("#ff000008"), "refused"),
+        "strip": (picture("blue", size=(100, 10)), "review"),
+        "TIFF": (picture("blue", "red", kind="TIFF"), "review"),
+        "page": (pdf(blue_page), "accepted"),
+        "pages": (pdf(blue_page, blue_page), "review"),
+        "video": (video(), "review"),
+    }
+    ids = {name: upload(service, content) for name, (content, _) in cases.items()}
+    assert state(server, service, ids["harmless"]) == "pending"
+    run("once")
+    assert {name: state(server, service, ids[name]) for name in cases} == {name: tag for name, (_, tag) in cases.items()}
+    assert example.reason_for_review(service.get(ids["harmless"]) | {"frames": None})
+
+
+def test_a_visitor_gets_no_link_and_chooses_nothing(server, service, run):
+    ticket = run("ticket").strip()
+    assert httpx.post(ticket, files={"image": b'<svg xmlns="http://www.w3.org/2000/svg" width="9" height="9"/>'}).status_code == 415
+    form = {"processing": "resize:9", "key": "visitors/mine", "replace": "true", "tag": example.ACCEPTED}
+    sent = httpx.post(ticket, files={"image": picture("red")}, data=form, headers={"Prefer": "wait=30"}, timeout=60)
+    image_id = sent.json()["id"]
+    service.add_rendition(image_id, "default", "resize:9")
+    assert "/i/" not in sent.text + httpx.get(f"{ticket}/images/{image_id}").raise_for_status().text
+    assert (state(server, service, image_id), service.get(image_id)["key"]) == ("pending", None)
+
+
+@pytest.mark.parametrize("ink", ["black", "white"])
+def test_a_drawing_in_the_alpha_channel_is_seen(ink):
+    drawing = Image.new("RGB", (256, 256), ink)
+    drawing.putalpha(Image.linear_gradient("L"))
+    assert (0, 255) in [view.convert("L").getextrema() for view in example.views(drawing)]
+
+
+def test_colours_under_transparent_pixels_are_seen_or_not_published(server, service):
+    def has_red(view):
+        return {"red": float(view.getpixel((0, 0)) == (255, 0, 0))}
+
+    image_id = upload(service, picture("#ff000000"))
+    example.moderate(service, has_red, image_id)
+    if state(server, service, image_id) == "accepted":
+        for query in ("", "fm=png", "fm=jpg", "fm=webp", "rect=0,0,9,9"):
+            shown = httpx.get(f"{server.url}/s/visitors/{image_id}?{query}", timeout=60).content
+            assert has_red(Image.open(io.BytesIO(shown)).convert("RGB")) == {"red": 0}, query
+
+
+@pytest.mark.parametrize(("failure", "status"), [("os.kill(os.getpid(), 9)", -signal.SIGKILL), ("float('nan')", 1)])
+def test_a_poison_picture_goes_to_a_person(server, service, run, tmp_path, failure, status):
+    code = f"import os\ndef classify(picture): return dict(fine=0, red={failure} if picture.getpixel((0, 0))[0] > 200 else 0)"
+    (tmp_path / "frail.py").write_text(code)
+    poison, harmless = upload(service, picture("red")), upload(service, picture("blue"))
+    service.update(poison, metadata={"moderation_attempts": example.MAX_ATTEMPTS - 1})
+    run("once", "--classifier", "frail:classify", status=status)
+    assert [state(server, service, each) for each in (poison, harmless)] == ["pending", "accepted" if status == 1 else "pending"]
+    run("once", "--classifier", "frail:classify")
+    assert [state(server, service, each) for each in (poison, harmless)] == ["review", "accepted"]
+
+
+def test_a_broken_classifier_uses_up_no_attempt(server, service, run, tmp_path):
+    (tmp_path / "broken.py").write_text("def classify(picture): return {}")
+    image_id = upload(service, picture("blue"))
+    run("once", "--classifier", "broken:classify", status=1)
+    assert (state(server, service, image_id), service.get(image_id)["metadata"]) == ("pending", {})
+
+
+@pytest.mark.parametrize("decision", [{"tags": [example.PENDING, example.REFUSED]}, {"trashed": True}, {"key": "private/a.png"}])
+def test_a_persons_decision_stands(service, decision):
+    image_id, decided = upload(service, picture("blue")), []
+
+    def classify(_):
+        decided.append(service.update(image_id, **decision))
+        return {"red": 0}
+
+    with pytest.raises(Refused, match="412"):
+        example.moderate(service, classify, image_id)
+    example.moderate(service, classify, image_id)
+    assert [service.get(image_id)] == decided
+
+
+@pytest.mark.release
+def test_the_real_model_tells_a_cup_from_other_pictures(server, service, run, tmp_path):
+    run(program="fetch_model.py")
+    model = json.loads((tmp_path / "model.json").read_text())
+    model["unwanted"]["cup"] = [504, 967, 968]  # a coffee mug, an espresso and a cup
+    (tmp_path / "model.json").write_text(json.dumps(model))
+    ids = [upload(service, (ROOT / name).read_bytes()) for name in ("docs/images/recipes/cup-original.webp", "samples/sample.jpg")]
+    printed = run("once")
+    assert [state(server, service, each) for each in ids] == ["review", "accepted"], printed  # the cup scores 0.52
