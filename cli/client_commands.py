@@ -310,6 +310,6 @@ def hide(
 
     settings = load()
     login = key_or_login(settings, api_key, user, password, client_id, client_secret)
-    edit = requested_edit(steps, file)
+    edit = requested_edit(settings, steps, file)
     quiet = settings.model_copy(update={"log_level": "error"})
     run("hide", quiet, lambda stop: run_hide(settings, url, login, image_id, edit, stop, asks=not yes))

@@ -22,11 +22,11 @@ from image_processor_client import AsyncClient, ImageProcessorError
 from image_processor_client.resources import Image
 
 
-def requested_edit(steps: str | None, file: Path | None) -> Edit:
-    """Raises WrongUsage."""
+def requested_edit(settings: Settings, steps: str | None, file: Path | None) -> Edit:
+    """Raises WrongUsage, UnsupportedMedia and TooLarge."""
     if (steps is None) == (file is None):
         raise WrongUsage("give either STEPS, as in redact:300x80+40+500:000000, or an edited copy with --file")
-    return EditedFile(file) if file else Steps(steps or "")
+    return EditedFile(file, settings.limits) if file else Steps(steps or "")
 
 
 async def run_hide(

@@ -2,14 +2,13 @@
 
 import hashlib
 from dataclasses import dataclass
-from io import BytesIO
 from pathlib import Path
-
-import PIL.Image
 
 from cli.messages import RequestFailed, WrongUsage, printable
 from common.domain.processing import split
 from common.errors import InvalidProcessing
+from common.formats import Format, Limits
+from common.formats.check_upload import inspect, measured_format
 from image_processor_client import AsyncClient
 from image_processor_client.resources import Image, Rendition
 
@@ -76,9 +75,11 @@ class Steps:
 
 
 class EditedFile:
-    """The user has made the copy. It is read once, so the bytes that they approve are the ones sent. Raises WrongUsage."""
+    """The user has made the copy. It is read once, so the bytes that they approve are the ones sent.
 
-    def __init__(self, path: Path) -> None:
+    Raises WrongUsage, UnsupportedMedia and TooLarge."""
+
+    def __init__(self, path: Path, limits: Limits) -> None:
         try:
             if not path.is_file() or not 0 < path.stat().st_size <= MAX_FILE_BYTES:
                 raise WrongUsage(f"--file: {printable(path)} must be a file of 1 byte to 1 GiB")
@@ -86,13 +87,14 @@ class EditedFile:
         except OSError as error:
             raise WrongUsage(f"--file: {error}") from None
         self.identity = hashlib.sha256(self._copy.content).hexdigest()
-        self._sides = _sorted_sides(self._copy.content)
-        self.is_picture = self._sides is not None
+        header = None if measured_format(self._copy.content) else inspect(self._copy.content, limits)
+        self._size = header.upright_size if header else None
+        self.is_picture = header is not None and header.kind is not Format.SVG
 
     async def copy_of(self, _: AsyncClient, image: Image) -> Copy:
         """Raises RequestFailed if the file's size would uncover an area that a rendition hides."""
         has_redaction = any("redact:" in steps for steps in kept_renditions(image, self).values())
-        if has_redaction and self._sides not in (None, sorted((image["width"], image["height"]))):
+        if has_redaction and self._size not in (None, (image["width"], image["height"])):
             raise RequestFailed(f"A rendition has a redact, so the file must keep the size {image['width']}x{image['height']}.")
         return self._copy
 
@@ -101,14 +103,6 @@ class EditedFile:
 
 
 Edit = Steps | EditedFile
-
-
-def _sorted_sides(content: bytes) -> list[int] | None:
-    try:
-        with PIL.Image.open(BytesIO(content), formats=("JPEG", "PNG", "GIF", "WEBP", "TIFF", "BMP")) as picture:
-            return sorted(picture.size)
-    except (OSError, ValueError, PIL.Image.DecompressionBombError):
-        return None
 
 
 def kept_renditions(image: Image, edit: Edit) -> dict[str, str]:

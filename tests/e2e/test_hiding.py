@@ -301,3 +301,11 @@ async def test_steps_that_find_no_face_are_refused(client, tmp_path):
 
     with pytest.raises(RequestFailed, match="finds no face"):
         await Steps("redact:faces").copy_of(faceless, upload(client, tmp_path, "white", (40, 30)))
+
+
+@pytest.mark.parametrize(("size", "code"), [((80, 60), 1), ((40, 30), 0)])
+def test_a_file_must_keep_the_size_if_a_rendition_hides_an_area(url, client, tmp_path, size, code):
+    old = upload(client, tmp_path, "white", (40, 30), processing=CORNER)
+    Image.new("RGB", size).save(tmp_path / "edited.png")
+
+    assert hide(url, old, f"--file={tmp_path}/edited.png").returncode == code
