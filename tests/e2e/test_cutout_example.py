@@ -1,0 +1,163 @@
+"""examples/cutout in the sandbox of `serve`, with a tiny model. A release also fetches and runs the real one."""
+
+import hashlib
+import io
+import json
+import os
+import subprocess
+import sys
+from contextlib import closing, contextmanager
+from pathlib import Path
+
+import pytest
+from PIL import Image
+
+from tests.support.onnx_models import install_into, make_model, onnx_environment
+from tests.support.stack import OneServer
+
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("cutout")]
+
+ROOT = Path(__file__).parents[2]
+MODEL = "cutout/model/ormbg.onnx"
+# Red is the subject. Green gets a random opacity, which tells one run of the model from another.
+TINY = """tiny (float[1, 3, 16, 32] pixels) => (float[1, 1, 16, 32] opacity) {
+    red, green, blue = Split <axis = 1> (pixels)
+    chance = RandomUniform <shape = [1], seed = 12345.0> ()
+    stamp = Mul (green, chance)
+    opacity = Add (red, stamp)
+}"""
+RENDITIONS = [f"w{width}=cutout|resize:{width}|format:webp" for width in (320, 640, 960, 1280)]
+
+
+def stripes(*colours, kind="PNG"):
+    picture = Image.new("RGBA" if kind == "PNG" else "RGB", (90, 30))
+    for index, colour in enumerate(colours):
+        picture.paste(colour, (30 * index, 0, 30 * index + 30, 30))
+    return encoded(picture, kind)
+
+
+def encoded(picture, kind="PNG"):
+    picture.save(file := io.BytesIO(), kind)
+    return file.getvalue()
+
+
+def opacities(response, points=((1 / 6, 0.5), (0.5, 0.5), (5 / 6, 0.5))):
+    assert response.status_code == 200, response.text
+    alpha = Image.open(io.BytesIO(response.content)).getchannel("A")
+    return [alpha.getpixel((int(x * alpha.width), int(y * alpha.height))) for x, y in points]
+
+
+def run_python(plugin, *arguments):
+    return subprocess.run([sys.executable, *arguments], env=os.environ | onnx_environment(plugin), capture_output=True, text=True)
+
+
+@contextmanager
+def serving(folder, plugin):
+    (folder / "photos").mkdir()
+    (folder / "photos/a.jpg").write_bytes(stripes("red", "blue", "blue", kind="JPEG"))
+    source = {"origin": str(folder / "photos"), "public": True, "owner": "user", "unsigned": ["cutout"]}
+    settings = {"SOURCES": json.dumps({"shop": source}), "RENDER_MEMORY_BYTES": "1610612736"}
+    with closing(OneServer(folder, onnx_environment(plugin) | settings)) as server:
+        server.start()
+        yield server
+
+
+def upload(server, content, renditions=RENDITIONS):
+    response = server.upload(server.as_user(), content, "photo.png", rendition=renditions)
+    assert response.is_success, response.text
+    return response.json()["id"]
+
+
+def results(server, image_id):
+    image = server.final(server.as_user(), image_id, 300)
+    assert image["status"] == "completed", image
+    return [server.http.get(each["result"]["url"]) for each in image["renditions"].values()]
+
+
+@pytest.fixture
+def plugin(tmp_path):
+    install_into(tmp_path / "plugin", ROOT / "examples/cutout")
+    return tmp_path / "plugin"
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory):
+    plugin = tmp_path_factory.mktemp("plugin")
+    install_into(plugin, ROOT / "examples/cutout")
+    (plugin / MODEL).parent.mkdir()
+    make_model(plugin / MODEL, TINY)
+    with serving(tmp_path_factory.mktemp("cutout"), plugin) as server:
+        yield server
+
+
+def test_jpeg_by_path_gets_a_transparent_background(server):
+    assert opacities(server.http.get("/s/shop/a.jpg?bg-remove=true&auto=format")) == pytest.approx([255, 0, 0], abs=4)
+
+
+def test_transparent_parts_stay_transparent(server):
+    [result] = results(server, upload(server, stripes("red", "#ff000000", "#ff000080"), ["cut=cutout"]))
+
+    assert opacities(result) == [255, 0, 128]
+
+
+def test_widths_of_one_photo_share_a_run_of_the_model(server):
+    first = [opacities(each) for each in results(server, upload(server, stripes("red", "lime", "blue")))]
+    [other] = map(opacities, results(server, upload(server, stripes("blue", "lime", "red"), RENDITIONS[:1])))
+
+    assert first == [[255, first[0][1], 0]] * 4
+    assert other[::2] == [0, 255]
+    assert other[1] != first[0][1]
+
+
+def test_readme_cuts_once_and_shows_the_result_by_path(server, tmp_path):
+    section = (ROOT / "examples/cutout/README.md").read_text().partition("## Cut once")[2]
+    commands = section.split("```")[1].removeprefix("sh").replace("http://localhost:3000", server.url)
+    (tmp_path / "photo.jpg").write_bytes(stripes("blue", "red", "blue", kind="JPEG"))
+
+    subprocess.run(["sh", "-ec", commands], cwd=tmp_path, env=os.environ | {"TOKEN": server.token()}, check=True)
+
+    assert opacities(server.http.get("/s/shop/cut/photo.png?w=60&auto=format")) == pytest.approx([0, 255, 0], abs=4)
+
+
+def test_telemetry_is_off_before_onnxruntime_is_imported(plugin):
+    (plugin / "onnxruntime.py").write_text("import os; print(os.environ.get('ORT_DISABLE_TELEMETRY')); raise SystemExit")
+    (plugin / MODEL).parent.mkdir()
+    (plugin / MODEL).touch()
+    script = "import os; del os.environ['ORT_DISABLE_TELEMETRY']; import cutout; print('imported'); cutout.Cutout().load()"
+
+    assert run_python(plugin, "-c", script).stdout.split() == ["imported", "1"]
+
+
+def test_missing_model_names_the_command(plugin):
+    assert "is missing. Run cutout-fetch-model" in run_python(plugin, "-c", "import cutout; cutout.Cutout().load()").stderr
+
+
+def test_fetch_installs_only_the_pinned_file_and_only_once(plugin, tmp_path):
+    copy = tmp_path / "copy.onnx"
+    copy.write_bytes(b"weights")
+    option = f"--url={copy.as_uri()}"
+    pinned = f"from cutout import fetch; fetch.SHA256 = '{hashlib.sha256(b'weights').hexdigest()}'; fetch.main()"
+
+    refused = run_python(plugin, plugin / "bin/cutout-fetch-model", option)
+    assert (refused.returncode, list((plugin / MODEL).parent.iterdir())) == (1, [])
+    assert "SHA-256 isn't" in refused.stderr
+
+    assert run_python(plugin, "-c", pinned, option).returncode == 0
+    copy.unlink()
+    assert run_python(plugin, "-c", pinned, option).returncode == 0
+    assert (plugin / MODEL).read_bytes() == b"weights"
+
+
+@pytest.mark.release
+@pytest.mark.timeout(600)
+def test_real_model_cuts_a_person_and_a_product_beside_plain_pictures(plugin, tmp_path):
+    fetched = run_python(plugin, plugin / "bin/cutout-fetch-model")
+    assert fetched.returncode == 0, fetched.stderr
+    # A point of the subject, and one of the background.
+    points = {"astronaut": ((0.44, 0.25), (0.82, 0.3)), "cup": ((0.15, 0.75), (0.8, 0.3))}
+
+    with serving(tmp_path, plugin) as server:
+        ids = {name: upload(server, encoded(Image.open(ROOT / f"docs/images/recipes/{name}-original.webp"))) for name in points}
+        assert server.http.get("/s/shop/a.jpg?w=20").status_code == 200
+        for name, image_id in ids.items():
+            assert [opacities(each, points[name]) for each in results(server, image_id)] == [pytest.approx([255, 0], abs=15)] * 4
