@@ -51,8 +51,9 @@ export interface Rendition {
 export interface TicketImage extends Content, Omit<Rendition, "remaking" | "remake_error"> {
   id: string
   filename: string
-  /** How many a PDF has. Null for a picture. */
+  /** How many an animation has, and 1 for a still picture. Null if it isn't known. */
   frames?: number | null
+  /** How many a PDF has. Null for a picture. */
   pages: number | null
   /** A video's, in seconds. Null for other files. */
   duration: number | null
