@@ -3,6 +3,8 @@
 import asyncio
 import hashlib
 from contextlib import suppress
+from datetime import datetime, timedelta
+from email.utils import parsedate_to_datetime
 from urllib.parse import quote
 
 import httpx
@@ -12,6 +14,8 @@ from image_processor_client.resources import Image, Result
 
 # Other gateways hear of a change a moment later.
 PAUSES_SECONDS = (0, 0.5, 2)
+# The service rounds Last-Modified down by up to three seconds, and its machines' clocks differ.
+DATE_TOLERANCE = timedelta(seconds=5)
 
 
 def results_of(*images: Image) -> list[Result]:
@@ -45,7 +49,7 @@ async def find_problems(visitor: httpx.AsyncClient, trashed: list[Image], new: I
             return None if is_gone else f"can't be checked ({response.status_code})"
         tags = response.headers.get("Cache-Tag", "") + response.headers.get("Surrogate-Key", "")
         is_old = any(each["id"] in tags for each in trashed) or hashlib.sha256(response.content).hexdigest() in old_hashes
-        return "a cache still serves" if is_old or url not in paths else None
+        return "a cache still serves" if is_old or _predates(response, new) or url not in paths else None
 
     problems = dict.fromkeys(sorted(paths | {each["url"] for each in results_of(*trashed)}), "")
     for seconds in PAUSES_SECONDS:
@@ -53,3 +57,12 @@ async def find_problems(visitor: httpx.AsyncClient, trashed: list[Image], new: I
             await asyncio.sleep(seconds)
             problems = {url: problem for url in problems if (problem := await problem_of(url))}
     return [f"{problem}: {url}" for url, problem in problems.items()]
+
+
+def _predates(response: httpx.Response, image: Image) -> bool:
+    """Whether the picture was made before the image was uploaded. CDNs pass its date on, but may remove its cache tags."""
+    try:
+        made_at = parsedate_to_datetime(response.headers.get("Last-Modified", ""))
+    except ValueError:
+        return False
+    return made_at.timestamp() < (datetime.fromisoformat(image["created_at"]) - DATE_TOLERANCE).timestamp()

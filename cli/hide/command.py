@@ -66,8 +66,11 @@ async def hide(client: AsyncClient, visitor: httpx.AsyncClient, image_id: str, e
         versions = await replacement.versions(old["key"] or old["former_key"])
         chosen = await review(client, old, copy, [each for each in versions if each["id"] != image_id and not each["is_copy"]])
     new = await replacement.complete(new or await replacement.upload(copy))
-    await replacement.trash(new, chosen)
-    typer.echo(f"{new['id']} now has the key {printable(new['key'])}, and {image_id} is in the trash.")
+    new = await replacement.trash(new, chosen)
+    place = f"the key {printable(new['key'])}" if new["key"] else "no key"
+    typer.echo(f"The copy {new['id']} has {place}, and {image_id} is in the trash.")
+    if "redact:faces" in edit.identity and not asks:
+        typer.echo("The detector misses some faces, so look at the copy.")
     await _report(client, visitor, replacement, old, new)
 
 

@@ -19,6 +19,8 @@ class Replacement:
     def __init__(self, client: AsyncClient, old: Image, edit: Edit) -> None:
         self._client, self._old, self._edit = client, old, edit
         self._name_prefix = f"hidden-{old['id']}-"
+        # Only an image with a key can be replaced. It must not get one for that, because a source could then show it.
+        self._had_key = bool(old["key"] or old["former_key"] or old["trashed_key"])
 
     async def check_allowed(self) -> None:
         """An admin's upload would land in the admin's own account, and replace nothing."""
@@ -35,7 +37,7 @@ class Replacement:
         """Returns the copy that the same command has uploaded, or None if the image is current and has no copy yet."""
         old = self._old
         named = self._client.images(owner=old["owner"], name=self._name_prefix)
-        copies = [each async for each in named if each["status"] != "failed" and not each["former_key"]]
+        copies = [each async for each in named if self._can_succeed(each)]
         for each in copies:
             if each["filename"].startswith(self._name(each["sha256"])):
                 return each
@@ -51,31 +53,37 @@ class Replacement:
             )
         return None
 
+    def _can_succeed(self, copy: Image) -> bool:
+        """Whether the copy can have the image's place. An image that was restored under another key needs a new copy."""
+        is_elsewhere = copy["status"] == "completed" and self._old["key"] not in (None, copy["key"])
+        return copy["status"] != "failed" and not copy["former_key"] and not is_elsewhere
+
     async def upload(self, copy: Copy) -> Image:
         client, old = self._client, self._old
         sha256 = hashlib.sha256(copy.content).hexdigest()
         if sha256 == old["sha256"]:
             raise RequestFailed("The copy is the same file as the original, so it hides nothing more. Check STEPS or --file.")
         renditions = kept_renditions(old, self._edit)
-        now, etag = await client.get_with_etag(old["id"])
+        now = await client.get(old["id"])
         is_in_place = (now["key"], now["former_key"], now["trashed"]) == (old["key"], old["former_key"], False)
         if not is_in_place or kept_renditions(now, self._edit) != renditions:
             raise RequestFailed("Somebody has changed the image meanwhile. Start again with the current image's ID.")
-        if not old["key"]:
-            await client.update(old["id"], key=old["id"], if_match=etag)
         return await client.upload(
             copy.content,
             filename=self._name(sha256) + copy.suffix,
-            key=old["key"] or old["id"],
-            replace=True,
+            key=old["key"],
+            replace=self._had_key,
+            # A replacement inherits its labels.
+            tags=None if self._had_key else now["tags"],
+            metadata=None if self._had_key else now["metadata"],
             processing=None if renditions else "none",
             renditions=dict(list(renditions.items())[:MAX_UPLOAD_RENDITIONS]) or None,
         )
 
     async def complete(self, new: Image) -> Image:
-        """Returns the copy once it has taken the key from the image, and has all renditions."""
+        """Returns the copy once it has taken the image's key, if there is one, and has all renditions."""
         client, old = self._client, self._old
-        if new["replaces"] != old["id"]:
+        if self._had_key and new["replaces"] != old["id"]:
             raise RequestFailed(
                 f"Somebody has changed the image during the upload, so the copy {new['id']} replaces "
                 f"{new['replaces'] or 'nothing'} instead. Nothing was trashed. Look at the key's versions on the web page."
@@ -96,9 +104,12 @@ class Replacement:
             return []
         return [each async for each in self._client.images(owner=self._old["owner"], former_key=key, trashed=trashed)]
 
-    async def trash(self, new: Image, chosen: set[str]) -> None:
-        """Trashes the image and the chosen versions, but none that has become a current picture again."""
+    async def trash(self, new: Image, chosen: set[str]) -> Image:
+        """Trashes the image and the chosen versions, but none that has become a current picture again. Returns the copy."""
         old_id = self._old["id"]
+        if not self._had_key:
+            await self._client.trash(old_id)
+            return await self._with_old_id_as_key(new)
         earlier = {each["id"] for each in await self.versions(new["key"])}
         if not new["key"] or not (old_id in earlier or self._old["trashed"]):
             raise RequestFailed(
@@ -107,6 +118,14 @@ class Replacement:
             )
         for image_id in sorted(earlier & {old_id, *chosen}, key=lambda each: each != old_id):
             await self._client.trash(image_id)
+        return new
+
+    async def _with_old_id_as_key(self, new: Image) -> Image:
+        """Lets an application find the copy by the id that it knows, unless that key would publish the copy."""
+        key = self._old["id"]
+        if new["key"] or any(key.startswith(each["key_prefix"]) for each in await self._client.sources()):
+            return new
+        return await self._client.update(new["id"], key=key)
 
     def _name(self, sha256: str) -> str:
         return self._name_prefix + hashlib.sha256(f"{self._edit.identity} {sha256}".encode()).hexdigest()[:16]

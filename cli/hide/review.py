@@ -37,8 +37,15 @@ async def review(client: AsyncClient, old: Image, copy: Copy, versions: list[Ima
 
 async def confirm(question: str) -> bool:
     """Polls the terminal, because `input` would block Ctrl-C and a service that runs in this process."""
+    while _read_typed_line():  # a line that was typed before the question can't answer it
+        pass
     typer.echo(f"{question} [y/N] ", nl=False, err=True)
     while True:
-        if select.select([sys.stdin], [], [], 0)[0]:
-            return os.read(sys.stdin.fileno(), 4096).strip().lower() in (b"y", b"yes")
+        if (line := _read_typed_line()) is not None:
+            return line.strip().lower() in (b"y", b"yes")
         await asyncio.sleep(0.05)
+
+
+def _read_typed_line() -> bytes | None:
+    """Returns None if no line is waiting, and no bytes at the end of the input."""
+    return os.read(sys.stdin.fileno(), 4096) if select.select([sys.stdin], [], [], 0)[0] else None

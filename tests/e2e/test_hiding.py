@@ -3,15 +3,18 @@
 import os
 import re
 import sys
+from email.utils import formatdate
 from io import BytesIO
 from itertools import count
 from pathlib import Path
 from random import Random
+from time import time
 from unittest.mock import AsyncMock, patch
 from zipfile import ZipFile
 
 import httpx
 import pytest
+import typer
 from PIL import Image
 
 from cli.hide import check_links, command, review
@@ -31,7 +34,8 @@ CORNER = "redact:9x9+0+0:000000"
 SIZE = (1200, 900)
 SAMPLES = Path(__file__).parents[2] / "samples"
 SOURCES = (
-    "sources: {shop: {owner: user, public: true, cloudinary_url: 'cloudinary://123:a-secret-of-more-than-32-characters@acme'}}"
+    "sources: {shop: {owner: user, public: true, cloudinary_url: 'cloudinary://123:a-secret-of-more-than-32-characters@acme'},"
+    " all: {owner: other, public: true, key_prefix: ''}}"
 )
 
 
@@ -59,14 +63,21 @@ def upload(client, folder, color, size=SIZE, **options):
     return client.wait(client.upload(folder / "car.png", **options)["id"])
 
 
-def hide(url, image, *arguments, answers=None):
-    """Types the answers into a terminal, or else passes --yes."""
+def hide(url, image, *arguments, answers=None, typed_ahead=b""):
+    """Types an answer into a terminal after each question, or else passes --yes."""
     if answers is None:
         return run_command("hide", image["id"], *arguments, "--url", url, "--yes")
-    keyboard, terminal = os.openpty()
+    (keyboard, terminal), left, echo = os.openpty(), iter(answers), typer.echo
+
+    def answer(text, **options):
+        echo(text, **options)
+        if text.endswith("[y/N] "):
+            keys.write(f"{next(left)}\n".encode())
+
     with os.fdopen(keyboard, "wb", 0) as keys, os.fdopen(terminal) as stdin, patch.object(sys, "stdin", stdin):
-        keys.write("".join(f"{each}\n" for each in answers).encode())
-        return run_command("hide", image["id"], *arguments, "--url", url)
+        keys.write(typed_ahead)
+        with patch.object(typer, "echo", answer):
+            return run_command("hide", image["id"], *arguments, "--url", url)
 
 
 async def hide_with_hook(url, image, after_response):
@@ -109,13 +120,37 @@ def test_the_area_is_hidden_everywhere_and_another_picture_of_the_key_stays(url,
 
 
 def test_the_area_is_hidden_in_an_image_without_key_or_renditions(url, client, tmp_path):
-    old = upload(client, tmp_path, "white", processing="none")
+    old = upload(client, tmp_path, "white", processing="none", tags=["car"], metadata={"lot": 7})
 
     assert hide(url, old, AREA).returncode == 0
 
     [new] = client.images(key=old["id"])
     assert is_hidden(client.download(new["id"], original=True))
     assert (new["result"], client.get(old["id"])["trashed"]) == (None, True)
+    assert (new["tags"], new["metadata"]) == (["car"], {"lot": 7})
+
+
+def test_an_image_without_a_key_stays_private_where_a_source_shows_every_key(url, tmp_path):
+    with Client(url, Password("other", "password")) as client:
+        old, path = upload(client, tmp_path, "white", (40, 30)), f"{url}/s/all/"
+        Image.effect_noise((400, 300), 50).save(tmp_path / "cut.jpg")
+        os.truncate(tmp_path / "cut.jpg", 9000)
+
+        for edit, code in ((f"--file={tmp_path}/cut.jpg", 1), (CORNER, 0)):
+            assert hide(url, old, edit, "--user", "other").returncode == code
+            assert get(path + old["id"]).status_code == 404
+        assert client.get(old["id"])["trashed"]
+
+
+def test_an_image_that_was_restored_under_another_key_is_hidden_again(url, client, tmp_path):
+    old = upload(client, tmp_path, "white", (40, 30), key="first place")
+    assert hide(url, old, CORNER).returncode == 0
+    client.restore(old["id"], key="second place")
+
+    assert hide(url, old, CORNER).returncode == 0
+
+    assert {each["key"] for each in client.images(name=old["id"])} == {"first place", "second place"}
+    assert client.get(old["id"])["trashed"]
 
 
 @pytest.mark.parametrize("key", ["not-the-admins", None])
@@ -190,7 +225,7 @@ def test_nothing_changes_without_consent_or_without_a_hidden_area(url, client, t
     old = upload(client, tmp_path, "white", (40, 30))
 
     assert run_command("hide", old["id"], CORNER, "--url", url).returncode == 2
-    assert hide(url, old, CORNER, answers="n").returncode == 1
+    assert hide(url, old, CORNER, answers="n", typed_ahead=b"y\n").returncode == 1
     assert hide(url, old, "quality:90").returncode == 2
     assert hide(url, old, f"{CORNER}|{AREA}").returncode == 1
     assert hide(url, old, f"--file={tmp_path}/car.png").returncode == 1
@@ -238,15 +273,16 @@ def cut_after(requests):
     return cut
 
 
-async def test_the_same_command_finishes_after_a_cut_at_any_request(url, client, tmp_path):
+@pytest.mark.parametrize("has_key", [True, False])
+async def test_the_same_command_finishes_after_a_cut_at_any_request(url, client, tmp_path, has_key):
     for requests in count(1):
-        old = upload(client, tmp_path, "white", (40, 30), processing="resize:20")
+        old = upload(client, tmp_path, "white", (40, 30), processing="resize:20", key=f"cut/{requests}" if has_key else None)
         try:
             await hide_with_hook(url, old, cut_after(requests))
             break
         except EOFError:
             await hide_with_hook(url, old, cut_after(None))
-        assert [(each["key"], each["replaces"]) for each in client.images(name=old["id"])] == [(old["id"], old["id"])]
+        assert [each["key"] for each in client.images(name=old["id"])] == [old["key"] or old["id"]]
         assert client.get(old["id"])["trashed"]
     assert requests > 12
 
@@ -270,11 +306,14 @@ async def test_nothing_is_trashed_if_somebody_replaces_the_image_meanwhile(url, 
     assert not any(client.get(each["id"])["trashed"] for each in (old, *rivals))
 
 
-@pytest.mark.parametrize("route", ["i", "s"])
+@pytest.mark.parametrize("route", ["i", "s", "untagged"])
 async def test_a_cached_picture_fails_every_run_until_it_is_purged(url, client, tmp_path, monkeypatch, route):
     monkeypatch.setattr(check_links, "PAUSES_SECONDS", (0,))
     old = upload(client, tmp_path, "white", (40, 30), key=f"shop/{route}")
-    cached = get(old["result"]["url"] if route == "i" else f"{url}/s/shop/s")
+    cached = get(old["result"]["url"] if route == "i" else f"{url}/s/shop/{route}")
+    if route == "untagged":  # CDNs keep the tags from visitors
+        del cached.headers["Cache-Tag"], cached.headers["Surrogate-Key"]
+        cached.headers["Last-Modified"] = formatdate(time() - 60, usegmt=True)
 
     async def cache(response):
         if response.url == cached.url:
