@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator, Mapping
 
 from PIL import Image, ImageSequence
 
-from image_processor_client import ApiKey, Client, ImageProcessorError, Ticket
+from image_processor_client import ApiKey, Client, ImageProcessorError, Refused, Ticket
 from image_processor_client import Image as Upload
 
 # Takes an RGB picture, and returns a probability for each unwanted label.
@@ -71,7 +71,12 @@ def judge(service: Client, classify: Classifier, upload: Upload) -> tuple[str, s
     if reason := reason_for_review(upload):
         return REVIEW, reason
     # The service decodes the visitor's file in its sandbox. Unlike a crop, `stretch` keeps the edges.
-    content = service.preview(upload["id"], f"resize:{SIDE_PIXELS}x{SIDE_PIXELS}:stretch|format:png")
+    try:
+        content = service.preview(upload["id"], f"resize:{SIDE_PIXELS}x{SIDE_PIXELS}:stretch|format:png")
+    except Refused as error:
+        if error.slug != "processing-failed":
+            raise
+        return REVIEW, "The service can't make a picture of this file."  # further attempts would only delay other uploads
     preview = Image.open(io.BytesIO(content), formats=["PNG"])
     score, label = max(worst_label(classify, view) for view in views(preview))
     reason = f"{label}: {score:.2f}"

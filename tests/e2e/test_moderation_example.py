@@ -19,6 +19,7 @@ from image_processor_client import ApiKey, Client, Refused
 from tests.support.forked import ForkedServer
 from tests.support.onnx_models import make_model, onnx_environment
 from tests.support.pdf_files import page, pdf
+from tests.support.pictures import photo_jpeg
 from tests.support.video_files import video
 
 ROOT = Path(__file__).parents[2]
@@ -93,6 +94,7 @@ def test_only_accepted_uploads_become_public(server, service, run, tmp_path):
         "page": (pdf(blue_page), "accepted"),
         "pages": (pdf(blue_page, blue_page), "review"),
         "video": (video(), "review"),
+        "damaged": (photo_jpeg(400, 300)[:3000], "review"),
     }
     ids = {name: upload(service, content) for name, (content, _) in cases.items()}
     assert state(server, service, ids["harmless"]) == "pending"
