@@ -6,6 +6,7 @@ import json
 import os
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from pathlib import Path
 
@@ -56,20 +57,20 @@ def serving(folder, plugin):
     (folder / "photos").mkdir()
     (folder / "photos/a.jpg").write_bytes(stripes("red", "blue", "blue", kind="JPEG"))
     source = {"origin": str(folder / "photos"), "public": True, "owner": "user", "unsigned": ["cutout"]}
-    settings = {"SOURCES": json.dumps({"shop": source}), "RENDER_MEMORY_BYTES": "1610612736"}
+    settings = {"SOURCES": json.dumps({"shop": source}), "RENDER_MEMORY_BYTES": "1610612736", "WORKER_PROCESSES": "1"}
     with closing(OneServer(folder, onnx_environment(plugin) | settings)) as server:
         server.start()
         yield server
 
 
 def upload(server, content, renditions=RENDITIONS):
-    response = server.upload(server.as_user(), content, "photo.png", rendition=renditions)
+    response = server.upload(server.as_user("cutter"), content, "photo.png", rendition=renditions)
     assert response.is_success, response.text
     return response.json()["id"]
 
 
 def results(server, image_id):
-    image = server.final(server.as_user(), image_id, 300)
+    image = server.final(server.as_user("cutter"), image_id, 300)
     assert image["status"] == "completed", image
     return [server.http.get(each["result"]["url"]) for each in image["renditions"].values()]
 
@@ -111,10 +112,11 @@ def test_widths_of_one_photo_share_a_run_of_the_model(server):
 
 def test_readme_cuts_once_and_shows_the_result_by_path(server, tmp_path):
     section = (ROOT / "examples/cutout/README.md").read_text().partition("## Cut once")[2]
-    commands = section.split("```")[1].removeprefix("sh").replace("http://localhost:3000", server.url)
+    commands = section.split("```")[3].removeprefix("sh").replace("http://localhost:3000", server.url)
     (tmp_path / "photo.jpg").write_bytes(stripes("blue", "red", "blue", kind="JPEG"))
+    logins = {"TOKEN": server.token(), "CUTTER": server.token("cutter")}
 
-    subprocess.run(["sh", "-ec", commands], cwd=tmp_path, env=os.environ | {"TOKEN": server.token()}, check=True)
+    subprocess.run(["sh", "-ec", commands], cwd=tmp_path, env=os.environ | logins, check=True)
 
     assert opacities(server.http.get("/s/shop/cut/photo.png?w=60&auto=format")) == pytest.approx([0, 255, 0], abs=4)
 
@@ -158,6 +160,10 @@ def test_real_model_cuts_a_person_and_a_product_beside_plain_pictures(plugin, tm
 
     with serving(tmp_path, plugin) as server:
         ids = {name: upload(server, encoded(Image.open(ROOT / f"docs/images/recipes/{name}-original.webp"))) for name in points}
-        assert server.http.get("/s/shop/a.jpg?w=20").status_code == 200
+        for shade in range(4):
+            upload(server, stripes(f"#{shade}00"), RENDITIONS[:1])
+        with ThreadPoolExecutor(24) as visitors:
+            page = visitors.map(server.http.get, [f"/s/shop/a.jpg?w={width}" for width in range(20, 44)])
+            assert [each.status_code for each in page] == [200] * 24
         for name, image_id in ids.items():
             assert [opacities(each, points[name]) for each in results(server, image_id)] == [pytest.approx([255, 0], abs=15)] * 4
