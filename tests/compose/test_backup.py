@@ -1,7 +1,10 @@
 """scripts/backup and scripts/restore, on the production stack with three workers. TEST_PHOTO names a JPEG of your own."""
 
 import os
+import re
 import shutil
+import subprocess
+import time
 from types import SimpleNamespace
 
 import httpx
@@ -54,6 +57,25 @@ def assert_is_back(stack, backup, later=()):
 
 def test_only_its_owner_can_read_a_backup(backup):
     assert not [path for path in [backup.folder, *backup.folder.iterdir()] if path.stat().st_mode & 0o077]
+
+
+def test_the_manuals_nightly_backup_removes_old_ones_only_after_a_success(stack, tmp_path):
+    [line] = re.findall(r"^17 3 \* \* \* root (.*)", (ROOT / "docs/operations/backup.md").read_text(), re.MULTILINE)
+    command = line.replace("/srv/image-processor", str(ROOT)).replace(r"\%", "%")
+
+    def night(**days_old):
+        for name, days in days_old.items():
+            (tmp_path / name).mkdir()
+            os.utime(tmp_path / name, (time.time() - days * 86400 + 600,) * 2)  # a backup ends later than it begins
+        environment = os.environ | stack.environment | {"BACKUPS": str(tmp_path)}
+        return subprocess.run(["sh", "-c", command], env=environment, cwd="/", capture_output=True, text=True, timeout=800)
+
+    succeeds(night(**{"2020-01-01": 7, "2020-01-02": 6, "postgres-17": 30}))
+    [today] = [each.parent.name for each in tmp_path.glob("*/contents")]
+    assert {each.name for each in tmp_path.iterdir()} == {today, "2020-01-02", "postgres-17"}
+
+    assert "is not empty" in night(**{"2019-01-01": 30}).stderr
+    assert (tmp_path / "2019-01-01").exists()
 
 
 def test_nothing_is_overwritten_by_mistake(stack, backup, tmp_path):
