@@ -187,7 +187,7 @@ WEBHOOK_DELIVERIES = _counter(
     outcome=["delivered", "retried", "failed"],
 )
 # These are about the whole system, and the same from every worker. They are NaN while the database or the broker is unavailable.
-BACKLOG = _unknown(_system_wide("image_processor_backlog", "Images that are not final yet", ["status"]), *UNFINISHED)
+BACKLOG = _unknown(_system_wide("image_processor_backlog", "Jobs that are not final yet", ["status"]), *UNFINISHED)
 OLDEST_SECONDS = _unknown(
     _system_wide("image_processor_oldest_seconds", "Time since the upload of the oldest image that is not final", ["status"]),
     *UNFINISHED,
