@@ -31,7 +31,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: migrate
-          image: image-processor-api:1.47.0
+          image: image-processor-api:1.48.0
           args: [migrate]
           env:
             - { name: POSTGRES_URL_FILE, value: /run/secrets/image-processor-migrate/postgres_url }
