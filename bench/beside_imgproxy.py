@@ -250,12 +250,12 @@ def _summary(origin: Origin, ratios: dict[str, dict[str, float]]) -> Table:
 
 
 def _table(origin: Origin, found: dict[Row, Turns], names: list[str]) -> Table:
-    titles = ["imgproxy", "ours", "in the main process", *(f"ratio, {PILLOWS[name]}" for name in names), "ratio of bytes"]
+    titles = ["imgproxy", "ours", *(f"ratio, {PILLOWS[name]}" for name in names), "ratio of bytes"]
     title = f"CPU ms for each picture, from {origin.label}"
     table = Table("", *(Column(each, justify="right") for each in titles), title=title, title_justify="left")
     for row, turns in found.items():
         theirs, ours = _medians(turns[IMGPROXY]), _medians(turns[OURS])
-        times = theirs["cpu_ms"], ours["cpu_ms"], ours["main_ms"]
+        times = theirs["cpu_ms"], ours["cpu_ms"]
         ratios = [*(_ratio(turns, name) for name in names), ours["bytes"] / theirs["bytes"]]
         table.add_row(CASES[row].title, *(f"{each:.1f}" for each in times), *(f"{each:.2f}" for each in ratios))
     return table

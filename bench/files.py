@@ -1,4 +1,8 @@
-"""A source's other files: throughput beside nginx, and what stalled downloads cost. bench/README.md has the method."""
+"""A source's other files: throughput beside nginx, and what stalled downloads cost.
+
+One `serve` and one nginx with `sendfile` take turns to send a large file over loopback. Then many clients ask the server for that
+file and read none of it, while it makes new sizes of a photo.
+"""
 
 import json
 import os

@@ -1,7 +1,8 @@
 """What many accounts cost the render pool, whose processes each work for one account only.
 
 Each pattern of accounts has a pool of its own, as a worker opens it, and they take turns.
-bench/README.md has the method.
+By Zipf's law, the second busiest account sends half as many pictures as the busiest, the third a third, and so on.
+Accounts that take turns are the worst case. A ratio compares with our own time for one account.
 """
 
 import os

@@ -137,7 +137,9 @@ def run(out: Path, *, quick: bool, rounds: int | None, photos: Sequence[Path] = 
         found, idle = _take_turns(console, systems, loads, effort)
         scores = [_compare_results(systems, [each for each in loads if each != BACKLOG])] if PLAIN_CELERY in systems else []
     rows = [_row(contender, picture, measured, idle) for (contender, picture), measured in found.items()]
-    show(console, out, "pipeline", _tables(rows))
+    cpu, speed = _tables(rows)
+    show(console, out, "pipeline", [cpu])
+    console.print(speed)
     console.print(f"Written: {write_results(out, 'pipeline', rows, x='picture', y='cpu_ms', by='contender')}")
     if PLAIN_CELERY in systems:
         _compare_with_celery(console, out, found, idle, scores)
@@ -289,7 +291,9 @@ def _row(contender: str, picture: Load, measured: Measured, idle: dict[str, floa
     }
 
 
-def _tables(rows: list[dict[str, Any]]) -> list[Table | str]:
+def _tables(rows: list[dict[str, Any]]) -> tuple[Table, Table]:
+    """Returns the CPU times, and the speed. "ms until completed" lasts from an upload's first byte, with one image at a time."""
+
     def table(title: str, *columns: str) -> Table:
         return Table("picture", "system", *(Column(each, justify="right") for each in columns), title=title, title_justify="left")
 
@@ -298,4 +302,4 @@ def _tables(rows: list[dict[str, Any]]) -> list[Table | str]:
         labels = row["label"], row["contender"]
         cpu.add_row(*labels, *(f"{each:.1f}" for each in row["cpu_ms_by_process"].values()))
         speed.add_row(*labels, f"{row['images_per_second']:.1f}", f"{row['idle_p50_ms']:.0f}" if row["idle_p50_ms"] else "-")
-    return [cpu, speed]
+    return cpu, speed

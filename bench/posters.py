@@ -1,4 +1,8 @@
-"""The CPU time and the colours of a video's frame, beside those of the ffmpeg command. The two take turns."""
+"""The CPU time and the colours of a video's frame, beside those of the ffmpeg command. The two take turns.
+
+Each turns one frame into RGB pixels, on one thread. ffmpeg must be on the PATH, and its time includes starting the program.
+The difference is the mean between the two pictures, in levels of 255.
+"""
 
 import resource
 import statistics

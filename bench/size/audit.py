@@ -1,4 +1,8 @@
-"""What a page of the audit trail costs, with each filter and each pair, and a search for names. bench/README.md has the method."""
+"""What a page of the audit trail costs, with each filter and each pair, and a search for names.
+
+A figure is the CPU time of the database and Python together, without HTTP. The account and the actor have a third of all entries,
+and the picture's file name 1 %. The actor is given without its prefix, which takes four queries.
+"""
 
 import asyncio
 import tempfile

@@ -10,6 +10,9 @@ from bench.results import show, write_results
 from bench.spike.measure import Row, measure
 from bench.spike.targets import Kind, System
 
+# The printed rows and the JSON have the other figures too.
+COLUMNS = "kind", "system", "load", "goodput", "median wait, s", "recovery, s", "peak MB"
+
 
 def run(out: Path, cases: list[tuple[System, Kind]], multiples: list[float], seconds: float) -> None:
     console, rows = Console(width=200), []
@@ -20,9 +23,9 @@ def run(out: Path, cases: list[tuple[System, Kind]], multiples: list[float], sec
                 console.print(" | ".join(f"{name}: {cell}" for name, cell in _cells(row).items()), soft_wrap=True)
     finally:
         if rows:
-            table = Table(*_cells(rows[0]), title=f"Spikes of {seconds:g} s", title_justify="left")
+            table = Table(*COLUMNS, title=f"Spikes of {seconds:g} s", title_justify="left")
             for row in rows:
-                table.add_row(*_cells(row).values())
+                table.add_row(*map(_cells(row).get, COLUMNS))
             show(console, out, "spike", [table])
             console.print(f"Written: {write_results(out, 'spike', rows, x='multiple', y='goodput', by='system', chart=PLOT_SPIKE)}")
 
