@@ -23,7 +23,6 @@ nav:
       - Install: guides/install.md
       - First steps: guides/first-steps.md
       - The web page: guides/page.md
-      - An example shop: guides/shop.md
       - Run it on one server: guides/one-server.md
       - Run it without a disk: guides/platforms.md
   - Get pictures in:

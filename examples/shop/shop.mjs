@@ -1,4 +1,4 @@
-// A shop whose visitors add photos to its products. docs/guides/shop.md walks through it.
+// A shop whose visitors add photos to its products. README.md walks through it.
 
 import { readFile } from "node:fs/promises"
 import { createServer } from "node:http"

@@ -1,4 +1,4 @@
-"""Follows "A user who was made again" in docs/guides/login.md, on a real Keycloak."""
+"""Follows "A user who was made again" in keycloak/README.md, on a real Keycloak."""
 
 import html
 import re

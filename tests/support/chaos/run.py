@@ -295,6 +295,12 @@ def main(
 ) -> None:
     """Random faults under a steady load of good and bad pictures, on real processes and services; then an audit of every promise.
 
+    Clients upload files, and visitors request pictures by path from an unreliable origin. Meanwhile, it kills and pauses programs,
+    adds a worker with a wrong password, locks the database, and cuts off or wipes services. Leases and timeouts are shortened.
+
+    In the end, it heals all faults. An image is lost if the service no longer knows it, and stuck if it isn't final after 90 more
+    seconds. It is wrong if its result differs from an undisturbed render, or a response or event about it was false or missing.
+
     Exits with 1 if any accepted image was lost, stuck or wrong, or a picture by path was amiss.
     Ctrl-C ends it early, with the audit and the table. With --machines, it ends at once.
     """
