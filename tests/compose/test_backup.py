@@ -4,7 +4,6 @@ import os
 import re
 import shutil
 import subprocess
-import time
 from types import SimpleNamespace
 
 import httpx
@@ -59,22 +58,24 @@ def test_only_its_owner_can_read_a_backup(backup):
     assert not [path for path in [backup.folder, *backup.folder.iterdir()] if path.stat().st_mode & 0o077]
 
 
-def test_the_manuals_nightly_backup_removes_old_ones_only_after_a_success(stack, tmp_path):
+def test_the_manuals_nightly_backup_keeps_seven_and_removes_only_after_a_success(stack, tmp_path):
     [line] = re.findall(r"^17 3 \* \* \* root (.*)", (ROOT / "docs/operations/backup.md").read_text(), re.MULTILINE)
-    command = line.replace("/srv/image-processor", str(ROOT)).replace(r"\%", "%")
+    command = line.replace("/srv/image-processor", str(ROOT)).replace("/mnt/backups", str(tmp_path)).replace(r"\%", "%")
 
-    def night(**days_old):
-        for name, days in days_old.items():
+    def night(*earlier):
+        for name in earlier:
             (tmp_path / name).mkdir()
-            os.utime(tmp_path / name, (time.time() - days * 86400 + 600,) * 2)  # a backup ends later than it begins
-        environment = os.environ | stack.environment | {"BACKUPS": str(tmp_path)}
-        return subprocess.run(["sh", "-c", command], env=environment, cwd="/", capture_output=True, text=True, timeout=800)
+            (tmp_path / name / "contents").touch()
+        return subprocess.run(
+            ["sh", "-c", command], env=os.environ | stack.environment, capture_output=True, text=True, timeout=800
+        )
 
-    succeeds(night(**{"2020-01-01": 7, "2020-01-02": 6, "postgres-17": 30}))
-    [today] = [each.parent.name for each in tmp_path.glob("*/contents")]
-    assert {each.name for each in tmp_path.iterdir()} == {today, "2020-01-02", "postgres-17"}
+    earlier = [*(f"2020-01-0{day}" for day in range(1, 9)), "postgres-17"]
+    succeeds(night(*earlier))
+    [today] = [each.parent.name for each in tmp_path.glob("*/secrets.tar")]
+    assert {each.name for each in tmp_path.iterdir()} == {today, *earlier[2:]}
 
-    assert "is not empty" in night(**{"2019-01-01": 30}).stderr
+    assert "is not empty" in night("2019-01-01").stderr
     assert (tmp_path / "2019-01-01").exists()
 
 
