@@ -1163,7 +1163,7 @@ metadata:
   labels:
     app.kubernetes.io/name: migrate
     app.kubernetes.io/part-of: image-processor
-  name: migrate-1-46-0
+  name: migrate-1-48-0
   namespace: image-processor-dev
 spec:
   backoffLimit: 20

@@ -9,7 +9,7 @@ automountServiceAccountToken: false
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: migrate-1-46-0
+  name: migrate-1-48-0
   labels: { app.kubernetes.io/name: migrate }
 spec:
   # The database may be away for a while: each attempt waits longer than the one before, at most 5 minutes.
