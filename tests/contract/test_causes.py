@@ -52,6 +52,26 @@ async def test_a_cause_that_goes_on_keeps_its_time(images):
     assert job.delayed_since(DelayCode.UNFIT_WORKER) == since
 
 
+async def test_a_new_cause_gets_the_present_time_after_one_that_kept_its_own(images):
+    images._engine.sync_engine.clear_compiled_cache()  # the first form of the statement is the one that stays
+    job = await claimed(images)
+    await images.release([job], HOUR, Cause(DelayCode.MISSING_FILE, "It waits.", since=job.updated_at - MINUTE))
+
+    await images.release([job := await claimed(images)], HOUR, Cause(DelayCode.MISSING_FILE, "It waits."))
+
+    stored = (await images.execute(select(IMAGES.c.last_error_at).where(IMAGES.c.id == job.id))).scalar_one()
+    assert stored is not None
+    assert job.updated_at <= stored
+
+
+async def test_an_error_that_was_stored_without_its_time_gets_that_of_the_last_change(images):
+    [job] = await images.release([await claimed(images)], HOUR, Cause(DelayCode.MISSING_FILE, "It waits."))
+
+    job = await write(images, job, first_error_at=None, last_error_at=None, cause_at=None)
+
+    assert job.first_error.at == job.denied_since == job.updated_at
+
+
 async def test_a_later_change_does_not_move_the_time_of_a_failure(images):
     [job] = await images.cancel((await added(images)).id)
     failed_at, later = job.updated_at, job.updated_at + MINUTE

@@ -17,7 +17,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, TypeVar
 
-from sqlalchemy import ColumnElement, CursorResult, Executable, Interval, Table, bindparam, func, literal
+from sqlalchemy import BindParameter, ColumnElement, CursorResult, Executable, Interval, Table, bindparam, func, literal
 from sqlalchemy.dialects import postgresql, sqlite
 from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine
 
@@ -32,6 +32,13 @@ from common.adapters.sql.connections.sqlite_files import rewrite
 T = TypeVar("T")
 # As many as a gateway allows searches, so that the slot that it reserves for other accounts has a connection.
 SQLITE_SCANS_AT_ONCE = 4
+
+
+class _CurrentTime(BindParameter[datetime]):
+    """A class of its own, because SQLAlchemy's cache of statements doesn't tell a parameter with a function from one with a value.
+    If a statement had been compiled with a fixed time in this place, it would get NULL there."""
+
+    inherit_cache = True
 
 
 class Database:
@@ -182,7 +189,7 @@ class Database:
         """Returns the time when the statement is executed."""
         if self.is_postgres:
             return func.now()
-        return bindparam(None, type_=UtcDateTime(), callable_=_now)
+        return _CurrentTime(None, type_=UtcDateTime(), callable_=_now)
 
     def due(self) -> ColumnElement[datetime]:
         """Returns the execution time plus a parameter, for a statement that is made once. `due_in` makes the parameter's value."""

@@ -119,7 +119,8 @@ def to_job(row: Row) -> Job:
         values["kept_placeholder"] = row["result_color"], row["result_thumbhash"]
     for name in ("first_error", "last_error"):
         if row[name] is not None:
-            values[name] = AttemptError(detail=legacy_sentences.shown_sentence(row[name]), at=row[f"{name}_at"])
+            at = row[f"{name}_at"] or row["updated_at"]  # on SQLite, 1.39.0 has stored some errors without a time
+            values[name] = AttemptError(detail=legacy_sentences.shown_sentence(row[name]), at=at)
     if row["last_error"] is not None:
         values["cause_code"], values["tried_by"] = _cause_of(row)
     if row["remake_status"] is not None:
