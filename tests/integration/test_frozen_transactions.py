@@ -13,6 +13,7 @@ from common.adapters.sql.connections.engine import connected, open_engine
 from common.errors import Unavailable
 from tests.support.databases import execute, opened, patient
 from tests.support.pgbouncer import through_pgbouncer
+from tests.support.polling import wait_until
 
 LOCK = "SELECT pg_advisory_xact_lock(1)"
 TIMEOUTS = select(*(func.current_setting(f"{name}_timeout").label(name) for name in ("idle_in_transaction_session", "statement")))
@@ -24,12 +25,15 @@ def url(request, database, tmp_path):
         yield url
 
 
-async def freeze_and_recover(url, database):
+async def freeze_and_recover(url, database, pooler_log=None):
     async def freeze():
         async with store.database.transaction() as connection:
             await connection.exec_driver_sql(LOCK)
             with ThreadPoolExecutor(1) as thread:  # blocks this event loop until another session has the lock
                 errors.append(thread.submit(asyncio.run, execute(database, f"SET lock_timeout = '10s'; {LOCK}")).exception())
+            # On waking, the program cancels its call. PgBouncer 1.18 can crash if it passes that on while the session ends.
+            if pooler_log:
+                wait_until(lambda: "server conn crashed" in pooler_log.read_text(), "PgBouncer to notice the session's end")
 
     errors = []
     async with opened(url, 1, 1.5) as store:
@@ -54,7 +58,7 @@ async def test_a_longer_transaction_timeout_of_the_role_keeps_no_lock(database, 
     except asyncpg.UndefinedObjectError:
         pytest.skip("transaction_timeout came with PostgreSQL 17")
     with through_pgbouncer(database, tmp_path) if is_pooled else nullcontext(database) as url:
-        await freeze_and_recover(url, database)
+        await freeze_and_recover(url, database, tmp_path / "pgbouncer.log" if is_pooled else None)
         async with opened(url, 1) as store:
             async with store.database.transaction() as connection:
                 await connection.exec_driver_sql(LOCK)
