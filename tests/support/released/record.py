@@ -1,7 +1,7 @@
 """Records what a release offers and the data that it writes: `python -m tests.support.released.record COMMIT`.
 
-It runs that commit's code with today's libraries, and needs the services of `scripts/services up`. Put libraries
-that only the release needs on PYTHONPATH: uuid6 for 0aa06b8, pi-heif for 0d4b020, py-svg-hush for 998a3b2e,
+It runs that commit's code with its own Pillow and today's other libraries, and needs the services of `scripts/services up`.
+Put libraries that only the release needs on PYTHONPATH: uuid6 for 0aa06b8, pi-heif for 0d4b020, py-svg-hush for 998a3b2e,
 unicode-segmentation-rs for 501dec95.
 """
 
@@ -25,6 +25,7 @@ from common.config.settings import load
 from tests.e2e.conftest import own_services
 from tests.support.pictures import photo_jpeg
 from tests.support.programs import service_program
+from tests.support.released.own_pillow import pillow_of
 from tests.support.stack import Process, Stack
 
 RECORDS = Path(__file__).parents[2] / "data/released"
@@ -66,11 +67,12 @@ def library_of(stack, user):
 
 
 def install(commit, folder):
-    """Returns a Python that imports the commit's code."""
+    """Returns a Python that imports the commit's code and its Pillow."""
     venv.create(folder / "venv", symlinks=True)
     subprocess.run(["tar", "-x", "-C", folder], input=subprocess.check_output(["git", "archive", commit]), check=True)
     (packages,) = folder.glob("venv/lib/*/site-packages")
-    (packages / "release.pth").write_text(f"{folder}\n{folder / 'client'}\n{sysconfig.get_path('purelib')}\n")
+    paths = folder, folder / "client", pillow_of(commit), sysconfig.get_path("purelib")
+    (packages / "release.pth").write_text("".join(f"{path}\n" for path in paths))
     return str(folder / "venv/bin/python")
 
 
