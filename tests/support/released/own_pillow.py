@@ -2,6 +2,7 @@
 
 `python -m tests.support.released.own_pillow` does that for the last release, and prints the folder.
 """
+# ruff: noqa: T201 - it is also a program
 
 import fcntl
 import hashlib
