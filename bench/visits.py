@@ -10,7 +10,6 @@ from functools import cache
 from http.client import HTTPConnection
 from urllib.parse import urlsplit
 
-import pillow_avif  # type: ignore[import-untyped] # noqa: F401 - tells Pillow how AVIF is read
 from PIL import Image, ImageChops, ImageCms, ImageStat
 
 from bench import processes

@@ -26,7 +26,7 @@ from worker.imaging.decoding.colour import Profile, to_target
 from worker.imaging.decoding.damage import Damaged, check_memory, errors_as_damage
 from worker.imaging.decoding.deep import deep_profile, from_deep
 from worker.imaging.decoding.embedded_profiles import profile_for
-from worker.imaging.decoding.libavif import deep_samples, open_decoder
+from worker.imaging.decoding.libavif import deep_samples, open_decoder, read_frame
 from worker.imaging.decoding.picture import Frame, still, turned_upright
 
 # By words in the libraries' errors.
@@ -224,7 +224,7 @@ def _decoded_by_libavif(data: bytes, header: HeifHeader) -> Iterator[Frame]:
         raise Damaged("its parts do not agree on its size")
     for number in range(header.frames):
         with _causes_are_named(data, header), errors_as_damage():
-            pixels, per_second, begin, duration = decoder.get_frame(number)
+            pixels, duration_ms = read_frame(decoder, number)
         if number + 1 == header.frames:
             del decoder  # and its planes
         if len(pixels) != width * height * len(mode):
@@ -233,5 +233,4 @@ def _decoded_by_libavif(data: bytes, header: HeifHeader) -> Iterator[Frame]:
         del pixels
         if header.part != (0, 0, width, height):
             image = image.crop(header.part)
-        begin_ms, end_ms = (round(1000 * time / max(1, per_second)) for time in (begin, begin + duration))
-        yield Frame(image=image, duration_ms=end_ms - begin_ms)
+        yield Frame(image=image, duration_ms=duration_ms)

@@ -1,23 +1,19 @@
-"""Calls libavif in pillow-avif-plugin, or in stock Pillow on a Python for which the plugin has no wheel. pillow-simd has none.
+"""Calls the libavif that Pillow brings.
 
-Importing this also lets Pillow save AVIF. It uses their private modules, which take arguments by position only. The public ones
-look through all of a file's EXIF, however large, and need all frames of an animation at once.
+Importing this also lets Pillow save AVIF. It uses Pillow's private module, which takes arguments by position only. The public one
+looks through all of a file's EXIF, however large, and needs all frames of an animation at once.
 """
 
 from ctypes import CDLL, POINTER, Structure, byref, c_size_t, c_uint32, c_void_p
-from importlib import import_module
 from typing import Any
 
 import numpy as np
-from PIL import Image
+from PIL import AvifImagePlugin, Image, _avif  # noqa: F401 - lets Pillow save AVIF
 
 from common.formats import Size
 
-try:
-    _avif, _IS_PLUGIN = import_module("pillow_avif._avif"), True
-except ModuleNotFoundError:
-    _avif, _IS_PLUGIN = import_module("PIL._avif"), False
-    import_module("PIL.AvifImagePlugin")
+# libavif's own default. The header's size has been checked, but a coded frame may be larger, and is then scaled down.
+_MAX_FRAME_PIXELS = 16_384 * 16_384
 _library = CDLL(_avif.__file__)
 
 
@@ -53,13 +49,16 @@ def deep_samples(data: bytes, size: Size, mode: str) -> Any:
 
 def open_decoder(data: bytes) -> tuple[Any, Size, int, str]:
     """Returns a decoder with one thread, and the picture's size, number of frames and mode."""
-    if _IS_PLUGIN:
-        decoder = _avif.AvifDecoder(data, "auto", "auto", 1)
-        width, height, frames, mode, *_ = decoder.get_info()
-    else:
-        decoder = _avif.AvifDecoder(data, "auto", 1)
-        (width, height), frames, mode, *_ = decoder.get_info()
-    return decoder, (width, height), frames, mode
+    decoder = _avif.AvifDecoder(data, "auto", 1)
+    size, frames, mode, *_ = decoder.get_info()
+    return decoder, size, frames, mode
+
+
+def read_frame(decoder: Any, number: int) -> tuple[bytes, int]:
+    """Returns a frame's pixels, and its duration in milliseconds."""
+    pixels, per_second, begin, duration = decoder.get_frame(number, _MAX_FRAME_PIXELS)
+    begin_ms, end_ms = (round(1000 * time / max(1, per_second)) for time in (begin, begin + duration))
+    return pixels, end_ms - begin_ms
 
 
 class AnimationEncoder:
@@ -70,7 +69,6 @@ class AnimationEncoder:
     ) -> None:
         arguments = {
             "subsampling": "4:0:0" if first.mode == "L" else "4:2:0",
-            **({"qmin": -1, "qmax": -1} if _IS_PLUGIN else {}),
             "quality": quality,
             "speed": speed,
             "max_threads": 1,
@@ -86,11 +84,11 @@ class AnimationEncoder:
             "xmp": xmp,
             "advanced": None,
         }
-        self._size = first.size if _IS_PLUGIN else (first.size,)
-        self._encoder = _avif.AvifEncoder(*self._size, *arguments.values())
+        self._size = first.size
+        self._encoder = _avif.AvifEncoder(self._size, *arguments.values())
 
     def add(self, image: Image.Image, duration_ms: int) -> None:
-        self._encoder.add(image.tobytes(), duration_ms, *self._size, image.mode, False)
+        self._encoder.add(image.tobytes(), duration_ms, self._size, image.mode, False)
 
     def finish(self) -> bytes:
         content: bytes = self._encoder.finish()
