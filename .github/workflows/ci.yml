@@ -1,4 +1,5 @@
 # Checks and tests every change. Weekly and for a tag, it adds the repeats and the containers' tests.
+# Weekly, it also tries the newest libraries, and looks for advisories.
 # For a tag, it also builds the packages and the images, and keeps them as artifacts. It publishes nothing.
 name: CI
 
@@ -46,14 +47,31 @@ jobs:
       - run: docker info && docker compose version
       - run: scripts/test tests/compose
 
+  upstream:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    # The images' Python. Some libraries have no new releases for the oldest one.
+    container:
+      image: python:3.13-trixie
+      options: --init --shm-size 1g
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          fetch-depth: 0 # tests run the code of earlier releases
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: scripts/upstream
+
   packages:
     if: github.ref_type == 'tag'
     needs: [test, compose]
     runs-on: ubuntu-24.04
-    timeout-minutes: 20
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
         with:
+          fetch-depth: 0 # tests run the code of earlier releases
           persist-credentials: false
       - name: Check that the tag names the version
         run: grep -xF "version = \"${GITHUB_REF_NAME#v}\"" pyproject.toml
