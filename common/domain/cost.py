@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import lru_cache
-from importlib.metadata import distributions
+from importlib.util import find_spec
 from operator import itemgetter
 from uuid import UUID
 
@@ -33,8 +33,8 @@ FINDING_A_FACE = 40
 # The same for each square that `redact:faces` searches, in every frame.
 SEARCHING_A_TILE = 30
 _FIRST_DECODING = "decoding"
-# Gateways and workers are installed alike.
-HAS_SIMD = any(distributions(name="pillow-simd"))
+# Whether pillow-simd's kernels are in use. Gateways and workers are installed alike.
+HAS_SIMD = bool(find_spec("pillow_simd") and find_spec("pillow_simd._imaging"))
 # A drawing's size may be in units far smaller than a pixel.
 _MAX_CLEANED_BYTES = 4_000_000
 # In formats that lose something: how much more each step of quality above 85 adds.
@@ -63,7 +63,7 @@ def shared_mark_boxes(processing: Processing, size: Size) -> dict[UUID, Size]:
 
 
 def step_milliseconds(cost: Cost) -> int:
-    """Returns what a megapixel costs with the Pillow that is installed."""
+    """Returns what a megapixel costs on this installation, with or without pillow-simd's kernels."""
     return cost.simd if HAS_SIMD else cost.stock
 
 
