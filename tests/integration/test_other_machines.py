@@ -113,7 +113,7 @@ async def test_passed_socket_stays_open_until_it_has_arrived(monkeypatch):
 def test_setup_prefers_a_python_with_all_wheels(minors, chosen, warns, tmp_path):
     """The first of these Pythons is `python3`. Each only pretends its version, and stops the setup at the first real work."""
     shutil.copytree(ROOT / "requirements", tmp_path / "requirements")
-    for name in ("scripts/setup", "pyproject.toml", "client/pyproject.toml"):
+    for name in ("scripts/setup", "scripts/lib/install_simd_kernels.py", "pyproject.toml", "client/pyproject.toml"):
         (tmp_path / name).parent.mkdir(exist_ok=True)
         shutil.copy(ROOT / name, tmp_path / name)
     (tools := tmp_path / "bin").mkdir()
