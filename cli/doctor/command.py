@@ -18,7 +18,7 @@ from cli.api_client import is_service
 from cli.doctor.certificates import tls_endpoints
 from cli.doctor.examine import Examination, Finding, Grade, advice_on, examine
 from cli.doctor.examine_ageing import examine_ageing
-from cli.doctor.examine_machine import examine_packages, examine_sandbox, extras_here
+from cli.doctor.examine_machine import examine_kernels, examine_packages, examine_sandbox, extras_here
 from cli.doctor.examine_origin import examine_origin
 from cli.doctor.examine_retention import examine_retention
 from cli.doctor.examine_uploads import examine_upload_link
@@ -68,7 +68,7 @@ async def run_doctor(settings: Settings, *, as_json: bool) -> bool:
         more.append(("download URLs", lambda: examine_public_store(settings)))
     more.append(("face models", partial(examine_face_models, settings)))
     if settings.is_one_process or not await asyncio.to_thread(_is_gateway, settings):
-        more += [("packages", examine_packages), ("sandbox", examine_sandbox)]
+        more += [("packages", examine_packages), ("kernels", examine_kernels), ("sandbox", examine_sandbox)]
     if plugin_names():
         more.append(("plugins", list_plugins))
     async with open_ports(settings) as ports:

@@ -1,4 +1,4 @@
-"""Examines what a worker needs of this machine: the packages that draw pictures, and the sandbox."""
+"""Examines what a worker needs of this machine: the packages that draw pictures, the kernels, and the sandbox."""
 
 import asyncio
 import os
@@ -6,6 +6,7 @@ import sys
 from importlib.util import find_spec
 
 from cli.doctor.examine import Finding, Grade
+from common.domain.cost import HAS_SIMD
 from common.formats import Format
 from worker.pool.sandbox import SANDBOX_NEEDS
 from worker.selftest import INSTALL_PACKAGES, missing_packages
@@ -23,6 +24,13 @@ async def examine_packages() -> Finding:
         return Finding(level=Grade.WARNING, detail="; ".join(missing), advice=INSTALL_PACKAGES)
     states = "".join(f"; extra {name}: {'yes' if found else 'no'}" for name, found in extras_here().items())
     return Finding(detail=f"those for SVG, text and PDF are installed{states}")
+
+
+async def examine_kernels() -> Finding:
+    """Says whether pillow-simd's kernels are in use. Everything works without them, so their absence is no warning."""
+    if HAS_SIMD:
+        return Finding(detail="pillow-simd's kernels are in use")
+    return Finding(detail="pillow-simd's kernels aren't in use, so resizing and blurring take longer")
 
 
 async def examine_sandbox() -> Finding:

@@ -47,7 +47,7 @@ def test_on_the_real_services_all_is_well(migrated_environment: dict[str, str]) 
     assert (status, levels(found)) == (0, {}), said
     assert set(found) == {
         *("database", "clock", "object store", "queue", "cache", "identity provider", "backlog", "issuer"),
-        *("encryption", "pictures", "link key", "face models", "packages", "sandbox"),
+        *("encryption", "pictures", "link key", "face models", "packages", "kernels", "sandbox"),
     }
 
 
@@ -132,7 +132,7 @@ def test_services_that_take_connections_and_say_nothing(migrated_environment: di
 
     assert status == 1
     assert set(levels(found).values()) == {"failed"}
-    assert set(levels(found)) == set(found) - {"encryption", "face models", "packages", "sandbox"}
+    assert set(levels(found)) == set(found) - {"encryption", "face models", "packages", "kernels", "sandbox"}
     assert max(each["seconds"] for each in found.values()) < 20
 
 
