@@ -20,9 +20,7 @@ SETTINGS: dict[str, Any] = {"log_level": "info", "rate_limit": "1000000/minute"}
 # An empty PYTHONPATH keeps the caller's from hiding the installed packages.
 INTERPRETER = {"PYTHONUNBUFFERED": "1", "PYTHONDONTWRITEBYTECODE": "1", "PYTHONPATH": ""}
 GATEWAY_INTERPRETER = INTERPRETER | {"PYTHONMALLOC": "malloc"}
-# CFLAGS replaces Python's own flags, so it must ask for optimization.
-SIMD_COMPILER = {"CC": "cc -msse4", "CFLAGS": "-O3 -DNDEBUG -fno-strict-overflow"}
-CODECS = ("jpeg", "zlib", "webp", "tiff", "lcms")
+KERNELS_INSTALLER = ROOT / "scripts/lib/install_simd_kernels.py"
 
 
 @contextmanager
@@ -36,8 +34,8 @@ def running_as_shipped(folder: Path, **options: Any) -> Iterator[Running]:
 
 @cache
 def install_checkout() -> Command:
-    """Installs this checkout, and returns its command. The libraries stay until a lock file or this module changes."""
-    recipe = b"".join(path.read_bytes() for path in (Path(__file__), *sorted(REQUIREMENTS.glob("*.txt"))))
+    """Installs this checkout, and returns its command. The libraries stay until a lock file or an installer changes."""
+    recipe = b"".join(path.read_bytes() for path in (Path(__file__), KERNELS_INSTALLER, *sorted(REQUIREMENTS.glob("*.txt"))))
     stamp = VENV / f"installed-{hashlib.sha256(recipe).hexdigest()}"
     if not stamp.exists():
         _install_libraries()
@@ -48,20 +46,17 @@ def install_checkout() -> Command:
 
 def _install_libraries() -> None:
     subprocess.run([optimized_python(), "-m", "venv", "--clear", VENV], check=True)
-    _install(*_locked("build", "runtime", "kornia-rs", "jxl"))
+    _install(*_locked("build", "runtime", "pillow", "kornia-rs", "jxl"))
     if platform.machine() == "x86_64":
-        # pip's cache may hold a build with other flags.
-        _install("--no-cache-dir", *_locked("pillow-simd"), *(f"-C{codec}=enable" for codec in CODECS), **SIMD_COMPILER)
-    else:
-        _install(*_locked("pillow"))
+        subprocess.run([VENV / "bin/python", KERNELS_INSTALLER, VENV, "sse4"], check=True)
 
 
 def _locked(*names: str) -> list[str]:
     return ["--require-hashes", *(f"--requirement={REQUIREMENTS / name}.txt" for name in names)]
 
 
-def _install(*arguments: str, **variables: str) -> None:
+def _install(*arguments: str) -> None:
     # The build backend looks for its program on the PATH.
-    environment = os.environ | variables | {"PATH": f"{VENV / 'bin'}:{os.environ['PATH']}"}
+    environment = os.environ | {"PATH": f"{VENV / 'bin'}:{os.environ['PATH']}"}
     command = [str(VENV / "bin/pip"), "install", "--quiet", "--no-deps", "--no-build-isolation", *arguments]
     subprocess.run(command, env=environment, check=True)

@@ -31,7 +31,7 @@ from bench import processes
 from bench.imgproxy_cases import CASES, Case, Row, originals, with_name
 from bench.installed import IMGPROXY
 from bench.peer_servers import imgproxy_server
-from bench.pillows import install_stock
+from bench.pillows import WITHOUT_KERNELS
 from bench.ratio_chart import ratio_chart
 from bench.results import median_ratio, show, write_results
 from bench.running import stopped_by_signals
@@ -189,7 +189,7 @@ def _started(pictures: Path, web: str, *, stock: bool) -> Iterator[list[Contende
     sources = json.dumps({name: {"origin": origin, "new_per_minute": 100_000} for name, origin in origins.items()})
     environments: dict[str, dict[str, str]] = {OURS: {}}
     if stock:
-        places = [str(install_stock(folder)), os.environ.get("PYTHONPATH")]
+        places = [str(WITHOUT_KERNELS), os.environ.get("PYTHONPATH")]
         environments[STOCK] = {"PYTHONPATH": os.pathsep.join(filter(None, places))}
     with ExitStack() as stack:
         contenders = []

@@ -1,7 +1,5 @@
-"""The CPU time of one picture on stock Pillow, beside pillow-simd. The two take turns after every picture."""
+"""The CPU time of one picture without pillow-simd's kernels, and with them. The two take turns after every picture."""
 
-import subprocess
-import sys
 import tempfile
 from dataclasses import replace
 from pathlib import Path
@@ -13,19 +11,15 @@ from bench.installed import OURS, ROOT
 from bench.results import show, write_results
 from bench.steps import STEPS, TURNS, compared, make_jpegs
 
-
-def install_stock(folder: Path) -> Path:
-    """Installs stock Pillow within the folder, and returns the entry for PYTHONPATH."""
-    install = [sys.executable, "-m", "uv", "pip", "install", "--quiet", "--no-deps", "--require-hashes"]
-    subprocess.run([*install, "--target", folder / "stock", "-r", ROOT / "requirements/pillow.txt"], check=True)
-    return folder / "stock"
+# On the PYTHONPATH, this folder hides the kernels.
+WITHOUT_KERNELS = ROOT / "scripts/lib/without_kernels"
 
 
 def run(out: Path, *, quick: bool) -> None:
     console = Console(width=140)
     with tempfile.TemporaryDirectory(prefix="bench-") as folder:
-        stock = install_stock(Path(folder))
-        peers = [replace(OURS, name="pillow-simd"), replace(OURS, name="stock", environment={"PYTHONPATH": f"{stock}:{ROOT}"})]
+        stock = replace(OURS, name="stock", environment={"PYTHONPATH": f"{WITHOUT_KERNELS}:{ROOT}"})
+        peers = [replace(OURS, name="pillow-simd"), stock]
         pictures = make_jpegs(Path(folder), quick=quick)
         found = [compared(peers, picture, steps, 1 if quick else TURNS) for picture in pictures for steps in STEPS]
     # Only ratios, because `steps` shows pillow-simd's times.

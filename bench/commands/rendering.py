@@ -7,8 +7,8 @@ from typing import Annotated
 
 import typer
 
+from bench import beside_release, installed, many_accounts
 from bench import costs as each
-from bench import installed, many_accounts
 from bench import pillows as both_pillows
 from bench import posters as video_frames
 from bench import steps as one_picture
@@ -38,10 +38,18 @@ def pillows(
     quick: Annotated[bool, typer.Option("--quick", help="small pictures, one turn each: whether it works, not how fast")] = False,
     out: Out = Path("bench-results"),
 ) -> None:
-    """CPU time of one picture on stock Pillow, beside pillow-simd."""
+    """CPU time of one picture without pillow-simd's kernels, and with them."""
     if not HAS_SIMD:
-        raise typer.BadParameter("this needs pillow-simd, which scripts/setup --dev builds on Linux with x86-64")
+        raise typer.BadParameter("this needs pillow-simd's kernels, which scripts/setup --dev builds on Linux with x86-64")
     both_pillows.run(out, quick=quick)
+
+
+def renders(
+    quick: Annotated[bool, typer.Option("--quick", help="small pictures, one turn each: whether it works, not how fast")] = False,
+    out: Out = Path("bench-results"),
+) -> None:
+    """CPU time and memory of one render, beside the last release."""
+    beside_release.run(out, quick=quick)
 
 
 def posters(

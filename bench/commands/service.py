@@ -86,7 +86,7 @@ def links(
     only: Annotated[list[Part] | None, typer.Option(help="measure only this; may be given again")] = None,
     row: Annotated[list[imgproxy_cases.Row] | None, typer.Option(help="beside imgproxy: only this row; may be given again")] = None,
     origin: Annotated[beside_imgproxy.Origin | None, typer.Option(help="beside imgproxy: only from this origin")] = None,
-    stock: Annotated[bool, typer.Option("--stock", help="beside imgproxy: also measure a server on stock Pillow")] = False,
+    stock: Annotated[bool, typer.Option("--stock", help="beside imgproxy: also measure a server without the kernels")] = False,
     turns: Annotated[int | None, typer.Option(metavar="N", min=1, help="beside imgproxy: turns for each row; default 3")] = None,
     photos: Annotated[
         Path | None, typer.Option(metavar="DIR", exists=True, file_okay=False, help="beside imgproxy: photos of your own")

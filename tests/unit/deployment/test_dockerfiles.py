@@ -2,7 +2,9 @@
 
 from pathlib import Path
 
-from bench.as_shipped import SIMD_COMPILER
+import pytest
+
+from scripts.lib.install_simd_kernels import compiler_environment
 
 ROOT = Path(__file__).resolve().parents[3]
 
@@ -17,10 +19,15 @@ def test_the_gateway_and_the_worker_are_built_the_same_way() -> None:
     assert build_stage("Dockerfile.api") == build_stage("Dockerfile.worker")
 
 
-def test_pillow_simd_is_optimized_as_in_the_benchmarks() -> None:
-    flags = SIMD_COMPILER["CFLAGS"]
-    assert "-O3" in flags.split()
-    assert any(f'CFLAGS="{flags}"' in line for line in build_stage("Dockerfile.worker"))
+def test_the_callers_compiler_flags_never_reach_the_kernels(monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("CC", "CFLAGS", "CPPFLAGS", "LDFLAGS"):
+        monkeypatch.setenv(name, "-O0 -fvisibility=default")
+
+    variables = compiler_environment("avx2")
+
+    assert variables["CC"] == "cc -mavx2"
+    assert {"-O3", "-fvisibility=hidden"} <= set(variables["CFLAGS"].split())
+    assert [name for name, value in variables.items() if value == "-O0 -fvisibility=default"] == []
 
 
 def test_the_gateway_has_one_allocator_so_that_its_memory_limit_holds() -> None:
