@@ -33,8 +33,8 @@ def problems(files: Iterable[Path], optional: Collection[Path]) -> list[str]:
     for name, version in sorted(installed.items()):
         if name not in UNLOCKED and version not in locked.get(name, ()):
             found.append(f"{name} {version} is installed, and no lock file names it; rm -r .venv, and make it anew")
-    # One of the first two provides PIL; not every machine has the third.
-    missing = locked.keys() - installed.keys() - {"pillow", "pillow-simd", "kornia-rs"}
+    # Not every machine has these two.
+    missing = locked.keys() - installed.keys() - {"pillow-simd", "kornia-rs"}
     return found + [f"{name} is locked, and not installed" for name in sorted(missing)]
 
 
