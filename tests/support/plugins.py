@@ -46,6 +46,14 @@ class Ghost(Step):
         return image
 
 
+class Dot(Step):
+    name, description, examples = "dot", "Makes the first pixel red.", ("dot",)
+
+    def draw(self, image):
+        image.load()[0, 0] = (255, 0, 0)
+        return image
+
+
 class Cutter(Step):
     name, description, examples = "cutter", "Takes the left half for the background.", ("cutter",)
     arguments = (Integer("alpha", 0, 255, default=0),)

@@ -10,7 +10,7 @@ from common.formats import Size
 
 
 class Cost(NamedTuple):
-    """CPU milliseconds a megapixel, with pillow-simd and with stock Pillow. `decodes`: the step decodes the upload once more.
+    """CPU milliseconds a megapixel, with and without pillow-simd's kernels. `decodes`: the step decodes the upload once more.
 
     `per_picture`: further milliseconds for each picture or frame, whatever its size."""
 

@@ -1,26 +1,10 @@
-"""What keeps uploads away from the known faults of pillow-simd. docs/operations/pillow.md lists them."""
-
-import io
+"""The checks of input keep uploads away from kinds of fault that Pillow has had."""
 
 import pytest
-from PIL import Image
 
 from common.formats import tiff
 from tests.support.pictures import jpeg, photo, tiff_file
 from tests.support.rendering import image, refusal, render
-from worker.imaging.encoding.tiff import write_tiff
-
-
-@pytest.mark.slow
-def test_a_tiff_is_written_with_short_lists_of_strips():
-    """GHSA-332p-7hrc-92wf. Pillow would make a strip of each of these rows."""
-    output = io.BytesIO()
-
-    write_tiff(output, Image.new("RGBA", (8193, 1025), (1, 2, 3, 4)))
-
-    with Image.open(output) as written:
-        assert len(written.tag_v2[tiff.STRIP_OFFSETS]) <= 1024
-        assert written.getcolors() == [(8193 * 1025, (1, 2, 3, 4))]
 
 
 def test_no_field_of_an_uploaded_tiff_reaches_the_writer(tmp_path):

@@ -16,7 +16,7 @@ BLUE_PICTURE = png(Image.new("RGB", (8, 6), BLUE))
 
 @pytest.fixture(autouse=True)
 def plugins():
-    with installed("Border", "Ghost", "Moody"):
+    with installed("Border", "Dot", "Ghost", "Moody"):
         prepare_plugins()
         yield
 
@@ -31,6 +31,12 @@ def test_each_frame_is_drawn(tmp_path):
         ((12, 10), RED, BLUE),
         ((12, 10), RED, GREEN),
     ]
+
+
+@pytest.mark.parametrize("before", ["resize:4", "blur:1", "overlay:00000080"])
+def test_a_plugin_can_write_to_the_pixels_of_an_earlier_step(tmp_path, before):
+    """pillow-simd's kernels return pictures that are read-only."""
+    assert image(tmp_path, BLUE_PICTURE, f"{before}|dot").convert("RGB").getpixel((0, 0)) == RED
 
 
 def test_a_gray_picture_can_get_colours(tmp_path):

@@ -13,6 +13,7 @@ from PIL import Image
 from common.formats import Size
 from common.formats.header import Disposal, StoredFrame
 from worker.imaging.decoding.picture import Frame
+from worker.imaging.steps.kernels import composited
 
 
 def composed(size: Size, mode: str, stored: Sequence[StoredFrame], decode: Callable[[Any], Image.Image]) -> Iterator[Frame]:
@@ -50,6 +51,6 @@ def _put(canvas: Image.Image, image: Image.Image, frame: StoredFrame) -> None:
     if not image.mode.endswith("A") or frame.replaces:
         canvas.paste(image.convert(canvas.mode), frame.box)
     elif canvas.mode.endswith("A"):
-        canvas.alpha_composite(image.convert(canvas.mode), frame.box[:2])
+        canvas.paste(composited(canvas.crop(frame.box), image.convert(canvas.mode)), frame.box)
     else:
         canvas.paste(image.convert(canvas.mode), frame.box, mask=image.getchannel("A"))

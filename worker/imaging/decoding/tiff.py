@@ -29,6 +29,7 @@ from worker.imaging.decoding.fax import decode_fax
 from worker.imaging.decoding.jpeg_drawing import check_whole_jpeg
 from worker.imaging.decoding.picture import Frame, divided, still, stored_resize
 from worker.imaging.decoding.tiff_channels import fields_as_gray, from_gray
+from worker.imaging.steps.kernels import reduced
 from worker.imaging.steps.resampling import quickly_resampled
 
 # Turns off Pillow's limit, because common.formats checks the service's own.
@@ -71,7 +72,7 @@ def decode_tiff(data: bytes, header: TiffHeader, processing: Processing, *, is_q
     if is_quick and image.mode in ("L", "RGB") and (plan := stored_resize(header, processing.leading_resize, 4)):
         part, target, factor = plan
         block = min(factor // 2, _MAX_BLOCK)
-        image = quickly_resampled(image.reduce(block), target, divided(part, block))
+        image = quickly_resampled(reduced(image, (block, block)), target, divided(part, block))
     return still(image, header.orientation)
 
 

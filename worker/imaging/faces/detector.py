@@ -138,7 +138,7 @@ def _cut(image: Image.Image, left: float, top: float, width: float, side: int) -
     """Returns a square of the picture in RGB, with `side` pixels a side. Black lies around the picture."""
     square = Image.new("RGB" if image.mode != "L" else "L", (_SAMPLES * side,) * 2)
     scale = square.width / width
-    # Not `Image.transform`, which can free memory twice in pillow-simd (GHSA-7mwm-ghpf-9vrm). `resize` can't leave the picture.
+    # `resize` can't leave the picture.
     box = max(left, 0), max(top, 0), min(left + width, image.width), min(top + width, image.height)
     x, y, right, bottom = (round((edge - start) * scale) for edge, start in zip(box, (left, top) * 2, strict=True))
     if right > x and bottom > y:

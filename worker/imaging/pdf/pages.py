@@ -23,6 +23,7 @@ from worker.imaging.pdf.annotations import cover_redactions, show_unknown_fields
 from worker.imaging.pdf.library import choosing_fonts, pdfium, raise_font_error
 from worker.imaging.pdf.missing_glyphs import LetterSurvey
 from worker.imaging.pdf.substitute_fonts import file_for
+from worker.imaging.steps.kernels import resized
 from worker.imaging.vector_steps import View
 
 # A PDF has 72 points an inch, and its size is given at 96 dpi.
@@ -67,7 +68,7 @@ def draw_page(data: bytes, number: int, size: Size, view: View) -> Image.Image:
     if factor <= 1:
         return _turned(data, number, size, view)
     larger = view.resized((round(width * factor), round(height * factor)))
-    return _turned(data, number, size, larger).resize(view.size, Image.Resampling.LANCZOS)
+    return resized(_turned(data, number, size, larger), view.size, (0, 0, *larger.size))
 
 
 def _turned(data: bytes, number: int, size: Size, view: View) -> Image.Image:

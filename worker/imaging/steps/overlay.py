@@ -8,6 +8,7 @@ from PIL import Image
 from common.domain.steps import Overlay
 from common.domain.steps.overlay import KEEP_ALPHA, UNDER
 from common.formats import Size
+from worker.imaging.steps.kernels import composited
 
 # All rows at once would take four bytes a pixel, several times.
 _ROWS_AT_ONCE = 64
@@ -24,7 +25,7 @@ def overlaid(image: Image.Image, step: Overlay) -> Image.Image:
     if has_alpha and step.blend != KEEP_ALPHA:
         layer = Image.new("RGBA", image.size, colour)
         layer.putalpha(opacity)
-        return Image.alpha_composite(layer, result) if step.blend == UNDER else Image.alpha_composite(result, layer)
+        return composited(layer, result) if step.blend == UNDER else composited(result, layer)
     result.paste(colour, mask=opacity)
     if has_alpha:
         result.putalpha(image.getchannel("A"))

@@ -26,7 +26,7 @@ def draw_with_plugin(image: Image.Image, step: PluginStep, size: Size) -> Image.
     if cause := _LOAD_ERRORS.get(step.name):
         raise step.failure(f"load raised {cause!r}") from cause
     # The picture is copied in both directions: an animation's next frame may build on the picture, and a plugin may return one that
-    # it keeps.
+    # it keeps. The copy can also be written to, which a result of the kernels can't.
     given = image.convert("RGBA" if image.mode.endswith("A") else "RGB")
     try:
         result = step.declared.draw(given, **step.values)

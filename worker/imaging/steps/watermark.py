@@ -7,6 +7,7 @@ from PIL import Image
 
 from common.domain.steps import Watermark
 from common.formats import Size
+from worker.imaging.steps.kernels import composited, converted
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -26,7 +27,8 @@ def marked(image: Image.Image, step: LoadedMark) -> Image.Image:
         left, top = step.corner(image.size, mark.size)
     result = image.convert(image.mode.replace("L", "RGB") if mark.mode == "RGBA" else image.mode)
     below = result.crop((left, top, left + mark.width, top + mark.height))
-    result.paste(Image.alpha_composite(below.convert("RGBA"), mark.convert("RGBA")).convert(result.mode), (left, top))
+    both = composited(below.convert("RGBA"), mark.convert("RGBA"))
+    result.paste(converted(both, result.mode), (left, top))
     return result
 
 

@@ -50,7 +50,7 @@ def _small_copy(image: Image.Image) -> Array:
     """Returns planes of red, green, blue and alpha, from 0 to 1. Gray lies under what is transparent."""
     scale = sqrt(PIXELS / (image.width * image.height))
     across, down = (min(max(round(side * scale / CELL), 2), PIXELS // CELL**2 // 2) for side in image.size)
-    # Both Pillows compute these two alike, which isn't so for their other filters.
+    # Not the kernels' resize, so that every installation chooses the same focus.
     samples = image.resize((across * CELL * _SAMPLES, down * CELL * _SAMPLES), Image.Resampling.NEAREST)
     planes: Array = np.asarray(samples.reduce(_SAMPLES).convert("RGBA")).transpose(2, 0, 1).astype(np.float32, order="C") / 255
     planes[:3] = 0.5 + (planes[:3] - 0.5) * planes[3]

@@ -18,6 +18,7 @@ from common.domain.rendition import FailureCode
 from common.domain.steps.text import Text
 from common.errors import PictureRefused
 from common.formats import Size
+from worker.imaging.steps.kernels import composited, converted
 from worker.imaging.text.fonts import EM, Font
 from worker.imaging.text.layout import Block, Glyph, laid_out
 
@@ -72,7 +73,8 @@ def lettered(image: Image.Image, step: Text) -> Image.Image:
             result = image.convert(image.mode.replace("L", "RGB") if pixels.mode == "RGBA" else image.mode)
         if result.mode.endswith("A"):
             below = result.crop((left, top, left + pixels.width, top + pixels.height))
-            result.paste(Image.alpha_composite(below.convert("RGBA"), pixels.convert("RGBA")).convert(result.mode), (left, top))
+            both = composited(below.convert("RGBA"), pixels.convert("RGBA"))
+            result.paste(converted(both, result.mode), (left, top))
         else:
             result.paste(pixels.convert(result.mode), (left, top), pixels.getchannel("A"))
     return result
