@@ -45,6 +45,7 @@ COMMANDS: tuple[Callable[..., None], ...] = (
     quality.weight,
     rendering.steps,
     rendering.pillows,
+    rendering.renders,
     rendering.posters,
     quality.bytes_,
     quality.crops,

@@ -89,6 +89,7 @@ def compared(peers: list[Peer], picture: Path, steps: str, turns: int) -> list[d
             "contender": peer.name,
             "version": one["version"],
             "cpu_ms": statistics.median(one["cpu_ms"]),
+            "peak_mib": one["peak_mib"],
             "ratio": statistics.median(own / base for own, base in zip(one["cpu_ms"], said[0]["cpu_ms"], strict=True)),
         }
         for peer, one in zip(peers, said, strict=True)

@@ -23,4 +23,12 @@ def measured(work: Callable[[], object], version: str) -> None:
         work()
         cpu.append((time.process_time() - cpu_before) * 1000)
     input("done\n")
-    json.dump({"version": version, "cpu_ms": cpu}, sys.stdout)
+    json.dump({"version": version, "cpu_ms": cpu, "peak_mib": _peak_mib()}, sys.stdout)
+
+
+def _peak_mib() -> float | None:
+    """Returns the most memory that this process has had, on Linux. `getrusage` would also count the process that started it."""
+    status = Path("/proc/self/status")
+    if not status.exists():
+        return None
+    return int(status.read_text().split("VmHWM:")[1].split()[0]) / 1024

@@ -11,7 +11,7 @@ LIMITS = Limits(pixels=50_000_000, frames=300, total_pixels=200_000_000)
 
 
 def work() -> None:
-    render_file(PICTURE, RESULT, f"{STEPS}|format:jpeg", LIMITS)
+    render_file(PICTURE, RESULT, STEPS if "format:" in STEPS else f"{STEPS}|format:jpeg", LIMITS)
 
 
 keep_freed_memory()
