@@ -76,9 +76,9 @@ async def test_start_and_doctor_name_a_missing_package(monkeypatch):
     assert [line["log_level"] for line in lines if line["event"] == said] == ["warning"]
 
 
-async def test_avif_works_without_the_plugin(tmp_path, monkeypatch):
-    pytest.importorskip("PIL._avif", reason="pillow-simd has no AVIF")
-    (tmp_path / "pillow_avif.py").write_text("raise ModuleNotFoundError")
+async def test_avif_needs_only_pillow(tmp_path, monkeypatch):
+    """Python 3.15 has no pillow-avif-plugin, and an upgrade with pip leaves it installed elsewhere."""
+    (tmp_path / "pillow_avif.py").write_text("raise RuntimeError('the plugin was imported')")
     monkeypatch.syspath_prepend(tmp_path)
     frames, source = [photo(64, 48), photo(64, 48).rotate(180)], io.BytesIO()
     frames[0].save(source, "AVIF", save_all=True, append_images=frames[1:], duration=100)
