@@ -47,7 +47,7 @@ def as_tiff(samples, curve):
 
 def as_avif(samples, curve):
     return bytes(
-        avif_encode(samples >> 4, 99, speed=10, bitspersample=12, pixelformat="444", primaries=9, transfer=curve, matrix=6)
+        avif_encode(samples >> 4, 99, speed=10, bitspersample=12, pixelformat="yuv444", primaries=9, transfer=curve, matrix=6)
     )
 
 
