@@ -94,7 +94,10 @@ def test_a_wide_gamut_becomes_srgb(tmp_path, name):
 def test_deep_linear_light_keeps_its_shadows(tmp_path, kind, white):
     pixels = np.full((8, 8, 4), np.array([0.0015, 0.2158, 1, 0.4]) * white).astype(kind)
 
-    assert is_near(image(tmp_path, jxl(pixels), "format:png").convert("RGBA").getpixel((4, 4)), (5, 128, 255, 102), by=1)
+    # Before 2027, imagecodecs labels all deep samples as linear, and has no option for that.
+    content = jxl(pixels, transfer="linear") if version("imagecodecs") >= "2027" else jxl(pixels)
+
+    assert is_near(image(tmp_path, content, "format:png").convert("RGBA").getpixel((4, 4)), (5, 128, 255, 102), by=1)
 
 
 def test_an_animation_gives_its_first_frame(tmp_path):
