@@ -3,6 +3,7 @@
 import random
 import sys
 from contextlib import suppress
+from importlib.metadata import version
 from pathlib import Path
 
 import numpy as np
