@@ -96,8 +96,9 @@ groups:
             `image-processor status` and the worker's log say why it is unfit.
           runbook: docs/operations/runbook.md#probes
       - alert: RabbitMQTakesNothing
-        expr: sum by (result) (rate(image_processor_publishes_total{result!="confirmed"}[5m])) > 0
-        for: 2m
+        # The window is shorter than `for`, so that one failure can't fire the alert.
+        expr: sum by (result) (rate(image_processor_publishes_total{result!="confirmed"}[2m])) > 0
+        for: 3m
         labels: { severity: warning }
         annotations:
           summary: "The broker doesn't accept messages: {{ $labels.result }}"

@@ -3,8 +3,9 @@ groups:
   - name: service
     rules:
       - alert: UploadsFail
-        expr: sum(rate(image_processor_http_requests_total{method="POST",route=~".*/(upload|images)",status="503"}[5m])) > 0
-        for: 2m
+        # The window is shorter than `for`, so that one failure can't fire the alert.
+        expr: sum(rate(image_processor_http_requests_total{method="POST",route=~".*/(upload|images)",status="503"}[2m])) > 0
+        for: 3m
         labels: { severity: critical }
         annotations:
           summary: Uploads fail with 503

@@ -14,14 +14,14 @@ groups:
         expr: vector(0.001)
         labels: { slo: uploads }
 
-      # Status reads that take longer than 0.1 s, without the wait that `Prefer: wait` asks for.
+      # Reads of a status, an image or a rendition that take longer than 0.1 s, without the wait that `Prefer: wait` asks for.
       - record: slo:events:rate5m
-        expr: sum(rate(image_processor_http_request_seconds_count{method="GET",route=~".*/status.*"}[5m]))
+        expr: sum(rate(image_processor_http_request_seconds_count{method="GET",route=~".*/status.*|.*/images/[^/]+(/renditions/[^/]+)?"}[5m]))
         labels: { slo: status-reads }
       - record: slo:bad_events:rate5m
         expr: |
-          sum(rate(image_processor_http_request_seconds_count{method="GET",route=~".*/status.*"}[5m]))
-          - sum(rate(image_processor_http_request_seconds_bucket{method="GET",route=~".*/status.*",le="0.1"}[5m]))
+          sum(rate(image_processor_http_request_seconds_count{method="GET",route=~".*/status.*|.*/images/[^/]+(/renditions/[^/]+)?"}[5m]))
+          - sum(rate(image_processor_http_request_seconds_bucket{method="GET",route=~".*/status.*|.*/images/[^/]+(/renditions/[^/]+)?",le="0.1"}[5m]))
         labels: { slo: status-reads }
       - record: slo:error_budget:ratio
         expr: vector(0.01)

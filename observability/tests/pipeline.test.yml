@@ -183,6 +183,14 @@ tests:
       - expr: ALERTS{alertname="RabbitMQTakesNothing",alertstate="firing"}
         eval_time: 10m
         exp_samples: []
+  - name: "RabbitMQTakesNothing is silent: one message failed"
+    interval: 1m
+    input_series:
+      - { series: 'image_processor_publishes_total{result="timed-out"}', values: '0x4 1x15' }
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="RabbitMQTakesNothing",alertstate="firing"}[20m])
+        eval_time: 20m
+        exp_samples: []
 
   - name: "LeasesLost fires: one was"
     interval: 1m

@@ -13,6 +13,14 @@ tests:
         eval_time: 10m
         exp_samples:
           - { labels: 'ALERTS{alertname="UploadsFail",alertstate="firing",severity="critical"}', value: 1 }
+  - name: "UploadsFail is silent: one failed"
+    interval: 1m
+    input_series:
+      - { series: 'image_processor_http_requests_total{method="POST",route="/api/v1/upload",status="503"}', values: '0x4 1x15' }
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="UploadsFail",alertstate="firing"}[20m])
+        eval_time: 20m
+        exp_samples: []
   - name: "UploadsFail is silent: refused uploads are the clients' affair, and so are reads"
     interval: 1m
     input_series:

@@ -27,6 +27,18 @@ tests:
         eval_time: 90m
         exp_samples:
           - { labels: 'ALERTS{alertname="ErrorBudgetBurnsFast",alertstate="firing",severity="critical",slo="status-reads"}', value: 1 }
+  - name: "Reads of an image or a rendition count as status reads, and downloads and lists don't"
+    interval: 1m
+    input_series:
+      - { series: 'image_processor_http_request_seconds_count{method="GET",route="/api/v1/images/{id}"}', values: '0+60x9' }
+      - { series: 'image_processor_http_request_seconds_count{method="GET",route="/api/v1/images/{id}/renditions/{name}"}', values: '0+120x9' }
+      - { series: 'image_processor_http_request_seconds_count{method="GET",route="/api/v1/images/{id}/content"}', values: '0+600x9' }
+      - { series: 'image_processor_http_request_seconds_count{method="GET",route="/api/v1/images"}', values: '0+6000x9' }
+    promql_expr_test:
+      - expr: round(slo:events:rate5m{slo="status-reads"})
+        eval_time: 9m
+        exp_samples:
+          - { labels: '{slo="status-reads"}', value: 3 }
   - name: "ErrorBudgetBurnsFast fires: every fifth image takes two minutes"
     interval: 1m
     input_series:

@@ -123,18 +123,19 @@ async def gateway() -> AsyncIterator[GatewayWorld]:
         yield gateway
 
 
-async def test_the_time_of_a_request_is_without_the_wait_that_it_asked_for(gateway: GatewayWorld) -> None:
+@pytest.mark.parametrize("part", ["/status", ""])
+async def test_the_time_of_a_request_is_without_the_wait_that_it_asked_for(gateway: GatewayWorld, part: str) -> None:
     # given
-    route = {"method": "GET", "route": "/api/v1/images/{id}/status"}
+    route = {"method": "GET", "route": "/api/v1/images/{id}" + part}
     image_id = await gateway.uploaded()
     seconds, waited = sampled("http_request_seconds_sum", **route), sampled("wait_seconds_sum")
 
     # when
     started = time.perf_counter()
-    await gateway.http.get(f"/api/v1/images/{image_id}/status", headers=ALICE | {"Prefer": "wait=1"})
+    await gateway.http.get(f"/api/v1/images/{image_id}{part}", headers=ALICE | {"Prefer": "wait=1"})
     took = time.perf_counter() - started
 
     # then
     waited = sampled("wait_seconds_sum") - waited
     assert 0.9 < waited <= took
-    assert sampled("http_request_seconds_sum", **route) - seconds <= took - waited
+    assert 0 < sampled("http_request_seconds_sum", **route) - seconds <= took - waited
