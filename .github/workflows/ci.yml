@@ -45,7 +45,15 @@ jobs:
           persist-credentials: false
       # Without an engine, the tests would be skipped.
       - run: docker info && docker compose version
-      - run: scripts/test tests/compose
+      # Chromium's sandbox needs user namespaces, which Ubuntu's AppArmor keeps from users other than root.
+      - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      # The tests pull no image that is optional.
+      - run: docker compose -f docker-compose.prod.yml --profile observability pull grafana prometheus
+      - run: scripts/test tests/compose --junitxml "$RUNNER_TEMP/compose.xml"
+      - name: Check that no test was skipped
+        run: |
+          grep -F '<testcase' "$RUNNER_TEMP/compose.xml" > /dev/null
+          if grep -o '<skipped [^>]*>' "$RUNNER_TEMP/compose.xml"; then exit 1; fi
 
   upstream:
     if: github.event_name == 'schedule'
