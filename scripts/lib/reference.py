@@ -38,7 +38,7 @@ MARK = "<!-- scripts/reference writes the rest of this page. -->\n"
 DOTENV = """\
 # Copy this file to .env, and remove the # from the lines that you change. Environment variables override this file.
 # A secret can also be in a file: NAME_FILE=/run/secrets/name. docs/reference/configuration.md says how to write values.
-# If the production stack is running, apply changes with scripts/upgrade. `docker compose up -d` would cause an outage.
+# If the production stack is running, docs/operations/deployment.md says which command applies a change.
 """
 YAML = """\
 # Copy this file to config.yaml (or set CONFIG_FILE to another name), and remove the # from the lines that you change.
