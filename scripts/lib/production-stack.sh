@@ -49,6 +49,16 @@ compose() {
     docker compose "${options[@]}" "$@"
 }
 
+# Before 2.29.3, `--no-deps` changes the hash by which Compose decides whether to recreate a container.
+warn_of_old_compose() {
+    local version major minor patch
+    version=$(docker compose version --short 2> /dev/null < /dev/null) || return 0
+    [[ $version =~ ^v?([0-9]+\.[0-9]+\.[0-9]+) ]] || return 0
+    IFS=. read -r major minor patch <<< "${BASH_REMATCH[1]}"
+    ((major * 1000000 + minor * 1000 + patch < 2029003)) || return 0
+    echo "${0##*/}: warning: Docker Compose $version may recreate unchanged containers, which fails requests. Install 2.29.3 or later." >&2
+}
+
 # Prints a variable of the stack as Compose finds it: in the shell, or else in the file.
 stack_variable() {
     printf '%s\n' "${!1-$(value_in "$env_file" "$1")}"

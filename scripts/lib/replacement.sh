@@ -28,6 +28,34 @@ is_unchanged() {
     done
 }
 
+# Prints the running services that the next `up` would recreate.
+changed_services() {
+    local service
+    for service in $(compose config --services | sort); do is_unchanged "$service" || echo "$service"; done
+}
+
+# describe_outages SERVICE…: prints a line for each, with what stops while it is down
+describe_outages() {
+    local service effect
+    for service in "$@"; do
+        case $service in
+            nginx) effect="all requests fail" ;;
+            gateway) effect="requests to the API and for pictures fail" ;;
+            worker) effect="uploaded images wait, and new pictures by path fail" ;;
+            postgres) effect="logins and most requests fail" ;;
+            minio) effect="uploads and downloads fail" ;;
+            keycloak) effect="logins fail, on a busy machine for minutes" ;;
+            rabbitmq | kafka) effect="uploaded images may wait longer" ;;
+            redis) effect="requests are slower, ZIPs fail, and rate limits aren't enforced" ;;
+            forwarder) effect="workers on other machines pause" ;;
+            prometheus) effect="no metrics are recorded, and no alerts fire" ;;
+            grafana) effect="the dashboards are unavailable" ;;
+            *) effect="it is unavailable" ;;
+        esac
+        echo "  $service: $effect"
+    done
+}
+
 remove() { [ $# = 0 ] || { docker stop "$@" && docker rm "$@"; } > /dev/null; }
 
 added() { compose ps -a -q "$service" | grep -vxF "$before" || true; }

@@ -27,12 +27,41 @@ on_containers() {
     [ -z "$found" ] || xargs -n 1 -P 16 docker "$1" <<< "$found" > /dev/null
 }
 
+is_healthy() {
+    local health='{{with .State.Health}}{{.Status}}{{else}}healthy{{end}}'
+    [ "$(docker inspect -f "{{.State.Status}} $health" "$1")" = "running healthy" ]
+}
+
+# Prints the services that have a container which isn't healthy. Those that Compose's files no longer have don't count.
+unhealthy_services() {
+    local service container found
+    for service in $(compose config --services | grep -xE 'postgres|redis|rabbitmq|kafka|minio|keycloak|gateway|worker|nginx' | sort); do
+        case $service in
+            # A stopped one beside the others is a leftover, which no request reaches.
+            gateway | worker) found=$(compose ps -q "$service") ;;
+            *) found=$(containers "$service") ;;
+        esac
+        for container in $found; do is_healthy "$container" || echo "$service"; done
+    done | uniq | xargs
+}
+
+# Waits a minute at most, and sets `unhealthy` to the services that still aren't healthy.
+wait_for_services() {
+    local deadline=$((SECONDS + 60))
+    unhealthy=$(unhealthy_services)
+    [ -z "$unhealthy" ] || echo "Waiting up to a minute for: $unhealthy."
+    while [ -n "$unhealthy" ] && [ $SECONDS -lt $deadline ]; do
+        sleep 2
+        unhealthy=$(unhealthy_services)
+    done
+}
+
 start() {
     local service container deadline=$((SECONDS + 600))
     on_containers start "$@"
     for service in "$@"; do
         for container in $(containers "$service"); do
-            until [ "$(docker inspect -f '{{with .State.Health}}{{.Status}}{{else}}healthy{{end}}' "$container")" = healthy ]; do
+            until is_healthy "$container"; do
                 [ $SECONDS -lt $deadline ] || die "$service doesn't get healthy; see: docker compose logs $service"
                 sleep 1
             done
@@ -52,7 +81,8 @@ restart() {
 obstacle_to_replacing() {
     local container
     container=$(compose ps -q "$1" | sed -n 1p)
-    if [ -z "$container" ] || ! wait_until_ready "$container" "$1" 3 2> /dev/null; then
+    # After a service's restart, the programs take some seconds to connect again.
+    if [ -z "$container" ] || ! wait_until_ready "$container" "$1" 30 2> /dev/null; then
         echo "they aren't ready"
     elif ! is_unchanged "$1"; then
         echo "new ones would have another image or other settings. To avoid the restart, run scripts/upgrade first"

@@ -3,6 +3,7 @@
 import os
 import signal
 import subprocess
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from threading import Event
@@ -86,6 +87,32 @@ def test_nothing_changes_without_a_yes(stack, before):
 
     assert "It restarts: redis worker." in ended.stdout, ended.stderr
     assert (ended.returncode, secrets_of(stack)) == (1, before.secrets)
+
+
+def test_no_request_fails_while_rabbitmq_is_stopped(stack, before):
+    def start_times():
+        return [
+            stack.inspect(each)["State"]["StartedAt"] for service in ("gateway", "worker") for each in stack.containers(service)
+        ]
+
+    started = start_times()
+    statuses = []
+    stack.compose("stop", "rabbitmq")
+    try:
+        user = stack.as_user()
+        with ThreadPoolExecutor(1) as thread:
+            rotation = thread.submit(stack.script, "rotate", "link_keys", "--yes")
+            while not rotation.done():
+                statuses.append(stack.http.get(f"/api/v1/images/{before.image['id']}", headers=user).status_code)
+                statuses.append(stack.http.get(before.image["result"]["url"]).status_code)
+                time.sleep(0.2)  # bounds the load
+    finally:
+        stack.up("--no-deps", "--no-recreate", "rabbitmq")
+
+    assert set(statuses) == {200}
+    assert rotation.result().returncode == 1
+    assert "aren't healthy: rabbitmq." in rotation.result().stderr
+    assert (start_times(), secrets_of(stack)) == (started, before.secrets)
 
 
 def test_killed_rotation_is_finished_by_the_next_run(stack, before):

@@ -1,4 +1,4 @@
-"""Which containers Compose would recreate, and what scripts/rotate makes of that. Compose only reads its files here."""
+"""Which containers Compose would recreate, and what the scripts make of that. Compose only reads its files here."""
 
 import json
 import os
@@ -20,12 +20,17 @@ DOCKER = """#!/bin/sh
 echo "$*" >> "$HERE/commands"
 case "$*" in
     compose*" config" | compose*" config "*) shift; exec "$REAL_COMPOSE" "$@" ;;
+    "compose version --short") echo "${VERSION-5.5.1}" ;;
+    compose*" ps -q migrate" | compose*" ps -q secrets" | compose*" ps -q minio-setup") ;;
     compose*" ps "*) for service; do :; done; echo "$service" ;;
     "ps "*) echo "$*" | sed 's/.*service=//; s/ .*//' ;;
     inspect*config-hash*) echo "old tag $(sed -n "s/^$2 //p" "$HERE/hashes")" ;;
     "inspect -f {{.Image}}"*) echo old ;;
     "inspect -f {{.Config.Image}}"*) echo tag ;;
-    inspect*Health*) echo healthy ;;
+    inspect*Health*" $STARTING") [ "$(grep -c "Health.* $STARTING$" "$HERE/commands")" -gt "$CHECKS" ] && echo running healthy ;;
+    inspect*Health*) echo running healthy ;;
+    "start $STARTING") for _ in $(seq "$CHECKS"); do echo "Health $STARTING"; done >> "$HERE/commands" ;;
+    exec*" unfinished") echo "$UNFINISHED" ;;
     "image inspect"*old) [ -z "$OLD_IS_GONE" ] && echo old ;;
     "image inspect"*tag) [ -n "${TAGGED-old}" ] && echo "${TAGGED-old}" ;;
     "run "*" sh old "*) cat > /dev/null; [ -z "$OLD_IS_GONE" ] ;;
@@ -33,6 +38,8 @@ case "$*" in
     exec*/health/ready*) [ -z "$DEGRADED" ] ;;
 esac
 """
+# Bash reads this first, so that a minute's wait takes six checks and no time.
+FAST_CLOCK = "sleep() { SECONDS=$((SECONDS + 10)); }"
 
 
 @pytest.fixture
@@ -43,6 +50,8 @@ def shell(tmp_path):
     shutil.copy(ROOT / "docker-compose.prod.yml", tmp_path)
     compose = from_conda_forge("docker-compose", "5.5.1") / "docker-compose"
     own = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "HERE": tmp_path, "ENV_FILE": tmp_path / ".env", "REAL_COMPOSE": compose}
+    (tmp_path / "clock").write_text(FAST_CLOCK)
+    own["BASH_ENV"] = tmp_path / "clock"
 
     def run(command, status=0, **variables):
         ended = subprocess.run(["sh", "-ec", command], cwd=tmp_path, env=own | variables, capture_output=True, text=True)
@@ -133,3 +142,70 @@ def test_no_secret_changes_without_the_images_that_finish_the_change(rotate, nam
 
     assert "nothing was changed" in said
     assert "renew" not in commands
+
+
+@pytest.mark.parametrize(
+    ("arguments", "service"),
+    [("link_keys", "rabbitmq"), ("--drop-old", "keycloak"), ("--all", "postgres"), ("link_keys", "gateway")],
+)
+def test_no_secret_changes_beside_an_unhealthy_service(rotate, arguments, service):
+    said, commands = rotate(arguments, 1, STARTING=service, CHECKS="99")
+
+    assert f"nothing was changed, because these services aren't healthy: {service}." in said
+    assert not re.search("renew|drop-old-keys|restart |--scale gateway", commands)
+
+
+def test_rotation_waits_for_a_service_that_is_starting(rotate):
+    said, commands = rotate("link_keys", STARTING="keycloak", CHECKS="2")
+
+    assert "Waiting up to a minute for: keycloak." in said
+    assert (commands.count("--scale gateway=2"), "restart " in commands) == (2, False)
+
+
+def test_an_unfinished_rotation_waits_and_then_goes_on(rotate):
+    said, commands = rotate("link_keys", STARTING="rabbitmq", CHECKS="99", UNFINISHED="link_keys", DEGRADED="1")
+
+    steps = ["Waiting up to a minute for: rabbitmq.", "rabbitmq: ", "It restarts: worker gateway. Requests may fail", "Restarting"]
+    assert sorted(steps, key=said.index) == steps
+    assert "finish link_keys" in commands
+
+
+@pytest.mark.parametrize(
+    ("setting", "ending"),
+    [
+        ("WORKERS=4", "would recreate no running service.\n"),
+        ("KEYCLOAK_IMAGE=keycloak:27", "meanwhile:\n  keycloak: logins fail, on a busy machine for minutes\n"),
+        ("PROXY_CONNECTIONS=99", "meanwhile:\n  nginx: all requests fail\n"),
+    ],
+)
+def test_an_upgrade_ends_with_what_the_next_up_would_recreate(shell, setting, ending):
+    shell(f"docker compose config --hash '*' > hashes; echo {setting} >> .env")
+
+    assert shell(f"'{ROOT}/scripts/upgrade'").endswith(ending)
+
+
+@pytest.mark.parametrize(
+    ("version", "is_old"),
+    [
+        ("2.26.1-4", True),
+        ("v2.29.2", True),
+        ("2.9.9", True),
+        ("2.29.3", False),
+        ("2.29.10+ds1", False),
+        ("5.0.0", False),
+        ("dev", False),
+    ],
+)
+def test_a_script_warns_of_an_old_compose_and_goes_on(shell, version, is_old):
+    said = shell(f"bash -ec '. \"{ROOT}/scripts/lib/production-stack.sh\"; warn_of_old_compose; echo on' 2>&1", VERSION=version)
+
+    assert ("2.29.3 or later" in said, said.endswith("on\n")) == (is_old, True)
+
+
+@pytest.mark.parametrize(
+    "command", ["upgrade", "rotate link_keys", "share 127.0.0.2", "join 0", "backup $HERE/new", "restore $HERE"]
+)
+def test_each_script_checks_composes_version(shell, command):
+    said = shell(f"WORKERS_FILE=$HERE/workers.env '{ROOT}'/scripts/{command} 2>&1 < /dev/null || true", VERSION="2.26.1")
+
+    assert said.count("2.29.3 or later") == 1
