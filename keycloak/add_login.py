@@ -121,7 +121,9 @@ def main(arguments: list[str]) -> int:
     given, environment = parse(arguments), os.environ
     try:
         keycloak = Keycloak(environment.get("KEYCLOAK_URL") or "http://localhost:8080", environment.get("TLS_CA_FILE", ""))
-        keycloak.log_in(environment.get("KEYCLOAK_ADMIN") or "admin", environment.get("KEYCLOAK_ADMIN_PASSWORD") or "admin")
+        keycloak.log_in_when_started(
+            environment.get("KEYCLOAK_ADMIN") or "admin", environment.get("KEYCLOAK_ADMIN_PASSWORD") or "admin"
+        )
         realm_name = environment.get("KEYCLOAK_REALM") or "ImageProcessor"
         realm = Realm(keycloak, realm_name)
         roles = [realm.get("/roles/admin")] if given.admin else []

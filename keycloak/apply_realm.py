@@ -12,6 +12,7 @@ import json
 import os
 import ssl
 import sys
+import time
 from http.client import HTTPException
 from pathlib import Path
 from typing import Any
@@ -24,6 +25,9 @@ LOCAL_ADDRESSES = ("http://localhost:", "http://127.0.0.1:")
 REQUEST_SECONDS = 60
 # Making a realm is hundreds of writes, which can take a busy Keycloak over a minute.
 NEW_REALM_SECONDS = 300
+START_SECONDS = 600
+# What Keycloak, or a proxy in front of it, responds while Keycloak starts.
+STARTING_STATUSES = (502, 503, 504)
 JSON = dict[str, Any]
 
 
@@ -33,6 +37,10 @@ class SetupError(Exception):
 
 class LoginRefused(SetupError):
     """Keycloak doesn't accept this user with this password."""
+
+
+class NotStarted(SetupError):
+    """Something listens at the address, but Keycloak isn't ready behind it."""
 
 
 class Keycloak:
@@ -57,10 +65,29 @@ class Keycloak:
             raise LoginRefused(
                 f"{self.url} does not accept {admin} as an administrator: set KEYCLOAK_ADMIN, KEYCLOAK_ADMIN_PASSWORD"
             )
+        if status in STARTING_STATUSES:
+            raise NotStarted(f"{self.url} responded with {status}")
         if status != 200 or "access_token" not in response:
             raise SetupError(f"{self.url} responded with {status} to a login: is KEYCLOAK_URL Keycloak's address?")
         self._login = admin, password, realm
         self._headers |= {"Authorization": f"Bearer {response['access_token']}", "Content-Type": "application/json"}
+
+    def log_in_when_started(self, admin: str, password: str) -> None:
+        """Logs in, and waits for a Keycloak that is still starting. A refused connection fails at once."""
+        deadline = time.monotonic() + START_SECONDS
+        announced = False
+        while True:
+            try:
+                self.log_in(admin, password)
+            except NotStarted as error:
+                if time.monotonic() >= deadline:
+                    raise SetupError(f"Keycloak hasn't started in ten minutes: {error}. See its log") from error
+                if not announced:
+                    sys.stderr.write(f"Waiting up to ten minutes for Keycloak to start: {error}.\n")
+                announced = True
+                time.sleep(1)
+            else:
+                return
 
     def ask(self, method: str, path: str, body: Any = None, seconds: int = REQUEST_SECONDS) -> Any:
         """Returns the response, or None if Keycloak responds with 404."""
@@ -84,6 +111,9 @@ class Keycloak:
             with error:
                 return error.code, error.read().decode(errors="replace")[:200]
         except (OSError, HTTPException, ValueError) as error:
+            # Docker accepts a connection to a published port, and closes it if the container doesn't listen yet.
+            if isinstance(getattr(error, "reason", error), (ConnectionResetError, BrokenPipeError)):
+                raise NotStarted(f"{self.url} closed the connection") from error
             raise SetupError(f"{self.url} does not respond ({error}): is Keycloak up, and KEYCLOAK_URL right?") from error
 
 
@@ -153,19 +183,29 @@ def add_address(keycloak: Keycloak, realm: JSON, gateway_url: str) -> list[str]:
     return [f"the client's address {origin}{', without those on localhost' if local else ''}"]
 
 
+def apply_realm(keycloak: Keycloak, realm: JSON, gateway_url: str) -> list[str]:
+    """Makes all that is missing, and returns its names. `gateway_url` may be empty."""
+    made = import_realm(keycloak, realm) + add_scope_mappings(keycloak, realm)
+    if gateway_url:
+        made += add_address(keycloak, realm, gateway_url)
+    return made
+
+
+def summary(made: list[str]) -> str:
+    return f"made {', '.join(made)}" if made else "nothing was missing"
+
+
 def main(arguments: list[str]) -> int:
     environment = os.environ
     try:
         keycloak = Keycloak(environment["KEYCLOAK_URL"], environment.get("TLS_CA_FILE", ""))
-        keycloak.log_in(environment["KEYCLOAK_ADMIN"], environment["KEYCLOAK_ADMIN_PASSWORD"])
+        keycloak.log_in_when_started(environment["KEYCLOAK_ADMIN"], environment["KEYCLOAK_ADMIN_PASSWORD"])
         realm = read_realm(environment["KEYCLOAK_REALM"], demo_users="--without-demo-users" not in arguments)
-        made = import_realm(keycloak, realm) + add_scope_mappings(keycloak, realm)
-        if environment["GATEWAY_PUBLIC_URL"]:
-            made += add_address(keycloak, realm, environment["GATEWAY_PUBLIC_URL"])
+        made = apply_realm(keycloak, realm, environment["GATEWAY_PUBLIC_URL"])
     except SetupError as error:
         sys.stderr.write(f"setup_keycloak.sh: {error}\n")
         return 1
-    sys.stdout.write(f"realm {realm['realm']} on {keycloak.url}: {'made ' + ', '.join(made) if made else 'nothing was missing'}\n")
+    sys.stdout.write(f"realm {realm['realm']} on {keycloak.url}: {summary(made)}\n")
     return 0
 
 

@@ -5,6 +5,10 @@ set -euo pipefail
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=scripts/lib/production-stack.sh
 . "$HERE/lib/production-stack.sh"
+# shellcheck source=scripts/lib/rotation.sh
+. "$HERE/lib/rotation.sh"
+# shellcheck source=scripts/lib/stack-keycloak.sh
+. "$HERE/lib/stack-keycloak.sh"
 
 usage() {
   cat << 'TEXT'
@@ -12,10 +16,11 @@ usage: scripts/setup_keycloak.sh [--without-demo-users]
 
 Makes the realm ImageProcessor with its client, roles, scope mappings and demo users on a running Keycloak, from
 keycloak/ImageProcessor-realm.json. Run again, it makes what is missing and leaves everything else as it is.
+It waits up to ten minutes for a Keycloak that is starting.
 
   KEYCLOAK_URL              where Keycloak answers              http://localhost:KEYCLOAK_PORT, or 8080
   KEYCLOAK_ADMIN            an administrator of it              admin
-  KEYCLOAK_ADMIN_PASSWORD   their password                      admin
+  KEYCLOAK_ADMIN_PASSWORD   their password                      the running full stack's, or admin
   KEYCLOAK_ADMIN_PASSWORD_FILE   or the file that holds it
   KEYCLOAK_REALM            another name for the realm          ImageProcessor
   TLS_CA_FILE               CAs of its certificate, beside the system's
@@ -23,6 +28,10 @@ keycloak/ImageProcessor-realm.json. Run again, it makes what is missing and leav
 
 Without KEYCLOAK_URL, it finds the address as the stack does: KEYCLOAK_PORT, KEYCLOAK_BIND, TLS_CERT_FILE and
 KEYCLOAK_PUBLIC_URL come from the shell, or from the checkout's .env.
+
+Without KEYCLOAK_URL and a password, it uses the running full stack's password, inside Keycloak's network. Then it makes no
+demo user but user, and only in a trial: the containers are published on loopback and have no public address,
+GATEWAY_PUBLIC_URL is unset, and the realm has no person but administrator.
 
 --without-demo-users leaves out user, other and admin-user, whose password is known to everybody. If
 GATEWAY_PUBLIC_URL begins with https, it also removes the client's addresses on localhost.
@@ -37,16 +46,28 @@ esac
 for argument in "$@"; do
   [ "$argument" = --without-demo-users ] || die "unknown option $argument (see --help)"
 done
-command -v python3 > /dev/null || die 'needs python3'
 
 if [ -n "${KEYCLOAK_ADMIN_PASSWORD_FILE:-}" ]; then
   [ -r "$KEYCLOAK_ADMIN_PASSWORD_FILE" ] || die "KEYCLOAK_ADMIN_PASSWORD_FILE: cannot read $KEYCLOAK_ADMIN_PASSWORD_FILE"
   KEYCLOAK_ADMIN_PASSWORD=$(cat "$KEYCLOAK_ADMIN_PASSWORD_FILE")
 fi
 
+export KEYCLOAK_ADMIN=${KEYCLOAK_ADMIN:-admin} KEYCLOAK_REALM=${KEYCLOAK_REALM:-} GATEWAY_PUBLIC_URL=${GATEWAY_PUBLIC_URL:-}
+
+container=""
+[ -n "${KEYCLOAK_URL:-}" ] || container=$(cd "$HERE/.." && running_keycloak)
+if [ -n "$container" ]; then
+  wait_for_keycloak "$container"
+  if [ -z "${KEYCLOAK_ADMIN_PASSWORD:-}${KEYCLOAK_ADMIN_PASSWORD_FILE:-}" ]; then
+    cd "$HERE/.."
+    apply_stack_realm "$container" "$@"
+    exit
+  fi
+fi
+
+command -v python3 > /dev/null || die 'needs python3'
 KEYCLOAK_URL=${KEYCLOAK_URL:-$(cd "$HERE/.." && keycloak_address)}
-export KEYCLOAK_URL KEYCLOAK_ADMIN=${KEYCLOAK_ADMIN:-admin}
-export KEYCLOAK_ADMIN_PASSWORD=${KEYCLOAK_ADMIN_PASSWORD:-admin} KEYCLOAK_REALM=${KEYCLOAK_REALM:-} GATEWAY_PUBLIC_URL=${GATEWAY_PUBLIC_URL:-}
+export KEYCLOAK_URL KEYCLOAK_ADMIN_PASSWORD=${KEYCLOAK_ADMIN_PASSWORD:-admin}
 # A proxy can't reach a Keycloak on this machine.
 export no_proxy="localhost,127.0.0.1,::1,${no_proxy:-${NO_PROXY:-}}"
 exec python3 "$HERE/../keycloak/apply_realm.py" "$@"
