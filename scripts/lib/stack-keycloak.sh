@@ -39,7 +39,7 @@ apply_stack_realm() {
     stack_containers=$(docker ps -aq -f "label=com.docker.compose.project=$project" -f label=com.docker.compose.oneoff=False)
     # shellcheck disable=SC2016,SC2086 # the container's shell expands them; a word for each container
     {
-        docker exec "$1" cat /run/secrets/keycloak.conf | sed -n 's/^bootstrap-admin-password=//p' &&
+        docker exec "$1" cat /run/secrets/keycloak.conf | awk 'sub(/^bootstrap-admin-password=/, "")' &&
             docker inspect $stack_containers | tr -d '\n' && echo &&
             tar -C keycloak -cf - apply_stack_realm.py apply_realm.py ImageProcessor-realm.json
     } | docker run --rm -i --network "container:$1" --read-only --tmpfs /tmp:mode=1777 --cap-drop ALL --no-healthcheck \

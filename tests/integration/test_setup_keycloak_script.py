@@ -16,7 +16,7 @@ case $* in
     compose*config*) echo "${{SERVICES-secrets}}" ;;
     compose*ps*) echo "${{RUNNING-keycloak-1}}" ;;
     inspect*State*) head -n 1 states && sed -i.old 1d states ;;
-    exec*) printf 'db-password=other\nbootstrap-admin-password={PASSWORD}\n' ;;
+    exec*) printf 'db-password=other\nbootstrap-admin-password={PASSWORD}' ;;
     run*) env > run.env && cat > run.input ;;
     *) echo something ;;
 esac
