@@ -56,4 +56,5 @@ class TokenVerifier(Protocol):
         """Returns who the token speaks for. Raises Unauthorized, whose detail says what is wrong with the token, or Unavailable if
         the realm's keys could never be fetched, or the API keys can't be read."""
 
-    async def check(self) -> None: ...
+    async def check(self) -> None:
+        """Raises Unavailable if the issuer does not respond, even while its known keys still verify tokens."""

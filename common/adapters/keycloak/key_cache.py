@@ -21,6 +21,8 @@ from common.runtime.connections import DIRECT, trusting
 
 # Replaces the cooldown while there are no keys.
 RETRY_SECONDS = 0.5
+# anyio raises AttributeError if a connection is closed as soon as it is open.
+_FETCH_ERRORS = (httpx.HTTPError, httpx.InvalidURL, OSError, ValueError, AttributeError)
 
 
 class RemoteJwks:
@@ -55,6 +57,8 @@ class RemoteJwks:
         self._keys: Keys | None = None
         self._fetched_at = -math.inf
         self._ended_at = -math.inf
+        self._probed_at = -math.inf
+        self._responds = False
         self._failure = "not asked yet"
         self._fetching: asyncio.Task[None] | None = None
         self._client = httpx.AsyncClient(timeout=timeout_seconds, mounts=DIRECT, verify=self._trusting(ca_file))
@@ -63,8 +67,14 @@ class RemoteJwks:
         return (await self._current(must_fetch=self._keys is None or kid not in self._keys)).get(kid)
 
     async def check(self) -> None:
-        """Old keys are good enough, so this fails only if there are none. Probes keep an idle gateway's keys fresh."""
+        """Raises Unavailable if the issuer doesn't respond. Old keys still verify tokens then, but nobody can log in.
+
+        The result may be `cooldown_seconds` old. Checks also keep an idle gateway's keys fresh."""
         await self._current(must_fetch=self._keys is None)
+        if self._clock() >= max(self._probed_at, self._ended_at) + self._cooldown_seconds:
+            await self._probe()
+        if not self._responds:
+            raise Unavailable("identity provider", self._failure)
 
     async def close(self) -> None:
         if self._fetching is not None:
@@ -73,6 +83,21 @@ class RemoteJwks:
         if self._shared:
             await self._shared.close()
         await self._client.aclose()
+
+    async def _probe(self) -> None:
+        """Notes whether the issuer responds. A fetch would start the cooldown, during which tokens with a new key are refused."""
+        self._probed_at = self._clock()
+        try:
+            read_jwks(await hedge(self._download, self._timeout_seconds))
+        except _FETCH_ERRORS as error:
+            self._responds = False
+            self._failure = f"{self._url}: {error!r}"
+        except asyncio.CancelledError:
+            self._responds = False
+            self._failure = f"{self._url}: no response in time"
+            raise
+        else:
+            self._responds = True
 
     async def _fetched(self) -> None:
         """Waits for the running fetch, or for a new one if one may start. Cancelling a caller doesn't stop the fetch."""
@@ -102,11 +127,12 @@ class RemoteJwks:
                 document = await hedge(self._download, self._timeout_seconds)
             self._keys = read_jwks(document)
             self._fetched_at = self._clock()
+            self._responds = True
             JWKS_FETCHES.labels("ok").inc()
             if self._shared:
                 self._shared.save(self._to_store(document), lambda: timedelta(seconds=self._clock() - started))
-        # anyio raises AttributeError if a connection is closed as soon as it is open.
-        except (httpx.HTTPError, httpx.InvalidURL, OSError, ValueError, AttributeError) as error:
+        except _FETCH_ERRORS as error:
+            self._responds = False
             self._failure = f"{self._url}: {error!r}"
             JWKS_FETCHES.labels("failed").inc()
             log.warning("the realm's keys could not be fetched", reason=self._failure, have_keys=self._keys is not None)

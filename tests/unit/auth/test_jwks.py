@@ -246,7 +246,8 @@ async def test_a_bad_response_keeps_the_old_keys_and_is_retried_after_the_cooldo
     assert await hasty.find("new") is None
     assert fetches("failed") == failed + 1
     assert await hasty.find("old")
-    await hasty.check()
+    with pytest.raises(Unavailable):
+        await hasty.check()
 
     # and once the realm responds again, after the cooldown, the new key works
     clock.now += 0.1
@@ -299,6 +300,23 @@ async def test_without_any_keys_a_flood_costs_two_fetches_a_second(remote: Remot
         assert {type(error) for error in errors} == {Unavailable}
 
     assert (realm.call_count, now() - started) == (5, pytest.approx(2))
+
+
+async def test_a_check_notices_an_outage_and_delays_no_new_key(remote: RemoteJwks, realm: respx.Route, clock: FakeClock) -> None:
+    realm.respond(content=OLD)
+    await remote.check()
+    realm.mock(side_effect=httpx.ConnectError("refused"))
+    clock.now += 10
+    for _ in range(3):
+        with pytest.raises(Unavailable):
+            await remote.check()
+    assert realm.call_count == 2
+    assert await remote.find("old")
+
+    realm.mock(return_value=httpx.Response(200, content=NEW), side_effect=None)
+    clock.now += 10
+    await remote.check()
+    assert await remote.find("new")
 
 
 async def test_a_response_without_keys_is_named_in_the_error(remote: RemoteJwks, realm: respx.Route) -> None:
