@@ -27,7 +27,8 @@ def run_status(settings: Settings, *, as_json: bool) -> None:
         raise RequestFailed(
             f"The database can't be read ({error.reason}). `image-processor doctor` says what to do.{other}"
         ) from error
-    typer.echo(overview.model_dump_json() if as_json else "\n".join(map(printable, _lines(overview, names))))
+    # Only a gateway checks the services.
+    typer.echo(overview.model_dump_json(exclude={"services"}) if as_json else "\n".join(map(printable, _lines(overview, names))))
 
 
 async def _read_status(ports: Ports, *, is_one_process: bool) -> tuple[Overview, dict[str, str]]:

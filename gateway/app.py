@@ -17,7 +17,6 @@ from common.domain.cloudinary import API_PREFIX
 from common.observability.probes import METRICS, PROBES, metrics
 from common.ports import Ports
 from common.runtime.distribution import installed_version
-from common.usecases.check_dependencies import Dependencies
 from common.usecases.guard_database import DatabaseGuard
 from gateway.accounts.routes import accounts_router
 from gateway.archives.routes import archives_router
@@ -131,8 +130,8 @@ def create_app(
         # The middleware does these. FastAPI would look for their providers in every request.
         telemetry={"tracing": False, "metrics": False, "logs": False},
     )
-    app.state.gateway = Gateway(settings, ports, stopping)
-    app.state.dependencies = Dependencies(ports, judges_tokens=not settings.api_keys_only, guard=guard)
+    app.state.gateway = Gateway(settings, ports, stopping, guard)
+    app.state.dependencies = app.state.gateway.dependencies
     install_problems(app)
     # With `include_router`, FastAPI would search each router on the way, and the right one twice.
     app.router.routes.extend(routes)

@@ -17,7 +17,9 @@ from common.domain.protection_gaps import protection_gaps
 from common.observability.telemetry import count_source_from_zero
 from common.ports import Ports
 from common.runtime.face_models import are_installed
+from common.usecases.check_dependencies import Dependencies
 from common.usecases.describe_event import describe_event
+from common.usecases.guard_database import DatabaseGuard
 from gateway.accounts.remember_names import NameRecorder
 from gateway.archives.create_archive import Selections
 from gateway.cloudinary.manage_pictures import CloudPictures
@@ -46,8 +48,10 @@ MAX_HELD_RENDITIONS = 2
 class Gateway:
     """What all requests share, as `app.state.gateway`."""
 
-    def __init__(self, settings: Settings, ports: Ports, stopping: asyncio.Event | None = None) -> None:
-        """`stopping`: set when the server stops, so that waits end."""
+    def __init__(
+        self, settings: Settings, ports: Ports, stopping: asyncio.Event | None = None, guard: DatabaseGuard | None = None
+    ) -> None:
+        """`stopping`: set when the server stops, so that waits end. `guard`: judges the database."""
         settings.warn_of_unusable_watermark()
         for gap in protection_gaps(settings.named_sources.values()):
             warn_once(f"SOURCES: {gap.detail}. {gap.advice}")
@@ -79,7 +83,8 @@ class Gateway:
         self.cloud_uploads = {name: self._uploads_to(pictures) for name, pictures in self.cloud_pictures.items()}
         self.names = NameRecorder(ports)
         self.selections = Selections(ports, self.limits.erasing)
-        self.overview = SharedOverview(ports, is_one_process=settings.is_one_process)
+        self.dependencies = Dependencies(ports, judges_tokens=not settings.api_keys_only, guard=guard)
+        self.overview = SharedOverview(ports, self.dependencies, is_one_process=settings.is_one_process)
         keep_for = timedelta(days=settings.event_days)
         self.events = EventFeed(ports, self._describe, keep_for, self.limits.reads, self.stopping)
         for name in settings.named_sources:

@@ -251,3 +251,4 @@ class Overview(TypedDict):
     accounts: list[dict[str, Any]]
     failures: list[dict[str, Any]]
     minutes: list[dict[str, Any]]
+    services: dict[str, str]

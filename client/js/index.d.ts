@@ -300,6 +300,8 @@ export interface Overview {
   accounts: { account: string; waiting: number }[]
   failures: { code: string; jobs: number; images: number }[]
   minutes: { at: string; completed: number; failed: number; variants: number; waiting: number }[]
+  /** The gateway's `checks` of `/health/ready`, as in `{ database: "ok" }`. */
+  services: Record<string, string>
 }
 
 export interface AuditEntry {

@@ -10,9 +10,8 @@ from prometheus_client.multiprocess import MultiProcessCollector
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
-from common.usecases.check_dependencies import Dependencies
+from common.usecases.check_dependencies import READY_SECONDS, Dependencies
 
-READY_SECONDS = 3.0
 NO_STORE = {"Cache-Control": "no-store"}
 # Many requests for metrics at once would slow down all others. They also have a thread of their own, because it may take a moment.
 _encoding = ThreadPoolExecutor(1, thread_name_prefix="metrics")

@@ -19,6 +19,7 @@ from common.usecases.guard_database import DatabaseGuard
 # Uploads and reads need these. They go on without the others.
 ESSENTIAL = ("database", "object_store")
 FRESH_SECONDS = 1.0
+READY_SECONDS = 3.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +69,19 @@ class Dependencies:
 
     async def readiness(self, time_limit_seconds: float) -> Readiness:
         """Asks all dependencies. Raises no error if one of them is unavailable."""
+        tasks = self._start_checks(time_limit_seconds)
+        await asyncio.wait(tasks.values(), timeout=time_limit_seconds)
+        return Readiness({name: task.result() if task.done() else "unavailable" for name, task in tasks.items()} | self._fitness())
+
+    async def latest_checks(self, wait_seconds: float) -> dict[str, str]:
+        """Returns the checks of `readiness` within `wait_seconds`. One that hasn't ended keeps its last result, or is left out."""
+        # A probe may share these checks, so they get its time limit.
+        tasks = self._start_checks(READY_SECONDS)
+        await asyncio.wait(tasks.values(), timeout=wait_seconds)
+        return {name: self._last[name] for name in tasks if name in self._last} | self._fitness()
+
+    def _start_checks(self, time_limit_seconds: float) -> dict[str, asyncio.Task[str]]:
+        """Starts the checks that are due, and returns the latest task of each."""
         now = asyncio.get_running_loop().time()
         if now >= self._asked_at + FRESH_SECONDS:
             self._asked_at = now
@@ -76,10 +90,10 @@ class Dependencies:
                 if name not in self._tasks or self._tasks[name].done():
                     self._tasks[name] = asyncio.create_task(self._run_check(name, check, time_limit_seconds))
         # A copy, because another request may begin the next checks meanwhile.
-        tasks = dict(self._tasks)
-        await asyncio.wait(tasks.values(), timeout=time_limit_seconds)
-        fitness = {"fitness": fault} if self._fault and (fault := self._fault()) else {}
-        return Readiness({name: task.result() if task.done() else "unavailable" for name, task in tasks.items()} | fitness)
+        return dict(self._tasks)
+
+    def _fitness(self) -> dict[str, str]:
+        return {"fitness": fault} if self._fault and (fault := self._fault()) else {}
 
     async def _run_check(self, name: str, check: Callable[[], Awaitable[None]], time_limit_seconds: float) -> str:
         """Returns "ok", or what is wrong, and logs it if that has changed."""

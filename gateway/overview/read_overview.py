@@ -1,5 +1,6 @@
 """Read the overview, for the API and for `image-processor status`. Its names and types are part of the contract."""
 
+import asyncio
 from dataclasses import asdict
 from datetime import datetime
 from uuid import UUID
@@ -13,10 +14,12 @@ from common.ports import Ports
 from common.ports.report_store import FailureCount, JobCounts, Minute
 from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
+from common.usecases.check_dependencies import Dependencies
 from gateway.overview.summarize import Summary, differences, running_workers, summarize, workers_wanted
 
 # At least the page's pause between two requests, so that more pages cause no more queries.
 CACHE_SECONDS = 5.0
+SERVICES_SECONDS = 1.0
 
 
 class WorkerResource(BaseModel):
@@ -47,7 +50,8 @@ class WaitingAccount(BaseModel):
 class Overview(BaseModel):
     """The workers and their jobs. A job is one rendition. `minutes` has the last 60, and ends with the running one.
 
-    `workers_wanted`: how many workers the busy and the waiting work need. It is null while no worker reports."""
+    `workers_wanted`: how many workers the busy and the waiting work need. It is null while no worker reports.
+    `services`: this gateway's `checks` of `/health/ready`. One that takes over a second keeps its last result, or is left out."""
 
     summary: Summary
     workers: list[WorkerResource]
@@ -56,6 +60,7 @@ class Overview(BaseModel):
     accounts: list[WaitingAccount]
     failures: list[FailureCount]
     minutes: list[Minute]
+    services: dict[str, str] = {}
 
 
 async def read_overview(ports: Ports, *, is_one_process: bool) -> Overview:
@@ -84,20 +89,25 @@ async def read_overview(ports: Ports, *, is_one_process: bool) -> Overview:
 class SharedOverview:
     """Lets all of a gateway's requests share one read every few seconds."""
 
-    def __init__(self, ports: Ports, *, is_one_process: bool) -> None:
+    def __init__(self, ports: Ports, dependencies: Dependencies, *, is_one_process: bool) -> None:
+        self._dependencies = dependencies
         self._ports, self._is_one_process = ports, is_one_process
         self._cache: Cache[int, Overview] = Cache(1, CACHE_SECONDS)
         self._reads, self._generation = Coalescer(self._read), 0
 
     async def get(self, caller: Principal) -> Overview:
-        """Returns the overview. Raises Forbidden unless the caller is an admin."""
+        """Returns the overview. Raises Forbidden unless the caller is an admin, and Unavailable without the database."""
         if not caller.is_admin:
             raise Forbidden("Only the role admin may see the overview. `GET /api/v1/usage` describes your own account.")
-        return self._cache.get(self._generation) or await self._reads.run(self._generation)
+        overview, services = await asyncio.gather(self._figures(), self._dependencies.latest_checks(SERVICES_SECONDS))
+        return overview.model_copy(update={"services": services})
 
     def invalidate(self) -> None:
         """Makes the next request read again, so that an admin sees the effect of a retry."""
         self._generation += 1
+
+    async def _figures(self) -> Overview:
+        return self._cache.get(self._generation) or await self._reads.run(self._generation)
 
     async def _read(self, generation: int) -> Overview:
         overview = await read_overview(self._ports, is_one_process=self._is_one_process)

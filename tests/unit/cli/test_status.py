@@ -25,7 +25,9 @@ def test_status_shows_workers_and_failures(tmp_path):
     assert text.startswith("Keeping up\n")
     assert "worker-1   93%" in text
     assert "corrupt-image: 1 rendition of 1 image" in text
-    assert json.loads(run_command("status", "--data", str(tmp_path), "--json").stdout)["jobs"]["failed"] == 1
+    printed = json.loads(run_command("status", "--data", str(tmp_path), "--json").stdout)
+    assert printed["jobs"]["failed"] == 1
+    assert "services" not in printed
 
 
 def test_status_names_unfit_workers(tmp_path):

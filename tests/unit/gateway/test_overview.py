@@ -102,7 +102,9 @@ async def test_admins_share_one_read_and_others_are_refused(monkeypatch):
             responses = await asyncio.gather(*(world.http.get("/api/v1/overview", headers=headers) for _ in range(5)))
             assert {each.status_code for each in responses} == {status}
 
-        assert set(responses[0].json()) == {"summary", "workers", "workers_wanted", "jobs", "accounts", "failures", "minutes"}
+        figures = {"summary", "workers", "workers_wanted", "jobs", "accounts", "failures", "minutes"}
+        assert set(responses[0].json()) == {*figures, "services"}
+        assert responses[0].json()["services"] == (await world.http.get("/health/ready")).json()["checks"]
         assert world.ports.reports.reads == 1
 
         await world.http.post("/api/v1/retries", json={}, headers=ADMIN)

@@ -166,3 +166,24 @@ async def test_a_worker_says_why_it_is_unfit(world):
         response = await http.get("/health/ready")
 
     assert (response.status_code, response.json()["checks"]["fitness"]) == (200, "can't write its temporary folder")
+
+
+@in_virtual_time
+async def test_a_slow_check_keeps_its_last_result_and_callers_share_it(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    starts = []
+
+    async def slow() -> None:
+        starts.append(now())
+        await asyncio.sleep(2)
+
+    monkeypatch.setattr(world.ports.queue, "check", slow)
+    dependencies = Dependencies(world.ports)
+    started = now()
+
+    first = await asyncio.gather(*(dependencies.latest_checks(1) for _ in range(20)))
+    assert (now() - started, len(starts)) == (pytest.approx(1), 1)
+    assert (first[0]["database"], "queue" in first[0]) == ("ok", False)
+
+    await asyncio.sleep(2)
+    assert (await dependencies.latest_checks(1))["queue"] == "ok"
+    assert len(starts) == 2
