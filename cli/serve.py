@@ -7,6 +7,7 @@ import sys
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
+from urllib.parse import urlsplit
 
 from cli.embedded.check_objects import check_objects
 from cli.embedded.one_process import address_of, running_service
@@ -56,11 +57,26 @@ def run_serve(
     settings = server_settings(configured)
     warn_of_overridden(configured, settings, "in `serve`")
     warn_of_platform_port(settings.gateway_port, "--port" if port else "GATEWAY_PORT")
+    warn_of_other_port(settings)
     if "minio_endpoint" not in settings.model_fields_set and any(each.bucket and not each.endpoint for each in sources.values()):
         log.warning(f"Buckets are read from {settings.minio_endpoint}. For AWS, set AWS_REGION; for others, MINIO_ENDPOINT.")
     with only_user_of(settings.data_dir, address_of(settings), mode=0o700):
         settings = _prepare_folder(configured, settings)
         run("serve", settings, lambda stop: _serve(settings, stop))
+
+
+def warn_of_other_port(settings: Settings) -> None:
+    """Warns if the public address is a port of this machine on which the server doesn't listen.
+
+    HTTPS, a path or another host mean a proxy, and a container's port may be published as any other."""
+    url = urlsplit(settings.base_url)
+    is_direct = url.scheme == "http" and url.hostname in ("localhost", "127.0.0.1", "::1") and not url.path.strip("/")
+    port = url.port or 80
+    if is_direct and port != settings.gateway_port and not os.getenv(IN_CONTAINER):
+        log.warning(
+            f"Links begin with {settings.base_url}, but this server listens on port {settings.gateway_port}. "
+            f"Unless a proxy forwards port {port} to it, add --port {port}, or change --url."
+        )
 
 
 def _check(configured: Settings) -> None:

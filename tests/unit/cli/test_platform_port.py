@@ -42,3 +42,28 @@ def test_each_program_keeps_its_port_and_names_its_setting(monkeypatch, tmp_path
     assert remedies == ["GATEWAY_PORT=8080.", "WORKER_PORT=8080.", "GATEWAY_PORT=8080.", "--port=8080."]
     assert [call.args[1] for call in listen.call_args_list] == [3000, 3001]
     assert [call.args[1].gateway_port for call in run.call_args_list] == [3000, 4000]
+
+
+@pytest.mark.parametrize(
+    ("url", "container", "advice"),
+    [
+        ("http://localhost:8000", "", "--port 8000"),
+        ("http://[::1]", "", "--port 80,"),
+        ("http://localhost:3000", "", None),
+        ("http://localhost:8000", "1", None),
+        ("http://localhost:8000/images", "", None),
+        ("https://localhost:8443", "", None),
+        ("https://images.example.com", "", None),
+    ],
+)
+def test_serve_warns_of_a_local_address_with_another_port(monkeypatch, tmp_path, url, container, advice):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv(serve.IN_CONTAINER, container)
+    for name in ("configure_logging", "run"):
+        monkeypatch.setattr(serve, name, Mock())
+
+    with capture_logs() as lines:
+        serve.run_serve(tmp_path / "data", url, None, 3000, [], [])
+
+    warnings = [line["event"] for line in lines if "listens on port 3000" in line["event"]]
+    assert [advice in each for each in warnings] == ([True] if advice else [])
