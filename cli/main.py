@@ -120,6 +120,7 @@ def standalone(
         ),
     ] = None,
     samples: Annotated[Path | None, typer.Option(hidden=True, help="for scripts/quickstart: the source without --source")] = None,
+    sample: Annotated[Path | None, typer.Option(hidden=True, help="for scripts/quickstart: the picture without IMAGE")] = None,
 ) -> None:
     """Try everything in one process, on this machine alone.
 
@@ -133,7 +134,11 @@ def standalone(
         settings = with_samples(settings, samples)
     configured = load_draft(mode="embedded", gateway_port=settings.gateway_port, data_dir=settings.data_dir)
     warn_of_overridden(configured, settings, "with `standalone`")
-    run("standalone", settings, lambda stop: run_standalone(settings, pictures or [], out, processing, stop, once=once))
+    run(
+        "standalone",
+        settings,
+        lambda stop: run_standalone(settings, pictures or [], out, processing, stop, once=once, sample=sample),
+    )
 
 
 @app.command()

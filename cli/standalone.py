@@ -4,9 +4,11 @@ After a restart, even after `kill -9`, unfinished images go on: the queue is fil
 """
 
 import asyncio
+import hashlib
 import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from pathlib import Path
 
 import typer
@@ -27,25 +29,37 @@ from common.domain.steps import Grayscale
 from common.errors import WrongConfiguration
 from common.runtime.http_server import listen
 from common.runtime.stop_signals import mark_working
-from image_processor_client import Password
+from image_processor_client import AsyncClient, ImageProcessorError, Password
 
 __all__ = ["embedded_settings", "run_standalone"]
 
 
 async def run_standalone(
-    settings: Settings, pictures: list[Path], out: Path, processing: str | None, stop: asyncio.Event, *, once: bool
+    settings: Settings,
+    pictures: list[Path],
+    out: Path,
+    processing: str | None,
+    stop: asyncio.Event,
+    *,
+    once: bool,
+    sample: Path | None = None,
 ) -> None:
-    """Raises RequestFailed if `once` is set and a picture failed."""
+    """Runs the service, and processes the pictures. Raises RequestFailed if `once` is set and a picture failed.
+
+    `sample`: is processed if there are no `pictures`, and stored only once."""
     sys.setswitchinterval(SWITCH_SECONDS)
     report, are_sent = PushReport(), True
     async with _service(settings, stop, once=once) as address:
-        if pictures:
+        given = pictures or ([sample] if sample else [])
+        if given:
             login = Password("user", "password", token_url=token_url_of(f"{address}/realms/{settings.keycloak_realm}"))
             # Made even if they are there already, to show that the service works.
-            options = PushOptions(pictures, out, {DEFAULT_NAME: processing or ""}, again=True)
+            options = PushOptions(given, out, {DEFAULT_NAME: processing or ""}, again=True)
             async with connect(settings, address, login) as client:
                 try:
                     options = await with_default(client, options) if settings.default_renditions else options
+                    if sample and not pictures:
+                        options = replace(options, stored=await _stored_sample(client, sample))
                     are_sent = await push(client, options, report, stop)
                 except RequestFailed as error:
                     if once:
@@ -58,6 +72,17 @@ async def run_standalone(
             typer.echo("Finishing the pictures that are being made …", err=True)
     if once and (report.failed or not are_sent):
         raise RequestFailed("Some pictures failed.")
+
+
+async def _stored_sample(client: AsyncClient, sample: Path) -> dict[Path, str]:
+    """Returns the id of the image that an earlier run made from the sample, if it is still there. Raises RequestFailed."""
+    try:
+        sha256 = hashlib.sha256(await asyncio.to_thread(sample.read_bytes)).hexdigest()
+        images = [each async for each in client.images("completed", name=sample.name, sha256=sha256, earlier=False)]
+    except (OSError, ImageProcessorError) as error:
+        raise RequestFailed(str(error)) from None
+    ids = [each["id"] for each in images if DEFAULT_NAME in each["renditions"] and not each["is_copy"]]
+    return {sample: ids[-1]} if ids else {}
 
 
 @asynccontextmanager

@@ -42,7 +42,8 @@ class PushOptions:
 
     `given`: files and folders. `out`: the folder of the results. `renditions`: what to make from each picture, by name.
     `again`: also make what is there already. `opt_ins`: the options that are on, for the formats that need one.
-    `default`: the service's DEFAULT_PROCESSING, if the uploads leave the steps to it. It is in the notes like steps of the user."""
+    `default`: the service's DEFAULT_PROCESSING, if the uploads leave the steps to it. It is in the notes like steps of the user.
+    `stored`: the ids of images that the service has already, by file. Their renditions are made again, without an upload."""
 
     given: Sequence[Path]
     out: Path
@@ -52,6 +53,7 @@ class PushOptions:
     exclude: Sequence[str] = ()
     opt_ins: frozenset[str] = field(default_factory=opt_ins_of)
     default: str = ""
+    stored: Mapping[Path, str] = field(default_factory=dict)
 
 
 async def push(client: AsyncClient, options: PushOptions, report: PushReport, stop: asyncio.Event) -> bool:
@@ -187,6 +189,10 @@ class _Pushing:
 
     async def _image(self, source: FoundFile, versions: Mapping[str, str]) -> Image:
         """Uploads the picture, if that wasn't done before, and waits until it is processed."""
+        if stored_id := self._options.stored.get(source.path):
+            for name in versions:
+                await self._client.remake(stored_id, name, self._options.default or self._options.renditions[name], WAIT_SECONDS)
+            return await self._client.get(stored_id)
         version = "\n\n".join([*(f"{name}\n{version}" for name, version in versions.items()), *self._options.tags])
         if self._options.again:
             self._notes.forget_upload(source.path)

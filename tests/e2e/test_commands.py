@@ -52,6 +52,18 @@ def test_the_quickstart_pushes_pictures_through_and_ends(tmp_path: Path) -> None
         assert (result.format, result.mode, result.size) == ("JPEG", "L", (400, 300))
 
 
+def test_a_second_quickstart_adds_no_second_sample(tmp_path: Path) -> None:
+    for options, width in (((), 800), ((), 800), (("--processing", "resize:400"), 400)):
+        ended = run(str(ROOT / "scripts/quickstart"), "--once", "--port", str(free_port()), *options, cwd=tmp_path)
+
+        assert ended.returncode == 0, ended.stderr
+        with Image.open(tmp_path / "processed/sample.jpg") as result:
+            assert result.width == width
+    exported = run_command("export", "originals", cwd=tmp_path, environment={"GATEWAY_PORT": str(free_port())})
+
+    assert len(list((tmp_path / "originals").rglob("*.jpg"))) == 1, exported.stderr
+
+
 def test_a_picture_that_does_not_go_through_is_named_and_the_others_do(tmp_path: Path) -> None:
     (tmp_path / "good.jpg").write_bytes(photo_jpeg(64, 48))
     (tmp_path / "bad.jpg").write_text("no picture at all")
