@@ -65,6 +65,7 @@ def _known_before_login(settings: Settings, endpoints: Endpoints) -> dict[str, A
     is_embedded = settings.mode == "embedded"
     known: dict[str, Any] = {
         "embedded": is_embedded,
+        "is_one_process": settings.is_one_process,
         "issuer": urlsplit(settings.issuer).path if is_embedded else settings.issuer,
         "client_id": settings.login_client_id,
         "public_url": settings.base_url,

@@ -46,7 +46,6 @@ function watchLogin() {
 function showUser() {
   viewer = user()
   const { name, isAdmin, isReader } = viewer
-  find("open-workers").hidden = !isAdmin
   document.body.classList.toggle("reader", isReader)
   document.body.classList.toggle("admin", isAdmin)
   if (settings.embedded) {
@@ -117,8 +116,8 @@ async function start() {
   if (!(await reached(returned))) return
   await reached(token)
   showUser()
+  find(`to-${adminView() ?? "pictures"}`).ariaCurrent = "page"
   if (adminView()) {
-    find(`to-${adminView()}`).ariaCurrent = "page"
     showConnection("live")
     showView(true)
     return adminView() === "workers" ? watchWorkers() : watchActivity()

@@ -9,6 +9,7 @@ import { askAndCancel, restoreCancellations } from "./workers-cancel.js"
 import { drawHour } from "./workers-chart.js"
 import { STATES, readJobs, showOwner, watchJobs } from "./workers-jobs.js"
 import { TIMEOUT_MILLISECONDS, duration, onPress, part, reasonOf, showRows, write } from "./workers-rows.js"
+import { probeServices, showServices, withOutage } from "./workers-services.js"
 
 /**
  * @typedef {{ id: string, host: string, name?: string, version: string, processes: number, busy: number, is_sandboxed: boolean, fault?: string | null, differences?: string[] }} Worker
@@ -54,7 +55,7 @@ export async function watchWorkers() {
       show(overview)
     } catch (error) {
       if (/** @type {{ status?: number }} */ (error).status === 403) return showRefusal()
-      showStale(`${reasonOf(error)} Trying again …`)
+      showStale(`${reasonOf(error)} Trying again …`, await probeServices())
     }
     await readJobs()
     await Promise.race([sleep(POLL_MILLISECONDS), outdated])
@@ -68,15 +69,18 @@ function showRefusal() {
   part("#become-admin").onclick = () => become("admin-user")
 }
 
-/** @param {string} reason */
-function showStale(reason) {
-  showSummary({ state: "stale", text: readAt ? `Not updated since ${readAt}` : "No figures yet", advice: reason })
+/** @type {(reason: string, checks?: Record<string, string>) => void} */
+function showStale(reason, checks = {}) {
+  const summary = { state: "stale", text: readAt ? `Not updated since ${readAt}` : "No figures yet", advice: reason }
+  showServices(checks)
+  // The figures are old, also if the headline names an outage.
+  showSummary({ ...withOutage(summary, checks), state: "stale" })
 }
 
 /** @param {Summary} summary */
 function showSummary({ state, text, advice }) {
   // Screen readers are told of a new state, but not of each new count.
-  if (view.dataset.state !== state) part("#summary [role=status]").textContent = text
+  if (view.dataset.state !== state || state === "outage") write(view, { "#summary [role=status]": text })
   view.dataset.state = state
   write(view, { "#summary h2": text })
   const words = (advice ?? "This view updates every few seconds.").split("`")
@@ -84,11 +88,12 @@ function showSummary({ state, text, advice }) {
   if (place.textContent !== words.join("")) place.replaceChildren(...words.map((each, index) => (index % 2 ? make("code", {}, each) : each)))
 }
 
-/** @param {{ summary: Summary, jobs: Record<string, number>, accounts?: Account[], workers: Worker[], failures: Failure[], minutes: import("./workers-chart.js").Minute[] }} overview */
-function show({ summary, jobs, accounts = [], workers, failures, minutes }) {
+/** @param {{ summary: Summary, services?: Record<string, string>, jobs: Record<string, number>, accounts?: Account[], workers: Worker[], failures: Failure[], minutes: import("./workers-chart.js").Minute[] }} overview */
+function show({ summary, services = {}, jobs, accounts = [], workers, failures, minutes }) {
   readAt = new Date().toLocaleTimeString()
   view.classList.add("loaded")
-  showSummary(summary)
+  showServices(services)
+  showSummary(withOutage(summary, services))
   for (const name of STATES) write(view, { [`#jobs-${name}`]: jobs[name].toLocaleString("en") })
   write(view, {
     "#longest-wait": jobs.waiting ? duration(jobs.oldest_wait_seconds) : "–",

@@ -1,11 +1,12 @@
 """The page, /docs and the commands at a gateway with OIDC_ISSUER."""
 
 import json
-from contextlib import closing
+from contextlib import ExitStack, closing
 
 import pytest
 from playwright.sync_api import expect
 
+from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import file, send
 from tests.browser.services import migrated_services, run_in_thread
 from tests.support.forked import ForkedStack
@@ -59,13 +60,42 @@ def test_a_login_comes_back_to_the_workers(page, gateway):
 def test_the_page_reads_roles_that_are_keys(page, gateway, issuer, grants, is_admin):
     open_with_token(page, gateway, issuer, {"sub": "1", ROLES: {"admin": grants}})
     expect(page.locator("#page")).to_be_visible()
-    expect(page.locator("#open-workers")).to_be_visible(visible=is_admin)
+    expect(page.locator("#admin-views")).to_be_visible(visible=is_admin)
 
 
 def test_the_page_says_why_a_token_without_a_subject_is_refused(page, gateway, issuer):
     with page.expect_response("**/api/v1/usage") as refusal:
         open_with_token(page, gateway, issuer, {})
     expect(page.locator("#welcome")).to_contain_text(refusal.value.json()["detail"])
+
+
+@pytest.mark.parametrize("is_admin", [True, False])
+def test_the_search_shows_its_whole_hint_beside_a_long_name(page, gateway, issuer, is_admin):
+    claims = {"sub": "1", "preferred_username": "somebody.with.a.long.name@example.com", ROLES: {"admin": is_admin and {"1": "a"}}}
+    open_with_token(page, gateway, issuer, claims)
+    search = page.locator("#search")
+    expect(search).to_have_attribute("placeholder", "Search names, tags, folders")
+
+    search.evaluate("field => field.value = field.placeholder")
+    assert search.evaluate("field => field.scrollWidth <= field.clientWidth")
+
+
+def test_the_workers_headline_names_a_stopped_issuer(page, settings, tmp_path):
+    with ExitStack() as issuing, migrated_services(settings) as environment:
+        issuer = issuing.enter_context(running_issuer())
+        login = {"OIDC_ISSUER": issuer.url, "OIDC_AUDIENCE": API, "OIDC_CLIENT_ID": "page", "JWKS_COOLDOWN_SECONDS": "1"}
+        with closing(ForkedStack(tmp_path, environment | login | {"OIDC_ROLES_CLAIM": ROLES}, issuer.url)) as gateway:
+            gateway.start()
+            open_with_token(page, gateway, issuer, {"sub": "1", ROLES: {"admin": {"1": "a"}}})
+            page.get_by_role("link", name="Workers").click()
+            names = ("Database", "Object store", "Identity provider", "Queue", "Cache")
+            expect(page.locator("#services li")).to_have_text([f"{name} ok" for name in names])
+
+            issuing.close()
+
+            expect(page.locator("#summary h2")).to_have_text("The identity provider is unavailable: nobody can log in")
+            expect(page.locator("#services .down")).to_have_text("Identity provider unavailable")
+            assert_accessible(page)
 
 
 def open_with_token(page, gateway, issuer, claims):

@@ -84,4 +84,4 @@ def test_who_sees_an_organizations_picture(page, gateway):
         page.get_by_role("button", name="Log out").click()
         enter(page, name)
         expect(shown).to_be_visible()
-        expect(page.locator("#open-workers")).to_be_visible(visible=name == "boss")
+        expect(page.locator("#admin-views")).to_be_visible(visible=name == "boss")

@@ -33,6 +33,7 @@ def test_an_admins_key_shows_the_worker_and_retries_what_can_succeed(page, serve
     page.get_by_role("link", name="Workers").click()
 
     expect(page.get_by_role("heading", name="Keeping up")).to_be_visible()
+    expect(page.locator("#services li")).to_have_text(["Database ok", "Storage ok"])
     expect(page.locator("#worker-list li")).to_contain_text(["% busy"])
     expect(page.locator("#made-chart rect.completed")).to_be_visible()
     expect(page.locator("[data-name=corrupt-image]")).to_contain_text("Damaged file 1 rendition of 1 picture")
@@ -46,7 +47,7 @@ def test_an_admins_key_shows_the_worker_and_retries_what_can_succeed(page, serve
 def test_the_demo_user_learns_how_to_see_it(page, stack):
     page.goto(stack.url)
     expect(page.locator("#page")).to_be_visible()
-    expect(page.locator("#open-workers")).to_be_hidden()
+    expect(page.locator("#admin-views")).to_be_hidden()
 
     page.get_by_role("button", name="Help").click()
     page.get_by_role("link", name="Workers").click()
@@ -86,3 +87,31 @@ def test_rows_and_the_focus_stay_through_changes_and_an_outage(page, stack):
     expect(page.get_by_role("heading", name="39 workers")).to_be_visible()
     expect(page.locator("#worker-list li").first).to_have_attribute("data-name", "1")
     expect(retry).to_be_focused()
+
+
+def test_the_headline_names_the_database_although_the_overview_needs_it(page, stack):
+    checks = {"database": "unavailable", "object_store": "ok"}
+    page.route("**/api/v1/overview", lambda route: route.abort())
+    page.route("**/health/ready", lambda route: route.fulfill(status=503, json={"checks": checks}))
+    page.add_init_script("sessionStorage.setItem('user', 'admin-user')")
+    page.goto(f"{stack.url}/?view=workers")
+
+    expect(page.get_by_role("heading", name="The database is unavailable")).to_be_visible()
+    expect(page.locator("#summary-advice")).to_contain_text("No figures yet")
+
+
+@pytest.mark.parametrize("width", [1280, 320])
+def test_the_navigation_stays_in_one_place(page, stack, width):
+    page.set_viewport_size({"width": width, "height": 700})
+    page.add_init_script("sessionStorage.setItem('user', 'admin-user')")
+    page.goto(stack.url)
+    views = page.get_by_role("navigation", name="Views")
+    corners = set()
+    for name in ("Workers", "Activity", "Pictures"):
+        views.get_by_role("link", name=name).click()
+        expect(views.locator("[aria-current]")).to_have_text(name)
+        expect(page.locator("main > :visible")).to_have_count(1)
+        box = views.bounding_box()
+        corners.add((box["x"], box["y"]))
+        assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
+    assert len(corners) == 1
