@@ -23,14 +23,14 @@ esac
 """
 
 
-def run(tmp_path, states=("healthy",), **environment):
+def run(tmp_path, states=("healthy",), script=SCRIPT, **environment):
     for name, text in (("python3", 'echo "$KEYCLOAK_ADMIN_PASSWORD to $KEYCLOAK_URL"'), ("docker", DOCKER)):
         (tmp_path / name).write_text(f"#!/bin/sh\ncd '{tmp_path}'\n{text}\n")
         (tmp_path / name).chmod(0o755)
     (tmp_path / "states").write_text("".join(f"{state}\n" for state in states))
     (tmp_path / "password").write_text("from-a-file\n")
     variables = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "ENV_FILE": str(tmp_path / "env")} | environment
-    return subprocess.run(["bash", SCRIPT], cwd=tmp_path, env=variables, capture_output=True, text=True, timeout=60)
+    return subprocess.run(["bash", script], cwd=tmp_path, env=variables, capture_output=True, text=True, timeout=60)
 
 
 def test_the_stacks_password_goes_only_through_a_pipe_into_keycloaks_network(tmp_path):
@@ -68,6 +68,12 @@ def test_it_waits_for_the_stacks_keycloak(tmp_path, environment):
 
     assert (ended.returncode, ended.stderr) == (0, "Waiting up to ten minutes for Keycloak to start.\n")
     assert (tmp_path / "states").read_text() == ""
+
+
+def test_adding_a_login_waits_too(tmp_path):
+    ended = run(tmp_path, ("starting", "healthy"), SCRIPT.with_name("add"), KEYCLOAK_ADMIN_PASSWORD="given")
+
+    assert (ended.returncode, ended.stderr) == (0, "Waiting up to ten minutes for Keycloak to start.\n")
 
 
 def test_it_stops_waiting_for_a_keycloak_that_has_stopped(tmp_path):
