@@ -1,4 +1,4 @@
-# PostgreSQL 18, on a volume of its own. It needs Compose 2.24.4.
+# PostgreSQL 18, on a volume of its own.
 #   COMPOSE_FILE=docker-compose.prod.yml:compose/postgres-18.yml in `.env`, before files of your own
 # The volume starts empty. If the stack has data, follow docs/operations/backup.md#upgrade-postgresql.
 services:
