@@ -62,6 +62,7 @@ async def test_the_page_knows_where_to_log_in() -> None:
         "max_file_bytes": 7,
         "default_outputs": ANY,
         "opt_ins": ANY,
+        "is_one_process": False,
     }
 
 
