@@ -2,14 +2,19 @@
 # Replaces the production stack's gateways or workers side by side, so that no request fails.
 
 # Asking also makes a gateway fetch the keys for tokens, so it has them if Keycloak is replaced next.
+# A gateway that has the keys serves every request while the identity provider is down.
 WAIT_UNTIL_READY='
-import http.client, json, sys, time
+import http.client, json, re, sys, time
 for _ in range(int(sys.argv[2])):
     program = http.client.HTTPConnection("127.0.0.1", {"gateway": 3000, "worker": 3001}[sys.argv[1]], timeout=10)
     program.request("GET", "/health/ready")
     readiness = json.load(program.getresponse())
     if readiness["status"] == "ok":
         sys.exit()
+    if [name for name, state in readiness["checks"].items() if state != "ok"] == ["identity_provider"]:
+        program.request("GET", "/metrics")
+        if re.search(rb"^image_processor_jwks_keys [1-9]", program.getresponse().read(), re.MULTILINE):
+            sys.exit()
     time.sleep(1)
 sys.exit(f"Not ready: {readiness}")'
 

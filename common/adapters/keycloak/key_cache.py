@@ -15,7 +15,7 @@ from common.adapters.hedging import hedge
 from common.adapters.keycloak.key_fallback import SharedKeys
 from common.adapters.keycloak.key_set import Keys, public_entries, read_jwks
 from common.errors import Unavailable
-from common.observability.telemetry import JWKS_FETCHES, log
+from common.observability.telemetry import JWKS_FETCHES, JWKS_KEYS, log
 from common.ports.issuer import IssuerKeyStore
 from common.runtime.connections import DIRECT, trusting
 
@@ -126,6 +126,7 @@ class RemoteJwks:
             async with asyncio.timeout(self._timeout_seconds):
                 document = await hedge(self._download, self._timeout_seconds)
             self._keys = read_jwks(document)
+            JWKS_KEYS.set(len(self._keys))
             self._fetched_at = self._clock()
             self._responds = True
             JWKS_FETCHES.labels("ok").inc()
@@ -146,6 +147,7 @@ class RemoteJwks:
         if self._keys is None and self._shared and (stored := await self._shared.load()):
             try:
                 self._keys = self._from_store(stored)
+                JWKS_KEYS.set(len(self._keys))
             except ValueError as error:
                 log.warning("the issuer's stored keys could not be read", reason=repr(error))
             else:

@@ -9,10 +9,12 @@ import httpx
 import pytest
 import respx
 import trustme
+from prometheus_client import REGISTRY
 
 from common.adapters.keycloak import RemoteJwks
 from common.adapters.oidc import DISCOVERY, DiscoveredJwks, OidcTokenVerifier
 from common.errors import Unavailable
+from common.observability.telemetry import JWKS_KEYS
 from tests.support.fake_issuer_keys import FakeIssuerKeyStore
 from tests.support.minting import OTHER_RSA_KEY, RSA_KEY, jwks, rsa_jwk
 from tests.support.oidc_issuer import API, mint
@@ -74,7 +76,9 @@ async def test_stored_keys_serve_until_the_issuer_is_back(gateways):
         await gateways.fetching(OLD)
         rows = dict(gateways.store.rows)
         keys = gateways.during_outage()
+        JWKS_KEYS.set(0)
         assert await keys.find("old")
+        assert REGISTRY.get_sample_value("image_processor_jwks_keys") == 1
         await asyncio.sleep(10)
         assert gateways.store.rows == rows  # using them doesn't make them younger
 
