@@ -96,8 +96,11 @@ groups:
             `image-processor status` and the worker's log say why it is unfit.
           runbook: docs/operations/runbook.md#probes
       - alert: RabbitMQTakesNothing
-        # The window is shorter than `for`, so that one failure can't fire the alert.
-        expr: sum by (result) (rate(image_processor_publishes_total{result!="confirmed"}[2m])) > 0
+        # The first window is shorter than `for`, so that one failure can't fire the alert. The second part is for a quiet service.
+        expr: |
+          sum by (result) (rate(image_processor_publishes_total{result!="confirmed"}[2m])) > 0
+          or (sum by (result) (rate(image_processor_publishes_total{result!="confirmed"}[10m])) > 1.9 / 600
+            unless on () sum(rate(image_processor_publishes_total{result="confirmed"}[10m])) > 0)
         for: 3m
         labels: { severity: warning }
         annotations:

@@ -3,8 +3,11 @@ groups:
   - name: service
     rules:
       - alert: UploadsFail
-        # The window is shorter than `for`, so that one failure can't fire the alert.
-        expr: sum(rate(image_processor_http_requests_total{method="POST",route=~".*/(upload|images)",status="503"}[2m])) > 0
+        # The first window is shorter than `for`, so that one failure can't fire the alert. The second part is for a quiet service.
+        expr: |
+          sum(rate(image_processor_http_requests_total{method="POST",route=~".*/(upload|images)",status="503"}[2m])) > 0
+          or (sum(rate(image_processor_http_requests_total{method="POST",route=~".*/(upload|images)",status="503"}[10m])) > 1.9 / 600
+            unless sum(rate(image_processor_http_requests_total{method="POST",route=~".*/(upload|images)",status=~"2.."}[10m])) > 0)
         for: 3m
         labels: { severity: critical }
         annotations:

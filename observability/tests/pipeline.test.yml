@@ -174,6 +174,15 @@ tests:
         eval_time: 10m
         exp_samples:
           - { labels: 'ALERTS{alertname="RabbitMQTakesNothing",alertstate="firing",severity="warning",result="blocked"}', value: 1 }
+  - name: "RabbitMQTakesNothing fires: one every four minutes, and none is confirmed"
+    interval: 1m
+    input_series:
+      - { series: 'image_processor_publishes_total{result="blocked"}', values: '0x3 1x3 2x3 3x3 4x3' }
+    promql_expr_test:
+      - expr: ALERTS{alertname="RabbitMQTakesNothing",alertstate="firing"}
+        eval_time: 19m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="RabbitMQTakesNothing",alertstate="firing",severity="warning",result="blocked"}', value: 1 }
   - name: "RabbitMQTakesNothing is silent: it confirms"
     interval: 1m
     input_series:

@@ -13,6 +13,15 @@ tests:
         eval_time: 10m
         exp_samples:
           - { labels: 'ALERTS{alertname="UploadsFail",alertstate="firing",severity="critical"}', value: 1 }
+  - name: "UploadsFail fires: one every four minutes, and none succeeds"
+    interval: 1m
+    input_series:
+      - { series: 'image_processor_http_requests_total{method="POST",route="/api/v1/upload",status="503"}', values: '0x3 1x3 2x3 3x3 4x3' }
+    promql_expr_test:
+      - expr: ALERTS{alertname="UploadsFail",alertstate="firing"}
+        eval_time: 19m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="UploadsFail",alertstate="firing",severity="critical"}', value: 1 }
   - name: "UploadsFail is silent: one failed"
     interval: 1m
     input_series:

@@ -5,7 +5,9 @@ KEYCLOAK_START_SECONDS=600
 # Prints Keycloak's container, or nothing if the full stack doesn't run. The development stack has no service `secrets`.
 running_keycloak() {
     compose config --services 2> /dev/null | grep -x secrets > /dev/null || return 0
-    compose ps -q keycloak 2> /dev/null || true
+    # While nginx runs, it responds for a stopped Keycloak as for one that is starting.
+    compose ps -q keycloak 2> /dev/null | grep . ||
+        { compose ps -q nginx 2> /dev/null | grep -q . && compose ps -a -q keycloak 2> /dev/null; } || true
 }
 
 # keycloak_state CONTAINER: prints its health while it runs, and else its status, such as `exited`

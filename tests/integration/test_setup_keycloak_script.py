@@ -14,6 +14,7 @@ DOCKER = rf"""
 echo "$*" >> calls
 case $* in
     compose*config*) echo "${{SERVICES-secrets}}" ;;
+    "compose "*" ps -q keycloak") echo "${{KEYCLOAK-${{RUNNING-keycloak-1}}}}" ;;
     compose*ps*) echo "${{RUNNING-keycloak-1}}" ;;
     inspect*State*) head -n 1 states && sed -i.old 1d states ;;
     exec*) printf 'db-password=other\nbootstrap-admin-password={PASSWORD}' ;;
@@ -81,3 +82,10 @@ def test_it_stops_waiting_for_a_keycloak_that_has_stopped(tmp_path):
 
     assert ended.returncode == 1
     assert "docker compose logs keycloak" in ended.stderr
+
+
+def test_it_does_not_wait_for_a_stopped_keycloak_behind_a_running_proxy(tmp_path):
+    ended = run(tmp_path, ("exited",), KEYCLOAK="")
+
+    assert (ended.returncode, ended.stdout) == (1, "")
+    assert "Keycloak has stopped" in ended.stderr
