@@ -1,5 +1,5 @@
 # ruff: noqa: T201 - a command prints
-"""Issues tickets for visitors, and publishes the uploads that a classifier accepts.
+"""Issues tickets for visitors, and publishes the uploads that a person or a classifier accepts.
 
 An upload is private until it gets an image key. Its tag is the queue, so this program stores nothing itself."""
 
@@ -11,6 +11,7 @@ import pkgutil
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping
+from typing import cast
 
 from PIL import Image, ImageSequence
 
@@ -21,7 +22,10 @@ from image_processor_client import Image as Upload
 Classifier = Callable[[Image.Image], Mapping[str, float]]
 
 PENDING, ACCEPTED, REFUSED, REVIEW = "moderation:pending", "moderation:accepted", "moderation:refused", "moderation:review"
+STATES = {PENDING, ACCEPTED, REFUSED, REVIEW}
+VERDICTS = {"accept": ACCEPTED, "refuse": REFUSED}
 KEY_PREFIX = "visitors/"
+WITHDRAWN_PREFIX = "refused/"  # no source shows this folder
 ACCEPT_BELOW, REFUSE_FROM = 0.2, 0.8
 SIDE_PIXELS = 224
 MAX_ASPECT_RATIO = 3
@@ -38,7 +42,7 @@ def issue_ticket(service: Client) -> Ticket:
 
 def is_undecided(upload: Upload) -> bool:
     """Whether nobody has tagged, published or trashed the upload."""
-    states = {PENDING, ACCEPTED, REFUSED, REVIEW}.intersection(upload["tags"])
+    states = STATES.intersection(upload["tags"])
     return states == {PENDING} and not upload["key"] and not upload.get("purge_at")
 
 
@@ -66,8 +70,10 @@ def views(preview: Image.Image) -> Iterator[Image.Image]:
                 yield Image.alpha_composite(Image.new("RGBA", picture.size, colour), picture).convert("RGB")
 
 
-def judge(service: Client, classify: Classifier, upload: Upload) -> tuple[str, str]:
+def judge(service: Client, classify: Classifier | None, upload: Upload) -> tuple[str, str]:
     """Returns the upload's new tag, and the reason for it."""
+    if classify is None:
+        return REVIEW, "No classifier is chosen."
     if reason := reason_for_review(upload):
         return REVIEW, reason
     # The service decodes the visitor's file in its sandbox. Unlike a crop, `stretch` keeps the edges.
@@ -94,7 +100,20 @@ def worst_label(classify: Classifier, picture: Image.Image) -> tuple[float, str]
     return max((score, label) for label, score in scores.items())
 
 
-def moderate(service: Client, classify: Classifier, image_id: str) -> None:
+def record_verdict(service: Client, upload: Upload, etag: str, tag: str, reason: str) -> None:
+    """Tags the upload, and makes it public only if it is accepted. Raises Refused if it has changed since `etag`."""
+    key = None  # leaves the image key as it is
+    if tag == ACCEPTED:
+        key = KEY_PREFIX + upload["id"]
+    elif (upload["key"] or "").startswith(KEY_PREFIX):
+        key = WITHDRAWN_PREFIX + upload["id"]
+    other_tags = [each for each in upload["tags"] if each not in STATES]
+    metadata = {"moderation": reason, "moderation_attempts": None}
+    service.update(upload["id"], tags=[*other_tags, tag], key=key, metadata=metadata, if_match=etag)
+    print(upload["id"], tag, reason, flush=True)
+
+
+def moderate(service: Client, classify: Classifier | None, image_id: str) -> None:
     """Decides on one upload. Raises Refused if a person changes it meanwhile, so that their decision stands."""
     upload, etag = service.get_with_etag(image_id)
     if not is_undecided(upload):
@@ -106,23 +125,17 @@ def moderate(service: Client, classify: Classifier, image_id: str) -> None:
     if not is_undecided(upload):
         return
     tag, reason = judge(service, classify, upload) if attempt <= MAX_ATTEMPTS else (REVIEW, f"{MAX_ATTEMPTS} attempts failed.")
-    service.update(
-        image_id,
-        tags=[tag if old == PENDING else old for old in upload["tags"]],
-        key=KEY_PREFIX + image_id if tag == ACCEPTED else None,
-        metadata={"moderation": reason, "moderation_attempts": None},
-        if_match=etag,
-    )
-    print(image_id, tag, reason, flush=True)
+    record_verdict(service, upload, etag, tag, reason)
 
 
-def moderate_pending(service: Client, classify: Classifier) -> bool:
+def moderate_pending(service: Client, classify: Classifier | None) -> bool:
     """Tries each pending upload once. Returns whether no attempt failed."""
     succeeded = True
     for upload in filter(is_undecided, service.images(tags=[PENDING], order="oldest")):
         faulthandler.dump_traceback_later(MAX_SECONDS, exit=True)  # also ends a classifier that hangs in native code
-        # A classifier that fails on every picture ends the program here, before it uses up the uploads' attempts.
-        worst_label(classify, Image.new("RGB", (SIDE_PIXELS, SIDE_PIXELS), "gray"))
+        if classify is not None:
+            # A classifier that fails on every picture ends the program here, before it uses up the uploads' attempts.
+            worst_label(classify, Image.new("RGB", (SIDE_PIXELS, SIDE_PIXELS), "gray"))
         try:
             moderate(service, classify, upload["id"])
         except Exception as error:  # noqa: BLE001 - one picture must not block the others
@@ -132,12 +145,64 @@ def moderate_pending(service: Client, classify: Classifier) -> bool:
     return succeeded
 
 
+def warning_for_person(upload: Upload) -> str | None:
+    """Returns what a person may have missed on the page, or None for a file with one still picture."""
+    if upload["content_type"].startswith("video/"):
+        return "This is a video, and the page shows only one frame."
+    if (upload.get("pages") or 1) > 1:
+        return f"This PDF has {upload['pages']} pages, and the page shows only the first."
+    if (upload.get("frames") or 1) > 1:
+        return f"This file has {upload['frames']} frames, and the page may not show them all."
+    count = upload.get("pages") if upload["content_type"] == "application/pdf" else upload.get("frames")
+    if count is None or upload["content_type"] not in TYPES:
+        return f"This {upload['content_type']} file may have pages or frames that the page doesn't show."
+    return None
+
+
+def confirm(question: str) -> bool:
+    """Asks on the terminal. No answer means no."""
+    print(f"{question} [y/N] ", end="", file=sys.stderr, flush=True)
+    return sys.stdin.readline().strip().lower() in ("y", "yes")
+
+
+def decide_as_person(service: Client, image_id: str, tag: str) -> None:
+    """Records a person's verdict, which replaces any earlier one."""
+    upload, etag = service.get_with_etag(image_id)
+    if upload.get("purge_at"):
+        sys.exit(f"{image_id} is in the trash, so it isn't public. Restore it on the page before you decide.")
+    warning = warning_for_person(upload) if tag == ACCEPTED else None
+    if warning and not confirm(f"{warning} Download the original to see all of it.\nPublish the whole file?"):
+        sys.exit("Nothing was changed.")
+    record_verdict(service, upload, etag, tag, "A person decided.")
+
+
+def load_classifier(name: str | None) -> Classifier | None:
+    """Returns the chosen classifier. A model that was only fetched isn't a choice, because it would accept nudity."""
+    if name:
+        return cast(Classifier, pkgutil.resolve_name(name))
+    if os.environ.get("MODERATION_MODEL"):
+        return load_classifier("classifier:classify")
+    print("Every picture goes to a person. To use a classifier, set MODERATION_MODEL or pass --classifier.", file=sys.stderr)
+    return None
+
+
+def parse_arguments(parser: argparse.ArgumentParser) -> argparse.Namespace:
+    commands = ["ticket", "watch", "once", *VERDICTS]
+    parser.add_argument("command", choices=commands, help="print a ticket, keep moderating, do one round, or decide as a person")
+    parser.add_argument("id", nargs="?", help="the image to accept or refuse")
+    parser.add_argument("--url", default="http://localhost:3000", help="the service's address")
+    parser.add_argument("--classifier", metavar="MODULE:FUNCTION", help="default: the model in MODERATION_MODEL, else a person")
+    arguments = parser.parse_intermixed_args()
+    if arguments.command in VERDICTS and not arguments.id:
+        parser.error(f"Give the id of the image to {arguments.command}.")
+    if arguments.command not in VERDICTS and arguments.id:
+        parser.error(f"`{arguments.command}` takes no id.")
+    return arguments
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("command", choices=["ticket", "watch", "once"], help="print a ticket, keep moderating, or do one round")
-    parser.add_argument("--url", default="http://localhost:3000", help="the service's address")
-    parser.add_argument("--classifier", default="classifier:classify", metavar="MODULE:FUNCTION")
-    arguments = parser.parse_args()
+    arguments = parse_arguments(parser)
     try:
         service = Client(arguments.url, ApiKey(os.environ.get("IMAGE_PROCESSOR_KEY", "")), max_attempts=3)
     except ValueError:
@@ -145,7 +210,10 @@ def main() -> None:
     if arguments.command == "ticket":
         print(issue_ticket(service)["url"])
         return
-    classify = pkgutil.resolve_name(arguments.classifier)
+    if arguments.command in VERDICTS:
+        decide_as_person(service, arguments.id, VERDICTS[arguments.command])
+        return
+    classify = load_classifier(arguments.classifier)
     if arguments.command == "once":
         sys.exit(0 if moderate_pending(service, classify) else 1)
     while True:

@@ -3,6 +3,7 @@
 import io
 import json
 import os
+import re
 import runpy
 import shutil
 import signal
@@ -48,14 +49,15 @@ def service(server):
 
 @pytest.fixture
 def run(server, tmp_path):
-    def run(*arguments, program="moderate.py", status=0):
-        own = {"IMAGE_PROCESSOR_KEY": server.token("visitors"), "MODERATION_MODEL": str(tmp_path), "PYTHONDONTWRITEBYTECODE": "1"}
+    def run(*arguments, program="moderate.py", status=0, answer="", model=tmp_path):
+        own = {"IMAGE_PROCESSOR_KEY": server.token("visitors"), "MODERATION_MODEL": str(model), "PYTHONDONTWRITEBYTECODE": "1"}
         command = [sys.executable, EXAMPLE / program, *arguments, *(["--url", server.url] if arguments else [])]
-        done = subprocess.run(
-            command, env=os.environ | onnx_environment(tmp_path) | own, capture_output=True, text=True, timeout=300
-        )
+        environment = os.environ | onnx_environment(tmp_path) | own
+        if model is None:
+            del environment["MODERATION_MODEL"]
+        done = subprocess.run(command, env=environment, cwd=tmp_path, input=answer, capture_output=True, text=True, timeout=300)
         assert done.returncode == status, done.stderr
-        return done.stdout
+        return done.stdout + (done.stderr if status else "")
 
     return run
 
@@ -101,6 +103,69 @@ def test_only_accepted_uploads_become_public(server, service, run, tmp_path):
     run("once")
     assert {name: state(server, service, ids[name]) for name in cases} == {name: tag for name, (_, tag) in cases.items()}
     assert example.reason_for_review(service.get(ids["harmless"]) | {"frames": None})
+
+
+def test_a_fetched_model_decides_only_if_it_is_chosen(server, service, run, tmp_path):
+    folder = tmp_path / "model"  # where fetch_model.py puts it
+    folder.mkdir()
+    make_model(folder / "model.onnx", MEANS)
+    (folder / "model.json").write_text(json.dumps({"side": 8, "mean": 0, "std": 0.1, "unwanted": {"red": [0]}}))
+    unseen = upload(service, picture("blue"))
+    run("once", model=None)
+    assert state(server, service, unseen) == "review"
+    seen = upload(service, picture("blue"))
+    run("once", "--classifier", "classifier:classify", model=None)
+    assert state(server, service, seen) == "accepted"
+
+
+def test_a_person_accepts_refuses_and_changes_their_mind(server, service, run):
+    image_id = upload(service, picture("blue"))
+    for command, expected in [("refuse", "refused"), ("accept", "accepted"), ("refuse", "refused"), ("accept", "accepted")]:
+        run(command, image_id)
+        assert state(server, service, image_id) == expected
+
+
+def test_refuse_withdraws_a_picture_that_was_moved_by_hand(server, service, run):
+    image_id = upload(service, picture("blue"))
+    service.update(image_id, key="visitors/moved.png", tags=["holiday", example.REVIEW])
+    url = f"{server.url}/s/visitors/moved.png"
+    assert httpx.get(url, timeout=60).status_code == 200
+    run("refuse", image_id)
+    assert httpx.get(url, timeout=60).status_code == 404
+    assert set(service.get(image_id)["tags"]) == {"holiday", example.REFUSED}
+
+
+def test_accept_asks_before_it_publishes_unseen_pages(server, service, run):
+    blue_page = page("0 0 1 rg 0 0 300 150 re f")
+    image_id = upload(service, pdf(blue_page, blue_page))
+    for answer in ("", "\n", "no\n"):
+        assert "2 pages" in run("accept", image_id, answer=answer, status=1)
+        assert state(server, service, image_id) == "pending"
+    run("accept", image_id, answer="y\n")
+    assert state(server, service, image_id) == "accepted"
+
+
+def test_accept_asks_about_every_file_that_may_hold_more(server, service, run):
+    files = {"2 frames": picture("blue", "red", kind="GIF"), "video": video(), "image/tiff": picture("blue", "red", kind="TIFF")}
+    for warning, content in files.items():
+        image_id = upload(service, content)
+        assert warning in run("accept", image_id, status=1)
+        assert state(server, service, image_id) == "pending"
+
+
+def test_a_decision_needs_an_image_outside_the_trash(service, run):
+    image_id = upload(service, picture("blue"))
+    trashed = service.trash(image_id)
+    assert "Restore it" in run("accept", image_id, status=1)
+    assert service.get(image_id) == trashed
+    assert "id" in run("refuse", status=2).splitlines()[-1].split()
+    assert "Traceback" not in run("refuse", "cat.png", status=1)
+
+
+def test_the_readmes_model_json_names_the_class_that_marqos_model_calls_nsfw():
+    (block,) = re.findall(r"```json\n(.*?)```", (EXAMPLE / "README.md").read_text(), re.DOTALL)
+    model = json.loads(block)
+    assert [["NSFW", "SFW"][number] for number in model["unwanted"]["nsfw"]] == ["NSFW"]
 
 
 def test_a_visitor_gets_no_link_and_chooses_nothing(server, service, run):
