@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0053, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0054, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns, and common/domain/sentinels.py the values with a second meaning.
 
 CREATE TABLE api_keys (
@@ -344,8 +344,11 @@ CREATE TABLE names (
     name text NOT NULL,
     folded text COLLATE "C" NOT NULL,
     due_at timestamp with time zone NOT NULL,
+    account text,
     CONSTRAINT names_pkey PRIMARY KEY (subject)
 );
+
+CREATE INDEX names_by_account ON names USING btree (account);
 
 CREATE INDEX names_by_beginning ON names USING btree (folded, subject);
 

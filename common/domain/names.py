@@ -8,7 +8,7 @@ from common.domain.filenames import without_controls
 
 LONGEST_NAME = 100
 KEEP_NAMES_FOR = timedelta(days=90)
-_CLAIMS = ("preferred_username", "name", "email")
+_CLAIMS = ("preferred_username", "name", "email", "username")
 _DIRECTION_MARKS = str.maketrans("", "", "\u061c\u200e\u200f")
 
 

@@ -43,6 +43,7 @@ class AccountStore(Protocol):
     async def remove_records(self, account: str, limit: int) -> int:
         """Removes and counts up to `limit` rows of a kind: API or idempotency keys, names, quotas, webhooks, deliveries or events.
 
+        The names are the account's own, and those last seen with it.
         The events `image.deleted` stay. So do the deliveries that tell other webhooks of a deletion, and hold only ids.
         Audit entries about the account go too. Those that it made elsewhere get an `erased_actor`, and also count."""
 

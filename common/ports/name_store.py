@@ -6,8 +6,10 @@ from typing import Protocol
 
 
 class NameStore(Protocol):
-    async def remember_name(self, subject: str, name: str) -> bool:
-        """Stores the name for KEEP_NAMES_FOR. Returns False instead during the subject's erasure, and in the day after it."""
+    async def remember_name(self, subject: str, name: str, account: str | None = None) -> bool:
+        """Stores the name for KEEP_NAMES_FOR, with the account that the person works in, by default their own.
+
+        An erasure of the subject or of the account removes it. During one, and in the day after, this only returns False."""
 
     async def names_of(self, subjects: Collection[str]) -> dict[str, str]:
         """Returns the known names of up to 30,000 subjects."""

@@ -5,6 +5,7 @@ import time
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
 
 from common.domain.principal import Principal
 from common.observability.telemetry import log
@@ -12,9 +13,17 @@ from common.ports import Ports
 
 REWRITE_SECONDS = 24 * 60 * 60
 RETRY_SECONDS = 60
-# Lets the request's own writes go first, and bounds the writes for a person whose tokens have different names.
+# Lets the request's own writes go first, and bounds the writes for a person whose tokens have different names or accounts.
 DELAY_SECONDS = 0.2
 MAX_WAITING, MAX_WRITTEN = 1000, 50_000
+
+
+@dataclass(frozen=True, slots=True)
+class _Seen:
+    """What a token says about its person."""
+
+    name: str = field(repr=False)
+    account: str
 
 
 class NameRecorder:
@@ -22,17 +31,19 @@ class NameRecorder:
 
     def __init__(self, ports: Ports, clock: Callable[[], float] = time.monotonic) -> None:
         self._ports, self._clock = ports, clock
-        self._waiting: dict[str, str] = {}
-        self._written: OrderedDict[str, tuple[str, float]] = OrderedDict()  # each name, and when to write it again
+        self._waiting: dict[str, _Seen] = {}
+        self._written: OrderedDict[str, tuple[_Seen, float]] = OrderedDict()  # with when to write it again
         self._has_work = asyncio.Event()
 
     def note(self, caller: Principal) -> None:
         if caller.name is None or not self._ports.remembers_names:
             return
         subject = caller.person or caller.subject
-        name, due_at = self._written.get(subject, (None, 0))
-        if (name != caller.name or self._clock() >= due_at) and len(self._waiting) < MAX_WAITING:
-            self._waiting[subject] = caller.name
+        seen = _Seen(caller.name, caller.subject)
+        written, due_at = self._written.get(subject, (None, 0))
+        is_due = seen != written or self._clock() >= due_at
+        if subject in self._waiting or (is_due and len(self._waiting) < MAX_WAITING):
+            self._waiting[subject] = seen
             self._has_work.set()
 
     @asynccontextmanager
@@ -48,11 +59,11 @@ class NameRecorder:
     async def write_waiting(self) -> None:
         self._has_work.clear()
         for subject in list(self._waiting):
-            name = self._waiting.pop(subject)
-            self._postpone(subject, name, RETRY_SECONDS)
+            seen = self._waiting.pop(subject)
+            self._postpone(subject, seen, RETRY_SECONDS)
             try:
-                if await self._ports.names.remember_name(subject, name):
-                    self._postpone(subject, name, REWRITE_SECONDS)
+                if await self._ports.names.remember_name(subject, seen.name, seen.account):
+                    self._postpone(subject, seen, REWRITE_SECONDS)
             except Exception as error:  # noqa: BLE001 - the task must go on, and a database's message may quote the name
                 log.warning("name not stored", error=type(error).__name__)
 
@@ -61,8 +72,8 @@ class NameRecorder:
             await asyncio.sleep(DELAY_SECONDS)
             await self.write_waiting()
 
-    def _postpone(self, subject: str, name: str, seconds: float) -> None:
-        self._written[subject] = name, self._clock() + seconds
+    def _postpone(self, subject: str, seen: _Seen, seconds: float) -> None:
+        self._written[subject] = seen, self._clock() + seconds
         self._written.move_to_end(subject)
         if len(self._written) > MAX_WRITTEN:
             self._written.popitem(last=False)

@@ -66,6 +66,39 @@ async def test_a_name_alone_is_erased_and_stays_away(world, images, monkeypatch)
     assert await images.remember_name("carol", "Carol")
 
 
+async def visit(world, person, account):
+    world.tokens.principals["member"] = Principal(subject=account, person=person, name=person.title())
+    await world.http.get("/api/v1/usage", headers={"Authorization": "Bearer member"})
+    await world.app.state.gateway.names.write_waiting()
+
+
+async def test_an_erasure_removes_the_names_last_seen_with_the_account(world, images, monkeypatch):
+    monkeypatch.setattr("worker.upkeep.erase_accounts.MIN_DURATION", timedelta(0))
+    monkeypatch.setattr("worker.upkeep.erase_accounts.RECORDS_AT_ONCE", 1)
+    for person, account in [("ann", "shop"), ("bo", "shop"), ("bo", "blog"), ("cy", "blog"), ("cy", "shop")]:
+        await visit(world, person, account)
+
+    assert (await world.http.delete("/api/v1/accounts/shop", headers=ADMIN)).status_code == 202
+    await erase_accounts(world.ports, asyncio.Event())
+
+    assert await images.names_of(["ann", "bo", "cy"]) == {"bo": "Bo"}
+    await visit(world, "ann", "blog")
+    assert await images.names_of(["ann"]) == {"ann": "Ann"}
+
+
+@pytest.mark.parametrize("erased", ["shop", "ann"])
+async def test_no_members_name_is_written_during_an_erasure_or_in_the_day_after(world, images, erased):
+    await images.begin_erasure(erased)
+    await visit(world, "ann", "shop")
+    assert await images.names_of(["ann"]) == {}
+
+    await images.end_erasure(erased, (await images.erasures())[erased])
+    assert not await images.remember_name("ann", "Ann", "shop")
+
+    await images.forget_erasures(timedelta(0))
+    assert await images.remember_name("ann", "Ann", "shop")
+
+
 async def test_only_unused_names_expire(world, images, monkeypatch):
     await images.remember_name("recent", "N")
     assert await images.expire_names(datetime.now(UTC) + 89 * DAY, 9) == 0

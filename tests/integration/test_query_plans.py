@@ -910,6 +910,17 @@ async def test_names_and_pictures_are_found_by_index(empty: str) -> None:
         assert "Seq Scan" not in found.plan
 
 
+async def test_an_erasure_finds_names_by_index(empty: str) -> None:
+    async def erase(store: SqlStores) -> None:
+        await store.has_data("shop")
+        await store.remove_records("shop", 1000)
+
+    for statement in (_MANY_NAMES, "UPDATE names SET account = folded", "ANALYZE"):
+        await execute(empty, statement)
+    plans = [found.plan for found in await explained(empty, erase)]
+    assert sum("names_by_account" in plan for plan in plans) == 2, plans
+
+
 async def test_sqlite_finds_names_and_pictures_by_index(sqlite_url: str) -> None:
     async with opened(sqlite_url, 1) as store:
         await store.remember_name("a", "P")

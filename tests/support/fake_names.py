@@ -7,7 +7,7 @@ class FakeNameStore:
     def __init__(self):
         self.by_subject = {}
 
-    async def remember_name(self, subject, name):
+    async def remember_name(self, subject, name, account=None):
         self.by_subject[subject] = name
         return True
 

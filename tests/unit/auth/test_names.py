@@ -29,6 +29,36 @@ def test_the_first_usable_claim_is_the_name():
     assert name_in({}) is None
 
 
+def test_cognitos_username_is_the_last_choice():
+    assert name_in({"username": "ann"}) == "ann"
+    assert name_in({"username": "ann", "email": "ann@example.com"}) == "ann@example.com"
+
+
+@pytest.mark.parametrize("is_stored", [True, False])
+async def test_a_change_of_account_is_written_at_once(ports, is_stored):
+    recorder = NameRecorder(ports, lambda: 0)
+    ports.names.remember_name.return_value = is_stored
+
+    for account in ("shop", "shop", "blog", "shop"):
+        recorder.note(Principal(subject=account, person="a", name="Ann"))
+        await recorder.write_waiting()
+
+    assert [call.args for call in ports.names.remember_name.await_args_list] == [
+        ("a", "Ann", account) for account in ("shop", "blog", "shop")
+    ]
+
+
+async def test_the_last_account_replaces_one_that_waits(ports):
+    recorder = NameRecorder(ports, lambda: 0)
+
+    for accounts in (["shop"], ["blog", "shop"]):
+        for account in accounts:
+            recorder.note(Principal(subject=account, person="a", name="Ann"))
+        await recorder.write_waiting()
+
+    ports.names.remember_name.assert_awaited_with("a", "Ann", "shop")
+
+
 async def test_a_name_is_written_again_after_a_failure_a_day_or_a_change(ports):
     recorder = NameRecorder(ports, lambda: ports.now)
     ports.names.remember_name.side_effect = [ValueError("Ann"), True, True, True]

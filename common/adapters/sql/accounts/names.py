@@ -8,7 +8,7 @@ from sqlalchemy import ColumnElement, and_, delete, literal, select, update
 
 from common.adapters.sql.accounts.tables import AUDIT_ENTRIES, NAMES
 from common.adapters.sql.connections.database import Database
-from common.adapters.sql.connections.erasure_check import name_digest, select_erased
+from common.adapters.sql.connections.erasure_check import is_erased, name_digest
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.index_order import LeadingKey
 from common.domain.erasure import KEEP_ERASURES_FOR
@@ -22,13 +22,20 @@ class SqlNameStore:
     def __init__(self, database: Database) -> None:
         self._db = database
 
-    async def remember_name(self, subject: str, name: str) -> bool:
-        erased = select_erased(self._db.after(-KEEP_ERASURES_FOR)).scalar_subquery()
-        row = select(literal(subject), literal(name), literal(fold_case(name)), self._db.after(KEEP_NAMES_FOR)).where(~erased)
-        changed = ("name", "folded", "due_at")
+    async def remember_name(self, subject: str, name: str, account: str | None = None) -> bool:
+        account = account or subject
+        since = self._db.after(-KEEP_ERASURES_FOR)
+        not_erased = [~is_erased(literal(each), literal(name_digest(each)), since) for each in (subject, account)]
+        changed = {
+            "name": literal(name),
+            "folded": literal(fold_case(name)),
+            "account": literal(account),
+            "due_at": self._db.after(KEEP_NAMES_FOR),
+        }
+        row = select(literal(subject), *changed.values()).where(*not_erased)
         new = self._db.insert(NAMES).from_select(["subject", *changed], row)
         storing = new.on_conflict_do_update(index_elements=[_N.subject], set_={each: new.excluded[each] for each in changed})
-        return bool((await self._db.execute(storing, {"of_account": subject, "of_digest": name_digest(subject)})).rowcount)
+        return bool((await self._db.execute(storing)).rowcount)
 
     async def names_of(self, subjects: Collection[str]) -> dict[str, str]:
         rows = await self._db.scan(select(_N.subject, _N.name).where(_N.subject.in_(subjects)))

@@ -143,7 +143,7 @@ def _records_of(account: str) -> dict[Table, ColumnElement[bool]]:
     has_only_ids = _TELLS_OF_DELETION & (func.coalesce(_D.key_digests, "") == "")
     return {
         API_KEYS: API_KEYS.c.account == account,
-        NAMES: NAMES.c.subject == account,
+        NAMES: (NAMES.c.subject == account) | (NAMES.c.account == account),
         QUOTAS: QUOTAS.c.account == account,
         KEYS: KEYS.c.owner == account,
         WEBHOOKS: (_W.owner == account) | (_W.created_by == account),

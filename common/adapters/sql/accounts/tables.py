@@ -106,6 +106,8 @@ class NameRow(SQLModel, table=True):
     name: str = Field(sa_type=Text)
     folded: str = Field(sa_type=Text)
     due_at: datetime = Field(sa_type=UtcDateTime)
+    # The last known account of the person. Null if only 1.48.0 has written the row.
+    account: str | None = Field(default=None, sa_type=Text)
 
 
 AUDIT_ENTRIES: Table = SQLModel.metadata.tables["audit_entries"]

@@ -21,9 +21,14 @@ def name_digest(account: str) -> str:
 
 def select_erased(since: ColumnElement[datetime]) -> Select[Any]:
     """Returns the query whether an account is being erased, or was at any time from `since` on."""
-    is_erasing = exists().where(ERASURES.c.account == bindparam("of_account"))
-    was_erased = exists().where(_R.name_digest == bindparam("of_digest"), _R.erased_at >= since)
-    return select((is_erasing | was_erased).label("is_erased"))
+    return select(is_erased(bindparam("of_account"), bindparam("of_digest"), since).label("is_erased"))
+
+
+def is_erased(account: ColumnElement[str], digest: ColumnElement[str], since: ColumnElement[datetime]) -> ColumnElement[bool]:
+    """Returns the condition of `select_erased`. `digest`: the account's `name_digest`."""
+    is_erasing = exists().where(ERASURES.c.account == account)
+    was_erased = exists().where(_R.name_digest == digest, _R.erased_at >= since)
+    return is_erasing | was_erased
 
 
 async def refuse_erased(query: Callable[[dict[str, Any]], Awaitable[Row | None]], due_in: Callable[[timedelta], object]) -> None:
