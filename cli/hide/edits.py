@@ -1,20 +1,24 @@
 """The two ways to get a redacted copy, by steps or from a file, and what each loses."""
 
 import hashlib
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from cli.hide.embedded import CLEANED, without_embedded
 from cli.messages import RequestFailed, WrongUsage, printable
 from common.domain.processing import split
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits
-from common.formats.check_upload import inspect, measured_format
+from common.formats.check_upload import inspect, measured_format, recognize
 from image_processor_client import AsyncClient
 from image_processor_client.resources import Image, Rendition
 
 # Any other step could move the picture beneath the areas that renditions and sources hide already.
 OUTPUT_STEPS = ("format", "quality", "max-bytes", "effort", "frame", "background", "gamut")
 ANIMATED_FORMATS = ("png", "gif", "webp")
+# Documents and videos. Any other file is a picture, and is cleaned or refused.
+SENT_AS_THEY_ARE = (Format.PDF, Format.SVG, Format.MOV, Format.MP4, Format.WEBM, Format.MKV)
 MAX_BYTES = 10_000_000  # fits the default MAX_UPLOAD_BYTES
 MAX_FILE_BYTES = 1024**3
 
@@ -67,6 +71,9 @@ class Steps:
             lost.append("any transparency")
         return lost
 
+    def warnings(self, _: Copy) -> list[str]:
+        return []
+
     def _format(self, image: Image) -> str:
         """Keeps a web format, because renditions that name no format follow the original's."""
         own = image["content_type"].partition("/")[2]
@@ -87,19 +94,40 @@ class EditedFile:
         except OSError as error:
             raise WrongUsage(f"--file: {error}") from None
         self.identity = hashlib.sha256(self._copy.content).hexdigest()
+        self._limits = limits
+        self._kind = recognize(self._copy.content)
         header = None if measured_format(self._copy.content) else inspect(self._copy.content, limits)
         self._size = header.upright_size if header else None
         self.is_picture = header is not None and header.kind is not Format.SVG
 
     async def copy_of(self, _: AsyncClient, image: Image) -> Copy:
-        """Raises RequestFailed if the file's size would uncover an area that a rendition hides."""
+        """Raises RequestFailed if the file is unedited, may keep an embedded picture, or has a size that would uncover an area
+        that a rendition hides."""
+        if self.identity == image["sha256"]:
+            raise RequestFailed("--file is the same file as the original, so it hides nothing more. Give the edited copy.")
         has_redaction = any("redact:" in steps for steps in kept_renditions(image, self).values())
         if has_redaction and self._size not in (None, (image["width"], image["height"])):
             raise RequestFailed(f"A rendition has a redact, so the file must keep the size {image['width']}x{image['height']}.")
-        return self._copy
+        if self._kind in SENT_AS_THEY_ARE:
+            return self._copy
+        return Copy(without_embedded(self._copy.content, self._limits), self._copy.suffix)
 
     def losses(self, _: Image) -> list[str]:
-        return ["any pages, frames and EXIF data that your file lacks"]
+        if self._kind not in CLEANED:
+            return ["any pages, frames and EXIF data that your file lacks"]
+        return [
+            "any pages and frames that your file lacks",
+            "your file's thumbnails, other embedded pictures and videos, and metadata, except orientation and colour profile",
+        ]
+
+    def warnings(self, copy: Copy) -> list[str]:
+        """Returns why the copy may still hold the area. It may be the upload of a release that cleaned nothing."""
+        if self._kind in SENT_AS_THEY_ARE:
+            return ["Your file is sent as it is. Check that no preview, attachment or covered content in it shows the area."]
+        with suppress(RequestFailed):
+            if copy.content == without_embedded(self._copy.content, self._limits):
+                return []
+        return ["The copy of the earlier run keeps any thumbnail in your file. Afterwards, hide the copy too, with STEPS."]
 
 
 Edit = Steps | EditedFile
