@@ -4,6 +4,8 @@ import hashlib
 import io
 import json
 import os
+import re
+import shlex
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -21,9 +23,10 @@ pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("cutout")]
 ROOT = Path(__file__).parents[2]
 MODEL = "cutout/model/ormbg.onnx"
 # Red is the subject. Green gets a random opacity, which tells one run of the model from another.
+# Its range is one in which the mask's curve keeps values apart.
 TINY = """tiny (float[1, 3, 16, 32] pixels) => (float[1, 1, 16, 32] opacity) {
     red, green, blue = Split <axis = 1> (pixels)
-    chance = RandomUniform <shape = [1], seed = 12345.0> ()
+    chance = RandomUniform <shape = [1], low = 0.2, high = 0.55, seed = 12345.0> ()
     stamp = Mul (green, chance)
     opacity = Add (red, stamp)
 }"""
@@ -50,6 +53,14 @@ def opacities(response, points=((1 / 6, 0.5), (0.5, 0.5), (5 / 6, 0.5))):
 
 def run_python(plugin, *arguments):
     return subprocess.run([sys.executable, *arguments], env=os.environ | onnx_environment(plugin), capture_output=True, text=True)
+
+
+def readme_commands(word):
+    """Returns the README's first block of commands that contains `word`."""
+    blocks = re.findall(r"```sh\n(.*?)```", (ROOT / "examples/cutout/README.md").read_text(), re.DOTALL)
+    matches = [block for block in blocks if word in block]
+    assert matches, f"no command in the README has {word}"
+    return matches[0]
 
 
 @contextmanager
@@ -82,12 +93,17 @@ def plugin(tmp_path):
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory):
+def tiny_plugin(tmp_path_factory):
     plugin = tmp_path_factory.mktemp("plugin")
     install_into(plugin, ROOT / "examples/cutout")
     (plugin / MODEL).parent.mkdir()
     make_model(plugin / MODEL, TINY)
-    with serving(tmp_path_factory.mktemp("cutout"), plugin) as server:
+    return plugin
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory, tiny_plugin):
+    with serving(tmp_path_factory.mktemp("cutout"), tiny_plugin) as server:
         yield server
 
 
@@ -101,6 +117,14 @@ def test_transparent_parts_stay_transparent(server):
     assert opacities(result) == [255, 0, 128]
 
 
+def test_haze_goes_and_the_subject_turns_solid_but_edges_stay_soft(server):
+    unsure = stripes((35, 0, 0), (84, 0, 0), (160, 0, 0))  # the tiny model's opacity is the red value
+
+    [result] = results(server, upload(server, unsure, ["cut=cutout"]))
+
+    assert opacities(result) == [0, 102, 255]
+
+
 def test_widths_of_one_photo_share_a_run_of_the_model(server):
     first = [opacities(each) for each in results(server, upload(server, stripes("red", "lime", "blue")))]
     [other] = map(opacities, results(server, upload(server, stripes("blue", "lime", "red"), RENDITIONS[:1])))
@@ -110,15 +134,36 @@ def test_widths_of_one_photo_share_a_run_of_the_model(server):
     assert other[1] != first[0][1]
 
 
-def test_readme_cuts_once_and_shows_the_result_by_path(server, tmp_path):
-    section = (ROOT / "examples/cutout/README.md").read_text().partition("## Cut once")[2]
-    commands = section.split("```")[3].removeprefix("sh").replace("http://localhost:3000", server.url)
-    (tmp_path / "photo.jpg").write_bytes(stripes("blue", "red", "blue", kind="JPEG"))
-    logins = {"TOKEN": server.token(), "CUTTER": server.token("cutter")}
+def test_readme_installs_and_finds_its_command_after_the_quickstart(tmp_path):
+    uv = Path(sys.executable).with_name("uv")
+    subprocess.run([uv, "venv", "-q", "--python", sys.executable, tmp_path / ".venv"], check=True)
+    (tmp_path / ".venv/bin/uv").symlink_to(uv)
+    (tmp_path / "examples").symlink_to(ROOT / "examples")
+    commands = readme_commands("cutout-fetch-model").replace("cutout-fetch-model", "cutout-fetch-model --help")
+    commands = commands.replace("pip install", "pip install --no-deps")
+    # The plugin's imports come from this environment, but none of its programs do. Only the new one may be installed into.
+    terminal = {"PATH": os.defpath, "PYTHONPATH": os.pathsep.join(sys.path), "PIP_REQUIRE_VIRTUALENV": "1", "VIRTUAL_ENV": ""}
 
-    subprocess.run(["sh", "-ec", commands], cwd=tmp_path, env=os.environ | logins, check=True)
+    ended = subprocess.run(["sh", "-ec", commands], cwd=tmp_path, env=os.environ | terminal, capture_output=True, text=True)
 
-    assert opacities(server.http.get("/s/shop/cut/photo.png?w=60&auto=format")) == pytest.approx([0, 255, 0], abs=4)
+    assert ended.returncode == 0, ended.stderr
+    assert "--url" in ended.stdout
+
+
+def test_readme_makes_a_source_and_shows_a_cut_by_path(tiny_plugin, tmp_path):
+    start = shlex.split(readme_commands("image-processor standalone").replace("./docs", f"{tmp_path}/docs"))
+    settings = dict(word.split("=", 1) for word in start if "=" in word)
+    photo = tmp_path / "docs/images/recipes/cup-original.webp"
+    photo.parent.mkdir(parents=True)
+    photo.write_bytes(stripes("blue", "red", "blue", kind="WEBP"))
+
+    with closing(OneServer(tmp_path, onnx_environment(tiny_plugin) | settings)) as server:
+        server.start()
+        commands = readme_commands("curl").replace("http://localhost:3000", server.url)
+        logins = {"TOKEN": server.token(), "CUTTER": server.token("cutter")}
+        subprocess.run(["sh", "-ec", commands], cwd=tmp_path, env=os.environ | logins, check=True)
+
+        assert opacities(server.http.get("/s/shop/cut/cup.png?w=60&auto=format")) == pytest.approx([0, 255, 0], abs=4)
 
 
 def test_telemetry_is_off_before_onnxruntime_is_imported(plugin):

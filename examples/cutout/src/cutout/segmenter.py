@@ -8,6 +8,9 @@ import onnxruntime
 from PIL import Image
 
 CACHED_MASKS = 4  # each takes 4 MiB, with its input
+# The model leaves a haze on the background, which stops `trim`, and is unsure of metal. Only opacities between these stay soft.
+CLEAR_UP_TO = 40 / 255
+SOLID_FROM = 150 / 255
 
 
 class Segmenter:
@@ -31,4 +34,5 @@ class Segmenter:
     def _infer(self, pixels: bytes) -> Image.Image:
         channels = np.frombuffer(pixels, np.uint8).reshape(1, self._height, self._width, 3).transpose(0, 3, 1, 2)
         opacity = self._session.run(None, {self._input.name: channels.astype(np.float32, order="C") / 255})[0][0, 0]
+        opacity = (opacity - CLEAR_UP_TO) / (SOLID_FROM - CLEAR_UP_TO)
         return Image.fromarray(np.rint(opacity.clip(0, 1) * 255).astype(np.uint8))
