@@ -303,7 +303,10 @@ def hide(
     It replaces the image with a redacted copy, trashes it, and checks that its links give 404. First it saves the copy and the
     earlier versions for a look, and asks. Log in as the image's owner. If this was interrupted, run it again.
 
-    Exit codes: 0 if all went well, 1 if something failed, 2 for wrong options, 130 after Ctrl-C."""
+    Coordinates count on the upright picture, even if the photo is stored turned. "Draw the area" on the web page finds them.
+
+    Exit codes: 0 if all went well, 1 if something failed or the account still has the same file outside the trash, 2 for wrong
+    options, 130 after Ctrl-C."""
     from cli.api_client import key_or_login
     from cli.hide.command import requested_edit, run_hide
     from common.config.settings import load

@@ -1,7 +1,10 @@
 """`image-processor hide`: checks the options, runs the stages in order, and says what is still public."""
 
 import asyncio
+import signal
 import sys
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from uuid import UUID
 
@@ -11,6 +14,7 @@ import typer
 from cli.api_client import TIMEOUT_SECONDS, Login
 from cli.hide.check_links import find_problems, path_urls, results_of
 from cli.hide.edits import Copy, Edit, EditedFile, Steps, losses
+from cli.hide.marks import suffix_of
 from cli.hide.replacement import Replacement
 from cli.hide.review import review
 from cli.messages import RequestFailed, WrongUsage, printable
@@ -20,6 +24,9 @@ from common.config.settings import Settings
 from common.runtime.connections import DIRECT, trusting_also
 from image_processor_client import AsyncClient, ImageProcessorError
 from image_processor_client.resources import Image
+
+# A closed terminal and Ctrl-\ would end the process at once, and leave the private folder.
+TERMINAL_SIGNALS = (signal.SIGHUP, signal.SIGQUIT)
 
 
 def requested_edit(settings: Settings, steps: str | None, file: Path | None) -> Edit:
@@ -37,6 +44,7 @@ async def run_hide(
         raise WrongUsage("hide asks before it changes anything. Run it in a terminal, or add --yes")
     trusted = trusting_also(settings.tls_ca_file)
     async with (
+        _warning_when_stopped(stop),
         logged_in(settings, url, login, stop) as client,
         httpx.AsyncClient(timeout=TIMEOUT_SECONDS, mounts=DIRECT, verify=trusted) as visitor,
     ):
@@ -50,6 +58,26 @@ async def run_hide(
     exit_if_incomplete(is_done=is_done, failed=0)
 
 
+@asynccontextmanager
+async def _warning_when_stopped(stop: asyncio.Event) -> AsyncIterator[None]:
+    """Treats the terminal's signals like SIGTERM, and warns at once, because a stop during the login ends the process."""
+
+    async def warn() -> None:
+        await stop.wait()
+        with suppress(OSError):  # the terminal may be gone
+            typer.echo("\nThe area may still be public.", err=True)
+
+    heeded = [each for each in TERMINAL_SIGNALS if signal.getsignal(each) is not signal.SIG_IGN]  # nohup ignores one
+    before = {each: signal.signal(each, lambda *_: signal.raise_signal(signal.SIGTERM)) for each in heeded}
+    warning = asyncio.create_task(warn())
+    try:
+        yield
+    finally:
+        warning.cancel()
+        for each, handler in before.items():
+            signal.signal(each, handler)
+
+
 async def hide(client: AsyncClient, visitor: httpx.AsyncClient, image_id: str, edit: Edit, *, asks: bool) -> None:
     """Does what is left to do. Raises RequestFailed, OSError and the client's errors."""
     old = await client.get(image_id)
@@ -57,10 +85,12 @@ async def hide(client: AsyncClient, visitor: httpx.AsyncClient, image_id: str, e
     await replacement.check_allowed()
     if new := await replacement.find_upload():
         typer.echo(f"Going on with the copy {new['id']} of an earlier run.")
-        copy = Copy(await client.download(new["id"], original=True), Path(new["filename"]).suffix)
+        copy = Copy(await client.download(new["id"], original=True), suffix_of(new["filename"]))
     else:
         copy = await edit.copy_of(client, old)
     typer.echo("\n- ".join(["You lose:", *losses(old, edit)]))
+    for warning in edit.warnings(copy):
+        typer.echo(warning)
     chosen: set[str] = set()
     if asks:
         versions = await replacement.versions(old["key"] or old["former_key"])
@@ -69,21 +99,39 @@ async def hide(client: AsyncClient, visitor: httpx.AsyncClient, image_id: str, e
     new = await replacement.trash(new, chosen)
     place = f"the key {printable(new['key'])}" if new["key"] else "no key"
     typer.echo(f"The copy {new['id']} has {place}, and {image_id} is in the trash.")
+    problems = await _check_links(client, visitor, replacement, old, new)
     if "redact:faces" in edit.identity and not asks:
         typer.echo("The detector misses some faces, so look at the copy.")
-    await _report(client, visitor, replacement, old, new)
+    problems += await _list_public(client, replacement, old, new)
+    if problems:
+        raise RequestFailed("\n".join([*problems, "Then repeat the command to check again."]))
 
 
-async def _report(client: AsyncClient, visitor: httpx.AsyncClient, replacement: Replacement, old: Image, new: Image) -> None:
-    kept = [each["id"] for each in await replacement.versions(new["key"])]
-    for image_id in kept:
-        typer.echo(f"still public: {image_id}")
-    async for each in client.images(owner=old["owner"], sha256=old["sha256"]):
-        if each["id"] not in kept:
-            typer.echo(f"still public: {each['id']} (another upload of the same file)")
+async def _check_links(
+    client: AsyncClient, visitor: httpx.AsyncClient, replacement: Replacement, old: Image, new: Image
+) -> list[str]:
+    """Returns the links that aren't gone and what to do about them, or else says that they are."""
     trashed = [old, *await replacement.versions(new["key"], trashed=True)]
     purge = f"Purge these cache tags at your CDN: {' '.join(sorted({each['id'] for each in trashed}))}"
     if problems := await find_problems(visitor, trashed, new, await path_urls(client, new)):
-        raise RequestFailed("\n".join([*problems, purge, "Then repeat the command to check again."]))
+        return [*problems, purge]
     typer.echo("Its renditions' links give 404." if results_of(old) else "It has no renditions, so try a link that you shared.")
     typer.echo(f"Caches may still hold other links, and URLs by path. {purge}")
+    return []
+
+
+async def _list_public(client: AsyncClient, replacement: Replacement, old: Image, new: Image) -> list[str]:
+    """Prints the images that may show the area. Returns what to do about those that surely do."""
+    same = {each["id"]: each async for each in client.images(owner=old["owner"], sha256=old["sha256"])}
+    if versions := [each["id"] for each in await replacement.versions(new["key"]) if each["id"] not in same]:
+        typer.echo("Look at these earlier versions on the web page, and trash those that show the area:")
+    for image_id in versions:
+        typer.echo(f"still public: {image_id}")
+    for image_id in same:
+        typer.echo(f"still public: {image_id} (another upload of the same file)")
+    return [
+        f"The source's copy {image_id} is the same file. Replace the file at its origin, and DELETE the copy."
+        if each["is_copy"]
+        else f"The image {image_id} is the same file. Trash it{'' if each['former_key'] else ', or hide the area there too'}."
+        for image_id, each in same.items()
+    ]

@@ -8,6 +8,7 @@ import secrets
 import shlex
 
 from cli.hide.edits import Copy, Edit, kept_renditions
+from cli.hide.marks import MARK_START, hidden_ids, mark_for, marked_name
 from cli.messages import RequestFailed, printable
 from image_processor_client import AsyncClient, ProcessingFailed
 from image_processor_client.resources import Image
@@ -18,7 +19,6 @@ MAX_UPLOAD_RENDITIONS = 20
 class Replacement:
     def __init__(self, client: AsyncClient, old: Image, edit: Edit) -> None:
         self._client, self._old, self._edit = client, old, edit
-        self._name_prefix = f"hidden-{old['id']}-"
         # Only an image with a key can be replaced. It must not get one for that, because a source could then show it.
         self._had_key = bool(old["key"] or old["former_key"] or old["trashed_key"])
 
@@ -36,10 +36,10 @@ class Replacement:
     async def find_upload(self) -> Image | None:
         """Returns the copy that the same command has uploaded, or None if the image is current and has no copy yet."""
         old = self._old
-        named = self._client.images(owner=old["owner"], name=self._name_prefix)
-        copies = [each async for each in named if self._can_succeed(each)]
+        named = self._client.images(owner=old["owner"], name=f"{MARK_START}{old['id']}-")
+        copies = [each async for each in named if hidden_ids(each["filename"])[-1:] == [old["id"]] and self._can_succeed(each)]
         for each in copies:
-            if each["filename"].startswith(self._name(each["sha256"])):
+            if self._mark(each["sha256"]) in each["filename"]:
                 return each
         if copies:
             raise RequestFailed(
@@ -70,7 +70,7 @@ class Replacement:
             raise RequestFailed("Somebody has changed the image meanwhile. Start again with the current image's ID.")
         return await client.upload(
             copy.content,
-            filename=self._name(sha256) + copy.suffix,
+            filename=marked_name(now["filename"], self._mark(sha256), copy.suffix),
             key=old["key"],
             replace=self._had_key,
             # A replacement inherits its labels.
@@ -127,5 +127,5 @@ class Replacement:
             return new
         return await self._client.update(new["id"], key=key)
 
-    def _name(self, sha256: str) -> str:
-        return self._name_prefix + hashlib.sha256(f"{self._edit.identity} {sha256}".encode()).hexdigest()[:16]
+    def _mark(self, sha256: str) -> str:
+        return mark_for(self._old["id"], self._edit.identity, sha256)

@@ -140,4 +140,15 @@ class Exported:
 def _entry(line: Line, twins: int) -> Entry:
     error = "" if stays_inside(line.path) else "Its path leads outside the export."
     key = line.key or line.path
-    return Entry(key, line.path, line.filename, line.tags, line.metadata, error, sha256=line.sha256, focus=line.focus, twins=twins)
+    return Entry(
+        key,
+        line.path,
+        line.filename,
+        line.tags,
+        line.metadata,
+        error,
+        sha256=line.sha256,
+        focus=line.focus,
+        twins=twins,
+        image_id=line.id,
+    )

@@ -11,6 +11,7 @@ from uuid import uuid4
 from weakref import WeakValueDictionary
 
 from cli.importing.entry import BadFile, Entry, ImportSource, NoPicture
+from cli.importing.hidden_copies import HiddenCopies, check_replaceable
 from cli.importing.manifest import sha256_of
 from cli.importing.report import FileOutcome, ImportReport
 from cli.push.find_files import format_of, missing_option
@@ -49,6 +50,7 @@ class Storing:
         self._free = asyncio.Semaphore(UPLOADS_AT_ONCE)
         self._twin_locks = WeakValueDictionary[str, asyncio.Lock]()
         self._matched_twins: set[str] = set()
+        self._hidden = HiddenCopies(client, owner)
 
     async def run(self, report: ImportReport) -> None:
         """Raises the errors that don't concern a single file, in a group."""
@@ -78,6 +80,8 @@ class Storing:
             in_order = self._twin_locks.setdefault(entry.sha256, asyncio.Lock()) if entry.twins else nullcontext()
             async with in_order, self._free:
                 old = await (self._stored_twin(entry) if entry.twins else self._holder(key))
+                if entry.twins:
+                    await self._hidden.check_keyless(entry, old)
                 image, done = await self._store(entry, key, old)
                 image_id = image["id"]
                 if entry.twins > 1:
@@ -170,6 +174,8 @@ class Storing:
                         raise BadFile(f"The image {old['id']} has lost its original, and has no key. Delete it, and import again.")
                     return await self._upload(entry, key, file), "restored"
                 return old, "there already"
+            # `hide` may have run while the file was fetched.
+            check_replaceable(await self._holder(key) if self._options.replace else old)
             if not self._options.replace:
                 raise BadFile(
                     f"Another picture has this key: the image {old['id']}. Add --replace to update it, or use --key-prefix."

@@ -1,7 +1,10 @@
 """`image-processor hide` against a running service."""
 
+import hashlib
 import os
 import re
+import signal
+import subprocess
 import sys
 from email.utils import formatdate
 from io import BytesIO
@@ -10,15 +13,18 @@ from pathlib import Path
 from random import Random
 from time import time
 from unittest.mock import AsyncMock, patch
+from uuid import uuid4
 from zipfile import ZipFile
 
 import httpx
 import pytest
 import typer
 from PIL import Image
+from PIL.PngImagePlugin import PngInfo
 
 from cli.hide import check_links, command, review
 from cli.hide.edits import Steps
+from cli.importing.manifest import MANIFEST, Line
 from cli.messages import RequestFailed
 from image_processor_client import AsyncClient, Client, Password
 from tests.support.commands import run_command
@@ -59,7 +65,10 @@ def client(url):
 
 
 def upload(client, folder, color, size=SIZE, **options):
-    Image.new("RGB", size, color).save(folder / "car.png")
+    """Uploads a file that no other test has, because `hide` fails while the account has the same file again."""
+    comment = PngInfo()
+    comment.add_text("Comment", uuid4().hex)
+    Image.new("RGB", size, color).save(folder / "car.png", pnginfo=comment)
     return client.wait(client.upload(folder / "car.png", **options)["id"])
 
 
@@ -190,7 +199,7 @@ def test_the_area_is_hidden_in_a_jpeg_near_the_upload_limit(url, client, tmp_pat
 
 
 def upload_pdf(client, folder):
-    (folder / "two.pdf").write_bytes(pdf(page(""), page("")))
+    (folder / "two.pdf").write_bytes(pdf(page(f"% {uuid4()}\n"), page("")))
     renditions = {"back": "page:2|resize:100", "front": "resize:100"}
     return client.wait(client.upload(folder / "two.pdf", key=folder.name, replace=True, renditions=renditions)["id"])
 
@@ -348,3 +357,118 @@ def test_a_file_must_keep_the_size_if_a_rendition_hides_an_area(url, client, tmp
     Image.new("RGB", size).save(tmp_path / "edited.png")
 
     assert hide(url, old, f"--file={tmp_path}/edited.png").returncode == code
+
+
+@pytest.mark.parametrize("is_earlier_version", [True, False])
+def test_another_upload_of_the_file_fails_every_run_until_it_is_trashed(url, client, tmp_path, is_earlier_version):
+    other = upload(client, tmp_path, "white", (40, 30), key=tmp_path.name if is_earlier_version else None)
+    content = (tmp_path / "car.png").read_bytes()
+    upload(client, tmp_path, "pink", (40, 30), key=tmp_path.name, replace=True)
+    old = client.wait(client.upload(content, key=tmp_path.name, replace=True)["id"])
+
+    for _ in range(2):
+        code, output, errors = hide(url, old, CORNER)
+        assert code == 1
+        assert output.splitlines()[-1].startswith(f"still public: {other['id']}")
+        assert "Trash" in errors
+    client.trash(other["id"])
+
+    assert hide(url, old, CORNER).returncode == 0
+
+
+@pytest.mark.parametrize(("name", "start"), [("my.car.png", "my.car-hidden-"), ('ä"' * 125 + ".png", "ä")], ids=["short", "long"])
+def test_the_copy_has_the_old_name_and_is_recognized_however_often_it_is_hidden(url, client, tmp_path, name, start):
+    old = client.update(upload(client, tmp_path, "white", (40, 30), key=tmp_path.name)["id"], filename=name)
+
+    for left in range(5):
+        steps = f"redact:4x4+{left * 5}+0:000000"
+        assert hide(url, old, steps).returncode == 0
+        assert "Going on" in hide(url, old, steps).stdout
+        [new] = client.images(key=tmp_path.name)
+        assert new["filename"].startswith(start)
+        assert re.search(rf"-hidden-{old['id']}-[0-9a-f]{{16}}\.png$", new["filename"])
+        old = new
+
+
+def upload_copy_as_1_48(client, old):
+    content = client.preview(old["id"], f"{CORNER}|format:png")
+    digest = hashlib.sha256(f"{CORNER} {hashlib.sha256(content).hexdigest()}".encode()).hexdigest()
+    name = f"hidden-{old['id']}-{digest[:16]}.png"
+    return client.wait(client.upload(content, filename=name, key=old["key"], replace=True)["id"])
+
+
+def test_an_interrupted_run_of_1_48_is_finished(url, client, tmp_path):
+    old = upload(client, tmp_path, "white", (40, 30), key=tmp_path.name)
+    copy = upload_copy_as_1_48(client, old)
+
+    assert f"Going on with the copy {copy['id']}" in hide(url, old, CORNER).stdout
+    assert client.get(old["id"])["trashed"]
+
+
+@pytest.mark.parametrize("is_of_1_48", [True, False])
+def test_an_import_replaces_a_copy_only_after_it_is_renamed(url, client, tmp_path, is_of_1_48):
+    old = upload(client, tmp_path, "white", (40, 30), key=f"{tmp_path.name}/car.png")
+    if is_of_1_48:
+        upload_copy_as_1_48(client, old)
+    else:
+        hide(url, old, CORNER)
+    [copy] = client.images(key=old["key"])
+    arguments = ["import", str(tmp_path), "--url", url, f"--key-prefix={tmp_path.name}/", f"--out={tmp_path}/.report.csv"]
+
+    for options in ([], ["--verify"], ["--replace"]):
+        code, _, errors = run_command(*arguments, *options)
+        assert (code, "rename" in errors, "Add --replace" in errors) == (1, True, False)
+        assert client.get(copy["id"])["key"] == old["key"]
+    client.update(copy["id"], filename="car.png")
+
+    assert run_command(*arguments, "--replace").returncode == 0
+    assert next(client.images(key=old["key"]))["sha256"] == old["sha256"]
+
+
+@pytest.mark.parametrize("case", ["deleted", "hidden twice", "imported before"])
+def test_an_export_doesnt_bring_back_a_hidden_image_without_a_key(url, client, tmp_path, case):
+    # With its own width, each case's copy is another file too.
+    old = upload(client, tmp_path, "white", (40 + len(case), 30))
+    line = Line(path="car.png", id=old["id"], key=None, filename="car.png", sha256=old["sha256"])
+    if case == "imported before":
+        line.id = str(uuid4())
+    (tmp_path / MANIFEST).write_text(line.model_dump_json())
+    assert hide(url, old, CORNER).returncode == 0
+    if case == "hidden twice":
+        [copy] = client.images(key=old["id"])
+        assert hide(url, copy, "redact:9x9+20+0:000000").returncode == 0
+    if case != "imported before":
+        client.delete(old["id"])
+
+    code, _, errors = run_command("import", str(tmp_path), "--url", url, f"--out={tmp_path}/report.csv")
+
+    assert (code, "rename" in errors, list(client.images(sha256=old["sha256"]))) == (1, True, [])
+
+
+@pytest.mark.parametrize("name", ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"])
+def test_a_signal_removes_the_private_folder_and_warns(url, client, tmp_path, name):
+    old, log = upload(client, tmp_path, "white", (40, 30)), tmp_path / "log"
+    keyboard, terminal = os.openpty()
+    # The tests may run where these signals are ignored, as under nohup.
+    program = f"import signal, cli; signal.signal(signal.{name}, signal.SIG_DFL); cli.start()"
+    arguments = [sys.executable, "-c", program, "hide", old["id"], CORNER, "--url", url]
+    with log.open("w") as output, subprocess.Popen(arguments, stdin=terminal, stdout=output, stderr=output) as process:
+        try:
+            wait_until(lambda: "[y/N]" in log.read_text(), "the question", 60)
+            process.send_signal(signal.Signals[name])
+            assert process.wait(30) != 0
+        finally:
+            process.kill()
+            os.close(keyboard)
+            os.close(terminal)
+
+    [folder] = re.findall(r"^  (/.*)", log.read_text(), re.MULTILINE)
+    assert not Path(folder).exists()
+    assert "The area may still be public" in log.read_text()
+
+
+def test_the_help_says_how_to_find_an_area_on_a_turned_photo():
+    words = " ".join(run_command("hide", "--help").stdout.split())
+
+    assert "upright" in words
+    assert "Draw the area" in words
