@@ -13,7 +13,7 @@ REPORT = """
 import asyncio, sys
 from cli.doctor.examine_machine import examine_kernels
 from common.domain import cost
-from worker.imaging.steps import kernels
+from worker.imaging import kernels
 
 finding = asyncio.run(examine_kernels())
 print(cost.HAS_SIMD, kernels.HAS_SIMD, "pillow_simd._imaging" in sys.modules, finding.level, finding.detail)

@@ -13,7 +13,7 @@ from PIL import Image
 from common.formats import Size
 from common.formats.header import Disposal, StoredFrame
 from worker.imaging.decoding.picture import Frame
-from worker.imaging.steps.kernels import composited
+from worker.imaging.kernels import composited
 
 
 def composed(size: Size, mode: str, stored: Sequence[StoredFrame], decode: Callable[[Any], Image.Image]) -> Iterator[Frame]:

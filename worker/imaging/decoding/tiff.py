@@ -29,7 +29,7 @@ from worker.imaging.decoding.fax import decode_fax
 from worker.imaging.decoding.jpeg_drawing import check_whole_jpeg
 from worker.imaging.decoding.picture import Frame, divided, still, stored_resize
 from worker.imaging.decoding.tiff_channels import fields_as_gray, from_gray
-from worker.imaging.steps.kernels import reduced
+from worker.imaging.kernels import reduced
 from worker.imaging.steps.resampling import quickly_resampled
 
 # Turns off Pillow's limit, because common.formats checks the service's own.

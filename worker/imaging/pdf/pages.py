@@ -19,11 +19,11 @@ from common.errors import PictureRefused
 from common.formats import Size
 from common.formats.header import Box
 from worker.imaging.decoding.damage import check_memory
+from worker.imaging.kernels import resized
 from worker.imaging.pdf.annotations import cover_redactions, show_unknown_fields
 from worker.imaging.pdf.library import choosing_fonts, pdfium, raise_font_error
 from worker.imaging.pdf.missing_glyphs import LetterSurvey
 from worker.imaging.pdf.substitute_fonts import file_for
-from worker.imaging.steps.kernels import resized
 from worker.imaging.vector_steps import View
 
 # A PDF has 72 points an inch, and its size is given at 96 dpi.

@@ -8,7 +8,7 @@ from PIL import Image
 from common.domain.steps import Overlay
 from common.domain.steps.overlay import KEEP_ALPHA, UNDER
 from common.formats import Size
-from worker.imaging.steps.kernels import composited
+from worker.imaging.kernels import composited
 
 # All rows at once would take four bytes a pixel, several times.
 _ROWS_AT_ONCE = 64

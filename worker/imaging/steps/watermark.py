@@ -7,7 +7,7 @@ from PIL import Image
 
 from common.domain.steps import Watermark
 from common.formats import Size
-from worker.imaging.steps.kernels import composited, converted
+from worker.imaging.kernels import composited, converted
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -18,7 +18,7 @@ from common.domain.rendition import FailureCode
 from common.domain.steps.text import Text
 from common.errors import PictureRefused
 from common.formats import Size
-from worker.imaging.steps.kernels import composited, converted
+from worker.imaging.kernels import composited, converted
 from worker.imaging.text.fonts import EM, Font
 from worker.imaging.text.layout import Block, Glyph, laid_out
 
