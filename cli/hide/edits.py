@@ -152,7 +152,7 @@ def _obstacle(image: Image, rendition: Rendition, edit: Edit) -> str | None:
 
 def losses(image: Image, edit: Edit) -> list[str]:
     """Returns what the image has and its copy won't have."""
-    lost = ["the old id and its links, the file name and any focus", *edit.losses(image)]
+    lost = ["the old id and its links, and any focus", *edit.losses(image)]
     if edit.is_picture and (image["pages"] or 0) > 1:
         lost.append(f"all but one of the PDF's {image['pages']} pages; to keep them, give an edited PDF with --file")
     if edit.is_picture and (image["duration"] or image["content_type"] in ("image/svg+xml", "application/pdf")):

@@ -143,7 +143,8 @@ def test_an_image_without_a_key_stays_private_where_a_source_shows_every_key(url
     with Client(url, Password("other", "password")) as client:
         old, path = upload(client, tmp_path, "white", (40, 30)), f"{url}/s/all/"
         Image.effect_noise((400, 300), 50).save(tmp_path / "cut.jpg")
-        os.truncate(tmp_path / "cut.jpg", 9000)
+        # With its end marker, the file is uploaded, and only the worker finds the damage.
+        (tmp_path / "cut.jpg").write_bytes((tmp_path / "cut.jpg").read_bytes()[:9000] + b"\xff\xd9")
 
         for edit, code in ((f"--file={tmp_path}/cut.jpg", 1), (CORNER, 0)):
             assert hide(url, old, edit, "--user", "other").returncode == code
