@@ -27,6 +27,14 @@ class HiddenCopies:
             if each in copy_ids:
                 raise _refusal(copy_ids[each], "import again")
 
+    async def check_original(self, sha256: str) -> None:
+        """Refuses a file that `hide` has put into the trash, even if its copy has lost the key or is in the trash too."""
+        async for original in self._client.images(owner=self._owner, sha256=sha256, trashed=True):
+            for is_trashed in (False, True):
+                async for copy in self._client.images(owner=self._owner, name=MARK_START + original["id"], trashed=is_trashed):
+                    if copy["status"] != "failed":
+                        raise _refusal(copy["id"], "import again")
+
     async def _by_hidden_id(self) -> dict[str, str]:
         """Lists the copies only once, because a search by name reads all of the account's images."""
         async with self._listing:

@@ -166,9 +166,11 @@ class Storing:
             kind = await asyncio.to_thread(format_of, file)
             if not entry.sha256 and (refusal := missing_option(kind, self._options.opt_ins)):
                 raise BadFile(refusal)
+            sha256 = await asyncio.to_thread(sha256_of, file)
             if not old:
+                await self._hidden.check_original(sha256)
                 return await self._upload(entry, key, file), "imported"
-            if (sha256 := await asyncio.to_thread(sha256_of, file)) == old["sha256"]:
+            if sha256 == old["sha256"]:
                 if self._options.verify and await self._is_lost(old):
                     if entry.twins:
                         raise BadFile(f"The image {old['id']} has lost its original, and has no key. Delete it, and import again.")
@@ -176,6 +178,7 @@ class Storing:
                 return old, "there already"
             # `hide` may have run while the file was fetched.
             check_replaceable(await self._holder(key) if self._options.replace else old)
+            await self._hidden.check_original(sha256)
             if not self._options.replace:
                 raise BadFile(
                     f"Another picture has this key: the image {old['id']}. Add --replace to update it, or use --key-prefix."

@@ -204,7 +204,7 @@ UNDELIVERED_SECONDS = _unknown(
 JWKS_FETCHES = _counter(
     "image_processor_jwks_fetches_total", "Fetches of the realm's keys by how they ended", result=["ok", "failed"]
 )
-JWKS_KEYS = Gauge("image_processor_jwks_keys", "The issuer's keys with which tokens can be checked", multiprocess_mode="livemin")
+JWKS_KEYS = Gauge("image_processor_jwks_keys", "The issuer's keys with which tokens can be checked", multiprocess_mode="max")
 LOOP_LAG_SECONDS = Histogram(
     "image_processor_event_loop_lag_seconds",
     "How late the event loop was",

@@ -168,8 +168,12 @@ def confirm(question: str) -> bool:
 def decide_as_person(service: Client, image_id: str, tag: str) -> None:
     """Records a person's verdict, which replaces any earlier one."""
     upload, etag = service.get_with_etag(image_id)
+    # After `hide` or a replacement, the public URL with this id shows another image.
+    for holder in service.images(key=KEY_PREFIX + upload["id"]):
+        if holder["id"] != upload["id"]:
+            sys.exit(f"Nothing was changed. The URL of {image_id} now shows the image {holder['id']}, so decide about that one.")
     if upload.get("purge_at"):
-        sys.exit(f"{image_id} is in the trash, so it isn't public. Restore it on the page before you decide.")
+        sys.exit(f"{image_id} is in the trash. Restore it on the page before you decide.")
     warning = warning_for_person(upload) if tag == ACCEPTED else None
     if warning and not confirm(f"{warning} Download the original to see all of it.\nPublish the whole file?"):
         sys.exit("Nothing was changed.")

@@ -30,6 +30,7 @@ from image_processor_client import AsyncClient, Client, Password
 from tests.support.commands import run_command
 from tests.support.forked import ForkedProcess
 from tests.support.pdf_files import page, pdf
+from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
 from tests.support.stack import free_port
 
@@ -424,6 +425,25 @@ def test_an_import_replaces_a_copy_only_after_it_is_renamed(url, client, tmp_pat
 
     assert run_command(*arguments, "--replace").returncode == 0
     assert next(client.images(key=old["key"]))["sha256"] == old["sha256"]
+
+
+@pytest.mark.parametrize("case", ["trashed", "moved", "replaced"])
+def test_an_import_skips_a_hidden_original_whose_copy_has_lost_the_key(url, client, tmp_path, case):
+    old = upload(client, tmp_path, "white", (60 + len(case), 31), key=f"{tmp_path.name}/car.png")
+    hide(url, old, CORNER)
+    [copy] = client.images(key=old["key"])
+    if case == "trashed":
+        client.update(copy["id"], trashed=True)
+    elif case == "moved":
+        client.update(copy["id"], key=f"{tmp_path.name}/sale/car.png")
+    else:
+        client.wait(client.upload(photo_jpeg(40, 30), key=old["key"], replace=True)["id"])
+
+    arguments = ["import", str(tmp_path), "--url", url, f"--key-prefix={tmp_path.name}/", f"--out={tmp_path}/.report.csv"]
+    code, _, errors = run_command(*arguments, "--replace")
+
+    assert (code, "`hide` has removed" in errors) == (1, True)
+    assert list(client.images(sha256=old["sha256"])) == []
 
 
 @pytest.mark.parametrize("case", ["deleted", "hidden twice", "imported before"])

@@ -135,6 +135,15 @@ def test_refuse_withdraws_a_picture_that_was_moved_by_hand(server, service, run)
     assert set(service.get(image_id)["tags"]) == {"holiday", example.REFUSED}
 
 
+def test_refuse_names_the_image_that_has_taken_over_the_url(server, service, run):
+    image_id = upload(service, picture("blue"))
+    run("accept", image_id)
+    newer = service.upload(picture("red"), key=f"visitors/{image_id}", replace=True)["id"]
+    service.wait(newer)
+
+    assert f"now shows the image {newer}" in run("refuse", image_id, status=1)
+
+
 def test_accept_asks_before_it_publishes_unseen_pages(server, service, run):
     blue_page = page("0 0 1 rg 0 0 300 150 re f")
     image_id = upload(service, pdf(blue_page, blue_page))
