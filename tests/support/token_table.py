@@ -100,7 +100,7 @@ ID_TOKEN, REFRESH_TOKEN, LOGOUT_TOKEN = (
 )
 BOUND = "The token is bound to a key, which is not supported."
 EXPIRED = "The token has expired."
-NOT_YET = "The token is not valid yet."
+NOT_YET = "The token is not valid yet. Check the clocks of the issuer and the gateway."
 NO_SUBJECT = "The token does not say whom it is for."
 NO_EXPIRY = "The token has no expiry time."
 BAD_EXP, BAD_NBF, BAD_IAT = (f"The claim {name} of the token is not a time." for name in ("exp", "nbf", "iat"))

@@ -20,6 +20,7 @@ from jose.backends.base import Key
 from jose.utils import base64url_decode
 
 from common.adapters.keycloak.key_set import ALGORITHMS, KeySource
+from common.adapters.keycloak.marks import has_access_mark, is_anonymous, other_kind_marked
 from common.domain.names import name_in
 from common.domain.principal import Principal, is_account, is_subject
 from common.errors import Unauthorized
@@ -127,8 +128,14 @@ class KeycloakTokenVerifier:
         if "cnf" in claims or kind == "dpop":
             # RFC 7800: it counts only with a proof (DPoP, a client certificate), which the gateway doesn't check.
             raise Unauthorized("The token is bound to a key, which is not supported.")
-        if not self._is_access_token(str(token.header.get("typ", "JWT")).lower().removeprefix("application/"), claims):
+        if other_kind := other_kind_marked(claims):
+            raise _wrong_kind(other_kind)
+        header_type = str(token.header.get("typ", "JWT")).lower().removeprefix("application/")
+        is_marked = header_type == "jwt" and has_access_mark(claims)
+        if not (is_marked or self._is_access_token(header_type, claims)):
             raise _wrong_kind(kind)
+        if is_anonymous(claims):
+            raise Unauthorized("The token is for an anonymous user. Log in first.")
         if not self._is_for_us(claims):
             raise Unauthorized("The token is for another client.")
 
@@ -155,7 +162,7 @@ class KeycloakTokenVerifier:
         if not now < _time(claims, "exp") + LEEWAY_SECONDS:
             raise Unauthorized("The token has expired.")
         if not all(_time(claims, name) <= now + LEEWAY_SECONDS for name in ("nbf", "iat")):
-            raise Unauthorized("The token is not valid yet.")
+            raise Unauthorized("The token is not valid yet. Check the clocks of the issuer and the gateway.")
 
 
 def _read(token: str) -> _Token:
