@@ -13,7 +13,7 @@ def list_name(name: str) -> str:
     return _BRACKETS.sub("", name)
 
 
-def json_list(text: str | bytearray) -> list[str] | None:
+def json_list(text: str) -> list[str] | None:
     """Returns the items of a JSON array of strings, or None for any other text. The caller bounds the text's length."""
     try:
         return _LIST.validate_json(text)

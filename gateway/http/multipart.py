@@ -22,6 +22,7 @@ from common.errors import SEND_SMALLER, BadMultipart, InvalidParameter, StalledB
 from common.ports.work_limits import ReceivedFile
 from gateway.http.filenames import header_text, readable, sent_filename
 from gateway.http.list_names import json_list, list_name
+from gateway.http.multipart_text import field_text
 from gateway.http.spool import BudgetedSpool
 
 # JSON of 4 KiB fits, also if its letters are escaped.
@@ -154,7 +155,7 @@ class _FormReader:
         # For `takes_any_file`: the part whose content comes next, the rank of the file's part, and whether another has it too.
         self._candidate: MultipartSegment | None = None
         self._best_rank, self._is_tied = 0, False
-        self._texts: defaultdict[str, list[tuple[str | None, bytearray]]] = defaultdict(list)
+        self._texts: defaultdict[str, list[tuple[MultipartSegment, bytearray]]] = defaultdict(list)
         self._bracketed: set[str] = set()
         self._unknown: str | None = None
         self._is_dropped = False
@@ -219,7 +220,7 @@ class _FormReader:
             )
         else:
             self._text = name, bytearray()
-            self._texts[name].append((segment.content_type, self._text[1]))
+            self._texts[name].append((segment, self._text[1]))
 
     def _choose(self, segment: MultipartSegment, beginning: bytes) -> None:
         """Makes this part the file if it ranks above all before it."""
@@ -259,29 +260,30 @@ def _rank(segment: MultipartSegment, beginning: bytes, fields: FormFields) -> in
     return 1 if is_usual or segment.filename else 0
 
 
-def _values(name: str, parts: list[tuple[str | None, bytearray]], maximum: int, *, has_brackets: bool) -> list[str]:
-    """Returns a field's values, from the media types and contents of its parts.
+def _values(name: str, parts: list[tuple[MultipartSegment, bytearray]], maximum: int, *, has_brackets: bool) -> list[str]:
+    """Returns a field's values, from the headers and contents of its parts.
 
     Generated Java clients send a list whole, as JSON, and repeat it for each item. Node-RED sends it once, as text."""
     values = []
     is_whole = len(parts) == 1 and not has_brackets
-    for index, (media_type, content) in enumerate(parts):
+    texts = [(part.content_type, _decoded(name, part, content)) for part, content in parts]
+    for index, (media_type, text) in enumerate(texts):
         is_json = media_type == "application/json"
-        may_be_list = maximum > 1 and (is_json or is_whole) and content.lstrip().startswith(b"[")
-        if may_be_list and (items := json_list(content)) is not None:
-            if parts[index] not in parts[:index]:
+        may_be_list = maximum > 1 and (is_json or is_whole) and text.lstrip().startswith("[")
+        if may_be_list and (items := json_list(text)) is not None:
+            if texts[index] not in texts[:index]:
                 values += items
         elif may_be_list and is_json:
             raise InvalidParameter(name, 'as application/json, must be a list of strings, such as ["a", "b"]')
         else:
-            values.append(_decoded(name, content))
+            values.append(text)
         if len(values) > maximum:
             raise InvalidParameter(name, f"has {len(values)} items, which is too many; send fewer")
     return values
 
 
-def _decoded(name: str, content: bytearray) -> str:
+def _decoded(name: str, part: MultipartSegment, content: bytearray) -> str:
     try:
-        return content.decode()
+        return field_text(part, content)
     except UnicodeDecodeError:
         raise InvalidParameter(name, "must be text in UTF-8") from None

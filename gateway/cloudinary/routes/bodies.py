@@ -22,6 +22,7 @@ from gateway.cloudinary.routes import data_uri
 from gateway.http.filenames import header_text, sent_filename
 from gateway.http.json_bodies import is_json
 from gateway.http.multipart import FORM_ALLOWANCE_BYTES, MAX_PARTS, boundary_of, with_min_rate
+from gateway.http.multipart_text import field_text, is_quoted_printable, unquoted
 from gateway.requests.uploads import check_client_stayed, upload_deadline
 from gateway.state import Gateway
 from gateway.uploads.accept_upload import receive_file
@@ -112,8 +113,11 @@ class CloudRequestBody:
             return
         # The name may become the public id. Decoded, 1%2Fa.png and 2%2Fa.png would overwrite each other.
         filename = sent_filename(part.header("Content-Disposition", ""), part.filename, decodes_percent=False)
-        # A part without a file name may be a data URI.
-        sent = await self._spooled(spool, self._file_chunks(), filename, None if filename else self._max_sent_bytes)
+        # A part without a file name may be a data URI, or an address.
+        chunks = self._file_chunks()
+        if not filename and is_quoted_printable(part):
+            chunks = unquoted(chunks)
+        sent = await self._spooled(spool, chunks, filename, None if filename else self._max_sent_bytes)
         self._sent.append(sent)
         if await self._read_fields():
             raise BadMultipart("There are several files in the form: send one file in one upload.")
@@ -166,16 +170,18 @@ class CloudRequestBody:
     async def _read_fields(self) -> MultipartSegment | None:
         """Reads up to the next file, and returns its part. Returns None at the end."""
         name, value = "", bytearray()
+        part: MultipartSegment | None = None
         if self.events is not None:
             async for event in self.events:
                 if isinstance(event, MultipartSegment):
                     name, value = header_text(event.name or ""), bytearray()
+                    part = event
                     if name == "file":
                         return event
                     if event.filename:
                         raise BadMultipart("Send one file, in the field file.")
                 elif event is None:
-                    self.fields.add(name, _text(value))
+                    self.fields.add(name, _text(value, part))
                 else:
                     value += event
                     _check_fields_size(len(value))
@@ -184,6 +190,8 @@ class CloudRequestBody:
     async def _file_chunks(self) -> AsyncIterator[bytes]:
         while self.events is not None and isinstance(event := await anext(self.events, None), bytes | bytearray):
             self._file_bytes += len(event)
+            if self._file_bytes > self._max_sent_bytes:
+                raise self._too_large()
             yield bytes(event)
 
     def _add_body(self, body: bytes) -> None:
@@ -246,8 +254,8 @@ def _bytes(text: str) -> bytes:
     return text.encode(errors="surrogatepass")
 
 
-def _text(content: bytes | bytearray) -> str:
+def _text(content: bytes | bytearray, part: MultipartSegment | None = None) -> str:
     try:
-        return content.decode()
+        return content.decode() if part is None else field_text(part, content)
     except UnicodeDecodeError:
         raise BadRequest("Every field but file must be text in UTF-8.") from None

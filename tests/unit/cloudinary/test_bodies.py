@@ -1,6 +1,7 @@
 """The forms in which an upload may come."""
 
 import base64
+import binascii
 import json
 import random
 from urllib.parse import quote, urlencode
@@ -63,6 +64,30 @@ async def test_lists_and_other_values_are_signed_as_the_sdks_do():
         assert (await shop.http.post(UPLOAD, json=as_json | {"file": uri(RED)})).json()["tags"] == ["a", "b"]
         fields["tags[]"] = fields.pop("tags").split(",")
         assert (await shop.post(fields, params={"api_key": fields["api_key"]})).json()["tags"] == ["a", "b"]
+
+
+@pytest.mark.parametrize(
+    "tags",
+    [
+        (None, b"k\xf6ln", "text/plain; charset=ISO-8859-1"),
+        (None, b"k=C3=B6ln", "text/plain", {"Content-Transfer-Encoding": "quoted-printable"}),
+    ],
+    ids=["latin-1", "quoted-printable"],
+)
+async def test_a_field_is_read_as_its_part_declares(tags):
+    async with cloud() as shop:
+        fields = signed({"tags": "köln"})
+        del fields["tags"]
+        response = await shop.http.post(UPLOAD, data=fields, files={"tags": tags, "file": RED})
+        assert response.json().get("tags") == ["köln"], response.text
+
+
+@pytest.mark.parametrize("content", [RED, LARGE], ids=["in memory", "on disk"])
+async def test_a_data_uri_may_be_quoted_printable(content):
+    file = (None, binascii.b2a_qp(uri(content).encode()), "text/plain", {"Content-Transfer-Encoding": "quoted-printable"})
+    async with cloud({"max_file_bytes": len(content), "max_upload_bytes": 1}) as shop:
+        response = await shop.http.post(UPLOAD, data=signed({}), files={"file": file})
+        assert list(shop.world.blobs.objects.values()) == [content], response.text
 
 
 MULTIPART, JSON = ({"Content-Type": each} for each in ("multipart/form-data; boundary=b", "application/json"))

@@ -16,6 +16,7 @@ from hypothesis import strategies as st
 
 from common.errors import BadMultipart, InvalidParameter, TooLarge, Unavailable, UnsupportedMedia
 from gateway.http.multipart import FORM_ALLOWANCE_BYTES, MAX_TEXT_BYTES, ReceivedForm, receive_form
+from gateway.http.multipart_text import unquoted
 from gateway.http.spool import BudgetedSpool, MemoryBudget
 from gateway.requests.uploads import FIELDS
 
@@ -223,3 +224,54 @@ async def test_memory_is_flat() -> None:
 
     assert form.size_bytes == 800 * 65536
     assert peak < 3_000_000
+
+
+QUOTED = "Content-Transfer-Encoding: Quoted-Printable"
+
+
+def in_charset(name: str) -> str:
+    return f"Content-Type: text/plain; charset={name}"
+
+
+@pytest.mark.parametrize(
+    ("content", "headers", "text"),
+    [
+        (b"K\xf6ln", [in_charset("ISO-8859-1")], "Köln"),
+        (b"5 \x80", [in_charset('"latin1"')], "5 €"),
+        ("Київ".encode("cp1251"), [in_charset("Windows-1251")], "Київ"),
+        ("東京".encode("shift_jis"), [in_charset("Shift_JIS")], "東京"),
+        ("Köln".encode(), [in_charset("ISO-8859-1")], "Köln"),
+        ("Köln".encode(), [in_charset("unheard-of")], "Köln"),
+        (b"K=C3=B6=\r\nln_1", [in_charset("utf-8"), QUOTED], "Köln_1"),
+        (b"K=F6ln", [in_charset("ISO-8859-1"), QUOTED], "Köln"),
+        (b"K=C3=B6ln", [in_charset("utf-8")], "K=C3=B6ln"),
+    ],
+)
+async def test_a_text_is_read_as_its_part_declares(content: bytes, headers: list[str], text: str) -> None:
+    form, _ = await receive(part('name="tag"', content, *headers), image(), END, size=3)
+
+    assert form.texts == {"tag": [text]}
+
+
+async def test_a_list_is_read_as_its_part_declares() -> None:
+    form, _ = await receive(part('name="tag"', b'["K=F6ln", "Bonn"]', in_charset("ISO-8859-1"), QUOTED), image(), END)
+
+    assert form.texts == {"tag": ["Köln", "Bonn"]}
+
+
+@pytest.mark.parametrize("charset", ["utf-8", "us-ascii", "unicode_escape", "unheard-of", "windows-1252"])
+async def test_a_text_is_refused_if_its_charset_is_not_listed_or_does_not_fit(charset: str) -> None:
+    with pytest.raises(InvalidParameter, match="UTF-8"):
+        await receive(part('name="tag"', b"K\x81ln", in_charset(charset)), image(), END)
+
+
+async def test_the_length_of_a_text_counts_as_it_was_sent() -> None:
+    with pytest.raises(InvalidParameter, match=f"{MAX_TEXT_BYTES} bytes"):
+        await receive(part('name="tag"', b"=41" * (MAX_TEXT_BYTES // 2), QUOTED), image(), END)
+
+
+@pytest.mark.parametrize("size", range(1, 8))
+async def test_a_long_quoted_printable_text_is_the_same_however_it_is_cut(size: int) -> None:
+    pieces = [piece async for piece in unquoted(chunked(b"a=3D=3D=\r\nbc=\nd=3D", size))]
+
+    assert b"".join(pieces) == b"a==bcd="
