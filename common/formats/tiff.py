@@ -1,7 +1,7 @@
 """Reads the first page of a TIFF: its fields, and whether the file contains all pixels that they list.
 
 Other pages, and fields that say nothing about pixels, may be damaged or missing.
-Source: TIFF 6.0, sections 2 (directories), 3 to 8 (fields), 11 (fax), 15 (tiles) and 22 (JPEG).
+Source: TIFF 6.0, sections 2 (directories), 3 to 8 (fields), 10 and 11 (fax), 15 (tiles) and 22 (JPEG).
 """
 
 from collections.abc import Iterator
@@ -19,11 +19,13 @@ STRIP_OFFSETS, SAMPLES, STRIP_ROWS, STRIP_BYTES, PLANES, PREDICTOR = 273, 277, 2
 COLOUR_MAP, TILE_WIDTH, TILE_HEIGHT, TILE_OFFSETS, TILE_BYTES, EXTRA_SAMPLES, SAMPLE_FORMAT = 320, 322, 323, 324, 325, 338, 339
 FAX_3_OPTIONS, JPEG_TABLES, PROFILE = 292, 347, 34675
 PLAIN, FAX_3, FAX_4, LZW, JPEG, DEFLATE, PACKBITS, OLD_DEFLATE = 1, 3, 4, 5, 7, 8, 32773, 32946
+MODIFIED_HUFFMAN = 2
+FAXES = (MODIFIED_HUFFMAN, FAX_3, FAX_4)
 WHITE_IS_ZERO, BLACK_IS_ZERO, RGB, PALETTE, CMYK, YCBCR, CIELAB = 0, 1, 2, 3, 5, 6, 8
 UNSIGNED, SIGNED, FLOATING = 1, 2, 3
 
-_COMPRESSIONS = (PLAIN, FAX_3, FAX_4, LZW, JPEG, DEFLATE, PACKBITS, OLD_DEFLATE)
-_OTHERS = {2: "fax coding without ends of lines", 6: "the old kind of JPEG compression", 34712: "JPEG 2000"}
+_COMPRESSIONS = (PLAIN, *FAXES, LZW, JPEG, DEFLATE, PACKBITS, OLD_DEFLATE)
+_OTHERS = {6: "the old kind of JPEG compression", 34712: "JPEG 2000"}
 # For each colour space: how many samples a pixel has, and how many bits a sample may have.
 _COLOURS = {
     WHITE_IS_ZERO: (1, (1, 2, 4, 8, 16, 32)),
@@ -127,7 +129,7 @@ def _bits_a_pixel(data: FileBytes, directory: Directory, compression: int) -> in
         raise data.unsupported(f"predictor {predictor} for whole numbers", _INSTEAD)
     if photometric == YCBCR and compression != JPEG:
         raise data.unsupported("YCbCr colours without JPEG compression", _INSTEAD)
-    if compression in (FAX_3, FAX_4) and (samples, bits[0]) != (1, 1):
+    if compression in FAXES and (samples, bits[0]) != (1, 1):
         raise data.unsupported("a fax with more than black and white", _INSTEAD)
     if samples > 1 and directory.number(PLANES, 1) == _APART:
         raise data.unsupported("a plane for each colour", _INSTEAD)

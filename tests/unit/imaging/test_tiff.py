@@ -62,7 +62,9 @@ def test_one_bit(tmp_path: Path, name: str) -> None:
     assert corners(image(tmp_path, stored(f"mono-{name}.tif"), "grayscale|format:png")) == [0, 255, 0, 255]
 
 
-@pytest.mark.parametrize(("coded", "options"), [("group3", 0), ("group3", 1), ("group3", 4), ("group3", 5), ("group4", 0)])
+@pytest.mark.parametrize(
+    ("coded", "options"), [("tiff_ccitt", 0), ("group3", 0), ("group3", 1), ("group3", 4), ("group3", 5), ("group4", 0)]
+)
 def test_a_fax_of_every_code_is_whole(tmp_path: Path, coded: str, options: int) -> None:
     # given every length of a run that has a code of its own, in black and in white, and pixels without any order
     lengths = [*range(64), *range(64, 2561, 64), 2600]
@@ -95,6 +97,29 @@ def test_a_fax_may_end_with_zeros_and_may_not_lack_rows(tmp_path: Path) -> None:
     half = coded[: length // 2]
     for missing in (bytes(length - len(half)), coded[-4:], b"\0\x10\x01" + coded[length // 2 :]):
         assert refusal(tmp_path, tiff_file(fields, half + missing)).failure_code is FailureCode.CORRUPT_IMAGE
+
+
+@pytest.mark.parametrize("more", [{}, {FILL_ORDER: 2}, {ROWS: 7}, {T4_OPTIONS: 1}], ids=["plain", "reversed", "strips", "options"])
+def test_modified_huffman_has_the_pixels_that_pillow_finds(tmp_path: Path, more: dict[int, int]) -> None:
+    buffer = io.BytesIO()
+    photo(133, 40).convert("1").save(buffer, "TIFF", compression="tiff_ccitt", tiffinfo=more)
+
+    result = image(tmp_path, buffer.getvalue(), "format:png")
+
+    assert result.tobytes() == Image.open(buffer).convert("L").tobytes()
+
+
+@pytest.mark.parametrize("last_row", [b"", b"\x70", bytes(4), b"\xa0"], ids=["missing", "cut", "zeros", "too-long"])
+def test_modified_huffman_with_a_damaged_row_is_refused(tmp_path: Path, last_row: bytes) -> None:
+    # given a row of two white and six black pixels, and one of eight white ones with three spare bits
+    rows = bytes([0b0111_0010, 0b10011_000])
+    fields = {WIDTH: (8,), HEIGHT: (3,), BITS: (1,), COMPRESSION: (2,), PHOTOMETRIC: (0,)}
+    whole = image(tmp_path, tiff_file(fields, rows + rows[:1]), "format:png")
+    assert whole.tobytes() == b"\xff\xff" + bytes(6) + 10 * b"\xff" + bytes(6)
+
+    refused = refusal(tmp_path, tiff_file(fields, rows + last_row))
+
+    assert refused.failure_code is FailureCode.CORRUPT_IMAGE
 
 
 def test_a_fax_with_an_early_end_is_refused(tmp_path: Path) -> None:
@@ -241,7 +266,7 @@ def test_strips_of_one_row_in_any_order_of_bytes(tmp_path: Path) -> None:
         gray(1, bytes(9), samples=(9,), bits=(8,) * 9),
     ],
     ids=[
-        *("int-32", "int-16", "double", "rgb-32", "4-bit-alpha", "lab-16", "ycbcr", "plain-fax", "planes", "deep-extra"),
+        *("int-32", "int-16", "double", "rgb-32", "4-bit-alpha", "lab-16", "ycbcr", "gray-fax", "planes", "deep-extra"),
         *("deep-unknown", "12-bits", "uneven", "old-jpeg", "jpeg-2000", "log-luminance", "9-samples"),
     ],
 )

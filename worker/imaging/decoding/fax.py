@@ -1,8 +1,8 @@
-"""Decodes faxes of group 3 or 4, as scanners and fax machines put them into TIFFs.
+"""Decodes faxes of group 3 or 4, or in modified Huffman coding, as scanners and fax machines put them into TIFFs.
 
 If rows are missing, libtiff makes them up, or leaves there what was in memory, and reports nothing. Checking the rows before it
 decodes them isn't enough, because it takes some unusual codes for fewer rows.
-Sources: ITU-T T.4, tables 2 and 3 and section 4.2, and T.6, table 1; TIFF 6.0, section 11.
+Sources: ITU-T T.4, tables 2 and 3 and section 4.2, and T.6, table 1; TIFF 6.0, sections 10 and 11.
 """
 
 from itertools import count, repeat
@@ -10,6 +10,7 @@ from itertools import count, repeat
 import numpy as np
 
 from common.formats import Size
+from common.formats.tiff import FAX_3, FAX_4, MODIFIED_HUFFMAN
 from worker.imaging.decoding.damage import Damaged
 
 # Codes for runs of 0 to 63 pixels, and then for runs of 64, 128 and so on. After one of the latter, another code says how many
@@ -86,7 +87,7 @@ _RUN_LENGTHS = (_run_lengths(_WHITE), _run_lengths(_BLACK))
 _WITHIN = [_all_within(byte) for byte in range(256)]
 
 
-def decode_fax(data: bytes, size: Size, *, group: int, has_tags: bool = False) -> bytes:
+def decode_fax(data: bytes, size: Size, *, compression: int, has_tags: bool = False) -> bytes:
     """Returns the rows with a bit for each pixel, which is 1 for black. Each row begins with a new byte. Raises Damaged if a row is
     missing or makes no sense. `has_tags`: in group 3, a bit before each row says whether its codes refer to the row above."""
     width, height = size
@@ -95,9 +96,12 @@ def decode_fax(data: bytes, size: Size, *, group: int, has_tags: bool = False) -
     rows: list[list[int]] = []
     pixels = []
     for _ in range(height):
-        if group == 3:
+        refers_to_above = compression == FAX_4
+        if compression == MODIFIED_HUFFMAN:
+            reader.skip_rest_of_byte()
+        elif compression == FAX_3:
             reader.skip_end_of_line()
-        refers_to_above = group == 4 or (has_tags and not reader.bit())
+            refers_to_above = has_tags and not reader.bit()
         row = reader.row_below(row) if refers_to_above else reader.row()
         if row and row[-1] > width:
             raise Damaged("a row of the fax goes beyond its end")
@@ -151,6 +155,9 @@ class _Reader:
 
     def bit(self) -> int:
         return self._meaning(_BIT)
+
+    def skip_rest_of_byte(self) -> None:
+        self._at += -self._at % 8
 
     def skip_end_of_line(self) -> None:
         """Skips eleven or more zeros and a one. Some writers leave them out."""

@@ -130,7 +130,7 @@ def _for_libtiff(data: bytes, header: TiffHeader, pieces: Sequence[bytes | memor
         fields[tiff.PHOTOMETRIC] = (tiff.BLACK_IS_ZERO,)
     if fields[tiff.BITS] == (32,) and fields[tiff.SAMPLE_FORMAT] != (tiff.FLOATING,):
         fields[tiff.SAMPLE_FORMAT] = (tiff.SIGNED,)  # the same bits, and Pillow reads these in both orders of bytes
-    is_fax = header.compression in (tiff.FAX_3, tiff.FAX_4)
+    is_fax = header.compression in tiff.FAXES
     fields |= {
         tiff.WIDTH: header.size[:1],
         tiff.HEIGHT: header.size[1:],
@@ -166,9 +166,9 @@ def _whole(piece: bytes | memoryview, header: TiffHeader, rows: int) -> bytes | 
     match header.compression:
         case tiff.DEFLATE | tiff.OLD_DEFLATE:
             return _deflated_anew(piece, header.row_bytes * rows)
-        case tiff.FAX_3 | tiff.FAX_4:
+        case tiff.MODIFIED_HUFFMAN | tiff.FAX_3 | tiff.FAX_4:
             has_tags = bool(header.directory.number(tiff.FAX_3_OPTIONS, 0) & _HAS_TAGS)
-            return decode_fax(bytes(piece), (header.piece[0], rows), group=header.compression, has_tags=has_tags)
+            return decode_fax(bytes(piece), (header.piece[0], rows), compression=header.compression, has_tags=has_tags)
     return piece
 
 
