@@ -6,9 +6,10 @@ from pathlib import Path
 from pkgutil import resolve_name
 from typing import BinaryIO, overload
 
-from common.errors import UnsupportedMedia
+from common.errors import TooLarge, UnsupportedMedia
 from common.formats import MEASURED, SNIFFED_BYTES, Format, Limits, sniff
 from common.formats.header import Content, FileBytes, Header
+from common.formats.sent_as_text import conversion_refusal, is_converted
 from common.formats.unsupported import NAMED_BY, is_raw, refusal_of
 
 WINDOW_BYTES = 64 * 1024
@@ -47,7 +48,13 @@ def read_header(content: Content, limits: Limits) -> Header:
     kind = sniff(head) or sniff(content[:SNIFFED_BYTES])
     if kind is None or kind not in READERS:
         raise refusal_of(head)
-    return READERS[kind](FileBytes(kind, content, limits))
+    try:
+        return READERS[kind](FileBytes(kind, content, limits))
+    except (TooLarge, UnsupportedMedia):
+        # A signature in ASCII survives a conversion to text, but the sizes behind it don't.
+        if is_converted(head):
+            raise conversion_refusal() from None
+        raise
 
 
 class FileWindow:
@@ -101,6 +108,10 @@ def inspect_quickly(content: bytes, limits: Limits) -> Header | None:
         return _summary(READERS[kind](_QuickBytes(kind, content[:QUICK_JPEG_BYTES] if kind is Format.JPEG else content, limits)))
     except (_OutOfStepsError, UnsupportedMedia):
         return None
+    except TooLarge:
+        if is_converted(content[:NAMED_BY]):
+            return None
+        raise
 
 
 class _OutOfStepsError(Exception):

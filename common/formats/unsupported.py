@@ -8,6 +8,7 @@ from itertools import chain
 from common.errors import UnsupportedMedia
 from common.formats import ALLOWED, EXTENSIONS, Format, first_name, sniff
 from common.formats.header import FileBytes
+from common.formats.sent_as_text import text_refusal
 from common.formats.tiff_directory import Directory
 
 NAMED_BY = 1024
@@ -68,6 +69,8 @@ def refusal_of(head: bytes) -> UnsupportedMedia:
         return _refusal("a video (MTS, M2TS or TS)", _OTHER_VIDEO)
     if (first_name(head) or "").lower() in ("html", "head", "body"):
         return _refusal("a web page (HTML)", "Save the picture itself, not the page that shows it, and send that")
+    if refusal := text_refusal(head):
+        return refusal
     if _is_a_pictures_name(head):
         return UnsupportedMedia("This is only a file's name. Send the file's bytes; with curl, put @ before the name.")
     return _with_list("The file is not an image of an allowed format, whatever its name says")

@@ -3,10 +3,12 @@
 from typing import Any
 
 from fastapi import APIRouter, Request, Response
+from fastapi.exceptions import RequestValidationError
 
 from common.domain import labels
 from common.domain.confirmed_reads import confirmed_reads
 from common.domain.image import Image, Priority
+from common.errors import TooLarge
 from common.formats import Format
 from common.resources import IMAGES, ImageResource
 from gateway.auth import Caller
@@ -21,6 +23,7 @@ from gateway.uploads.accept_upload import UploadRequest, accept_upload
 from gateway.uploads.import_image import downloaded
 
 ADDRESSES = ("/api/v1/upload", IMAGES, "/upload")
+_SEND_A_FORM = "JSON only imports a `url`. Send a file as multipart/form-data, in the field image"
 
 
 def uploads_router() -> APIRouter:
@@ -44,7 +47,7 @@ async def upload(caller: Caller, request: Request, key: KeyHeader = None) -> Res
 
     async def accept() -> Image:
         if request.scope["route"].path == IMAGES and is_json(request):
-            body = await read_json(request, ImportRequest)
+            body = await _read_import(request)
             options = body.checked(caller, settings)
             async with downloaded(ports, limits, policy, owner, body.url, body.filename) as file:
                 sent = UploadRequest(owner=owner, file=file, options=options, request_id=request_id, idempotency_key=key)
@@ -56,6 +59,25 @@ async def upload(caller: Caller, request: Request, key: KeyHeader = None) -> Res
 
     with confirmed_reads(enabled=False):  # an upload commits, also when it is repeated
         return await accepted(request, gateway, caller, accept)
+
+
+async def _read_import(request: Request) -> ImportRequest:
+    """Reads an import's JSON. If the body may be meant as a file, the refusal says how to send one."""
+    try:
+        return await read_json(request, ImportRequest)
+    except TooLarge as error:
+        raise TooLarge(f"{error.detail} {_SEND_A_FORM}.") from None
+    except RequestValidationError as error:
+        errors = list(error.errors())
+        if found := next(filter(_suggests_a_file, errors), None):
+            found["msg"] += f". {_SEND_A_FORM}"
+        raise RequestValidationError(errors) from None
+
+
+def _suggests_a_file(error: dict[str, Any]) -> bool:
+    """Whether the error says that the body is no JSON object, lacks `url`, or has a field that is a form's file."""
+    _, *path = error["loc"]
+    return not path or error["type"] == "missing" or path[0] in FIELDS.file
 
 
 def _form_documentation() -> dict[str, Any]:
