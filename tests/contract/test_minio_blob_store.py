@@ -514,3 +514,27 @@ async def test_without_a_public_address_there_are_no_links() -> None:
 async def test_a_wrong_public_address_is_named() -> None:
     with pytest.raises(WrongConfiguration, match="MINIO_PUBLIC_ENDPOINT"):
         MinioBlobStore("127.0.0.1:1", "a", "secret-key", "us-east-1", 1, public_endpoint="http://host/with/path")
+
+
+async def test_the_check_finds_the_cause_of_a_400_that_names_our_own_region() -> None:
+    """A MinIO that has a region names it in every response."""
+    refusal = b"HTTP/1.1 400 Bad Request\r\nX-Amz-Bucket-Region: us-east-1\r\nContent-Length: 0\r\n\r\n"
+    script = ScriptedHttp(refusal, s3_error("400 Bad Request", "InvalidBucketName"))
+    async with Server(script) as server, store_at(server.address) as store:
+        assert "InvalidBucketName" in await unavailable(store.check())
+
+
+@pytest.mark.parametrize(("name", "says"), [("My_Bucket", "InvalidBucketName"), ("ab", "invalid bucket name ab")])
+async def test_the_check_says_that_a_bucket_name_is_invalid(name: str, says: str, minio_endpoint: str, settings: Settings) -> None:
+    store = MinioBlobStore(
+        minio_endpoint,
+        settings.minio_access_key.get_secret_value(),
+        settings.minio_secret_key.get_secret_value(),
+        settings.minio_region,
+        10,
+        locations={bucket.value: (name, "") for bucket in Bucket},
+    )
+    try:
+        assert says in await unavailable(store.check())
+    finally:
+        await store.close()

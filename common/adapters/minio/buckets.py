@@ -30,7 +30,7 @@ async def page(client: S3Client, url: SplitResult) -> tuple[list[str], str | Non
     return [decode(key.text or "") for key in found.iterfind("{*}Contents/{*}Key")], token if goes_on else None
 
 
-async def exists(client: S3Client, url: SplitResult, name: str) -> bool:
+async def exists(client: S3Client, url: SplitResult, name: str, region: str) -> bool:
     try:
         await client.document(await client.request("HEAD", url, {}))
     except ErrorResponse as error:
@@ -39,8 +39,9 @@ async def exists(client: S3Client, url: SplitResult, name: str) -> bool:
         if error.status == HTTPStatus.FORBIDDEN:
             reason = f"AccessDenied: the keys are wrong, or this account may not list the bucket {name}"
             raise Unavailable("object store", reason) from error
-        # The response to a HEAD has no body, and Garage names its region only there. So a GET raises the better error.
-        if error.status == HTTPStatus.BAD_REQUEST and not error.region:
+        # The response to a HEAD has no body, where stores name the cause. So a GET raises the better error, unless a header
+        # has named another region.
+        if error.status == HTTPStatus.BAD_REQUEST and (error.region or region) == region:
             await client.document(await client.request("GET", url._replace(query="list-type=2&max-keys=1"), {}))
         raise
     return True
