@@ -8,6 +8,7 @@ from typing import Any
 
 from common.adapters.keycloak import KeycloakTokenVerifier, RemoteJwks
 from common.adapters.keycloak.key_set import Keys
+from common.adapters.keycloak.marks import OF_ID_AND_LOGOUT_TOKENS
 from common.errors import Unavailable
 from common.ports.issuer import Endpoints
 from common.runtime.connections import trusting_also
@@ -24,7 +25,6 @@ _NAMES = {
 }
 # `azpacr` and `appidacr` are from Entra ID, `gty` is from Auth0.
 _OF_ACCESS_TOKENS = frozenset({"scope", "scp", "client_id", "azpacr", "appidacr", "gty"})
-_OF_ID_AND_LOGOUT_TOKENS = frozenset({"at_hash", "c_hash", "events"})
 _AUTHENTIK_ACR = "goauthentik.io/providers/oauth2/default"
 
 
@@ -101,7 +101,7 @@ class OidcTokenVerifier(KeycloakTokenVerifier):
             return bool(claims["token_use"] == "access")  # noqa: S105 - a type of token
         # Until August 2025, Authentik's access token was its ID token with `azp` and `uid` added, and no `scope`.
         is_authentiks = claims.get("acr") == _AUTHENTIK_ACR and "azp" in claims and "uid" in claims
-        return (is_authentiks or not _OF_ACCESS_TOKENS.isdisjoint(claims)) and _OF_ID_AND_LOGOUT_TOKENS.isdisjoint(claims)
+        return (is_authentiks or not _OF_ACCESS_TOKENS.isdisjoint(claims)) and OF_ID_AND_LOGOUT_TOKENS.isdisjoint(claims)
 
     def _is_for_us(self, claims: dict[str, Any]) -> bool:
         """Cognito's access tokens have no `aud`, and name their client instead.

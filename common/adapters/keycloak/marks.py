@@ -8,7 +8,7 @@ _OTHER_KINDS = {"refresh-token": "refresh", "id-token": "id"}
 # In Pocket ID's `type`, a plain `access-token` is a session of its own pages.
 _ACCESS_MARKS = {"tokenType": "access-token", "TokenType": "access-token", "type": "oauth-access-token"}
 _OF_SUPABASE = frozenset({"role", "aal", "session_id"})
-_OF_ID_AND_LOGOUT_TOKENS = frozenset({"at_hash", "c_hash", "events"})
+OF_ID_AND_LOGOUT_TOKENS = frozenset({"at_hash", "c_hash", "events"})
 
 
 def other_kind_marked(claims: dict[str, Any]) -> str | None:
@@ -25,7 +25,7 @@ def other_kind_marked(claims: dict[str, Any]) -> str | None:
 
 def has_access_mark(claims: dict[str, Any]) -> bool:
     """Says whether the claims have the mark of an access token from Casdoor, Pocket ID or Supabase."""
-    if _names_its_type(claims) or not _OF_ID_AND_LOGOUT_TOKENS.isdisjoint(claims):
+    if _names_its_type(claims) or not OF_ID_AND_LOGOUT_TOKENS.isdisjoint(claims):
         return False
     return _OF_SUPABASE.issubset(claims) or any(claims.get(name) == mark for name, mark in _ACCESS_MARKS.items())
 
