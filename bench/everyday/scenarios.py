@@ -80,8 +80,9 @@ async def one_page(kind: NewPictures, site: Site) -> Figures:
     return of_pages([await load_page(site, await kind(site, 2 * RENDER_MS))])
 
 
-async def page_during_import(site: Site) -> Figures:
-    links = await new_links(site, QUICK_RENDER_MS, PAGE_PICTURES)
+async def page_during_import(site: Site, *, images: int) -> Figures:
+    """The page's links are of so many images."""
+    links = await new_links(site, QUICK_RENDER_MS, images)
     async with waiting_import(site):
         return of_pages([await load_page(site, links)])
 
@@ -157,7 +158,8 @@ SCENARIOS: dict[str, Scenario] = {
     "leavers-32-path": partial(pool_of_32, new_sizes, has_leavers=True),
     "stalled-visitors": partial(beside, stalled_origin, visitors),
     "stalled-backends": partial(beside, stalled_origin, backends),
-    "import-page-link": page_during_import,
+    "import-page-link": partial(page_during_import, images=PAGE_PICTURES),
+    "import-sizes-link": partial(page_during_import, images=1),
     **STACK_ONLY,
 }
 

@@ -9,12 +9,13 @@ def pictures_per_process(fetch_seconds: float, render_seconds: float) -> float:
     return (fetch_seconds + render_seconds) / render_seconds if render_seconds else 1
 
 
-def needs_job(processes: int, slow_jobs: int, quick_seconds: Sequence[float], fetch_seconds: float) -> bool:
+def needs_job(processes: int, occupied: int, quick_seconds: Sequence[float], fetch_seconds: float) -> bool:
     """Whether a process would soon be idle without another job. `quick_seconds`: the other jobs' render times, oldest first.
 
-    A slow job occupies a process, and nothing is claimed ahead for that one. Without slow jobs, one job always waits."""
-    free = processes - slow_jobs
-    if len(quick_seconds) < (free if slow_jobs else free + 1):
+    Nothing is claimed ahead for the `occupied` processes. A slow job occupies one. So does an image with waiting links, because
+    a job that was claimed ahead would get the process between two of them. If no process is occupied, one job always waits."""
+    free = processes - occupied
+    if len(quick_seconds) < (free if occupied else free + 1):
         return True
     ahead = quick_seconds[free:] or quick_seconds
     return free > 0 and len(quick_seconds) < free * pictures_per_process(fetch_seconds, fmean(ahead))

@@ -2,9 +2,11 @@
 
 import asyncio
 import math
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from uuid import UUID
 
 from common.domain.job import Job
+from common.domain.rendition import AskedBy
 
 # A job is slow if it is expected to take longer than this, or has done so already.
 SLOW_SECONDS = 0.5
@@ -29,22 +31,34 @@ class Claim:
     render_seconds: float = 0.0
     others: tuple[Job, ...] = ()
     lacks_message: bool = False
+    _has_claimed_others: bool = False
+    _unbegun_links: set[UUID] = field(default_factory=set)
 
     @property
     def is_slow(self) -> bool:
         return self.expected_seconds > SLOW_SECONDS or now() - self.fetched_at >= SLOW_SECONDS
 
+    @property
+    def has_waiting_links(self) -> bool:
+        """Whether visitors wait for other pictures of this image. For a link, that is assumed until the others are claimed."""
+        if self._has_claimed_others:
+            return bool(self._unbegun_links)
+        return self.job.asked_by is AskedBy.LINK
+
     def record_fetch(self) -> None:
         self.fetched_at = now()
 
-    def begin(self) -> None:
+    def begin(self, job: Job) -> None:
         self.has_begun = True
+        self._unbegun_links.discard(job.id)
 
     def record_render(self, seconds: float) -> None:
         self.render_seconds += seconds
 
     def add_others(self, jobs: list[Job]) -> None:
         self.others += tuple(jobs)
+        self._has_claimed_others = True
+        self._unbegun_links |= {job.id for job in jobs if job.asked_by is AskedBy.LINK}
 
     def match_message(self) -> None:
         self.lacks_message = False

@@ -126,6 +126,8 @@ class ClaimedImage:
             return []
         self._lacks_others = False
         self._claim.add_others(others)
+        if self._claim.job.asked_by is AskedBy.LINK:
+            self._held.notify()  # if no other link waits, the worker claims ahead again
         self._unbegun += sorted(others, key=lambda each: (each.asked_by is AskedBy.LINK, self._is_abandoned(each)))
         return others
 

@@ -35,7 +35,7 @@ class Forecast:
         return estimated_seconds(job) * (self._factors.get(_kind_of(job)) or 1)
 
     def needs_job(self, unrendered: list[Claim]) -> bool:
-        quick = [each.expected_seconds for each in unrendered if not each.is_slow]
+        quick = [each.expected_seconds for each in unrendered if not (each.is_slow or each.has_waiting_links)]
         fetch_seconds = min(FETCH_MARGIN * self._fetch_seconds, MAX_AHEAD_SECONDS) if now() >= self._distrust_until else 0
         return needs_job(self._processes, len(unrendered) - len(quick), quick, fetch_seconds)
 

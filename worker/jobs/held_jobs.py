@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 
 from common.domain.job import Job
+from common.domain.rendition import AskedBy
 from common.ports.job_store import MAX_BATCH
 from worker.jobs.claim import Claim, NotBegun, now
 from worker.jobs.forecast import Forecast
@@ -90,7 +91,9 @@ class HeldJobs:
                     await slot.aclose()  # gateways' requests may not need the store
                     await self.changed.wait()
                     await slot.enter_async_context(self.renders.slot(job.account))
-            claim.begin()
+            claim.begin(job)
+            if job.asked_by is AskedBy.LINK:
+                self.notify()  # after the image's last link, the worker claims ahead again
             began = now()
             yield
             claim.record_render(now() - began)

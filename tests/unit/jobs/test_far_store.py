@@ -12,11 +12,13 @@ import pytest
 from common.config.settings import load
 from common.domain.image import Priority
 from common.domain.principal import Principal
-from common.domain.rendition import ImageStatus
+from common.domain.processing import parse
+from common.domain.rendition import AskedBy, ImageStatus
 from common.errors import Unavailable
+from gateway.images.add_rendition import add_rendition, further_rendition
 from tests.support.fakes import FakeBlobStore, FakeRenderer
 from tests.support.virtual_time import in_virtual_time, now
-from tests.support.world import ALICE, LEASE, World
+from tests.support.world import ALICE, LEASE, RENDITIONS, World
 from worker.app import run_worker
 
 FAR, QUICK, LARGE = 0.05, 0.015, 50_000_000
@@ -124,6 +126,30 @@ async def test_the_processes_stay_busy(tmp_path, processes, width):
         await fleet.finish(await fleet.send(15, width=width))
 
         assert await fleet.finish(await fleet.send(100 * processes, width=width)) < 100 * QUICK / 0.9
+
+
+@pytest.mark.parametrize("processes", [1, 2])
+@in_virtual_time
+async def test_an_import_does_not_come_between_the_links_of_one_image(tmp_path, processes):
+    async with running(tmp_path, processes=processes) as fleet:
+        [linked] = await fleet.send(1)
+        await fleet.finish([linked])
+        await fleet.send(8, seconds=3, width=20_000)
+        await asyncio.sleep(1)
+        sizes = [parse(f"resize:{width}") for width in range(100, 108)]
+        links = [further_rendition(linked, steps, RENDITIONS, Priority.HIGH, AskedBy.LINK) for steps in sizes]
+        for link in links:
+            await add_rendition(fleet.ports, link, None, RENDITIONS)
+
+        async def completed_links():
+            await asyncio.sleep(0.5)
+            fleet.let_pass(timedelta(seconds=0.5))
+            return sum(fleet.images.rows[link.id].job.status is ImageStatus.COMPLETED for link in links)
+
+        async with asyncio.timeout(30):
+            while not await completed_links():
+                pass
+        assert await completed_links() == len(links)
 
 
 @in_virtual_time

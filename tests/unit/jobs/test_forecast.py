@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from tests.support.builders import job
 from tests.support.virtual_time import in_virtual_time
 from tests.support.world import World
 from worker.jobs.claim import Claim, now
@@ -13,16 +14,16 @@ from worker.jobs.forecast import Forecast
 @in_virtual_time
 async def test_one_slow_render_moves_the_forecast_by_a_quarter(tmp_path):
     world = World(tmp_path)
-    job = await world.images.job((await world.submit()).id)
+    submitted = await world.images.job((await world.submit()).id)
     forecast = Forecast(1)
     for seconds in (1, 0, 5):  # a job that never rendered teaches nothing
-        forecast.learn_from_render(job, seconds)
-    assert forecast.expected_seconds(job) == pytest.approx(2)
+        forecast.learn_from_render(submitted, seconds)
+    assert forecast.expected_seconds(submitted) == pytest.approx(2)
 
 
 @in_virtual_time
 async def test_slow_fetches_claim_ahead_unless_distrusted():
-    forecast, claims = Forecast(1), [Claim(None, now(), 0.01, False) for _ in range(3)]
+    forecast, claims = Forecast(1), [Claim(job(), now(), 0.01, False) for _ in range(3)]
     assert not forecast.needs_job(claims)
     forecast.learn_from_fetch(1)
     forecast.distrust()
