@@ -20,8 +20,12 @@ import structlog
 
 from common.config.settings import Settings, load
 from gateway.images.new_files import NEW_FILES
-from tests.support.programs import missing
-from tests.support.stand_in_issuer import running_stand_in
+
+# A failed assertion there then shows its values. This must come before the package is imported.
+pytest.register_assert_rewrite("tests.support")
+
+from tests.support.programs import missing  # noqa: E402
+from tests.support.stand_in_issuer import running_stand_in  # noqa: E402
 
 # The same examples in every run, however busy the machine is.
 hypothesis.settings.register_profile(

@@ -71,6 +71,7 @@ async def explained(url: str, call: Call, *, without: str | None = None) -> list
         await call(store)
     # An event reads nothing, and its id is taken by now.
     ran = [asked for asked in ran if not asked[0].startswith("INSERT INTO events")]
+    assert ran, "no statement was recorded"
     connection = await asyncpg.connect(url)
     try:
         async with connection.transaction():

@@ -4,7 +4,7 @@ import io
 
 import numpy as np
 import pytest
-from PIL import Image
+from PIL import ExifTags, Image, ImageOps
 
 from common.domain.rendition import FailureCode
 from common.errors import PictureRefused
@@ -13,7 +13,6 @@ from tests.support.raw_files import dng, gain_map
 from tests.support.video_files import quarters
 from worker.imaging.decoding.camera_raw import measure, picture
 from worker.imaging.decoding.icc_profiles import display_p3
-from worker.imaging.decoding.picture import turned_upright
 
 pytest.importorskip("rawpy", reason="raw is an extra")
 
@@ -126,19 +125,25 @@ def test_white_balance_is_the_cameras():
     assert_looks_like(photo(dng(scene=sunset)), sunset)
 
 
+def as_pillow_shows(image, orientation):
+    tagged = image.copy()
+    tagged.getexif()[ExifTags.Base.Orientation] = orientation
+    return ImageOps.exif_transpose(tagged)
+
+
 @pytest.mark.parametrize("orientation", range(1, 9))
 @pytest.mark.parametrize("embedded", [None, quarters((60, 40))])
 def test_picture_is_upright(embedded, orientation):
     image = photo(dng(embedded=embedded, orientation=orientation))
 
-    assert_looks_like(image, turned_upright(embedded or quarters(), orientation), tolerance=22)
+    assert_looks_like(image, as_pillow_shows(embedded or quarters(), orientation), tolerance=22)
 
 
 @pytest.mark.parametrize("orientation", [1, 6])
 def test_embedded_picture_with_its_own_orientation_is_turned_once(orientation):
     data = dng(embedded=jpeg(quarters(), {ORIENTATION: 6}), orientation=orientation)
 
-    assert_looks_like(photo(data), turned_upright(quarters(), 6))
+    assert_looks_like(photo(data), as_pillow_shows(quarters(), 6))
 
 
 def test_embedded_picture_that_is_upright_already_stays():
