@@ -8,7 +8,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from common.domain.audit import Action
-from common.domain.names import name_in
+from common.domain.names import fold_case, name_in
 from common.domain.principal import COMMAND, Principal
 from common.usecases.record_action import record_image_action
 from gateway.accounts.remember_names import NameRecorder
@@ -27,6 +27,10 @@ def test_the_first_usable_claim_is_the_name():
     assert name_in({"preferred_username": "a\0\x1b\u202e\u200f\ud800b", "name": "c"}) == "ab"
     assert name_in({"preferred_username": 1, "name": " \n", "email": "c" * 200}) == "c" * 100
     assert name_in({}) is None
+
+
+def test_the_dotless_i_matches_its_capital():
+    assert fold_case("IŞIK") == fold_case("Iş\N{LATIN SMALL LETTER DOTLESS I}k")
 
 
 def test_cognitos_username_is_the_last_choice():

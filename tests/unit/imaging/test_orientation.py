@@ -1,5 +1,6 @@
 """EXIF's orientation turns the picture upright before anything else is done; broken EXIF harms nobody."""
 
+from io import BytesIO
 from pathlib import Path
 
 import pytest
@@ -46,6 +47,21 @@ def test_orientation_is_applied_first(tmp_path: Path, orientation: int, order: s
         assert is_near(corners(result), QUARTERS)
         top_left = image(tmp_path, content, "resize:30x40:fill:0.1x0.2")
         assert is_near(corners(top_left), [RED, RED, BLUE, BLUE])
+
+
+def test_every_frame_of_an_animated_png_is_turned(tmp_path: Path) -> None:
+    upright = [quarters(60, 40), quarters(60, 40).transpose(Image.Transpose.FLIP_LEFT_RIGHT)]
+    first, second = (frame.transpose(Image.Transpose.ROTATE_90) for frame in upright)
+    file = BytesIO()
+    first.save(file, "PNG", save_all=True, append_images=[second], duration=100, exif=exif_block(6))
+
+    _, content = render(tmp_path, file.getvalue(), "format:png")
+
+    result = Image.open(BytesIO(content))
+    assert (result.size, result.n_frames) == ((60, 40), 2)
+    for number, expected in enumerate(upright):
+        result.seek(number)
+        assert is_near(corners(result.convert("RGB")), corners(expected))
 
 
 @pytest.mark.parametrize(

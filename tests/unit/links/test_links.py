@@ -150,6 +150,22 @@ async def test_link_expires(world: World, monkeypatch: pytest.MonkeyPatch) -> No
     assert slug(await world.http.get(lasting)) == (410, "link-expired")
 
 
+async def test_a_remembered_link_that_has_expired_starts_no_render(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    # given a link that the gateway has checked, and whose picture wasn't made
+    image_id = await world.completed()
+    path = signed(image_id, "flip", 100)
+    with patch.object(world.images, "rendition", AsyncMock(side_effect=Unavailable("database", "away"))):
+        assert (await world.http.get(path)).status_code == 503
+    now = datetime.now(UTC).timestamp()
+    monkeypatch.setattr("common.domain.link.time.time", lambda: now + 101)
+    monkeypatch.setattr(find_picture, "LONGEST_WAIT_SECONDS", 1)  # no worker would end a render
+
+    response = await world.http.get(path)
+
+    assert await world.images.rendition(image_id, "flip") is None
+    assert slug(response) == (410, "link-expired")
+
+
 @pytest.mark.parametrize(
     "steps",
     [

@@ -4,6 +4,7 @@ import asyncio
 import dataclasses
 from datetime import timedelta
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -135,6 +136,27 @@ async def test_a_client_that_disconnects_midway_leaves_nothing(world: World, mon
     assert world.blobs.objects == {}
 
 
+async def test_an_upload_that_is_cancelled_during_the_write_leaves_nothing(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    put = world.blobs.put
+    written = asyncio.Event()
+
+    async def writes_and_hangs(*arguments: Any, **options: Any) -> None:
+        await put(*arguments, **options)
+        written.set()
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(world.blobs, "put", writes_and_hangs)
+    submitting = asyncio.create_task(world.submit())
+    await written.wait()
+    assert len(world.blobs.objects) == 1
+
+    submitting.cancel()
+    with pytest.raises(asyncio.CancelledError):
+        await submitting
+
+    assert world.blobs.objects == {}
+
+
 @pytest.mark.parametrize(("port", "call"), [("queue", "publish"), ("images", "mark_published")])
 async def test_a_publish_that_fails_is_no_reason_to_refuse(
     world: World, port: str, call: str, monkeypatch: pytest.MonkeyPatch
@@ -157,6 +179,29 @@ async def test_who_may_see_an_image(world: World) -> None:
             assert (await get_image(world.ports, principal, image.id)).id == image.id
     with pytest.raises(ImageNotFound):
         await get_image(world.ports, BOB, image.id)
+
+
+@pytest.mark.parametrize(("seconds", "is_cached"), [(0, True), (10, False)])
+async def test_a_row_is_cached_only_if_it_was_read_quickly(
+    world: World, seconds: int, is_cached: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Meanwhile, the cache may have had a newer version and forgotten it."""
+    image = await world.submit()
+    assert await world.cache.get(image.id) is None
+    get = world.images.get
+    clock = SimpleNamespace(monotonic=lambda: 100)
+
+    async def takes_time(*arguments: Any) -> Any:
+        clock.monotonic = lambda: 100 + seconds
+        return await get(*arguments)
+
+    monkeypatch.setattr("gateway.images.get_image.time", clock)
+    monkeypatch.setattr(world.images, "get", takes_time)
+
+    found = await get_image(world.ports, ALICE, image.id)
+
+    assert found.id == image.id
+    assert await world.cache.get(image.id) == (found if is_cached else None)
 
 
 async def test_reads_go_on_without_the_cache(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
