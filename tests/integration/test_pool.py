@@ -19,7 +19,8 @@ from prometheus_client import REGISTRY
 from structlog.testing import capture_logs
 
 from bench.processes import tree
-from common.config.settings import load
+from common.config.setting_files import is_secret
+from common.config.settings import Settings, load
 from common.domain import processing
 from common.domain.rendition import FailureCode, Rendered
 from common.errors import PictureRefused, RenderInterrupted, Unavailable
@@ -157,6 +158,24 @@ async def test_a_child_has_nothing_of_another_owner_and_no_secret(
 
     found = {each for each in (picture, name, secret) if each.encode() in memory}
     assert (picture in found and secret not in found) if searcher == OWNER else not found
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
+async def test_no_secret_setting_reaches_a_child(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    settings = load(worker_processes=1)  # first, because the planted values aren't valid
+    secrets = [name.upper() for name, field in Settings.model_fields.items() if is_secret(field.annotation)]
+    assert "POSTGRES_URL" in secrets
+    # SOURCES has secrets in its fields. LC_MARKER is inherited, which shows that the search finds a variable.
+    planted = {name: os.urandom(16).hex() for name in (*secrets, "SOURCES", "LC_MARKER")}
+    for name, value in planted.items():
+        monkeypatch.setenv(name, value)
+
+    async with RenderPool(settings, obey) as pool:
+        await pool.render(_order(tmp_path / "next"), tmp_path / "pid", STEPS, OWNER)
+        memory = _all_memory(_pid_in(tmp_path / "pid"))
+
+    found = {name for name, value in planted.items() if value.encode() in memory}
+    assert found == {"LC_MARKER"}
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")

@@ -16,7 +16,7 @@ from common.errors import ImageNotFound, Unavailable
 from common.ports.broker import Delivery
 from tests.support.fake_stores import FakeStores
 from tests.support.job_runner import new_claimer
-from tests.support.virtual_time import in_virtual_time
+from tests.support.virtual_time import in_virtual_time, now
 from worker import consume as consume_module
 from worker.consume import consume
 
@@ -132,6 +132,27 @@ async def test_the_error_decides_the_outcome_of_a_message(error: Exception, sett
     await run_until(done, source, handle)
 
     assert source._deliveries[0].outcomes == [settled]
+
+
+@in_virtual_time
+async def test_a_message_that_met_an_outage_is_requeued_only_after_a_pause() -> None:
+    requeued = asyncio.Event()
+    times: dict[str, float] = {}
+
+    class TimedDelivery(FakeDelivery):
+        async def requeue(self) -> None:
+            times["requeue"] = now()
+            requeued.set()
+
+    async def handle(given: JobMessage, _) -> None:
+        times["outage"] = now()
+        raise Unavailable("database", "gone")
+
+    await run_until(requeued, FakeSource([TimedDelivery(job().body)]), handle)
+
+    pause = times["requeue"] - times["outage"]
+    assert pause > 0
+    assert pause == pytest.approx(consume_module.PAUSE_SECONDS, abs=0.01)
 
 
 @in_virtual_time

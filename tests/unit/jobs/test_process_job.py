@@ -443,6 +443,21 @@ async def test_an_upload_that_changed_in_the_store_is_not_rendered(world: World)
     assert world.renderer.calls == 0
 
 
+@pytest.mark.parametrize("is_large", [False, True], ids=["in memory", "on disk"])
+async def test_an_upload_that_grew_in_the_store_is_not_rendered(
+    world: World, monkeypatch: pytest.MonkeyPatch, is_large: bool
+) -> None:
+    if is_large:
+        monkeypatch.setattr("common.usecases.fetch_file.IN_MEMORY_BYTES", 0)
+    world.blobs.objects[Bucket.RAW, world.image.upload.raw_key] += b"!"
+
+    for _ in range(RETRY.max_attempts):
+        image = await world.process_it()
+
+    assert world.renderer.calls == 0
+    assert image.failure.code is FailureCode.SOURCE_MISSING
+
+
 async def test_a_crash_of_the_renderer_costs_an_attempt_until_they_are_used_up(world: World) -> None:
     world.renderer.error = RenderInterrupted(FailureCode.ATTEMPTS_EXHAUSTED, "The renderer crashed.")
 
@@ -469,6 +484,20 @@ async def test_an_outage_does_not_use_up_the_pictures_own_attempts(world: World)
 
     assert image is not None
     assert (image.status, image.attempts, world.images.rows[image.id].job.outages) == (ImageStatus.COMPLETED, 3, 2)
+
+
+async def test_an_outage_on_the_last_attempt_does_not_fail_the_picture(world: World) -> None:
+    world.renderer.error = RenderInterrupted(FailureCode.ATTEMPTS_EXHAUSTED, "The renderer crashed.")
+    for _ in range(RETRY.max_attempts - 1):
+        await world.process_it()
+
+    world.renderer.error = Unavailable("object store", "away")
+    after_outage = await world.process_it()
+    world.renderer.error = None
+    done = await world.process_it()
+
+    assert (after_outage.status, after_outage.attempts) == (ImageStatus.QUEUED, RETRY.max_attempts)
+    assert done.status is ImageStatus.COMPLETED
 
 
 async def test_a_full_disk_in_the_worker_is_an_outage(world: World) -> None:
