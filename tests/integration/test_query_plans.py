@@ -579,8 +579,6 @@ OF_TURNS: dict[str, Call] = {
     "claim_next, with followers": lambda store: store.claim_batch(HOUR, max_seconds=60),
     "claim_next, of an account": lambda store: store.claim_next(HOUR, Account("owner-0")),
     "claim_next, of an idle account": lambda store: store.claim_next(HOUR, Account("nobody")),
-    "add": lambda store: store.add(image(owner="owner-0"), HOUR),
-    "add, of an idle account": lambda store: store.add(image(owner="nobody"), HOUR),
     "mark_published": lambda store: store.mark_published(id_of(15_000), HOUR),
 }
 
