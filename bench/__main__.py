@@ -30,7 +30,9 @@ def peers() -> None:
 
 
 def page(
-    pages: Annotated[list[Path], typer.Argument(help="where <!-- bench: NAME --> and <!-- end --> say what goes between them")],
+    pages: Annotated[
+        list[Path], typer.Argument(help="where <!-- bench: NAME --> and <!-- end --> say what goes between them")
+    ],
     out: Out = Path("bench-results"),
 ) -> None:
     """Put the tables of what has been measured into pages of the documentation."""

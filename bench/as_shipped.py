@@ -25,8 +25,13 @@ KERNELS_INSTALLER = ROOT / "scripts/lib/install_simd_kernels.py"
 
 @contextmanager
 def running_as_shipped(folder: Path, **options: Any) -> Iterator[Running]:
-    """Runs a gateway, and a worker with one render process. Takes the options of `running`."""
-    with running(folder, install_checkout(), gateways=0, workers=0, worker_processes=1, **SETTINGS, **options) as system:
+    """Runs a gateway, and a worker with one render process.
+
+    Takes the options of `running`.
+    """
+    with running(
+        folder, install_checkout(), gateways=0, workers=0, worker_processes=1, **SETTINGS, **options
+    ) as system:
         system.start_gateway(GATEWAY_INTERPRETER)
         system.start_worker(INTERPRETER)
         yield system
@@ -34,8 +39,13 @@ def running_as_shipped(folder: Path, **options: Any) -> Iterator[Running]:
 
 @cache
 def install_checkout() -> Command:
-    """Installs this checkout, and returns its command. The libraries stay until a lock file or an installer changes."""
-    recipe = b"".join(path.read_bytes() for path in (Path(__file__), KERNELS_INSTALLER, *sorted(REQUIREMENTS.glob("*.txt"))))
+    """Installs this checkout, and returns its command.
+
+    The libraries stay until a lock file or an installer changes.
+    """
+    recipe = b"".join(
+        path.read_bytes() for path in (Path(__file__), KERNELS_INSTALLER, *sorted(REQUIREMENTS.glob("*.txt")))
+    )
     stamp = VENV / f"installed-{hashlib.sha256(recipe).hexdigest()}"
     if not stamp.exists():
         _install_libraries()

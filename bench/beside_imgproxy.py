@@ -38,9 +38,11 @@ from bench.running import stopped_by_signals
 from bench.server import one_server
 from bench.visits import BEHIND_SECONDS, Cpu, Meter, ask, check_alike, measure_idle
 
-OURS, STOCK = "serve", "serve on stock Pillow"
+OURS = "serve"
+STOCK = "serve on stock Pillow"
 PILLOWS = {OURS: "pillow-simd", STOCK: "stock Pillow"}
-KEY, SALT = secrets.token_bytes(32), secrets.token_bytes(32)
+KEY = secrets.token_bytes(32)
+SALT = secrets.token_bytes(32)
 
 
 class Origin(StrEnum):
@@ -75,8 +77,12 @@ Turns = dict[str, list[Turn]]
 
 
 def run(out: Path, rows: list[Row], origins: list[Origin], *, turns: int, stock: bool, photos: Path | None) -> None:
-    """Measures these rows beside imgproxy. Raises NoPhotos if `photos` has none that is large enough."""
-    console, found = Console(), {origin: dict[Row, Turns]() for origin in origins}
+    """Measures these rows beside imgproxy.
+
+    Raises NoPhotos if `photos` has none that is large enough.
+    """
+    console = Console()
+    found = {origin: dict[Row, Turns]() for origin in origins}
     with ThreadPoolExecutor(2) as threads:
         wanted = [*{CASES[row].original for row in rows}]
         made = dict(zip(wanted, threads.map(partial(originals, photos=photos), wanted), strict=True))
@@ -108,7 +114,9 @@ def _report(console: Console, out: Path, found: dict[Origin, dict[Row, Turns]], 
         ratios = {name: {title: _ratio(turns, name) for title, turns in new.items()} for name in names}
         if new:
             findings.append(_summary(origin, ratios))
-            title = "CPU time as a multiple of imgproxy's. Bars: pillow-simd." + (" Dots: stock Pillow." if STOCK in names else "")
+            title = "CPU time as a multiple of imgproxy's. Bars: pillow-simd." + (
+                " Dots: stock Pillow." if STOCK in names else ""
+            )
             chart = ratio_chart(title, ratios[OURS], ratios.get(STOCK, {}))
             (out / f"path-imgproxy-{origin}.svg").write_text(chart, encoding="utf-8")
         findings.append(_table(origin, own, names))
@@ -154,7 +162,12 @@ def _measure(contenders: list[Contender], address: str, batches: list[Files], ca
             for body, theirs in set(zip(bodies, visits[IMGPROXY][1], strict=True)):
                 # Each server has its own detector, so an automatic crop may lie elsewhere.
                 check_alike(
-                    f"{contender.name}, {case.title}", body, theirs, case.width, case.kind, colours="g:sm" not in case.options
+                    f"{contender.name}, {case.title}",
+                    body,
+                    theirs,
+                    case.width,
+                    case.kind,
+                    colours="g:sm" not in case.options,
                 )
             turns[contender.name].append(
                 Turn(_add(Cpu(0, 0), contender.meter.read(), len(bodies)), statistics.mean(map(len, bodies)), ms)
@@ -162,7 +175,8 @@ def _measure(contenders: list[Contender], address: str, batches: list[Files], ca
             contender.meter.start()
     time.sleep(BEHIND_SECONDS)
     for contender in contenders:
-        behind, count = contender.meter.read(), len(batches) * case.files * case.times
+        behind = contender.meter.read()
+        count = len(batches) * case.files * case.times
         turns[contender.name] = [replace(turn, cpu=_add(turn.cpu, behind, count)) for turn in turns[contender.name]]
     return turns
 
@@ -184,7 +198,8 @@ def _signed(path: str) -> str:
 
 @contextmanager
 def _started(pictures: Path, web: str, *, stock: bool) -> Iterator[list[Contender]]:
-    folder, signing = pictures.parent, {"IMGPROXY_KEY": KEY.hex(), "IMGPROXY_SALT": SALT.hex()}
+    folder = pictures.parent
+    signing = {"IMGPROXY_KEY": KEY.hex(), "IMGPROXY_SALT": SALT.hex()}
     origins = {Origin.FOLDER: str(pictures), Origin.WEB: web}
     sources = json.dumps({name: {"origin": origin, "new_per_minute": 100_000} for name, origin in origins.items()})
     environments: dict[str, dict[str, str]] = {OURS: {}}
@@ -219,7 +234,10 @@ class _WebServer(ThreadingHTTPServer):
 
 @contextmanager
 def _web_server(pictures: Path) -> Iterator[str]:
-    """Yields its address. It runs in this process, so its CPU time counts for no contender."""
+    """Yields its address.
+
+    It runs in this process, so its CPU time counts for no contender.
+    """
     with _WebServer(("127.0.0.1", 0), partial(_Files, directory=str(pictures))) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         try:
@@ -241,7 +259,9 @@ def _medians(turns: list[Turn]) -> dict[str, float]:
 def _summary(origin: Origin, ratios: dict[str, dict[str, float]]) -> Table:
     headings = "geometric mean", "lowest", "highest"
     columns = (Column(each, justify="right") for each in headings)
-    table = Table("", *columns, title=f"CPU time of new pictures from {origin.label}, to imgproxy's", title_justify="left")
+    table = Table(
+        "", *columns, title=f"CPU time of new pictures from {origin.label}, to imgproxy's", title_justify="left"
+    )
     for name, own in ratios.items():
         values = [*own.values()]
         figures = statistics.geometric_mean(values), min(values), max(values)
@@ -254,7 +274,8 @@ def _table(origin: Origin, found: dict[Row, Turns], names: list[str]) -> Table:
     title = f"CPU ms for each picture, from {origin.label}"
     table = Table("", *(Column(each, justify="right") for each in titles), title=title, title_justify="left")
     for row, turns in found.items():
-        theirs, ours = _medians(turns[IMGPROXY]), _medians(turns[OURS])
+        theirs = _medians(turns[IMGPROXY])
+        ours = _medians(turns[OURS])
         times = theirs["cpu_ms"], ours["cpu_ms"]
         ratios = [*(_ratio(turns, name) for name in names), ours["bytes"] / theirs["bytes"]]
         table.add_row(CASES[row].title, *(f"{each:.1f}" for each in times), *(f"{each:.2f}" for each in ratios))

@@ -1,4 +1,7 @@
-"""The CPU time and peak memory of one render, beside the last release on its own Pillow. The two take turns after every picture."""
+"""The CPU time and peak memory of one render, beside the last release on its own Pillow.
+
+The two take turns after every picture.
+"""
 
 import io
 import statistics

@@ -1,4 +1,7 @@
-"""Generates JPEGs that cost about as much as cameras' photos. `bench pipeline --photos FOLDER` compares them with real ones."""
+"""Generates JPEGs that cost about as much as cameras' photos.
+
+`bench pipeline --photos FOLDER` compares them with real ones.
+"""
 
 import numpy as np
 from PIL import Image
@@ -21,6 +24,9 @@ def progressive_photo() -> bytes:
 
 
 def _grainy(levels: float) -> Image.Image:
-    """Adds a sensor's noise, which takes most of a real photo's bytes. `levels` is its standard deviation."""
+    """Adds a sensor's noise, which takes most of a real photo's bytes.
+
+    `levels` is its standard deviation.
+    """
     noise = np.random.default_rng(1).standard_normal((_SIZE[1], _SIZE[0], 1), np.float32)
     return Image.fromarray((np.asarray(photo(*_SIZE)) + levels * noise).clip(0, 255).astype(np.uint8))

@@ -1,8 +1,8 @@
 """Holds what the service makes of files against what Pillow and libvips make of them.
 
-Each file goes through the header check and the renderer, as an upload does, and through the other two; each in a child process, so
-that one that crashes is told of and no more. Compared are the upright size, and the picture at 64 × 64 on white. Neither of the
-others is right by itself: two against one is worth a look.
+Each file goes through the header check and the renderer, as an upload does, and through the other two; each in a child
+process, so that one that crashes is told of and no more. Compared are the upright size, and the picture at 64 × 64 on
+white. Neither of the others is right by itself: two against one is worth a look.
 """
 
 import io
@@ -83,12 +83,15 @@ def by_pillow(path: Path) -> Outcome:
 def by_vips(path: Path) -> Outcome:
     header = _vips("vipsheader", "-a", str(path))
     fields = dict(line.split(": ", 1) for line in header.splitlines() if ": " in line)
-    width, height = int(fields["width"]), int(fields.get("page-height", fields["height"]))
+    width = int(fields["width"])
+    height = int(fields.get("page-height", fields["height"]))
     with tempfile.TemporaryDirectory() as folder:
         target = Path(folder, "result.png")
         # Without a profile, libvips would take the picture's colours for others than sRGB's.
         colours = ("--export-profile", "srgb") if "icc-profile-data" in fields else ()
-        _vips("vips", "thumbnail", str(path), str(target), str(SIDE), "--height", str(SIDE), "--size", "force", *colours)
+        _vips(
+            "vips", "thumbnail", str(path), str(target), str(SIDE), "--height", str(SIDE), "--size", "force", *colours
+        )
         is_turned = int(fields.get("orientation", "1")) >= 5
         return _seen((height, width) if is_turned else (width, height), Image.open(target))
 
@@ -169,28 +172,33 @@ def page(differing: list[Compared], programs: list[str]) -> str:
         f"<td>{'<br>'.join(map(escape, one.differences()))}</td></tr>\n"
         for one in differing
     )
-    style = (
-        "body{font:14px sans-serif}td{border-top:1px solid #ccc;padding:4px;max-width:20em;overflow-wrap:anywhere}img{width:128px}"
-    )
-    return (
-        f"<!doctype html><meta charset=utf-8><title>Compared</title><style>{style}</style><table><tr>{head}</tr>\n{rows}</table>\n"
-    )
+    style = "body{font:14px sans-serif}td{border-top:1px solid #ccc;padding:4px;max-width:20em;overflow-wrap:anywhere}img{width:128px}"
+    return f"<!doctype html><meta charset=utf-8><title>Compared</title><style>{style}</style><table><tr>{head}</tr>\n{rows}</table>\n"
 
 
 def main(
-    folder: Annotated[Path, typer.Argument(exists=True, file_okay=False, help="Every file in it and below it is read.")],
+    folder: Annotated[
+        Path, typer.Argument(exists=True, file_okay=False, help="Every file in it and below it is read.")
+    ],
     out: Annotated[Path, typer.Option(help="The page that shows what differs.")] = Path("comparison.html"),
 ) -> None:
     """Render every file of FOLDER with the service's own renderer, Pillow and libvips, and show what differs."""
     programs = [name for name in PROGRAMS if name != "libvips" or shutil.which("vips")]
     if "libvips" not in programs:
-        typer.echo("Without libvips, whose commands are not installed here (on Debian: apt-get install libvips-tools).", err=True)
+        typer.echo(
+            "Without libvips, whose commands are not installed here (on Debian: apt-get install libvips-tools).",
+            err=True,
+        )
     paths = sorted(path for path in folder.rglob("*") if path.is_file())
     compared = compare(paths, programs)
-    differing = sorted((one for one in compared if one.differences()), key=lambda one: (-len(one.differences()), one.path))
+    differing = sorted(
+        (one for one in compared if one.differences()), key=lambda one: (-len(one.differences()), one.path)
+    )
     for one in differing:
         ours = one.outcomes["image-processor"]
-        typer.echo(f"{one.path.relative_to(folder)}: {'; '.join(one.differences())}{f' | {ours}' if isinstance(ours, str) else ''}")
+        typer.echo(
+            f"{one.path.relative_to(folder)}: {'; '.join(one.differences())}{f' | {ours}' if isinstance(ours, str) else ''}"
+        )
     out.write_text(page(differing, programs), encoding="utf-8")
     read = sum(isinstance(one.outcomes["image-processor"], Seen) for one in compared)
     typer.echo(f"{len(compared)} files, {read} rendered, {len(differing)} differ: {out}")

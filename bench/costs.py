@@ -1,4 +1,7 @@
-"""What each step and format costs a megapixel, beside the figures in common/domain. A photo in colour, on one thread."""
+"""What each step and format costs a megapixel, beside the figures in common/domain.
+
+A photo in colour, on one thread.
+"""
 
 import time
 from collections.abc import Callable, Iterator
@@ -43,7 +46,8 @@ def run(out: Path, *, quick: bool) -> None:
 
 def _tasks(size: tuple[int, int]) -> Iterator[tuple[str, int, float, Callable[[], object]]]:
     """Each case has a name, the estimated cost, its megapixels, and the function to time."""
-    picture, megapixels = photo(*size), size[0] * size[1] / 1e6
+    picture = photo(*size)
+    megapixels = size[0] * size[1] / 1e6
     for text in (example for step in STEPS.values() for example in step.examples):
         steps = parse(text)
         width, height = check_size(steps, Format.PNG, size, 1, LIMITS)

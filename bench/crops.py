@@ -18,7 +18,8 @@ from bench.results import show, write_results
 from worker.imaging.steps.resampling import covered
 from worker.imaging.subject.focus import focus_of
 
-OURS, CENTRE = "fill:auto", "centre"
+OURS = "fill:auto"
+CENTRE = "centre"
 SHAPES = {"square": (400, 400), "3:1": (600, 200)}
 KINDS: dict[str, Callable[[Label], Box | None]] = {
     "all boxes": lambda label: label.box,
@@ -28,12 +29,17 @@ KINDS: dict[str, Callable[[Label], Box | None]] = {
 }
 # A box counts as whole if this much of it stays.
 WHOLE = 0.9
-SHEET_COLUMNS, SHEET_ROWS, TILE = 6, 4, 260
+SHEET_COLUMNS = 6
+SHEET_ROWS = 4
+TILE = 260
 
 
 @dataclass(frozen=True)
 class Case:
-    """One photo and shape. `crops`: what each method keeps."""
+    """One photo and shape.
+
+    `crops`: what each method keeps.
+    """
 
     photo: Path
     labels: list[Label]
@@ -80,20 +86,24 @@ def _add_libvips(cases: list[Case], scratch: Path) -> None:
 
 
 def _share(box: Box, crop: Box) -> float:
-    across, down = (max(0, min(box[at + 2], crop[at + 2]) - max(box[at], crop[at])) / (box[at + 2] - box[at]) for at in (0, 1))
+    across, down = (
+        max(0, min(box[at + 2], crop[at + 2]) - max(box[at], crop[at])) / (box[at + 2] - box[at]) for at in (0, 1)
+    )
     return across * down
 
 
 def _shares(cases: list[Case]) -> tuple[Table, list[dict[str, Any]]]:
     methods = sorted(cases[0].crops, key=lambda method: method == OURS)
     title = f"What crops of {len(cases) // len(SHAPES):,} photos keep, in %: of a box's area / of the boxes whole"
-    table, rows = Table("crop", "of", "boxes", *methods, title=title, title_justify="left"), []
+    table = Table("crop", "of", "boxes", *methods, title=title, title_justify="left")
+    rows = []
     for shape in SHAPES:
         for kind in KINDS:
             cells = []
             for method in methods:
                 if kept := [share for case in cases if case.shape == shape for share in case.kept(method, kind)]:
-                    area, whole = fmean(kept), fmean(share >= WHOLE for share in kept)
+                    area = fmean(kept)
+                    whole = fmean(share >= WHOLE for share in kept)
                     rows.append({"what": f"{shape}, {kind}", "method": method, "area_kept": area, "whole": whole})
                     cells.append(f"{100 * area:.1f} / {100 * whole:.1f}")
             table.add_row(shape, kind, f"{len(kept):,}", *cells)
@@ -101,13 +111,17 @@ def _shares(cases: list[Case]) -> tuple[Table, list[dict[str, Any]]]:
 
 
 def _worst(cases: list[Case]) -> Image.Image:
-    """Returns a contact sheet of the cases of each shape that lose most beside the centre. Labels are green, our crop is red."""
+    """Returns a contact sheet of the cases of each shape that lose most beside the centre.
+
+    Labels are green, our crop is red.
+    """
 
     def gain(case: Case) -> float:
         kind = "people" if any(label.is_person for label in case.labels) else "all boxes"
         return fmean(case.kept(OURS, kind) or [0]) - fmean(case.kept(CENTRE, kind) or [0])
 
-    ranked, each = sorted(cases, key=gain), SHEET_COLUMNS * SHEET_ROWS // len(SHAPES)
+    ranked = sorted(cases, key=gain)
+    each = SHEET_COLUMNS * SHEET_ROWS // len(SHAPES)
     chosen = [case for shape in SHAPES for case in [case for case in ranked if case.shape == shape][:each]]
     sheet = Image.new("RGB", (SHEET_COLUMNS * TILE, SHEET_ROWS * TILE))
     for number, case in enumerate(chosen):
@@ -117,5 +131,8 @@ def _worst(cases: list[Case]) -> Image.Image:
         for label in case.labels:
             draw.rectangle(label.box, outline="lime", width=3)
         draw.rectangle(case.crops[OURS], outline="red", width=5)
-        sheet.paste(ImageOps.contain(tile, (TILE - 4, TILE - 4)), (number % SHEET_COLUMNS * TILE, number // SHEET_COLUMNS * TILE))
+        sheet.paste(
+            ImageOps.contain(tile, (TILE - 4, TILE - 4)),
+            (number % SHEET_COLUMNS * TILE, number // SHEET_COLUMNS * TILE),
+        )
     return sheet

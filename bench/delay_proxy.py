@@ -1,6 +1,9 @@
-"""A TCP proxy that delays replies, so that services on this machine seem far away. It doesn't limit the bandwidth.
+"""A TCP proxy that delays replies, so that services on this machine seem far away.
 
-It runs in a process of its own, so that busy clients add no delay. It buffers without a limit, so don't stall a large download.
+It doesn't limit the bandwidth.
+
+It runs in a process of its own, so that busy clients add no delay. It buffers without a limit, so don't stall a large
+download.
 """
 
 import asyncio
@@ -20,7 +23,10 @@ Address = tuple[str, int]
 
 @contextmanager
 def delayed(addresses: Mapping[str, Address], delays_ms: Mapping[str, int]) -> Iterator[dict[str, int]]:
-    """Yields a port on 127.0.0.1 for each name in `delays_ms`. It leads to that name's address."""
+    """Yields a port on 127.0.0.1 for each name in `delays_ms`.
+
+    It leads to that name's address.
+    """
     routes = json.dumps({name: (*addresses[name], delay) for name, delay in delays_ms.items()})
     # In its own session, it outlives Ctrl-C until its users have stopped. It ends when its input closes.
     command = [sys.executable, "-P", __file__, routes]
@@ -31,10 +37,14 @@ def delayed(addresses: Mapping[str, Address], delays_ms: Mapping[str, int]) -> I
 
 
 class _Forwarder(asyncio.Protocol):
-    """Writes what it receives to `target` after the delay. An empty chunk stands for the connection's end."""
+    """Writes what it receives to `target` after the delay.
+
+    An empty chunk stands for the connection's end.
+    """
 
     def __init__(self, target: asyncio.Transport, delay_ms: int) -> None:
-        self._target, self._seconds = target, delay_ms / 1000
+        self._target = target
+        self._seconds = delay_ms / 1000
         # Timers that are due together may fire in any order.
         self._chunks = deque[bytes]()
 
@@ -59,7 +69,9 @@ class _NewClient(asyncio.Protocol):
     """Keeps a client's first bytes until the service is connected."""
 
     def __init__(self, address: Address, delay_ms: int) -> None:
-        self._address, self._delay_ms, self._early = address, delay_ms, bytearray()
+        self._address = address
+        self._delay_ms = delay_ms
+        self._early = bytearray()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._connecting = asyncio.create_task(self._connect(cast(asyncio.Transport, transport)))
@@ -84,7 +96,9 @@ class _NewClient(asyncio.Protocol):
 
 async def _serve(routes: dict[str, tuple[str, int, int]]) -> None:
     servers = {
-        name: await asyncio.get_running_loop().create_server(partial(_NewClient, (host, port), delay_ms), "127.0.0.1", 0)
+        name: await asyncio.get_running_loop().create_server(
+            partial(_NewClient, (host, port), delay_ms), "127.0.0.1", 0
+        )
         for name, (host, port, delay_ms) in routes.items()
     }
     sys.stdout.write(json.dumps({name: server.sockets[0].getsockname()[1] for name, server in servers.items()}) + "\n")

@@ -1,4 +1,7 @@
-"""Images a second and memory with the services near and far, beside Celery. bench/README.md has the method."""
+"""Images a second and memory with the services near and far, beside Celery.
+
+bench/README.md has the method.
+"""
 
 import asyncio
 import math
@@ -22,7 +25,9 @@ from tests.support.pictures import jpeg, photo
 
 # Far away, an image takes a quarter of a second. So this many clients allow 128 images a second.
 IN_FLIGHT = 32
-ROUNDS, IMAGES, QUICK_IMAGES = 3, 96, 32
+ROUNDS = 3
+IMAGES = 96
+QUICK_IMAGES = 32
 WARM_UP_IMAGES = 10
 # A Celery task reads and writes an object, reads and writes its result, and waits for the next message.
 CELERY_WAITS_MS = 2 * FAR_MS["minio"] + 2 * FAR_MS["redis"] + FAR_MS["rabbitmq"]
@@ -31,7 +36,8 @@ Case = tuple[str, str, int]
 
 
 def run(out: Path, *, quick: bool, rounds: int | None) -> None:
-    console, picture = Console(width=140), jpeg(photo(1920, 1280))
+    console = Console(width=140)
+    picture = jpeg(photo(1920, 1280))
     with ExitStack() as stack:
         systems = _start(stack, picture)
         rates: dict[Case, list[float]] = {case: [] for case in systems}
@@ -40,7 +46,9 @@ def run(out: Path, *, quick: bool, rounds: int | None) -> None:
                 rates[case].append(asyncio.run(_steady_rate(system, picture, QUICK_IMAGES if quick else IMAGES)))
         rows = [_row(case, system, rates) for case, system in systems.items()]
     show(console, out, "distance", [_table(rows)])
-    console.print(f"Written: {write_results(out, 'distance', rows, x='services', y='images_per_second', by='contender')}")
+    console.print(
+        f"Written: {write_results(out, 'distance', rows, x='services', y='images_per_second', by='contender')}"
+    )
 
 
 def _start(stack: ExitStack, picture: bytes) -> dict[Case, System]:
@@ -69,7 +77,10 @@ async def _worker_cpu_ms(system: System, picture: bytes) -> float:
 
 
 async def _steady_rate(system: System, picture: bytes, images: int) -> float:
-    """Returns images a second. The images that fill the system at first, and those that drain from it, don't count."""
+    """Returns images a second.
+
+    The images that fill the system at first, and those that drain from it, don't count.
+    """
     first = IN_FLIGHT // 2
     completions: list[float] = []
 
@@ -107,7 +118,11 @@ def _table(rows: list[dict[str, Any]]) -> Table:
     }
     columns = (Column(title, justify="right") for title in figures)
     table = Table(
-        "system", "services", *columns, title="One gateway and one worker, with uploads of 1920 × 1280", title_justify="left"
+        "system",
+        "services",
+        *columns,
+        title="One gateway and one worker, with uploads of 1920 × 1280",
+        title_justify="left",
     )
     for row in rows:
         table.add_row(row["contender"], row["services"], *(figure.format_map(row) for figure in figures.values()))

@@ -35,13 +35,19 @@ from worker.imaging.encoding import encode
 
 SCORE = 75
 # Where the search for the score begins, and how far apart the two qualities around it may be.
-FIRST_QUALITY, STEP = {Format.JPEG: 75, Format.WEBP: 80, Format.AVIF: 60, Format.JXL: 75}, 8
-STILL, ANIMATED = (Format.JPEG, Format.WEBP, Format.AVIF, Format.PNG), (Format.GIF, Format.WEBP)
-LONGEST_SIDE, FRAMES, FRAME_MS = 768, 20, 100
+FIRST_QUALITY = {Format.JPEG: 75, Format.WEBP: 80, Format.AVIF: 60, Format.JXL: 75}
+STEP = 8
+STILL = (Format.JPEG, Format.WEBP, Format.AVIF, Format.PNG)
+ANIMATED = (Format.GIF, Format.WEBP)
+LONGEST_SIDE = 768
+FRAMES = 20
+FRAME_MS = 100
 OWN_SCREENSHOTS = ("page.png", "prometheus-alerts.png", "prometheus-backlog.png")
 LOSSLESS = (".png", ".tif", ".tiff", ".bmp", ".ppm")
 # For JPEG XL: the formats, the longest side of the photos, and how often each encoding is timed.
-COMPARED, SHRUNK_SIDE, TURNS = (Format.JXL, Format.AVIF, Format.JPEG), 512, 3
+COMPARED = (Format.JXL, Format.AVIF, Format.JPEG)
+SHRUNK_SIDE = 512
+TURNS = 3
 
 Frames = list[Image.Image]
 # From frames, a lossless file of them, a format and a quality to the encoded file and its CPU milliseconds.
@@ -61,18 +67,27 @@ class Point(NamedTuple):
 
 
 def run(out: Path, photos: Path, screenshots: Path | None, max_count: int) -> None:
-    shots = screenshots.iterdir() if screenshots else (installed.ROOT / "docs/images" / name for name in OWN_SCREENSHOTS)
+    shots = (
+        screenshots.iterdir() if screenshots else (installed.ROOT / "docs/images" / name for name in OWN_SCREENSHOTS)
+    )
     sets = list(
-        _sets(_pictures(photos.iterdir(), max_count, "--photos"), _pictures(shots, max(1, max_count // 2), "--screenshots"))
+        _sets(
+            _pictures(photos.iterdir(), max_count, "--photos"),
+            _pictures(shots, max(1, max_count // 2), "--screenshots"),
+        )
     )
     _install(installed.LIBVIPS_ENCODER, installed.SSIMULACRA2)
-    console, rows = Console(), []
+    console = Console()
+    rows = []
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         encoders = dict([_peer(stack, installed.LIBVIPS_ENCODER)])
         encoders |= {f"effort:{effort}": partial(_ours, effort) for effort in Effort}
         table = Table(
-            "", *encoders, title="Bytes divided by libvips's, and in brackets the CPU time for a picture", title_justify="left"
+            "",
+            *encoders,
+            title="Bytes divided by libvips's, and in brackets the CPU time for a picture",
+            title_justify="left",
         )
         for name, pictures, kinds in sets:
             for kind in kinds:
@@ -89,7 +104,10 @@ def run(out: Path, photos: Path, screenshots: Path | None, max_count: int) -> No
 
 
 def run_jxl(out: Path, photos: Path, max_count: int) -> None:
-    """Compares our JPEG XL with our AVIF and JPEG. The photos may be JPEG files, because shrinking removes their artefacts."""
+    """Compares our JPEG XL with our AVIF and JPEG.
+
+    The photos may be JPEG files, because shrinking removes their artefacts.
+    """
     paths = _chosen(photos.iterdir(), (*LOSSLESS, ".jpg", ".jpeg"), max_count)
     if not paths:
         raise typer.BadParameter("The folder has no photos (JPEG, PNG, TIFF, BMP or PPM).", param_hint="--photos")
@@ -100,17 +118,25 @@ def run_jxl(out: Path, photos: Path, max_count: int) -> None:
     _install(installed.SSIMULACRA2)
     found = [_format_points(_shrunk(path)) for path in paths]
     columns = "", "quality", "score", "JPEG XL's bytes ÷ this format's", "JPEG XL's CPU time ÷ this format's"
-    table, rows = Table(*columns, title=f"Photos: {len(paths)}. Means, and in brackets the lowest and highest"), []
+    table = Table(*columns, title=f"Photos: {len(paths)}. Means, and in brackets the lowest and highest")
+    rows = []
     for case in found[0]:
         for kind in COMPARED:
             points, ours = ([each[case][which] for each in found] for which in (kind, Format.JXL))
             sizes = [one.size / other.size for one, other in zip(ours, points, strict=True)]
             times = [one.cpu_ms / other.cpu_ms for one, other in zip(ours, points, strict=True)]
-            scores, quality = [each.score for each in points], fmean(each.quality or 0 for each in points)
-            ratios = ("" if kind is Format.JXL else _with_range(geometric_mean(each), each, 2) for each in (sizes, times))
+            scores = [each.score for each in points]
+            quality = fmean(each.quality or 0 for each in points)
+            ratios = (
+                "" if kind is Format.JXL else _with_range(geometric_mean(each), each, 2) for each in (sizes, times)
+            )
             table.add_row(f"{case}, {kind.label}", f"{quality:.0f}", _with_range(fmean(scores), scores, 1), *ratios)
             pictures = {path.name: point._asdict() for path, point in zip(paths, points, strict=True)}
-            row = {"jxl_bytes_ratio": geometric_mean(sizes), "jxl_cpu_ratio": geometric_mean(times), "score": fmean(scores)}
+            row = {
+                "jxl_bytes_ratio": geometric_mean(sizes),
+                "jxl_cpu_ratio": geometric_mean(times),
+                "score": fmean(scores),
+            }
             rows.append({"case": case, "format": kind.label, **row, "pictures": pictures})
     console = Console(width=140)
     show(console, out, "bytes-jxl", [table])
@@ -176,7 +202,9 @@ def _pictures(files: Iterator[Path], max_count: int, option: str) -> list[Image.
     return pictures
 
 
-def _sets(photos: list[Image.Image], screenshots: list[Image.Image]) -> Iterator[tuple[str, list[Frames], tuple[Format, ...]]]:
+def _sets(
+    photos: list[Image.Image], screenshots: list[Image.Image]
+) -> Iterator[tuple[str, list[Frames], tuple[Format, ...]]]:
     yield "photos", [[each] for each in photos], STILL
     yield "screenshots", [[each] for each in screenshots], STILL
     small = photos[0].reduce(2)
@@ -191,9 +219,11 @@ def _sets(photos: list[Image.Image], screenshots: list[Image.Image]) -> Iterator
 
 def _started(stack: ExitStack, peer: installed.Peer, *arguments: int) -> Callable[[bytes], str]:
     """Returns a function that sends something to the peer and reads a line from it."""
-    command, pipe = [*peer.command, *map(str, arguments)], subprocess.PIPE
+    command = [*peer.command, *map(str, arguments)]
+    pipe = subprocess.PIPE
     process = stack.enter_context(subprocess.Popen(command, stdin=pipe, stdout=pipe, env=os.environ | peer.environment))
-    requests, responses = cast(IO[bytes], process.stdin), cast(IO[bytes], process.stdout)
+    requests = cast(IO[bytes], process.stdin)
+    responses = cast(IO[bytes], process.stdout)
 
     def ask(question: bytes) -> str:
         requests.write(question)
@@ -224,9 +254,14 @@ def _ours(effort: Effort, frames: Frames, _source: Path, kind: Format, quality: 
 
 
 def _points(encoders: dict[str, Encoder], frames: Frames, kind: Format, folder: Path) -> dict[str, Point]:
-    """Measures one picture with each encoder. An animation has the score of its last frame, where errors have added up."""
+    """Measures one picture with each encoder.
+
+    An animation has the score of its last frame, where errors have added up.
+    """
     source = folder / ("source.webp" if frames[1:] else "source.tif")
-    frames[0].save(source, save_all=bool(frames[1:]), append_images=frames[1:], duration=FRAME_MS, lossless=True, method=0)
+    frames[0].save(
+        source, save_all=bool(frames[1:]), append_images=frames[1:], duration=FRAME_MS, lossless=True, method=0
+    )
     with ExitStack() as stack:
         score = _started(stack, installed.SSIMULACRA2, *frames[0].size)
         score(frames[-1].tobytes() * 2)  # it responds only from the second picture on
@@ -237,24 +272,32 @@ def _points(encoders: dict[str, Encoder], frames: Frames, kind: Format, folder: 
                 result.seek(getattr(result, "n_frames", 1) - 1)
                 return Point(quality, float(score(result.convert("RGB").tobytes())), len(content), cpu_ms)
 
-        points, quality = {}, FIRST_QUALITY.get(kind)
+        points = {}
+        quality = FIRST_QUALITY.get(kind)
         # Each search begins where the last one ended, and ours are the cheapest.
         for name in sorted(encoders, key=lambda name: name != f"effort:{Effort.NORMAL}"):
-            points[name] = _at_score(partial(measured, encoders[name]), quality) if quality else measured(encoders[name], None)
+            points[name] = (
+                _at_score(partial(measured, encoders[name]), quality) if quality else measured(encoders[name], None)
+            )
             quality = points[name].quality
     return {name: points[name] for name in encoders}
 
 
 def _at_score(measured: Callable[[int], Point], quality: int) -> Point:
-    """Interpolates between the two qualities around SCORE. If there are none, returns the end of the scale."""
+    """Interpolates between the two qualities around SCORE.
+
+    If there are none, returns the end of the scale.
+    """
     point = measured(quality)
     while (following := max(1, min(100, quality + (STEP if point.score < SCORE else -STEP)))) != quality:
         other = measured(following)
         if (other.score < SCORE) != (point.score < SCORE):
             share = (SCORE - point.score) / (other.score - point.score)
-            size, cpu_ms = point.size * (other.size / point.size) ** share, point.cpu_ms + share * (other.cpu_ms - point.cpu_ms)
+            size = point.size * (other.size / point.size) ** share
+            cpu_ms = point.cpu_ms + share * (other.cpu_ms - point.cpu_ms)
             return Point(round(quality + share * (following - quality)), SCORE, size, cpu_ms)
-        point, quality = other, following
+        point = other
+        quality = following
     return point
 
 

@@ -1,7 +1,7 @@
 """A source's other files: throughput beside nginx, and what stalled downloads cost.
 
-One `serve` and one nginx with `sendfile` take turns to send a large file over loopback. Then many clients ask the server for that
-file and read none of it, while it makes new sizes of a photo.
+One `serve` and one nginx with `sendfile` take turns to send a large file over loopback. Then many clients ask the
+server for that file and read none of it, while it makes new sizes of a photo.
 """
 
 import json
@@ -41,11 +41,16 @@ def run(out: Path, *, quick: bool) -> None:
         server.start()
         nginx_port = _start_nginx(Path(name), cleanup)
         speeds = [[_megabytes_a_second(port) for port in (server.port, nginx_port)] for _ in range(turns)]
-        ours, theirs = [each[0] for each in speeds], [each[1] for each in speeds]
-        pid, widths = server.processes()[0].pid, iter(range(300, 1000))
+        ours = [each[0] for each in speeds]
+        theirs = [each[1] for each in speeds]
+        pid = server.processes()[0].pid
+        widths = iter(range(300, 1000))
 
         def state() -> tuple[float, float]:
-            times = [server.http.get(f"/s/media/cat.jpg?w={next(widths)}").raise_for_status().elapsed for _ in range(5 * turns)]
+            times = [
+                server.http.get(f"/s/media/cat.jpg?w={next(widths)}").raise_for_status().elapsed
+                for _ in range(5 * turns)
+            ]
             return statistics.median(each.total_seconds() for each in times) * 1000, processes.rss_bytes(pid) / 1e6
 
         state()  # starts the render process
@@ -63,7 +68,12 @@ def run(out: Path, *, quick: bool) -> None:
             statistics.median(theirs),
             median_ratio(ours, theirs),
         ),
-        (f"ms for a new picture, with {STALLED} stalled downloads and without", during[0], before[0], during[0] / before[0]),
+        (
+            f"ms for a new picture, with {STALLED} stalled downloads and without",
+            during[0],
+            before[0],
+            during[0] / before[0],
+        ),
         ("MB of memory, with them and without", during[1], before[1], during[1] / before[1]),
     ):
         table.add_row(label, f"{figure:.0f}", f"{base:.0f}", f"{ratio:.2f}")
@@ -79,7 +89,9 @@ def _start_nginx(root: Path, cleanup: ExitStack) -> int:
         "daemon off; master_process off; pid nginx.pid; events {}"
         f"http {{ access_log off; sendfile on; {temporary} server {{ listen 127.0.0.1:{port}; root {root}; }} }}"
     )
-    cleanup.callback(Process(["-e", "stderr", "-p", f"{root}/", "-c", "nginx.conf"], {}, root / "nginx.log", [str(NGINX)]).stop)
+    cleanup.callback(
+        Process(["-e", "stderr", "-p", f"{root}/", "-c", "nginx.conf"], {}, root / "nginx.log", [str(NGINX)]).stop
+    )
     wait_until((root / "nginx.pid").exists, "nginx to listen")
     return port
 
@@ -93,7 +105,9 @@ def _asking(port: int) -> socket.socket:
 
 
 def _megabytes_a_second(port: int) -> float:
-    buffer, count, began = bytearray(1 << 20), 0, time.perf_counter()
+    buffer = bytearray(1 << 20)
+    count = 0
+    began = time.perf_counter()
     with _asking(port) as connection:
         while received := connection.recv_into(buffer):
             count += received

@@ -28,12 +28,16 @@ from bench.visits import BEHIND_SECONDS, Meter, ask, check, measure_idle
 from tests.support.pictures import jpeg, photo
 
 PICTURES = {"12 megapixels": (4000, 3000), "1920 × 1280": (1920, 1280)}
-THUMBOR, QUALITY = "thumbor", 85
+THUMBOR = "thumbor"
+QUALITY = 85
 
 
 @dataclass(frozen=True)
 class Visit:
-    """A visitor asks for `count` new pictures at once. The first `warm_turns` aren't measured."""
+    """A visitor asks for `count` new pictures at once.
+
+    The first `warm_turns` aren't measured.
+    """
 
     name: str
     count: int
@@ -47,8 +51,11 @@ VISITS = Visit("a page of 24 thumbnails", 24, 320, 1, 7), Visit("one picture", 1
 
 @dataclass(frozen=True)
 class Contender:
-    """`urls` share the requests. `path`: that of a file with a width. `pids`: its own programs.
-    `services`: the others that work for it."""
+    """`urls` share the requests.
+
+    `path`: that of a file with a width. `pids`: its own programs.
+    `services`: the others that work for it.
+    """
 
     urls: list[str]
     path: Callable[[str, int], str]
@@ -68,12 +75,17 @@ Figures = dict[str, Measured]
 
 
 def run(out: Path, *, quick: bool) -> None:
-    console, found = Console(), dict[str, Figures]()
+    console = Console()
+    found = dict[str, Figures]()
     with tempfile.TemporaryDirectory(prefix="bench-") as folder, _started(Path(folder)) as contenders:
         originals = {name: jpeg(photo(*size)) for name, size in PICTURES.items()}
-        for visit, name in track([(visit, name) for visit in VISITS for name in PICTURES], "first requests", console=console):
+        for visit, name in track(
+            [(visit, name) for visit in VISITS for name in PICTURES], "first requests", console=console
+        ):
             effort = replace(visit, warm_turns=0, turns=1) if quick else visit
-            found[f"{visit.name}, from {name}"] = _measure(contenders, Path(folder, "pictures"), originals[name], effort)
+            found[f"{visit.name}, from {name}"] = _measure(
+                contenders, Path(folder, "pictures"), originals[name], effort
+            )
     show(console, out, "path-first", [_table(found)])
     rows = [
         {"case": case, "contender": each, "ms": statistics.median(own.ms), "cpu_ms": own.cpu_ms}
@@ -98,13 +110,16 @@ def _started(folder: Path) -> Iterator[dict[str, Contender]]:
     ):
         # A thumbor process renders on one core, so it needs one for each core to have as many as this service.
         thumbors = dict(
-            peers.enter_context(thumbor_server(folder / f"thumbor-{core}", pictures, QUALITY)) for core in os.sched_getaffinity(0)
+            peers.enter_context(thumbor_server(folder / f"thumbor-{core}", pictures, QUALITY))
+            for core in os.sched_getaffinity(0)
         )
         services = tuple(server_processes(stack.settings).values())
         yield {
             THUMBOR: Contender([*thumbors], lambda name, width: f"/unsafe/{width}x0/{name}", [*thumbors.values()]),
             "one server": Contender([server.url], path, [server.pid]),
-            "the full stack": Contender([stack.gateway_url], path, [stack.gateways[0].pid, stack.workers[0].pid], services),
+            "the full stack": Contender(
+                [stack.gateway_url], path, [stack.gateways[0].pid, stack.workers[0].pid], services
+            ),
         }
 
 

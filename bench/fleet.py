@@ -1,4 +1,7 @@
-"""How busy many workers stay, and what they cost PostgreSQL. docs/reference/performance.md has the method."""
+"""How busy many workers stay, and what they cost PostgreSQL.
+
+docs/reference/performance.md has the method.
+"""
 
 import asyncio
 import os
@@ -20,7 +23,10 @@ from tests.support import wire
 from tests.support.pictures import jpeg, photo
 
 SIZES = (1, 4, 16, 40)
-BACKLOG_PER_WORKER, IDLE_SECONDS, TIMEOUT_SECONDS, MAX_BATCHES = 5, 6, 120, 12
+BACKLOG_PER_WORKER = 5
+IDLE_SECONDS = 6
+TIMEOUT_SECONDS = 120
+MAX_BATCHES = 12
 PLUGIN = """import time
 from image_processor_plugin import Integer, Step
 
@@ -45,7 +51,9 @@ def run(out: Path, sizes: list[int], render_seconds: float) -> None:
         tempfile.TemporaryDirectory(prefix="bench-") as folder,
         running(Path(folder), gateways=0, workers=0, worker_processes=1) as system,
     ):
-        system.environment |= install_pause_step(system.folder) | {"DEFAULT_PROCESSING": f"pause:{round(1000 * render_seconds)}"}
+        system.environment |= install_pause_step(system.folder) | {
+            "DEFAULT_PROCESSING": f"pause:{round(1000 * render_seconds)}"
+        }
         system.start_gateway()
         rows = asyncio.run(_measure(system, sorted(set(sizes)), render_seconds, console))
     show(console, out, "fleet", [_table(rows, render_seconds)])
@@ -55,7 +63,8 @@ def run(out: Path, sizes: list[int], render_seconds: float) -> None:
 def install_pause_step(folder: Path) -> dict[str, str]:
     """Writes a plugin with the step `pause:MS`, and returns the environment in which programs find it.
 
-    `costly:MS` sleeps too, but the scheduler expects it to take 3 seconds for 320 x 240 pixels."""
+    `costly:MS` sleeps too, but the scheduler expects it to take 3 seconds for 320 x 240 pixels.
+    """
     (info := folder / "pause-1.dist-info").mkdir()
     (info / "METADATA").write_text("Name: pause\nVersion: 1\n", encoding="utf-8")
     (info / "entry_points.txt").write_text(
@@ -66,8 +75,12 @@ def install_pause_step(folder: Path) -> dict[str, str]:
 
 
 async def _measure(system: Running, sizes: list[int], render_seconds: float, console: Console) -> list[dict[str, Any]]:
-    """Grows one fleet through all sizes. Its workers reach PostgreSQL through a proxy that counts their statements."""
-    url, rows = urlsplit(system.environment["POSTGRES_URL"]), []
+    """Grows one fleet through all sizes.
+
+    Its workers reach PostgreSQL through a proxy that counts their statements.
+    """
+    url = urlsplit(system.environment["POSTGRES_URL"])
+    rows = []
     async with (
         asyncpg.create_pool(url.geturl(), min_size=1, max_size=1) as database,
         wire.counted(url.hostname or "localhost", url.port or 5432, wire.postgres) as proxy,
@@ -105,8 +118,10 @@ async def _upload_backlog(system: Running, database: Any) -> None:
 
 
 async def _watch_backlog(system: Running, database: Any, render_seconds: float) -> dict[str, Any]:
-    size, connections = len(system.workers), 0
-    began, cpu_before = time.time(), sum(OurSystem(system).cpu_seconds().values()) + time.process_time()
+    size = len(system.workers)
+    connections = 0
+    began = time.time()
+    cpu_before = sum(OurSystem(system).cpu_seconds().values()) + time.process_time()
     while await database.fetchval(UNFINISHED):
         connections = max(connections, await database.fetchval(CONNECTIONS))
         await asyncio.sleep(0.25)

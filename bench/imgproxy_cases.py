@@ -13,8 +13,13 @@ from tests.support.pictures import jpeg, photo
 from tests.support.profiles import DISPLAY_P3, matrix_profile
 
 Size = tuple[int, int]
-TINY, SMALL, LARGE, FILM = (640, 480), (1920, 1280), (4000, 3000), (480, 320)
-MOST_PHOTOS, FRAMES, PATHS = 4, 20, 60
+TINY = (640, 480)
+SMALL = (1920, 1280)
+LARGE = (4000, 3000)
+FILM = (480, 320)
+MOST_PHOTOS = 4
+FRAMES = 20
+PATHS = 60
 
 
 class NoPhotos(Exception):
@@ -59,7 +64,10 @@ class Row(StrEnum):
 
 @dataclass(frozen=True)
 class Original:
-    """`kind` is Pillow's name of the format. `border` is the width of a white frame, in pixels."""
+    """`kind` is Pillow's name of the format.
+
+    `border` is the width of a white frame, in pixels.
+    """
 
     kind: str = "JPEG"
     size: Size = SMALL
@@ -73,7 +81,8 @@ class Original:
 class Case:
     """In a turn, each of so many new `files` is asked for so many `times`, as a `kind` of this `width`, with these `options`.
 
-    `earlier` is a width that was made of the files before: right before if `is_just_shown`, and else some seconds ago."""
+    `earlier` is a width that was made of the files before: right before if `is_just_shown`, and else some seconds ago.
+    """
 
     title: str
     original: Original = Original()
@@ -87,7 +96,9 @@ class Case:
     times: int = 1
 
 
-_JPEG, _LARGE_JPEG, _HEIC = Original(), Original(size=LARGE), Original("HEIF", LARGE)
+_JPEG = Original()
+_LARGE_JPEG = Original(size=LARGE)
+_HEIC = Original("HEIF", LARGE)
 CASES = {
     Row.ONE_VGA: Case("JPEG of 640 × 480 to 320 pixels", Original(size=TINY), 320, 16),
     Row.ONE_2MP: Case("JPEG", files=8),
@@ -101,7 +112,9 @@ CASES = {
     Row.ONE_AVIF: Case("JPEG to AVIF", files=2, kind="AVIF"),
     Row.PAGE_AVIF: Case("a page of 24 JPEGs to AVIF", _JPEG, 320, 24, 24, "AVIF"),
     Row.PNG: Case("PNG to PNG", Original("PNG"), files=2, kind="PNG"),
-    Row.SCREENSHOT: Case("transparent screenshot to WebP", Original("PNG", (1920, 1080), is_screenshot=True), kind="WEBP"),
+    Row.SCREENSHOT: Case(
+        "transparent screenshot to WebP", Original("PNG", (1920, 1080), is_screenshot=True), kind="WEBP"
+    ),
     Row.WEBP_2MP: Case("WebP", Original("WEBP")),
     Row.WEBP_12MP: Case("WebP of 12 MP", Original("WEBP", LARGE), files=2),
     Row.AVIF: Case("AVIF", Original("AVIF"), files=2),
@@ -114,7 +127,9 @@ CASES = {
     Row.ICO: Case("ICO of 256 × 256 to a PNG of 64 pixels", Original("ICO", (256, 256)), 64, 16, kind="PNG"),
     Row.SVG: Case("SVG of 60 paths to a PNG of 512 pixels", Original("SVG", (1024, 1024)), 512, kind="PNG"),
     # Not every build of libvips writes GIF.
-    Row.ANIMATED_GIF: Case("animated GIF to WebP", Original("GIF", FILM, is_animated=True), 240, 1, kind="WEBP", options="maf:100"),
+    Row.ANIMATED_GIF: Case(
+        "animated GIF to WebP", Original("GIF", FILM, is_animated=True), 240, 1, kind="WEBP", options="maf:100"
+    ),
     Row.ANIMATED_WEBP: Case(
         "animated WebP to WebP", Original("WEBP", FILM, is_animated=True), 240, 1, kind="WEBP", options="maf:100"
     ),
@@ -129,7 +144,10 @@ CASES = {
 
 
 def originals(original: Original, photos: Path | None) -> list[bytes]:
-    """Returns files of the photos, or one generated file. Raises NoPhotos if `photos` has none that is large enough."""
+    """Returns files of the photos, or one generated file.
+
+    Raises NoPhotos if `photos` has none that is large enough.
+    """
     if original.kind == "SVG":
         return [_drawing(*original.size)]
     if original.is_screenshot:
@@ -185,17 +203,25 @@ def _save(picture: Image.Image, kind: str, **options: object) -> bytes:
 
 
 def _window(width: int, height: int) -> Image.Image:
-    """Returns a screenshot of a window in a transparent margin. Like a real one, it has many colours: text, icons and a photo."""
+    """Returns a screenshot of a window in a transparent margin.
+
+    Like a real one, it has many colours: text, icons and a photo.
+    """
     dice, margin = random.Random(1), 60  # noqa: S311 - the same text in every run
     picture = Image.new("RGBA", (width, height))
-    draw, font = ImageDraw.Draw(picture), ImageFont.load_default(18)
+    draw = ImageDraw.Draw(picture)
+    font = ImageFont.load_default(18)
     draw.rounded_rectangle((margin, margin, width - margin, height - margin), 12, "#e8eaed")
     draw.rectangle((400, 2 * margin, width - margin, height - 2 * margin), "white")
     colours = photo(480, 320)
     for top in range(2 * margin + 20, height - 3 * margin, 30):
         for left, most_words in ((margin + 20, 3), (430, 12)):
-            words = ("".join(dice.choices("etaoinshrdlu", k=dice.randint(2, 9))) for _ in range(dice.randint(1, most_words)))
-            draw.text((left + 30, top), " ".join(words), dice.choice(["#202124", "#202124", "#1a5fb4", "#c01c28"]), font)
+            words = (
+                "".join(dice.choices("etaoinshrdlu", k=dice.randint(2, 9))) for _ in range(dice.randint(1, most_words))
+            )
+            draw.text(
+                (left + 30, top), " ".join(words), dice.choice(["#202124", "#202124", "#1a5fb4", "#c01c28"]), font
+            )
             picture.paste(colours.rotate(top).resize((22, 22)), (left, top))
     picture.paste(colours, (width - 2 * margin - colours.width, 3 * margin))
     return picture

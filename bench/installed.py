@@ -1,4 +1,7 @@
-"""Finds, installs and runs the programs that the benchmarks compare with. Each is optional."""
+"""Finds, installs and runs the programs that the benchmarks compare with.
+
+Each is optional.
+"""
 
 import os
 import shutil
@@ -17,7 +20,10 @@ CELERY_PACKAGES = ("celery[redis]", "hiredis", "fastapi", "uvicorn[standard]", "
 
 @dataclass(frozen=True)
 class Peer:
-    """A program to compare with. A benchmark appends its arguments to `command`."""
+    """A program to compare with.
+
+    A benchmark appends its arguments to `command`.
+    """
 
     name: str
     command: list[str]
@@ -42,7 +48,10 @@ def _environment_with(name: str, *packages: str) -> Callable[[], None]:
 
 
 def optimized_python() -> Path:
-    """Installs conda-forge's Python, and returns its path. It has the containers' version, and is built with PGO and LTO too."""
+    """Installs conda-forge's Python, and returns its path.
+
+    It has the containers' version, and is built with PGO and LTO too.
+    """
     return Path(subprocess.check_output([ROOT / "scripts/conda_forge", "python", "3.13"], text=True).strip()) / "python"
 
 
@@ -67,14 +76,17 @@ def _python(name: str) -> str:
 
 # As the worker starts its children.
 OURS = Peer("ours", [sys.executable, str(HERE / "ours.py")], _nothing, {"PYTHONPATH": str(ROOT)})
-LIBVIPS = Peer("libvips", [_python("libvips"), str(HERE / "vips.py")], _environment_with("libvips", "pyvips[binary]"), {})
+LIBVIPS = Peer(
+    "libvips", [_python("libvips"), str(HERE / "vips.py")], _environment_with("libvips", "pyvips[binary]"), {}
+)
 PLOT = Peer("plot", [_python("plot"), str(HERE / "plot.py")], _environment_with("plot", "matplotlib"), {})
 # What bench/file_sizes.py runs. It installs the metric itself, because nothing else needs Rust.
 LIBVIPS_ENCODER = replace(LIBVIPS, command=[_python("libvips"), str(HERE / "vips_encoder.py")])
 SSIMULACRA2 = Peer("ssimulacra2", [str(HOME / "ssimulacra2/source/target/release/peer")], _install_ssimulacra2, {})
 PLOT_BYTES = replace(PLOT, command=[_python("plot"), str(HERE / "plot_bytes.py")])
 PLOT_SPIKE = replace(PLOT, command=[_python("plot"), str(HERE / "plot_spike.py")])
-# Whole systems, which bench/systems.py runs. They get the same Python as our side: this one, or that of bench/as_shipped.py.
+# Whole systems, which bench/systems.py runs. They get the same Python as our side: this one, or that of
+# bench/as_shipped.py.
 CELERY = Peer("celery", [_python("celery")], _environment_with("celery", *CELERY_PACKAGES), {})
 OPTIMIZED_CELERY = Peer("celery-systems", [_python("celery-systems")], _install_optimized_celery, {})
 # A server that makes pictures by URL, which bench/peer_servers.py runs.
@@ -97,7 +109,11 @@ def install(peer: Peer) -> str | None:
 def run(peer: Peer, *arguments: str | Path | int) -> str:
     """Returns its standard output."""
     ended = subprocess.run(
-        [*peer.command, *map(str, arguments)], env=os.environ | peer.environment, capture_output=True, text=True, check=False
+        [*peer.command, *map(str, arguments)],
+        env=os.environ | peer.environment,
+        capture_output=True,
+        text=True,
+        check=False,
     )
     if ended.returncode:
         raise RuntimeError(f"{peer.name} failed on {arguments[0]}:\n{ended.stderr[-2000:]}")

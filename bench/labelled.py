@@ -10,7 +10,10 @@ Box = tuple[float, float, float, float]
 
 @dataclass(frozen=True)
 class Label:
-    """`is_difficult`: the set's makers found it hard to recognize, and don't count it. Only some people have a labelled `head`."""
+    """`is_difficult`: the set's makers found it hard to recognize, and don't count it.
+
+    Only some people have a labelled `head`.
+    """
 
     box: Box
     is_person: bool
@@ -37,5 +40,7 @@ def _labels(path: Path) -> list[Label]:
 
 
 def _box(element: ElementTree.Element) -> Box:
-    left, top, right, bottom = (float(element.findtext(f"bndbox/{side}", "")) for side in ("xmin", "ymin", "xmax", "ymax"))
+    left, top, right, bottom = (
+        float(element.findtext(f"bndbox/{side}", "")) for side in ("xmin", "ymin", "xmax", "ymax")
+    )
     return left - 1, top - 1, right, bottom  # the set counts from 1

@@ -1,7 +1,9 @@
-"""A load generator in its own process. Each connection sends its next request as soon as it has a response.
+"""A load generator in its own process.
 
-Requests are prepared in advance, and httptools parses the responses, so the client needs a fraction of the server's CPU time. It
-counts responses by status.
+Each connection sends its next request as soon as it has a response.
+
+Requests are prepared in advance, and httptools parses the responses, so the client needs a fraction of the server's CPU
+time. It counts responses by status.
 """
 
 import asyncio
@@ -99,14 +101,17 @@ class _Connection(asyncio.Protocol):
 
 
 async def _run(plan: Plan) -> Load:
-    loop, parts = asyncio.get_running_loop(), urlsplit(plan.url)
+    loop = asyncio.get_running_loop()
+    parts = urlsplit(plan.url)
     asking = _Asking(plan)
     began = time.perf_counter()
     address = parts.hostname or "", parts.port or 80
     connected = [await loop.create_connection(lambda: _Connection(asking), *address) for _ in range(plan.connections)]
     async with asyncio.timeout(plan.seconds + RESPONSE_TIMEOUT_SECONDS):
         await asyncio.gather(*(connection.done for _, connection in connected))
-    return Load(statuses={str(status): count for status, count in asking.statuses.items()}, seconds=time.perf_counter() - began)
+    return Load(
+        statuses={str(status): count for status, count in asking.statuses.items()}, seconds=time.perf_counter() - began
+    )
 
 
 if __name__ == "__main__":

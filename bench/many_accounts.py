@@ -27,15 +27,20 @@ from common.ports.renderer import Renderer, ResultBuffer
 from tests.support.pictures import jpeg, photo
 from worker.app import open_renderer
 
-TURNS, RENDERS = 7, 100
-QUICK_TURNS, QUICK_RENDERS = 1, 10
+TURNS = 7
+RENDERS = 100
+QUICK_TURNS = 1
+QUICK_RENDERS = 10
 ONE = "one account"
 STEPS = parse("resize:800|grayscale")
 
 
 @dataclass
 class Pool:
-    """`pids`: the processes that the pool has started. Its other processes descend from them."""
+    """`pids`: the processes that the pool has started.
+
+    Its other processes descend from them.
+    """
 
     renderer: Renderer
     owners: Iterator[str]
@@ -49,17 +54,22 @@ def run(out: Path, *, quick: bool) -> None:
     with console.status("measuring"):
         pools = uvloop.run(_measure(*((QUICK_TURNS, QUICK_RENDERS) if quick else (TURNS, RENDERS))))
     columns = (Column(title, justify="right") for title in ("CPU ms a picture", "÷ one account's", "PSS, MB"))
-    table, rows = Table("", *columns, title="The render pool, with pictures of 640 × 480", title_justify="left"), []
+    table = Table("", *columns, title="The render pool, with pictures of 640 × 480", title_justify="left")
+    rows = []
     for name, pool in pools.items():
-        cpu_ms, ratio = statistics.median(pool.cpu_ms), median_ratio(pool.cpu_ms, pools[ONE].cpu_ms)
+        cpu_ms = statistics.median(pool.cpu_ms)
+        ratio = median_ratio(pool.cpu_ms, pools[ONE].cpu_ms)
         table.add_row(name, f"{cpu_ms:.1f}", f"{ratio:.2f}", f"{pool.pss_mb:.0f}")
-        rows.append({"picture": "640x480", "accounts": name, "cpu_ms": cpu_ms, "to_one_account": ratio, "pss_mb": pool.pss_mb})
+        rows.append(
+            {"picture": "640x480", "accounts": name, "cpu_ms": cpu_ms, "to_one_account": ratio, "pss_mb": pool.pss_mb}
+        )
     show(console, out, "accounts", [table])
     console.print(f"Written: {write_results(out, 'accounts', rows, x='accounts', y='cpu_ms', by='picture')}")
 
 
 async def _measure(turns: int, renders: int) -> dict[str, Pool]:
-    picture, names = jpeg(photo(640, 480)), [f"account-{number}" for number in range(ACCOUNTS)]
+    picture = jpeg(photo(640, 480))
+    names = [f"account-{number}" for number in range(ACCOUNTS)]
     patterns: dict[str, Iterator[str]] = {
         ONE: repeat(names[0]),
         f"{ACCOUNTS} accounts by Zipf's law": by_zipf(names),
@@ -85,7 +95,8 @@ def _no_file() -> Path:
 
 async def _take_turn(pool: Pool, picture: bytes, renders: int) -> float:
     """Returns the CPU ms of a picture, in this process and in the pool's."""
-    children, own = processes.cpu_seconds(*pool.pids), time.process_time()
+    children = processes.cpu_seconds(*pool.pids)
+    own = time.process_time()
     for owner in islice(pool.owners, renders):
         await pool.renderer.render(picture, ResultBuffer(_no_file), STEPS, owner)
     own = time.process_time() - own

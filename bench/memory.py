@@ -1,6 +1,7 @@
 """The memory of one server, of a gateway with a worker, and of Celery's, after work for one account.
 
-Each renders one picture at a time, and counts with all its child processes. docs/reference/performance.md has the method.
+Each renders one picture at a time, and counts with all its child processes. docs/reference/performance.md has the
+method.
 """
 
 import asyncio
@@ -18,12 +19,15 @@ from bench.server import one_server, upload
 from bench.systems import OurSystem, System, celery
 from tests.support.pictures import jpeg, photo
 
-UPLOADS, QUICK_UPLOADS = 12, 2
+UPLOADS = 12
+QUICK_UPLOADS = 2
 CELERY = "Celery's gateway and worker"
 
 
 def run(out: Path, *, quick: bool) -> None:
-    console, picture, count = Console(), jpeg(photo(1920, 1280)), QUICK_UPLOADS if quick else UPLOADS
+    console = Console()
+    picture = jpeg(photo(1920, 1280))
+    count = QUICK_UPLOADS if quick else UPLOADS
     with tempfile.TemporaryDirectory(prefix="bench-") as name, console.status("measuring"):
         with one_server(Path(name), worker_processes=1) as server:
             for _ in range(count):

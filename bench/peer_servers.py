@@ -1,4 +1,7 @@
-"""Starts thumbor and imgproxy on a folder of pictures. Each listens on loopback only."""
+"""Starts thumbor and imgproxy on a folder of pictures.
+
+Each listens on loopback only.
+"""
 
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -33,9 +36,16 @@ def thumbor_server(folder: Path, pictures: Path, quality: int) -> Iterator[tuple
 
 @contextmanager
 def imgproxy_server(pictures: Path, settings: dict[str, str]) -> Iterator[tuple[str, int]]:
-    """Yields the address and the process id of an imgproxy that reads the folder. Like ours, it logs only warnings."""
+    """Yields the address and the process id of an imgproxy that reads the folder.
+
+    Like ours, it logs only warnings.
+    """
     port = free_port()
-    own = {"IMGPROXY_BIND": f"127.0.0.1:{port}", "IMGPROXY_LOCAL_FILESYSTEM_ROOT": str(pictures), "IMGPROXY_LOG_LEVEL": "warn"}
+    own = {
+        "IMGPROXY_BIND": f"127.0.0.1:{port}",
+        "IMGPROXY_LOCAL_FILESYSTEM_ROOT": str(pictures),
+        "IMGPROXY_LOG_LEVEL": "warn",
+    }
     with _started(IMGPROXY, [], settings | own, pictures.parent, [IMGPROXY], port) as pid:
         yield f"http://127.0.0.1:{port}", pid
 

@@ -1,4 +1,7 @@
-"""The CPU time of one picture without pillow-simd's kernels, and with them. The two take turns after every picture."""
+"""The CPU time of one picture without pillow-simd's kernels, and with them.
+
+The two take turns after every picture.
+"""
 
 import tempfile
 from dataclasses import replace
@@ -24,7 +27,9 @@ def run(out: Path, *, quick: bool) -> None:
         found = [compared(peers, picture, steps, 1 if quick else TURNS) for picture in pictures for steps in STEPS]
     # Only ratios, because `steps` shows pillow-simd's times.
     columns = (Column(simd["picture"], justify="right") for simd, _ in found[:: len(STEPS)])
-    table = Table("processing", *columns, title="Stock Pillow's CPU time, divided by pillow-simd's", title_justify="left")
+    table = Table(
+        "processing", *columns, title="Stock Pillow's CPU time, divided by pillow-simd's", title_justify="left"
+    )
     for number, steps in enumerate(STEPS):
         table.add_row(f"`{steps}`", *(f"{other['ratio']:.2f}" for _, other in found[number :: len(STEPS)]))
     show(console, out, "pillows", [table])

@@ -1,12 +1,13 @@
 """What an image costs the whole system, and how long it takes, on the real services; beside two Celery systems.
 
-All systems run at once, each with one worker of one picture at a time, and take short turns. In a turn clients keep a number of
-images under way; the CPU time that each process used meanwhile, divided by the images, is what one costs. What the services use
-when nobody asks anything of them is measured before each round, and the median of that is taken off.
+All systems run at once, each with one worker of one picture at a time, and take short turns. In a turn clients keep a
+number of images under way; the CPU time that each process used meanwhile, divided by the images, is what one costs.
+What the services use when nobody asks anything of them is measured before each round, and the median of that is taken
+off.
 
 Times are a client's: from the first byte of its upload to the response `completed`. They are of one image at a time.
-Clients run on the same machine and take their share of its cores, so
-that images per second are of this machine with its clients; their CPU time is not counted.
+Clients run on the same machine and take their share of its cores, so that images per second are of this machine with
+its clients; their CPU time is not counted.
 """
 
 import asyncio
@@ -45,7 +46,10 @@ RIVALS = (PLAIN_CELERY, SAME_JOB)
 
 @dataclass(frozen=True)
 class Load:
-    """What the clients upload, and how many images they keep in progress. `turn_factor` lengthens a turn."""
+    """What the clients upload, and how many images they keep in progress.
+
+    `turn_factor` lengthens a turn.
+    """
 
     name: str
     label: str
@@ -79,7 +83,8 @@ class Effort:
 
 
 # Many turns, because a virtual machine's speed changes from second to second.
-FULL, QUICK = Effort(16, 1, 4, 0.25), Effort(1, 0.5, 0.5, 0.25)
+FULL = Effort(16, 1, 4, 0.25)
+QUICK = Effort(1, 0.5, 0.5, 0.25)
 
 
 @dataclass(frozen=True)
@@ -93,7 +98,10 @@ class Turn:
 
 @dataclass
 class Measured:
-    """Of one contender on one picture. Times in seconds."""
+    """Of one contender on one picture.
+
+    Times in seconds.
+    """
 
     turns: list[Turn] = field(default_factory=list)
     idle_seconds: list[float] = field(default_factory=list)
@@ -102,7 +110,10 @@ class Measured:
         return statistics.fmean(self.cpu_ms_by_turn(idle, *names))
 
     def cpu_ms_by_turn(self, idle: dict[str, float], *names: str) -> list[float]:
-        """An image. `idle`: CPU seconds a second, by service."""
+        """An image.
+
+        `idle`: CPU seconds a second, by service.
+        """
 
         def of(turn: Turn) -> float:
             own = (max(0.0, turn.used[name] - idle.get(name, 0.0) * turn.seconds) for name in names)
@@ -117,7 +128,8 @@ class Measured:
 
 def run(out: Path, *, quick: bool, rounds: int | None, photos: Sequence[Path] = ()) -> None:
     """With `photos`, measures those files and the generated cameras' photos, and no other rows."""
-    console, effort = Console(width=140), QUICK if quick else FULL
+    console = Console(width=140)
+    effort = QUICK if quick else FULL
     effort = replace(effort, rounds=rounds or effort.rounds)
     loads = [SMALL, BACKLOG] if quick else LOADS
     if photos:
@@ -131,11 +143,17 @@ def run(out: Path, *, quick: bool, rounds: int | None, photos: Sequence[Path] = 
         if installed.OPTIMIZED_CELERY.is_installed:
             others = stack.enter_context(rivals(Path(folder), realm, accounts[0]))
             # Our turn comes between theirs, so that each meets the machine at the same speed as we do.
-            systems = {PLAIN_CELERY: others[PLAIN_CELERY], "ours": systems["ours"], SAME_JOB: others[SAME_JOB]} | systems
+            systems = {
+                PLAIN_CELERY: others[PLAIN_CELERY],
+                "ours": systems["ours"],
+                SAME_JOB: others[SAME_JOB],
+            } | systems
         else:
             console.print("celery is not installed; scripts/bench peers installs it", style="dim")
         found, idle = _take_turns(console, systems, loads, effort)
-        scores = [_compare_results(systems, [each for each in loads if each != BACKLOG])] if PLAIN_CELERY in systems else []
+        scores = (
+            [_compare_results(systems, [each for each in loads if each != BACKLOG])] if PLAIN_CELERY in systems else []
+        )
     rows = [_row(contender, picture, measured, idle) for (contender, picture), measured in found.items()]
     cpu, speed = _tables(rows)
     show(console, out, "pipeline", [cpu])
@@ -146,10 +164,15 @@ def run(out: Path, *, quick: bool, rounds: int | None, photos: Sequence[Path] = 
 
 
 def _compare_with_celery(
-    console: Console, out: Path, found: dict[tuple[str, Load], Measured], idle: dict[str, float], scores: list[Table | str]
+    console: Console,
+    out: Path,
+    found: dict[tuple[str, Load], Measured],
+    idle: dict[str, float],
+    scores: list[Table | str],
 ) -> None:
     columns = (Column(title, justify="right") for title in (*RIVALS, "ours", "ours ÷ plain", "ours ÷ same-job"))
-    table, rows = Table("", *columns, title="CPU ms for an upload, in all processes and services", title_justify="left"), []
+    table = Table("", *columns, title="CPU ms for an upload, in all processes and services", title_justify="left")
+    rows = []
     for (contender, picture), measured in found.items():
         if contender in RIVALS:
             continue
@@ -170,7 +193,10 @@ def _compare_with_celery(
 
 
 def ratio_with_margin(values: list[float], bases: list[float]) -> tuple[float, float | None]:
-    """Returns the quotient of the means, and twice its standard error. A round's two turns are a pair, so drift cancels out."""
+    """Returns the quotient of the means, and twice its standard error.
+
+    A round's two turns are a pair, so drift cancels out.
+    """
     ratio = sum(values) / sum(bases)
     if len(values) == 1:
         return ratio, None
@@ -183,7 +209,9 @@ def _compare_results(systems: dict[str, System], loads: list[Load]) -> Table | s
         return f"There are no scores, because SSIMULACRA2 couldn't be built with cargo: {reason}"
     contenders = (*RIVALS, "ours")
     columns = (Column(title, justify="right") for title in contenders)
-    table = Table("", *columns, title="The results' SSIMULACRA2 against a full decode, and their kB", title_justify="left")
+    table = Table(
+        "", *columns, title="The results' SSIMULACRA2 against a full decode, and their kB", title_justify="left"
+    )
     for sent in loads:
         cells = []
         for each in contenders:
@@ -200,7 +228,10 @@ async def _result(system: System, picture: bytes) -> bytes:
 
 
 def _fully_decoded(picture: bytes, result: bytes, *, is_turned: bool) -> bytes:
-    """Does the systems' job with all the pixels, in sRGB. Returns a PNG of the result's size."""
+    """Does the systems' job with all the pixels, in sRGB.
+
+    Returns a PNG of the result's size.
+    """
     with Image.open(io.BytesIO(picture)) as image, Image.open(io.BytesIO(result)) as made, io.BytesIO() as file:
         if is_turned:
             ImageOps.exif_transpose(image, in_place=True)
@@ -214,17 +245,21 @@ def _take_turns(
     console: Console, systems: dict[str, System], loads: list[Load], effort: Effort
 ) -> tuple[dict[tuple[str, Load], Measured], dict[str, float]]:
     """Returns the measurements, and what the services use when idle, in CPU seconds a second."""
-    found, idle = {}, []
+    found = {}
+    idle = []
     for sent in loads:
         # What accounts and waiting change hardly depends on the picture, so they get only the one where it shows most.
         contenders = [each for each in systems if sent == SMALL or each not in (MANY_ACCOUNTS, WAITING)]
         for contender in contenders:  # loads programs, makes connections and fills caches
-            asyncio.run(_turn(systems[contender], sent, effort.warm_up_seconds if sent == loads[0] else effort.turn_seconds))
+            asyncio.run(
+                _turn(systems[contender], sent, effort.warm_up_seconds if sent == loads[0] else effort.turn_seconds)
+            )
             found[contender, sent] = Measured()
         for _ in track(range(effort.rounds), sent.label, console=console):
             idle.append(_idle_cpu(effort.idle_seconds))
             for contender in contenders:
-                if contender == MANY_ACCOUNTS:  # its render processes have released their memory during the others' turns
+                # its render processes have released their memory during the others' turns
+                if contender == MANY_ACCOUNTS:
                     asyncio.run(_turn(systems[contender], sent, effort.turn_seconds))
                 found[contender, sent].turns.append(asyncio.run(_turn(systems[contender], sent, effort.turn_seconds)))
             contenders.reverse()  # so that none gains from its place
@@ -237,9 +272,11 @@ def _take_turns(
 def _idle_cpu(seconds: float) -> dict[str, float]:
     """CPU seconds a second, by service."""
     servers = server_processes(load())
-    before, began = {name: processes.cpu_seconds(pid) for name, pid in servers.items()}, time.monotonic()
+    before = {name: processes.cpu_seconds(pid) for name, pid in servers.items()}
+    began = time.monotonic()
     time.sleep(seconds)
-    after, passed = {name: processes.cpu_seconds(pid) for name, pid in servers.items()}, time.monotonic() - began
+    after = {name: processes.cpu_seconds(pid) for name, pid in servers.items()}
+    passed = time.monotonic() - began
     return {name: (after[name] - before[name]) / passed for name in servers}
 
 
@@ -248,10 +285,14 @@ async def _turn(system: System, sent: Load, seconds: float) -> Turn:
     async with system.clients() as clients:
         # The change from the turn before, such as a new render process, doesn't count.
         await _one(clients, picture)
-        before, began = system.cpu_seconds(), time.monotonic()
+        before = system.cpu_seconds()
+        began = time.monotonic()
         until = began + seconds * sent.turn_factor
-        images = sum(await asyncio.gather(*(_one_after_another(clients, picture, until) for _ in range(sent.in_progress))))
-        passed, after = time.monotonic() - began, system.cpu_seconds()
+        images = sum(
+            await asyncio.gather(*(_one_after_another(clients, picture, until) for _ in range(sent.in_progress)))
+        )
+        passed = time.monotonic() - began
+        after = system.cpu_seconds()
     return Turn({name: after[name] - before[name] for name in PROCESSES}, passed, images)
 
 
@@ -292,14 +333,22 @@ def _row(contender: str, picture: Load, measured: Measured, idle: dict[str, floa
 
 
 def _tables(rows: list[dict[str, Any]]) -> tuple[Table, Table]:
-    """Returns the CPU times, and the speed. "ms until completed" lasts from an upload's first byte, with one image at a time."""
+    """Returns the CPU times, and the speed.
+
+    "ms until completed" lasts from an upload's first byte, with one image at a time.
+    """
 
     def table(title: str, *columns: str) -> Table:
-        return Table("picture", "system", *(Column(each, justify="right") for each in columns), title=title, title_justify="left")
+        return Table(
+            "picture", "system", *(Column(each, justify="right") for each in columns), title=title, title_justify="left"
+        )
 
-    cpu, speed = table("CPU ms for an upload", *PROCESSES), table("Speed", "images a second", "ms until completed")
+    cpu = table("CPU ms for an upload", *PROCESSES)
+    speed = table("Speed", "images a second", "ms until completed")
     for row in rows:
         labels = row["label"], row["contender"]
         cpu.add_row(*labels, *(f"{each:.1f}" for each in row["cpu_ms_by_process"].values()))
-        speed.add_row(*labels, f"{row['images_per_second']:.1f}", f"{row['idle_p50_ms']:.0f}" if row["idle_p50_ms"] else "-")
+        speed.add_row(
+            *labels, f"{row['images_per_second']:.1f}", f"{row['idle_p50_ms']:.0f}" if row["idle_p50_ms"] else "-"
+        )
     return cpu, speed

@@ -1,6 +1,9 @@
-"""The CPU time and the colours of a video's frame, beside those of the ffmpeg command. The two take turns.
+"""The CPU time and the colours of a video's frame, beside those of the ffmpeg command.
 
-Each turns one frame into RGB pixels, on one thread. ffmpeg must be on the PATH, and its time includes starting the program.
+The two take turns.
+
+Each turns one frame into RGB pixels, on one thread. ffmpeg must be on the PATH, and its time includes starting the
+program.
 The difference is the mean between the two pictures, in levels of 255.
 """
 
@@ -37,7 +40,11 @@ def run(out: Path, *, quick: bool) -> None:
     table = Table("frame", *columns, title="CPU ms for one frame", title_justify="left")
     for row in rows:
         table.add_row(
-            row["frame"], f"{row['ffmpeg_ms']:.0f}", f"{row['cpu_ms']:.0f}", f"{row['ratio']:.2f}", f"{row['levels']:.1f}"
+            row["frame"],
+            f"{row['ffmpeg_ms']:.0f}",
+            f"{row['cpu_ms']:.0f}",
+            f"{row['ratio']:.2f}",
+            f"{row['levels']:.1f}",
         )
     show(console, out, "posters", [table])
     series = [row | {"contender": "ours"} for row in rows]
@@ -48,7 +55,9 @@ def _make_video(folder: Path, size: Size) -> Path:
     photo(size[0] + 400, size[1]).save(folder / "photo.bmp")
     pan = f"scale=out_color_matrix=bt709,format=yuv420p,loop=-1:1,crop={size[0]}:{size[1]}:2*n:0,noise=alls=4:allf=t"
     encoding = "-frames:v 125 -c:v libx264 -preset superfast -g 60 -sc_threshold 0 -b:v 8M -colorspace bt709"
-    subprocess.run([*_FFMPEG, "-r", "30", "-i", "photo.bmp", "-vf", pan, *encoding.split(), "pan.mp4"], cwd=folder, check=True)
+    subprocess.run(
+        [*_FFMPEG, "-r", "30", "-i", "photo.bmp", "-vf", pan, *encoding.split(), "pan.mp4"], cwd=folder, check=True
+    )
     return folder / "pan.mp4"
 
 
@@ -56,7 +65,9 @@ def _compare(path: Path, second: float | None, turns: int) -> dict[str, Any]:
     # ffmpeg takes the first frame from that time on, so rounding must not pass the frame.
     start = f"{1 if second is None else int(second * 1000) / 1000}"
     command = [*_FFMPEG, "-ss", start, "-i", str(path), "-frames:v", "1", "-pix_fmt", "rgb24", "-f", "rawvideo", "-"]
-    data, ours, theirs = path.read_bytes(), [], []
+    data = path.read_bytes()
+    ours = []
+    theirs = []
     for _ in range(turns):
         before = _children_seconds()
         pixels = subprocess.check_output(command)

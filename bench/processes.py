@@ -1,4 +1,7 @@
-"""CPU time and memory of processes, from /proc, including their descendants. Linux only."""
+"""CPU time and memory of processes, from /proc, including their descendants.
+
+Linux only.
+"""
 
 import os
 import re
@@ -11,7 +14,8 @@ PAGE_BYTES = os.sysconf("SC_PAGE_SIZE") if hasattr(os, "sysconf") else 4096
 PROC = Path("/proc")
 _LISTENING = "0A"
 # Processes are idle if they use less than this share of a core for so many seconds.
-IDLE_SHARE, IDLE_SECONDS = 0.05, 0.05
+IDLE_SHARE = 0.05
+IDLE_SECONDS = 0.05
 SETTLE_SECONDS = 10
 
 
@@ -29,18 +33,26 @@ def own_cpu_seconds(pid: int) -> float:
 
 
 def wait_until_idle(*roots: int) -> None:
-    """Waits for the work that these processes and their descendants do behind a response. Raises TimeoutError."""
-    used, deadline = cpu_seconds(*roots), time.monotonic() + SETTLE_SECONDS
+    """Waits for the work that these processes and their descendants do behind a response.
+
+    Raises TimeoutError.
+    """
+    used = cpu_seconds(*roots)
+    deadline = time.monotonic() + SETTLE_SECONDS
     while time.monotonic() < deadline:
         time.sleep(IDLE_SECONDS)
-        before, used = used, cpu_seconds(*roots)
+        before = used
+        used = cpu_seconds(*roots)
         if abs(used - before) < IDLE_SHARE * IDLE_SECONDS:
             return
     raise TimeoutError(f"the processes {roots} are still busy after {SETTLE_SECONDS} seconds")
 
 
 def rss_bytes(*roots: int) -> int:
-    """Returns their resident memory. Shared pages count once for each process."""
+    """Returns their resident memory.
+
+    Shared pages count once for each process.
+    """
     return sum(_resident_pages(pid) for pid in tree(*roots)) * PAGE_BYTES
 
 
@@ -49,9 +61,12 @@ def peak_rss_bytes(pid: int) -> int:
 
 
 def pss_bytes(*roots: int) -> int:
-    """Returns their proportional memory as if no other process mapped the same files. Python and its libraries are in the
-    benchmark's own process too, which would otherwise take a share of them."""
-    anonymous, files = 0, defaultdict[tuple[str, ...], int](int)
+    """Returns their proportional memory as if no other process mapped the same files.
+
+    Python and its libraries are in the benchmark's own process too, which would otherwise take a share of them.
+    """
+    anonymous = 0
+    files = defaultdict[tuple[str, ...], int](int)
     for pid in tree(*roots):
         anonymous += _kilobytes(_read(pid, "smaps_rollup"), "Pss_Anon")
         for mapping in re.split(r"\n(?=[0-9a-f]+-)", _read(pid, "smaps")):
@@ -67,7 +82,8 @@ def tree(*roots: int) -> set[int]:
         fields = _stat(pid)
         if fields is not None:
             below[int(fields[1])].append(pid)
-    found, new = set[int](), list(roots)
+    found = set[int]()
+    new = list(roots)
     while new:
         pid = new.pop()
         if pid not in found:
@@ -88,13 +104,18 @@ def command(pid: int) -> list[str]:
 
 
 def is_in_sleep_call(pid: int) -> bool:
-    """Returns whether its main thread is in a call such as `time.sleep`. Waiting for input doesn't count."""
+    """Returns whether its main thread is in a call such as `time.sleep`.
+
+    Waiting for input doesn't count.
+    """
     return "nanosleep" in _read(pid, "wchan")
 
 
 def listening(port: int) -> int | None:
-    """Returns the process that listens on this local port, or None if this user can't see one. If several share the socket,
-    returns the oldest."""
+    """Returns the process that listens on this local port, or None if this user can't see one.
+
+    If several share the socket, returns the oldest.
+    """
     sockets = set()
     for table in ("tcp", "tcp6"):
         for line in (PROC / "net" / table).read_text(encoding="ascii").splitlines()[1:]:
@@ -117,7 +138,10 @@ def _stat(pid: int) -> list[str] | None:
 
 
 def _cpu_seconds(pid: int) -> float:
-    """Its own time is exact. That of the children that have ended and were waited for is in ticks."""
+    """Its own time is exact.
+
+    That of the children that have ended and were waited for is in ticks.
+    """
     own = own_cpu_seconds(pid)
     fields = _stat(pid)
     return own + (int(fields[13]) + int(fields[14])) / TICKS_PER_SECOND if fields is not None else 0

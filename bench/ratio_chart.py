@@ -3,14 +3,23 @@
 import math
 from html import escape
 
-WIDTH, TOP, LINE = 760, 58, 19
-LABELS_END, MIDDLE, PIXELS_PER_DOUBLING = 290, 570, 80
+WIDTH = 760
+TOP = 58
+LINE = 19
+LABELS_END = 290
+MIDDLE = 570
+PIXELS_PER_DOUBLING = 80
 TICKS = {1 / 8: "⅛", 1 / 4: "¼", 1 / 2: "½", 1: "1", 2: "2", 4: "4"}
-WIN, LOSS, INK = "#2b7bba", "#e08214", "#222"
+WIN = "#2b7bba"
+LOSS = "#e08214"
+INK = "#222"
 
 
 def ratio_chart(title: str, bars: dict[str, float], dots: dict[str, float]) -> str:
-    """Returns a line for each of `bars`, the lowest first. `dots` may have a second ratio for the same labels."""
+    """Returns a line for each of `bars`, the lowest first.
+
+    `dots` may have a second ratio for the same labels.
+    """
     bottom = TOP + LINE * len(bars)
     parts = [text(WIDTH / 2, 22, title, "middle")]
     for ratio, label in TICKS.items():
@@ -28,7 +37,9 @@ def ratio_chart(title: str, bars: dict[str, float], dots: dict[str, float]) -> s
 def svg(height: int, parts: list[str]) -> str:
     """Returns a white picture with these elements."""
     size = f'width="{WIDTH}" height="{height}" viewBox="0 0 {WIDTH} {height}"'
-    head = f'<svg xmlns="http://www.w3.org/2000/svg" {size} font-family="Arial, sans-serif" font-size="12" fill="{INK}">'
+    head = (
+        f'<svg xmlns="http://www.w3.org/2000/svg" {size} font-family="Arial, sans-serif" font-size="12" fill="{INK}">'
+    )
     return "\n".join([head, '<rect width="100%" height="100%" fill="#fff"/>', *parts, "</svg>\n"])
 
 

@@ -1,4 +1,7 @@
-"""Which share of people's faces `redact:faces` hides, and what it costs. bench/README.md has the method."""
+"""Which share of people's faces `redact:faces` hides, and what it costs.
+
+bench/README.md has the method.
+"""
 
 import random
 import statistics
@@ -26,7 +29,10 @@ HIDDEN = 0.8
 
 
 class Label(NamedTuple):
-    """A face's box. `is_clear`: the set's makers marked it as neither blurred, covered nor turned away."""
+    """A face's box.
+
+    `is_clear`: the set's makers marked it as neither blurred, covered nor turned away.
+    """
 
     x: int
     y: int
@@ -40,10 +46,12 @@ Photo = tuple[Image.Image, list[Label]]
 
 def run(out: Path, folder: Path, *, quick: bool) -> None:
     faces.load(Settings().models_dir)
-    photos, (singles, scenes) = _photos(folder), (3, 1) if quick else (100, 12)
+    photos = _photos(folder)
+    (singles, scenes) = (3, 1) if quick else (100, 12)
     heights = [f"{kind}from {least} px" for kind in ("", "clear, ") for least in LEAST_HEIGHTS]
     columns = ("faces from 32 px", *heights, "false alarms a picture", "CPU seconds")
-    table, rows = Table("pictures", *(Column(each, justify="right") for each in columns), title="Faces that are hidden, in %"), []
+    table = Table("pictures", *(Column(each, justify="right") for each in columns), title="Faces that are hidden, in %")
+    rows = []
     for name, pictures in (
         (f"{singles} photos, 1024 px wide", (next(photos) for _ in range(singles))),
         (f"{scenes} scenes of 12 MP", (_scene(photos) for _ in range(scenes))),
@@ -51,24 +59,32 @@ def run(out: Path, folder: Path, *, quick: bool) -> None:
         outcomes, alarms, seconds = zip(*map(_searched, pictures), strict=True)
         labelled = [each for outcome in outcomes for each in outcome if each[0].height >= LEAST_HEIGHTS[0]]
         shares = [
-            statistics.fmean([found for face, found in labelled if face.height >= least and face.is_clear >= is_clear] or [0])
+            statistics.fmean(
+                [found for face, found in labelled if face.height >= least and face.is_clear >= is_clear] or [0]
+            )
             for is_clear in (False, True)
             for least in LEAST_HEIGHTS
         ]
         costs = f"{statistics.fmean(alarms):.1f}", f"{statistics.median(seconds):.1f}"
         table.add_row(name, str(len(labelled)), *(f"{100 * share:.0f}" for share in shares), *costs)
-        rows += [{"pictures": name, "faces": kind, "hidden": share} for kind, share in zip(heights, shares, strict=True)]
+        rows += [
+            {"pictures": name, "faces": kind, "hidden": share} for kind, share in zip(heights, shares, strict=True)
+        ]
     show(console := Console(), out, "redaction", [table])
     console.print(f"Written: {write_results(out, 'redaction', rows, x='faces', y='hidden', by='pictures')}")
 
 
 def _photos(folder: Path) -> Iterator[Photo]:
     """Each line of a face has its box, then its blur, expression, illumination, invalidity, occlusion and pose."""
-    lines, labelled = iter((folder / "wider_face_val_bbx_gt.txt").read_text().splitlines()), []
+    lines = iter((folder / "wider_face_val_bbx_gt.txt").read_text().splitlines())
+    labelled = []
     for name in lines:
         rows = [[*map(int, next(lines).split())] for _ in range(int(next(lines)))]
         labelled.append(
-            (name, [Label(row[0], row[1], row[2], row[3], not (row[4] or row[8] or row[9])) for row in rows if not row[7]])
+            (
+                name,
+                [Label(row[0], row[1], row[2], row[3], not (row[4] or row[8] or row[9])) for row in rows if not row[7]],
+            )
         )
     random.Random(0).shuffle(labelled)  # noqa: S311 - the same order in every run
     for name, labels in labelled[TUNED_ON:]:
@@ -77,8 +93,12 @@ def _photos(folder: Path) -> Iterator[Photo]:
 
 
 def _scene(photos: Iterator[Photo]) -> Photo:
-    """Lays photos side by side, in their own size. Faces that the scene's edge cuts are left out."""
-    scene, all_labels = Image.new("RGB", SCENE), []
+    """Lays photos side by side, in their own size.
+
+    Faces that the scene's edge cuts are left out.
+    """
+    scene = Image.new("RGB", SCENE)
+    all_labels = []
     for x in range(0, SCENE[0], 1024):
         y = 0
         while y < SCENE[1]:

@@ -38,13 +38,23 @@ def write_rows(out: Path, name: str, rows: list[dict[str, Any]]) -> Path:
     """Writes the rows as JSON, with the date and the machine."""
     out.mkdir(parents=True, exist_ok=True)
     path = out / f"{name}.json"
-    about = {"benchmark": name, "at": datetime.now(UTC).isoformat(), "python": platform.python_version(), "machine": _machine()}
+    about = {
+        "benchmark": name,
+        "at": datetime.now(UTC).isoformat(),
+        "python": platform.python_version(),
+        "machine": _machine(),
+    }
     path.write_text(json.dumps(about | {"rows": rows}, indent=1) + "\n", encoding="utf-8")
     return path
 
 
-def write_results(out: Path, name: str, rows: list[dict[str, Any]], *, x: str, y: str, by: str, chart: Peer = PLOT) -> str:
-    """`x`, `y` and `by` are columns: for each value of `by` one series. Returns a line that names the files."""
+def write_results(
+    out: Path, name: str, rows: list[dict[str, Any]], *, x: str, y: str, by: str, chart: Peer = PLOT
+) -> str:
+    """`x`, `y` and `by` are columns: for each value of `by` one series.
+
+    Returns a line that names the files.
+    """
     path = write_rows(out, name, rows)
     if not chart.is_installed:
         return f"{path} (no plot: scripts/bench peers installs matplotlib)"
@@ -54,7 +64,10 @@ def write_results(out: Path, name: str, rows: list[dict[str, Any]], *, x: str, y
 
 
 def fill(page: Path, out: Path) -> list[str]:
-    """Returns the benchmarks whose tables are in `page` now. If a benchmark wasn't run, its old table stays."""
+    """Returns the benchmarks whose tables are in `page` now.
+
+    If a benchmark wasn't run, its old table stays.
+    """
     filled = []
 
     def found(place: re.Match[str]) -> str:
@@ -64,7 +77,9 @@ def fill(page: Path, out: Path) -> list[str]:
         filled.append(name)
         about = json.loads((out / f"{name}.json").read_text(encoding="utf-8"))
         tables = (out / f"{name}.md").read_text(encoding="utf-8")
-        return f"{name} -->\n{tables}\nMeasured {about['at'][:10]} on {about['machine'].replace('(R)', '')}.\n<!-- end -->"
+        return (
+            f"{name} -->\n{tables}\nMeasured {about['at'][:10]} on {about['machine'].replace('(R)', '')}.\n<!-- end -->"
+        )
 
     page.write_text(PLACE.sub(found, page.read_text(encoding="utf-8")), encoding="utf-8")
     return filled
@@ -77,11 +92,15 @@ def _as_markdown(table: Table) -> str:
         *([str(cell) for cell in row] for row in zip(*(column.cells for column in table.columns), strict=True)),
     ]
     text = "\n".join("| " + " | ".join(cell.replace("|", r"\|") for cell in line) + " |" for line in lines)
-    return "\n\n".join([*([f"**{table.title}**"] if table.title else []), text, *([str(table.caption)] if table.caption else [])])
+    return "\n\n".join(
+        [*([f"**{table.title}**"] if table.title else []), text, *([str(table.caption)] if table.caption else [])]
+    )
 
 
 def _machine() -> str:
-    for line in Path("/proc/cpuinfo").read_text(encoding="utf-8").splitlines() if Path("/proc/cpuinfo").exists() else ():
+    for line in (
+        Path("/proc/cpuinfo").read_text(encoding="utf-8").splitlines() if Path("/proc/cpuinfo").exists() else ()
+    ):
         if line.startswith("model name"):
             return line.partition(":")[2].strip()
     return platform.machine()

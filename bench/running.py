@@ -1,7 +1,7 @@
 """The service as it is run: real gateways and workers over the real services, on names of their own.
 
-Leaving `running` ends every process that it has started, and removes all that they have stored, whatever ended it: Ctrl-C and
-SIGTERM, too. Not for use in a running event loop.
+Leaving `running` ends every process that it has started, and removes all that they have stored, whatever ended it:
+Ctrl-C and SIGTERM, too. Not for use in a running event loop.
 """
 
 import os
@@ -37,7 +37,9 @@ THIS_CHECKOUT: Command = (PROGRAM,)
 class Program(Process):
     """A gateway or a worker that has responded on its own `url`."""
 
-    def __init__(self, kind: Literal["gateway", "worker"], environment: dict[str, str], log: Path, command: Command) -> None:
+    def __init__(
+        self, kind: Literal["gateway", "worker"], environment: dict[str, str], log: Path, command: Command
+    ) -> None:
         port = free_port()
         self.kind = kind
         self.url = f"http://127.0.0.1:{port}"
@@ -57,7 +59,10 @@ class Running:
 
     @cached_property
     def settings(self) -> Settings:
-        """The settings at the start. They are read on demand, because they may name a plugin that this process lacks."""
+        """The settings at the start.
+
+        They are read on demand, because they may name a plugin that this process lacks.
+        """
         return load(**{name.lower(): value for name, value in self._first_environment.items()})
 
     @property
@@ -76,7 +81,9 @@ class Running:
         if user not in self._tokens or time.monotonic() - self._tokens[user][0] > TOKEN_SECONDS:
             form = {"grant_type": "password", "client_id": self.settings.keycloak_client_id}
             form |= {"username": user, "password": "password"}
-            response = self._http.post(f"{self.settings.issuer}/protocol/openid-connect/token", data=form).raise_for_status()
+            response = self._http.post(
+                f"{self.settings.issuer}/protocol/openid-connect/token", data=form
+            ).raise_for_status()
             self._tokens[user] = (time.monotonic(), response.json()["access_token"])
         return {"Authorization": f"Bearer {self._tokens[user][1]}"}
 
@@ -120,7 +127,10 @@ def running(
     delays_ms: dict[str, int] | None = None,
     **settings: Any,
 ) -> Iterator[Running]:
-    """`settings`: by the names that they have in Settings. Logs go to `folder`. Raises NotRunning where a service is not."""
+    """`settings`: by the names that they have in Settings.
+
+    Logs go to `folder`. Raises NotRunning where a service is not.
+    """
     services = load(**{name: value for name, value in settings.items() if name in ("api_keys_only", "redis_url")})
 
     def migrate(url: str) -> None:
@@ -139,10 +149,14 @@ def running(
             system.stop()
 
 
-def run_command(folder: Path, *arguments: str, environment: dict[str, str] | None = None, command: Command = THIS_CHECKOUT) -> str:
+def run_command(
+    folder: Path, *arguments: str, environment: dict[str, str] | None = None, command: Command = THIS_CHECKOUT
+) -> str:
     """Runs `image-processor` in the folder, and returns its output."""
     variables = os.environ | (environment or {})
-    ended = subprocess.run([*command, *arguments], cwd=folder, env=variables, check=False, capture_output=True, text=True)
+    ended = subprocess.run(
+        [*command, *arguments], cwd=folder, env=variables, check=False, capture_output=True, text=True
+    )
     if ended.returncode:
         raise RuntimeError(f"`{arguments[0]}` failed:\n{ended.stderr[-2000:]}")
     return ended.stdout.strip()

@@ -1,4 +1,7 @@
-"""Fills SQLite with images, for `server`. Indexes are built afterwards, which is much quicker."""
+"""Fills SQLite with images, for `server`.
+
+Indexes are built afterwards, which is much quicker.
+"""
 
 import asyncio
 import sqlite3
@@ -11,10 +14,10 @@ from common.adapters.sql.connections.engine import open_engine
 from common.adapters.sql.schema.migrate import config_for, upgrade
 
 # One image a second of 200 owners: of 1,000, one failed and one waits.
-# Of each owner's images, half have a key and the tag `common`. Among those are the tags `sale` (one image in 10) and `rare` (one in
-# 400). Among the others are `apart` (one in 100) and tags of their own (one in 10).
-# Half of the keys are in a folder of their own in `products/`, except a few in `small/`. The others are in `archive/` up to image
-# 400,000, and then in `photos/`, a few of them in its three subfolders.
+# Of each owner's images, half have a key and the tag `common`. Among those are the tags `sale` (one image in 10) and
+# `rare` (one in 400). Among the others are `apart` (one in 100) and tags of their own (one in 10).
+# Half of the keys are in a folder of their own in `products/`, except a few in `small/`. The others are in `archive/`
+# up to image 400,000, and then in `photos/`, a few of them in its three subfolders.
 _IMAGES = """
 INSERT INTO images (id, owner, status, filename, content_type, size_bytes, sha256, width, height, processing, priority, fence,
                     attempts, outages, version, result_key, failure_code, created_at, updated_at, due_at, request_id, queued_at,
@@ -54,7 +57,10 @@ async def fill_folders(url: str) -> None:
 
 
 def fill_sqlite(path: Path, count: int, then: str) -> None:
-    """Adds images without their rows in `image_folders`, and runs the SQL in `then`. Like `serve`, it gathers no statistics."""
+    """Adds images without their rows in `image_folders`, and runs the SQL in `then`.
+
+    Like `serve`, it gathers no statistics.
+    """
     with closing(sqlite3.connect(path, isolation_level=None)) as connection:
         connection.executescript("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA cache_size = -262144")
         later = connection.execute(

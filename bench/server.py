@@ -1,4 +1,7 @@
-"""What one `image-processor serve` holds, when it is empty and with many images. bench/README.md has the method."""
+"""What one `image-processor serve` holds, when it is empty and with many images.
+
+bench/README.md has the method.
+"""
 
 import asyncio
 import os
@@ -32,7 +35,10 @@ from tests.support.polling import wait_until
 from tests.support.stack import Process, free_port
 
 Figures = dict[str, float]
-UPLOADERS, VISITORS, LISTS, SEARCHES = 4, 16, 20, 3
+UPLOADERS = 4
+VISITORS = 16
+LISTS = 20
+SEARCHES = 3
 # So few that they stay in the gateway's cache, however slow the machine is.
 POPULAR_LINKS = 10
 IDLE_SECONDS = 2
@@ -56,7 +62,8 @@ class Effort:
     seconds: float
 
 
-FULL, QUICK = Effort([0, 100_000, 1_000_000], 100, 4), Effort([0, 2_000], 10, 0.5)
+FULL = Effort([0, 100_000, 1_000_000], 100, 4)
+QUICK = Effort([0, 2_000], 10, 0.5)
 
 
 @dataclass(frozen=True)
@@ -70,17 +77,24 @@ class Server:
 
 
 def run(out: Path, images: list[int] | None, *, quick: bool) -> None:
-    console, effort = Console(), QUICK if quick else FULL
+    console = Console()
+    effort = QUICK if quick else FULL
     found = {}
     for count in images or effort.images:
-        with stopped_by_signals(), tempfile.TemporaryDirectory(prefix="bench-") as folder, console.status(f"{count:,} images"):
+        with (
+            stopped_by_signals(),
+            tempfile.TemporaryDirectory(prefix="bench-") as folder,
+            console.status(f"{count:,} images"),
+        ):
             found[count] = _measure(Path(folder), count, effort)
         console.print(f"{count:,} images:", {what: round(value, 1) for what, value in found[count].items()})
     table = Table("images at the start", *(Column(f"{count:,}", justify="right") for count in found))
     for what in next(iter(found.values())):
         table.add_row(what, *(f"{each[what]:,.{0 if each[what] >= 100 else 1}f}" for each in found.values()))
     show(console, out, "server", [table])
-    rows = [{"images": count, "what": what, "value": value} for count, each in found.items() for what, value in each.items()]
+    rows = [
+        {"images": count, "what": what, "value": value} for count, each in found.items() for what, value in each.items()
+    ]
     console.print(f"Written: {write_results(out, 'server', rows, x='images', y='value', by='what')}")
 
 
@@ -93,7 +107,9 @@ def _measure(folder: Path, count: int, effort: Effort) -> Figures:
         uploads, links = _uploads(server, effort.uploads)
         found |= uploads | _stored_links(server, links[:POPULAR_LINKS], effort.seconds)
         found["a list, ms"] = statistics.median(_milliseconds(server, IMAGES) for _ in range(LISTS))
-        found["the slowest search, ms"] = statistics.median(_milliseconds(server, SLOWEST_QUERY) for _ in range(SEARCHES))
+        found["the slowest search, ms"] = statistics.median(
+            _milliseconds(server, SLOWEST_QUERY) for _ in range(SEARCHES)
+        )
         began = time.perf_counter()
         _back_up(folder)
         found["a nightly backup, s"] = time.perf_counter() - began
@@ -125,8 +141,12 @@ def _back_up(folder: Path) -> None:
 
 @contextmanager
 def one_server(folder: Path, command: Command = THIS_CHECKOUT, /, **settings: object) -> Iterator[Server]:
-    """Runs `serve` on the folder `data` in `folder`. `settings`: by the names that they have in Settings."""
-    data, port = folder / "data", free_port()
+    """Runs `serve` on the folder `data` in `folder`.
+
+    `settings`: by the names that they have in Settings.
+    """
+    data = folder / "data"
+    port = free_port()
     key = run_command(folder, "keys", "add", "bench", "--role", "admin", "--data", str(data), command=command)
     environment = ENVIRONMENT | {name.upper(): str(value) for name, value in settings.items()}
     url = f"http://127.0.0.1:{port}"
@@ -141,7 +161,9 @@ def one_server(folder: Path, command: Command = THIS_CHECKOUT, /, **settings: ob
 
     with httpx.Client(base_url=url, mounts=DIRECT, headers={"Authorization": f"Bearer {key}"}, timeout=60) as http:
         began = time.perf_counter()
-        process = Process(["serve", "--data", str(data), "--url", url, "--port", str(port)], environment, folder / "log", command)
+        process = Process(
+            ["serve", "--data", str(data), "--url", url, "--port", str(port)], environment, folder / "log", command
+        )
         try:
             wait_until(is_ready, "the server to be ready", START_SECONDS)
             start = {"start, s": time.perf_counter() - began}
@@ -159,9 +181,13 @@ def upload(server: Server, picture: bytes) -> str:
 
 
 def _uploads(server: Server, count: int) -> tuple[Figures, list[str]]:
-    """Each uploader waits for its image to be completed. Also returns the results' links."""
+    """Each uploader waits for its image to be completed.
+
+    Also returns the results' links.
+    """
     picture = jpeg(photo(1920, 1280))
-    began, used = time.perf_counter(), processes.cpu_seconds(server.pid)
+    began = time.perf_counter()
+    used = processes.cpu_seconds(server.pid)
     with ThreadPoolExecutor(UPLOADERS) as threads:
         links = list(threads.map(lambda _: upload(server, picture), range(count)))
     return _rates("uploads", count, time.perf_counter() - began, processes.cpu_seconds(server.pid) - used), links

@@ -1,7 +1,7 @@
 """Names of a benchmark's own on the real services, which nobody else uses and which are gone afterwards.
 
-A database, a virtual host and a number of Redis. The object store's buckets are everybody's: of them, the objects are removed that
-belong to images of the benchmark's database. Not for use in a running event loop.
+A database, a virtual host and a number of Redis. The object store's buckets are everybody's: of them, the objects are
+removed that belong to images of the benchmark's database. Not for use in a running event loop.
 """
 
 import asyncio
@@ -63,7 +63,10 @@ def addresses(settings: Settings) -> dict[str, tuple[str, int]]:
 
 
 def server_processes(settings: Settings) -> dict[str, int]:
-    """By service. Raises NotRunning."""
+    """By service.
+
+    Raises NotRunning.
+    """
     found = {}
     for name, (host, port) in addresses(settings).items():
         pid = listening(port)
@@ -77,9 +80,13 @@ def server_processes(settings: Settings) -> dict[str, int]:
 
 @contextmanager
 def own_database(settings: Settings) -> Iterator[str]:
-    """Returns the URL of an empty database. Raises NotRunning."""
+    """Returns the URL of an empty database.
+
+    Raises NotRunning.
+    """
     server_processes(settings)
-    name, postgres = f"bench_{uuid4().hex[:12]}", settings.postgres_url.get_secret_value()
+    name = f"bench_{uuid4().hex[:12]}"
+    postgres = settings.postgres_url.get_secret_value()
     own = urlunsplit(urlsplit(postgres)._replace(path=f"/{name}"))
     with ExitStack() as stack:
         _execute(postgres, f"CREATE DATABASE {name}")
@@ -92,12 +99,16 @@ def own_database(settings: Settings) -> Iterator[str]:
 def own_names(
     settings: Settings, delays_ms: dict[str, int] | None = None, other_migrate: Callable[[str], None] | None = None
 ) -> Iterator[dict[str, str]]:
-    """Returns POSTGRES_URL of a migrated database, RABBITMQ_URL, REDIS_URL. Raises NotRunning.
+    """Returns POSTGRES_URL of a migrated database, RABBITMQ_URL, REDIS_URL.
+
+    Raises NotRunning.
 
     With `delays_ms`, such as FAR_MS, these and MINIO_ENDPOINT lead through a proxy.
-    `other_migrate` gets the database's URL, and gives it another commit's schema."""
+    `other_migrate` gets the database's URL, and gives it another commit's schema.
+    """
     with own_database(settings) as own, ExitStack() as stack:
-        name, rabbitmq = urlsplit(own).path[1:], settings.rabbitmq_url.get_secret_value()
+        name = urlsplit(own).path[1:]
+        rabbitmq = settings.rabbitmq_url.get_secret_value()
         if other_migrate:
             other_migrate(own)
         else:
@@ -172,7 +183,10 @@ def _own_number(url: str) -> Iterator[str]:
 
 @contextmanager
 def own_redis(folder: Path) -> Iterator[str]:
-    """Starts a Redis server, and returns its URL. Stacks that run at once need one each, because all numbers share the channels."""
+    """Starts a Redis server, and returns its URL.
+
+    Stacks that run at once need one each, because all numbers share the channels.
+    """
     if not (program := shutil.which("redis-server", path=services_path())):
         raise NotRunning("redis-server isn't installed; scripts/services up --native")
     port = free_port()
@@ -186,10 +200,15 @@ def own_redis(folder: Path) -> Iterator[str]:
 
 @contextmanager
 def own_postgres(folder: Path) -> Iterator[str]:
-    """Starts a PostgreSQL server with enough connections for dozens of workers, and returns its URL. Its log goes to `folder`."""
+    """Starts a PostgreSQL server with enough connections for dozens of workers, and returns its URL.
+
+    Its log goes to `folder`.
+    """
     if not (initdb := shutil.which("initdb", path=services_path())):
         raise NotRunning("PostgreSQL isn't installed; scripts/services up --native")
-    programs, port, as_user = Path(initdb).parent, str(free_port()), []
+    programs = Path(initdb).parent
+    port = str(free_port())
+    as_user = []
     with tempfile.TemporaryDirectory(prefix="bench-") as data:
         if os.geteuid() == 0:  # PostgreSQL refuses to run as root
             as_user = ["setpriv", "--reuid=nobody", "--keep-groups"]
@@ -209,12 +228,17 @@ def own_postgres(folder: Path) -> Iterator[str]:
 @contextmanager
 def own_prefix(settings: Settings) -> Iterator[str]:
     """Returns a value for S3_PREFIX, and afterwards removes the objects under it."""
-    client, prefix = _object_store(settings), f"bench-{uuid4().hex}"
+    client = _object_store(settings)
+    prefix = f"bench-{uuid4().hex}"
     try:
         yield prefix
     finally:
         for bucket in filter(client.bucket_exists, Bucket):
-            _remove(client, bucket, [str(one.object_name) for one in client.list_objects(bucket, f"{prefix}/", recursive=True)])
+            _remove(
+                client,
+                bucket,
+                [str(one.object_name) for one in client.list_objects(bucket, f"{prefix}/", recursive=True)],
+            )
 
 
 def _object_store(settings: Settings) -> Minio:
@@ -244,6 +268,9 @@ async def _known(database: str, ids: set[str]) -> set[str]:
     """Returns only the ids that belong to images."""
     connection = await asyncpg.connect(database)
     try:
-        return {str(row["id"]) for row in await connection.fetch("SELECT id FROM images WHERE id::text = ANY($1)", list(ids))}
+        return {
+            str(row["id"])
+            for row in await connection.fetch("SELECT id FROM images WHERE id::text = ANY($1)", list(ids))
+        }
     finally:
         await connection.close()

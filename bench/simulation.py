@@ -1,9 +1,10 @@
 """Estimates how many cores, how much network and how much disk a given number of images a second needs, and how long they wait.
 
-Cores are the rate times the measured CPU time, which holds as long as a part can be given that many: PARTS says which cannot, and
-so which saturates first. Waits are of one line before all processes of all workers: images come at random moments (Poisson), and a
-job takes the measured CPU time on average, exponentially distributed; simulated image by image, with a seed. It knows nothing of
-priorities, of retries, of machines that share their cores, or of a network's delays.
+Cores are the rate times the measured CPU time, which holds as long as a part can be given that many: PARTS says which
+cannot, and so which saturates first. Waits are of one line before all processes of all workers: images come at random
+moments (Poisson), and a job takes the measured CPU time on average, exponentially distributed; simulated image by
+image, with a seed. It knows nothing of priorities, of retries, of machines that share their cores, or of a network's
+delays.
 """
 
 import heapq
@@ -23,7 +24,9 @@ from bench.results import show, write_results
 # CPU ms an image of 640×480, by `scripts/bench pipeline` (bench/README.md). Other results take its place.
 DEFAULT_CPU_MS = {"gateway": 12.9, "worker": 23.8, "postgres": 5.0, "rabbitmq": 2.6, "redis": 0.8, "minio": 9.3}
 # Assumed, not measured: an upload, its result, and what the database writes to its log for an image.
-UPLOAD_BYTES, RESULT_BYTES, WAL_BYTES = 300_000, 60_000, 6_000
+UPLOAD_BYTES = 300_000
+RESULT_BYTES = 60_000
+WAL_BYTES = 6_000
 # The cores that one of it can be given, and why: assumptions, too. None: as many as are added.
 PARTS: dict[str, tuple[int | None, str]] = {
     "gateway": (None, "more of them"),
@@ -53,7 +56,9 @@ def costs(pipeline: Path, picture: str) -> tuple[dict[str, float], str]:
     found = json.loads(pipeline.read_text(encoding="utf-8"))
     for row in found["rows"]:
         if row["picture"] == picture and row["contender"].startswith("ours"):
-            return {part: row["cpu_ms_by_process"][part] for part in PARTS}, f"`scripts/bench pipeline` of {found['at'][:10]}"
+            return {
+                part: row["cpu_ms_by_process"][part] for part in PARTS
+            }, f"`scripts/bench pipeline` of {found['at'][:10]}"
     raise ValueError(f"{pipeline} has no row of ours for {picture}")
 
 
@@ -63,7 +68,9 @@ def waits(rate: float, servers: int, service: Seconds, count: int, seed: int) ->
     Each takes the server that is free first: Kiefer and Wolfowitz, "On the theory of queues with many servers", 1955.
     """
     dice = random.Random(seed)  # noqa: S311 - a simulation is to be repeated
-    free_at, now, waited = [0.0] * servers, 0.0, []
+    free_at = [0.0] * servers
+    now = 0.0
+    waited = []
     for number in range(count + count // 10):
         now += dice.expovariate(rate)
         begins = max(now, free_at[0])
@@ -89,26 +96,39 @@ def needs(rate: float, cpu_ms: dict[str, float]) -> dict[str, Any]:
 
 def saturation(cpu_ms: dict[str, float]) -> list[tuple[str, float]]:
     """Parts that cannot be given any number of cores, with the rate at which they have no more: the first to saturate first."""
-    found = [(part, limit * 1000 / cpu_ms[part]) for part, (limit, _) in PARTS.items() if limit is not None and cpu_ms[part] > 0]
+    found = [
+        (part, limit * 1000 / cpu_ms[part])
+        for part, (limit, _) in PARTS.items()
+        if limit is not None and cpu_ms[part] > 0
+    ]
     return sorted(found, key=lambda pair: pair[1])
 
 
 def run(out: Path, rates: list[float], picture: str, seed: int, *, count: int = 100_000) -> None:
     console = Console()
     cpu_ms, source = costs(out / "pipeline.json", picture)
-    rows, table = [], _table("images a second", *PARTS, "network MB/s", "disk MB/s", "needs more cores than it can use")
+    rows = []
+    table = _table("images a second", *PARTS, "network MB/s", "disk MB/s", "needs more cores than it can use")
     for rate in rates:
         need = needs(rate, cpu_ms)
         cores = [f"{need['cores'][part]:.2f}" for part in PARTS]
         table.add_row(
-            f"{rate:g}", *cores, f"{need['network_mb']:.1f}", f"{need['disk_mb']:.1f}", ", ".join(need["beyond_one"]) or "-"
+            f"{rate:g}",
+            *cores,
+            f"{need['network_mb']:.1f}",
+            f"{need['disk_mb']:.1f}",
+            ", ".join(need["beyond_one"]) or "-",
         )
         rows += [need | row for row in _waiting(rate, cpu_ms["worker"] / 1000, seed, count)]
     first = ", ".join(f"{part} at {rate:,.0f}/s ({PARTS[part][1]})" for part, rate in saturation(cpu_ms))
     waiting = _table("images a second", "worker processes", "busy", "wait p50 ms", "wait p99 ms")
     for row in rows:
         waiting.add_row(
-            f"{row['rate']:g}", str(row["processes"]), row["busy"], f"{row['wait_p50_ms']:.1f}", f"{row['wait_p99_ms']:.1f}"
+            f"{row['rate']:g}",
+            str(row["processes"]),
+            row["busy"],
+            f"{row['wait_p50_ms']:.1f}",
+            f"{row['wait_p99_ms']:.1f}",
         )
     show(
         console,

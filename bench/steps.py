@@ -1,6 +1,7 @@
 """The CPU time of one picture on one thread, beside libvips.
 
-The two take turns after every picture, because a shared machine's speed changes from second to second by more than they differ.
+The two take turns after every picture, because a shared machine's speed changes from second to second by more than they
+differ.
 """
 
 import io
@@ -34,17 +35,24 @@ USUAL = "resize:800"
 def run(out: Path, *, quick: bool) -> None:
     console = Console(width=140)
     with tempfile.TemporaryDirectory(prefix="bench-") as folder:
-        jpegs, others = make_jpegs(Path(folder), quick=quick), _make_others(Path(folder), quick=quick)
+        jpegs = make_jpegs(Path(folder), quick=quick)
+        others = _make_others(Path(folder), quick=quick)
         cases = [*((steps, picture) for picture in jpegs for steps in STEPS), *((USUAL, picture) for picture in others)]
         turns = 1 if quick else TURNS
-        found = [compared([LIBVIPS, OURS], picture, steps, turns) for steps, picture in track(cases, "steps", console=console)]
+        found = [
+            compared([LIBVIPS, OURS], picture, steps, turns)
+            for steps, picture in track(cases, "steps", console=console)
+        ]
     show(console, out, "steps", [comparison_table(found, "libvips", "ours")])
     rows = [row for case in found for row in case]
     console.print(f"Written: {write_results(out, 'steps', rows, x='case', y='cpu_ms', by='contender')}")
 
 
 def make_jpegs(folder: Path, *, quick: bool) -> list[Path]:
-    """Writes seeded, photo-like pictures. Their names label the table's rows."""
+    """Writes seeded, photo-like pictures.
+
+    Their names label the table's rows.
+    """
     sizes = {"640 × 480": (640, 480)} if quick else {"1920 × 1280": (1920, 1280), "12 MP": (4000, 3000)}
     return [_written(folder / f"JPEG of {name}.jpg", jpeg(photo(*size))) for name, size in sizes.items()]
 
@@ -65,7 +73,10 @@ def _written(path: Path, content: bytes) -> Path:
 
 
 def comparison_table(found: list[list[dict[str, Any]]], base: str, other: str) -> Table:
-    """Returns a table of two peers' CPU times. `found`: what `compared` returned for each case. `base`, `other`: their names."""
+    """Returns a table of two peers' CPU times.
+
+    `found`: what `compared` returned for each case. `base`, `other`: their names.
+    """
     columns = (Column(title, justify="right") for title in (base, other, f"{other} ÷ {base}"))
     table = Table("original", "processing", *columns, title="CPU ms for one picture", title_justify="left")
     for first, second in found:
@@ -75,7 +86,10 @@ def comparison_table(found: list[list[dict[str, Any]]], base: str, other: str) -
 
 
 def compared(peers: list[Peer], picture: Path, steps: str, turns: int) -> list[dict[str, Any]]:
-    """Returns a row for each peer. Its `ratio` to the first peer is the median of the turns' ratios."""
+    """Returns a row for each peer.
+
+    Its `ratio` to the first peer is the median of the turns' ratios.
+    """
     with ExitStack() as running:
         processes = [running.enter_context(_started(peer, picture, steps, turns)) for peer in peers]
         # The first turn only warms up, and the last one gets the times.
@@ -98,7 +112,9 @@ def compared(peers: list[Peer], picture: Path, steps: str, turns: int) -> list[d
 
 def _started(peer: Peer, picture: Path, steps: str, turns: int) -> subprocess.Popen[str]:
     command = [*peer.command, str(picture), str(picture.with_name(f"{peer.name}.jpg")), str(turns), steps]
-    return subprocess.Popen(command, env=os.environ | peer.environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    return subprocess.Popen(
+        command, env=os.environ | peer.environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+    )
 
 
 def _take_turn(process: subprocess.Popen[str]) -> str:

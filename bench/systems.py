@@ -1,8 +1,8 @@
 """This service and two Celery systems, as clients meet them: send a picture, know when it is done.
 
-All have a gateway and a worker, on names of their own on the same services. So that nobody's way of
-waiting is measured, all clients learn that an image is final from what its worker publishes in Redis, where it does that
-anyway; then they ask the gateway for its state, once. That is left out if the upload's response already has the final state.
+All have a gateway and a worker, on names of their own on the same services. So that nobody's way of waiting is
+measured, all clients learn that an image is final from what its worker publishes in Redis, where it does that anyway;
+then they ask the gateway for its state, once. That is left out if the upload's response already has the final state.
 """
 
 import asyncio
@@ -34,15 +34,14 @@ from tests.support.stack import Process, free_port
 WAIT_SECONDS = 30
 MANY_ACCOUNTS = f"ours, {ACCOUNTS} accounts"
 WAITING = "ours, with Prefer: wait"
-PLAIN_CELERY, SAME_JOB = "plain Celery", "same-job Celery"
+PLAIN_CELERY = "plain Celery"
+SAME_JOB = "same-job Celery"
 Headers = dict[str, str]
 
 
 @dataclass(frozen=True)
 class Api:
-    """Paths of the gateway, `state` and `result` with a place for the id; the pattern of the channels on which finals are
-    published, with the id in the channel's name behind `prefix`, or in the message where that is empty;
-    what the state of a processed image is called."""
+    """Paths of the gateway, `state` and `result` with a place for the id; the pattern of the channels on which finals are published, with the id in the channel's name behind `prefix`, or in the message where that is empty; what the state of a processed image is called."""
 
     upload: str
     state: str
@@ -57,7 +56,10 @@ CELERY = Api("/upload", "/images/{}", "/images/{}/content", "celery-task-meta-*"
 
 
 class Clients:
-    """Any number of them, in one event loop. Each upload is the next account's."""
+    """Any number of them, in one event loop.
+
+    Each upload is the next account's.
+    """
 
     def __init__(self, api: Api, http: aiohttp.ClientSession, accounts: Iterator[Headers]) -> None:
         self._api = api
@@ -69,7 +71,8 @@ class Clients:
 
     async def upload(self, picture: bytes) -> str:
         """Returns the image's id, once it is accepted."""
-        account, form = next(self._accounts), aiohttp.FormData()
+        account = next(self._accounts)
+        form = aiohttp.FormData()
         form.add_field("image", picture, filename="photo.jpg", content_type="image/jpeg")
         response = await self._http.post(self._api.upload, headers=account, data=form)
         image = await response.json()
@@ -80,7 +83,10 @@ class Clients:
         return image_id
 
     async def completed(self, image_id: str) -> None:
-        """Waits until the gateway reports the image as processed. Raises an error if it fails or takes too long."""
+        """Waits until the gateway reports the image as processed.
+
+        Raises an error if it fails or takes too long.
+        """
         async with asyncio.timeout(WAIT_SECONDS):
             await self._final(image_id)
         del self._finals[image_id]
@@ -105,7 +111,9 @@ class Clients:
                 if message["type"] == "psubscribe":
                     listening.set()
                     continue
-                told = message["channel"].removeprefix(self._api.prefix.encode()) if self._api.prefix else message["data"]
+                told = (
+                    message["channel"].removeprefix(self._api.prefix.encode()) if self._api.prefix else message["data"]
+                )
                 final = self._final(told.decode())
                 if not final.done():
                     final.set_result(None)
@@ -117,11 +125,14 @@ class Clients:
 
 @asynccontextmanager
 async def _clients(api: Api, url: str, accounts: Iterator[Headers], redis_url: str) -> AsyncIterator[Clients]:
-    # With dozens of connections, httpx's pool would take CPU time from the systems. uvicorn closes idle ones after 5 seconds.
-    connector, timeout = aiohttp.TCPConnector(keepalive_timeout=2), aiohttp.ClientTimeout(2 * WAIT_SECONDS)
+    # With dozens of connections, httpx's pool would take CPU time from the systems. uvicorn closes idle ones after 5
+    # seconds.
+    connector = aiohttp.TCPConnector(keepalive_timeout=2)
+    timeout = aiohttp.ClientTimeout(2 * WAIT_SECONDS)
     http = aiohttp.ClientSession(url, connector=connector, timeout=timeout, raise_for_status=True)
     async with http, Redis.from_url(redis_url, protocol=2) as redis:
-        clients, listening = Clients(api, http, accounts), asyncio.Event()
+        clients = Clients(api, http, accounts)
+        listening = asyncio.Event()
         task = asyncio.create_task(clients.listen(redis, listening))
         try:
             await listening.wait()
@@ -154,11 +165,14 @@ def _servers() -> dict[str, int]:
 
 class OurSystem:
     def __init__(self, system: Running, accounts: Iterator[Headers] | None = None) -> None:
-        self._system, self._accounts = system, accounts
+        self._system = system
+        self._accounts = accounts
 
     def clients(self) -> AbstractAsyncContextManager[Clients]:
         system = self._system
-        return _clients(OURS, system.gateway_url, self._accounts or repeat(system.as_user()), system.environment["REDIS_URL"])
+        return _clients(
+            OURS, system.gateway_url, self._accounts or repeat(system.as_user()), system.environment["REDIS_URL"]
+        )
 
     def cpu_seconds(self) -> dict[str, float]:
         return _cpu_seconds(self._system.gateways, self._system.workers)
@@ -171,7 +185,8 @@ class OurSystem:
 def ours(folder: Path, realm: str, accounts: list[Headers]) -> Iterator[dict[str, System]]:
     """Yields our contenders by name, which run as in their containers.
 
-    Many accounts get a system of their own, because their idle render processes would cost the one account's turns."""
+    Many accounts get a system of their own, because their idle render processes would cost the one account's turns.
+    """
     (folder / "many").mkdir()
     with (
         running_as_shipped(folder, keycloak_realm=realm) as system,
@@ -239,7 +254,9 @@ class CelerySystem:
 
 
 @contextmanager
-def celery(folder: Path, concurrency: int, delays_ms: dict[str, int] | None = None, app: CeleryApp = PLAIN_APP) -> Iterator[System]:
+def celery(
+    folder: Path, concurrency: int, delays_ms: dict[str, int] | None = None, app: CeleryApp = PLAIN_APP
+) -> Iterator[System]:
     settings = load()
     with stopped_by_signals(), own_names(settings, delays_ms) as names, _own_buckets(settings, names) as buckets:
         environment = buckets | names | app.variables | {"PYTHONPATH": str(installed.HERE / "celery")}
@@ -257,7 +274,8 @@ def rivals(folder: Path, realm: str, account: Headers) -> Iterator[dict[str, Sys
     with httpx.Client(mounts=DIRECT, timeout=30) as http:
         keys = http.get(f"{load(keycloak_realm=realm).issuer}/protocol/openid-connect/certs").raise_for_status().text
     python = installed.OPTIMIZED_CELERY.command[0]
-    # glibc keeps freed memory, as in our render processes. Otherwise a picture's cost depends on the pictures before it.
+    # glibc keeps freed memory, as in our render processes. Otherwise a picture's cost depends on the pictures before
+    # it.
     variables = {"JWKS": keys, "MALLOC_MMAP_THRESHOLD_": str(32 << 20), "MALLOC_TRIM_THRESHOLD_": str(128 << 20)}
     with (
         celery(folder, 1, app=CeleryApp(python)) as plain,

@@ -18,7 +18,8 @@ from bench import processes
 BEHIND_SECONDS = 1.5
 IDLE_SECONDS = 2
 # Pictures are compared at this size, where they may differ by so many levels of 255 on average.
-COMPARED_SIZE, MOST_DIFFERENCE = (16, 16), 2
+COMPARED_SIZE = (16, 16)
+MOST_DIFFERENCE = 2
 
 
 @dataclass(frozen=True)
@@ -37,14 +38,16 @@ class Meter:
     """Counts the CPU time of some programs since `start`, without what they use when they are idle."""
 
     def __init__(self, *pids: int) -> None:
-        self._pids, self._idle = pids, Cpu(0, 0)
+        self._pids = pids
+        self._idle = Cpu(0, 0)
         self.start()
 
     def start(self) -> None:
         self._began, self._before = time.monotonic(), self._so_far()
 
     def read(self) -> Cpu:
-        now, seconds = self._so_far(), time.monotonic() - self._began
+        now = self._so_far()
+        seconds = time.monotonic() - self._began
         return Cpu(
             now.main - self._before.main - seconds * self._idle.main,
             now.children - self._before.children - seconds * self._idle.children,
@@ -52,7 +55,8 @@ class Meter:
 
     def take_as_idle(self) -> None:
         """Takes the time since `start` as an example of being idle."""
-        now, seconds = self._so_far(), time.monotonic() - self._began
+        now = self._so_far()
+        seconds = time.monotonic() - self._began
         self._idle = Cpu((now.main - self._before.main) / seconds, (now.children - self._before.children) / seconds)
 
     def _so_far(self) -> Cpu:
@@ -73,7 +77,8 @@ def measure_idle(meters: Sequence[Meter]) -> None:
 def ask(urls: list[str], paths: list[str], connections: int, accept: str | None = None) -> tuple[float, list[bytes]]:
     """Returns the milliseconds until the last byte, and the bodies in the order of `paths`.
 
-    The connections are new, and are spread evenly over `urls`."""
+    The connections are new, and are spread evenly over `urls`.
+    """
 
     def in_turn(first: int) -> list[bytes]:
         # httpx would take more of the cores that the servers need.
@@ -97,18 +102,26 @@ def _get(connection: HTTPConnection, path: str, accept: str | None) -> bytes:
 
 
 def check(server: str, picture: bytes, original: bytes, width: int, kind: str = "JPEG") -> None:
-    """Checks that the picture has the format and the width, and the original's shape and colours. Raises RuntimeError."""
+    """Checks that the picture has the format and the width, and the original's shape and colours.
+
+    Raises RuntimeError.
+    """
     (_, source_size, wanted), (found_kind, size, found) = _look(original), _look(picture)
     height = source_size[1] * width / source_size[0]
     if found_kind != kind or size[0] != width or abs(size[1] - height) >= 1:
         raise RuntimeError(f"{server} returned a {found_kind} of {size} for a {kind} of {width} × {height:.0f}")
     difference = max(ImageStat.Stat(ImageChops.difference(wanted, found)).mean)
     if difference > MOST_DIFFERENCE:
-        raise RuntimeError(f"{server} returned a {kind} whose colours differ from the original's by {difference:.1f} levels")
+        raise RuntimeError(
+            f"{server} returned a {kind} whose colours differ from the original's by {difference:.1f} levels"
+        )
 
 
 def check_alike(server: str, picture: bytes, other: bytes, width: int, kind: str, *, colours: bool) -> None:
-    """Checks that the picture has the format and the width, and the other one's height, frames and colours. Raises RuntimeError."""
+    """Checks that the picture has the format and the width, and the other one's height, frames and colours.
+
+    Raises RuntimeError.
+    """
     with Image.open(io.BytesIO(picture)) as own, Image.open(io.BytesIO(other)) as wanted:
         frames, wanted_frames = (getattr(each, "n_frames", 1) for each in (own, wanted))
         if (own.format, own.width, frames) != (kind, width, wanted_frames) or own.height != wanted.height:

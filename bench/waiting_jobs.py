@@ -14,7 +14,9 @@ from bench.size.bulk_load import bulk_load
 from common.adapters.sql.images.tables import IMAGES
 from tests.support.pictures import jpeg, photo
 
-OWNER, WIDTH, HEIGHT = "bench", 64, 48
+OWNER = "bench"
+WIDTH = 64
+HEIGHT = 48
 PICTURE = jpeg(photo(WIDTH, HEIGHT))
 # The jobs become due for another message evenly over this time.
 DUE_WITHIN_SECONDS = 6000
@@ -23,7 +25,10 @@ PAUSE_MS = 50
 
 @dataclass(frozen=True)
 class WaitingJobs:
-    """Jobs with the numbers 1 to `count`. The first `resized` shrink their picture, and the others sleep for PAUSE_MS."""
+    """Jobs with the numbers 1 to `count`.
+
+    The first `resized` shrink their picture, and the others sleep for PAUSE_MS.
+    """
 
     count: int
     resized: int
@@ -33,17 +38,29 @@ class WaitingJobs:
         return UUID(f"{self.id_prefix}{number:012x}")
 
     async def insert(self, database: AsyncConnection) -> None:
-        """Fills an empty database. Searches won't find these jobs."""
+        """Fills an empty database.
+
+        Searches won't find these jobs.
+        """
         async with bulk_load(database):
             await database.execute(self.inserting(1, self.count, is_postgres=database.dialect.name == "postgresql"))
 
     def inserting(self, first: int, last: int, *, is_postgres: bool) -> Insert:
-        same: dict[str, Any] = {"owner": OWNER, "status": "queued", "priority": "normal", "request_id": "bench", "is_legacy": False}
+        same: dict[str, Any] = {
+            "owner": OWNER,
+            "status": "queued",
+            "priority": "normal",
+            "request_id": "bench",
+            "is_legacy": False,
+        }
         same |= {"filename": "cat.jpg", "content_type": "image/jpeg", "width": WIDTH, "height": HEIGHT}
         same |= {"size_bytes": len(PICTURE), "sha256": hashlib.sha256(PICTURE).hexdigest()}
         same |= {"fence": 0, "attempts": 0, "outages": 0, "version": 2}
         same |= dict.fromkeys(["created_at", "updated_at", "queued_at"], datetime.now(UTC) - timedelta(hours=3))
-        varying = {"turn": "100 * n", "processing": f"CASE WHEN n <= {self.resized} THEN 'resize:32' ELSE 'pause:{PAUSE_MS}' END"}
+        varying = {
+            "turn": "100 * n",
+            "processing": f"CASE WHEN n <= {self.resized} THEN 'resize:32' ELSE 'pause:{PAUSE_MS}' END",
+        }
         seconds = f"(n * {DUE_WITHIN_SECONDS / self.count})"
         if is_postgres:
             varying["id"] = f"CAST('{self.id_prefix}' || lpad(to_hex(n), 12, '0') AS uuid)"

@@ -33,11 +33,18 @@ from bench.server import one_server
 from bench.visits import BEHIND_SECONDS, Meter, ask, measure_idle
 
 CHROME = "image/avif,image/webp,image/apng,image/svg+xml,image/*,*/*;q=0.8"
-AS_AVIF, AS_WEBP, AS_JPEG, GRAPHICS = "photos, for Chrome", "photos, for WebP only", "photos as JPEG", "graphics, for Chrome"
+AS_AVIF = "photos, for Chrome"
+AS_WEBP = "photos, for WebP only"
+AS_JPEG = "photos as JPEG"
+GRAPHICS = "graphics, for Chrome"
 ACCEPT = {AS_AVIF: CHROME, AS_WEBP: "image/webp,*/*", AS_JPEG: "*/*", GRAPHICS: CHROME}
 # None is the picture's own size.
-PHOTO_WIDTHS, GRAPHIC_WIDTHS = (400, 1200), (800, None)
-FEWEST_PHOTOS, FEWEST_GRAPHICS, CONNECTIONS, SCORERS = 12, 8, 2, 2
+PHOTO_WIDTHS = (400, 1200)
+GRAPHIC_WIDTHS = (800, None)
+FEWEST_PHOTOS = 12
+FEWEST_GRAPHICS = 8
+CONNECTIONS = 2
+SCORERS = 2
 
 Page = list[tuple[Path, int | None]]
 
@@ -54,7 +61,9 @@ def run(out: Path, photos: list[Path], graphics: list[Path], keep: Path | None) 
     of_photos: Page = [(file, width) for file in photos for width in PHOTO_WIDTHS]
     of_graphics: Page = [(file, width) for file in graphics for width in GRAPHIC_WIDTHS]
     pages = {row: of_graphics if row == GRAPHICS else of_photos for row in ACCEPT}
-    console, loads, references = Console(width=160), {}, {}
+    console = Console(width=160)
+    loads = {}
+    references = {}
     with stopped_by_signals(), console.status("Loading") as status, _started() as (pictures, contenders):
         for contender in contenders:  # starts render processes, and loads the codecs
             for row, page in pages.items():
@@ -68,16 +77,24 @@ def run(out: Path, photos: list[Path], graphics: list[Path], keep: Path | None) 
             page = of_photos + of_graphics
             _, bodies = ask([contender.url], _paths(contender, pictures, page, lossless=True), CONNECTIONS)
             references[contender.name] = dict(zip(page, bodies, strict=True))
-    sent = [(row, name, *each) for (row, name), load in loads.items() for each in zip(pages[row], load.bodies, strict=True)]
+    sent = [
+        (row, name, *each) for (row, name), load in loads.items() for each in zip(pages[row], load.bodies, strict=True)
+    ]
 
     def examined(row: str, name: str, picture: tuple[Path, int | None], body: bytes) -> dict[str, Any]:
-        label, reference = f"{picture[0].stem}-{picture[1] or 'whole'}", references[name][picture]
+        label = f"{picture[0].stem}-{picture[1] or 'whole'}"
+        reference = references[name][picture]
         kind = str(Image.open(io.BytesIO(body)).format)
         if keep:
             (folder := keep / row.replace(",", "").replace(" ", "-").lower()).mkdir(parents=True, exist_ok=True)
             (folder / f"{label}-{name}.{kind.lower()}").write_bytes(body)
             (folder / f"{label}-{name}-reference.{'png' if name == OURS else 'tiff'}").write_bytes(reference)
-        own = {"picture": label, "format": kind, "bytes": len(body), "score": score_against(reference, body, f"{name}, {label}")}
+        own = {
+            "picture": label,
+            "format": kind,
+            "bytes": len(body),
+            "score": score_against(reference, body, f"{name}, {label}"),
+        }
         whole = {"page_bytes": sum(map(len, loads[row, name].bodies)), "page_cpu_ms": loads[row, name].cpu_ms}
         return {"case": row, "contender": name} | own | whole
 
@@ -89,7 +106,10 @@ def run(out: Path, photos: list[Path], graphics: list[Path], keep: Path | None) 
 
 @contextmanager
 def _started() -> Iterator[tuple[Path, list[Contender]]]:
-    """Yields the folder that both servers read. The budget and the timeout are raised, which changes no picture."""
+    """Yields the folder that both servers read.
+
+    The budget and the timeout are raised, which changes no picture.
+    """
     with tempfile.TemporaryDirectory(prefix="bench-") as name:
         (pictures := Path(name, "pictures")).mkdir()
         sources = json.dumps({"page": {"origin": str(pictures), "public": True, "new_per_minute": 100_000}})
@@ -106,7 +126,9 @@ def _paths(contender: Contender, pictures: Path, page: Page, *, lossless: bool =
         name = uuid4().hex + file.suffix.lower()
         (pictures / name).write_bytes(with_name(file.read_bytes(), Original(), name))
         if contender.name == OURS:
-            paths.append(f"{contender.prefix}/{name}?{f'w={width}&' if width else ''}{'fm=png' if lossless else 'auto=format'}")
+            paths.append(
+                f"{contender.prefix}/{name}?{f'w={width}&' if width else ''}{'fm=png' if lossless else 'auto=format'}"
+            )
         else:  # Its PNG of a picture with a palette would lose colours.
             paths.append(f"{contender.prefix}/w:{width or 0}{'/f:tiff' if lossless else ''}/plain/local:///{name}")
     return paths
@@ -121,12 +143,17 @@ def _load(contender: Contender, paths: list[str], accept: str) -> Load:
 
 
 def score_against(reference: bytes, body: bytes, label: str) -> float:
-    """A transparent picture gets the mean of its scores on white and on black. Colours that nobody sees don't count."""
-    wanted, found = _in_srgb(reference), _in_srgb(body)
+    """A transparent picture gets the mean of its scores on white and on black.
+
+    Colours that nobody sees don't count.
+    """
+    wanted = _in_srgb(reference)
+    found = _in_srgb(body)
     if wanted.size != found.size:
         raise RuntimeError(f"{label} has {found.size} pixels, but its reference has {wanted.size}")
     is_opaque = all(each.getchannel("A").getextrema() == (255, 255) for each in (wanted, found))
-    scores, command = [], [*SSIMULACRA2.command, *map(str, wanted.size)]
+    scores = []
+    command = [*SSIMULACRA2.command, *map(str, wanted.size)]
     for colour in ["white"] if is_opaque else ["white", "black"]:
         ground = Image.new("RGBA", wanted.size, colour)
         one, other = (Image.alpha_composite(ground, each).convert("RGB").tobytes() for each in (wanted, found))
@@ -147,10 +174,14 @@ def _table(found: list[dict[str, Any]], photos: int, graphics: int) -> Table:
     title = f"Bytes and CPU time as a multiple of imgproxy's, for {photos} photos and {graphics} graphics"
     table = Table("", *(Column(each, justify="right") for each in titles), "we sent", title=title, title_justify="left")
     for row in ACCEPT:
-        ours, theirs = ([each for each in found if (each["case"], each["contender"]) == (row, name)] for name in (OURS, IMGPROXY))
+        ours, theirs = (
+            [each for each in found if (each["case"], each["contender"]) == (row, name)] for name in (OURS, IMGPROXY)
+        )
         mean = geometric_mean(one["bytes"] / other["bytes"] for one, other in zip(ours, theirs, strict=True))
         total, their_total = ours[0]["page_bytes"], theirs[0]["page_bytes"]
-        ratios = (f"{each:.2f}" for each in (mean, total / their_total, ours[0]["page_cpu_ms"] / theirs[0]["page_cpu_ms"]))
+        ratios = (
+            f"{each:.2f}" for each in (mean, total / their_total, ours[0]["page_cpu_ms"] / theirs[0]["page_cpu_ms"])
+        )
         scores = (f"{fmean(each['score'] for each in own):.1f}" for own in (ours, theirs))
         kinds = ", ".join(f"{count} {kind}" for kind, count in Counter(each["format"] for each in ours).most_common())
         table.add_row(row, *ratios, *scores, f"{total / 1000:,.0f}", kinds)
@@ -158,7 +189,10 @@ def _table(found: list[dict[str, Any]], photos: int, graphics: int) -> Table:
 
 
 def _avif_beside_webp(loads: dict[tuple[str, str], Load]) -> str:
-    larger = [len(one) > len(other) for one, other in zip(loads[AS_AVIF, OURS].bodies, loads[AS_WEBP, OURS].bodies, strict=True)]
+    larger = [
+        len(one) > len(other)
+        for one, other in zip(loads[AS_AVIF, OURS].bodies, loads[AS_WEBP, OURS].bodies, strict=True)
+    ]
     step = len(PHOTO_WIDTHS)
     counts = " and ".join(f"{sum(larger[at::step])} at {width:,} pixels" for at, width in enumerate(PHOTO_WIDTHS))
     return f"Of {len(larger) // step} photos, our AVIF is larger than our WebP for {counts}."

@@ -12,7 +12,10 @@ _WITH_CLEANUP = {"backup", "transfer", "renditions", "failed", "jobs", "verify"}
 
 
 def start() -> None:
-    """Runs the program. Every render process imports this module, and needs nothing of what the commands import."""
+    """Runs the program.
+
+    Every render process imports this module, and needs nothing of what the commands import.
+    """
     if sys.platform == "win32":
         sys.exit("On Windows, image-processor needs WSL or Docker: see docs/guides/install.md.")
     is_server = bool(_SERVERS.intersection(sys.argv[1:2])) and "--once" not in sys.argv

@@ -33,9 +33,15 @@ class _Administrators(BaseSettings):
 
 
 def open_accounts(settings: Settings) -> dict[str, Accounts]:
-    """Returns the services whose administrator is named. Connects to nothing yet. Raises WrongConfiguration."""
+    """Returns the services whose administrator is named.
+
+    Connects to nothing yet. Raises WrongConfiguration.
+    """
     given: dict[str, str] = {}
-    for source in (DotEnvSettingsSource(_Administrators, ".env", encoding_of(".env")), EnvSettingsSource(_Administrators)):
+    for source in (
+        DotEnvSettingsSource(_Administrators, ".env", encoding_of(".env")),
+        EnvSettingsSource(_Administrators),
+    ):
         given |= source() | secret_files(_Administrators, source)()
 
     def secret(name: str) -> str:
@@ -61,7 +67,11 @@ def open_accounts(settings: Settings) -> dict[str, Accounts]:
         app = Login(settings.minio_access_key.get_secret_value(), settings.minio_secret_key.get_secret_value())
         locations = ["/".join(location) for location in settings.s3_locations.values()]
         read = [
-            "/".join(each.bucket) for each in settings.sources.values() if each.bucket and not (each.endpoint or each.access_key)
+            "/".join(each.bucket)
+            for each in settings.sources.values()
+            if each.bucket and not (each.endpoint or each.access_key)
         ]
-        found["MinIO"] = MinioAccounts(settings.minio_endpoint, settings.minio_region, admin, app, locations, *limits, read)
+        found["MinIO"] = MinioAccounts(
+            settings.minio_endpoint, settings.minio_region, admin, app, locations, *limits, read
+        )
     return found

@@ -37,7 +37,10 @@ def key_or_login(
     client_id: str | None,
     client_secret: str | None,
 ) -> Login:
-    """Returns the first that is given: --api-key, another login, IMAGE_PROCESSOR_KEY, the demo user. Raises WrongUsage."""
+    """Returns the first that is given: --api-key, another login, IMAGE_PROCESSOR_KEY, the demo user.
+
+    Raises WrongUsage.
+    """
     if api_key is not None and user is not None:
         raise WrongUsage("give either --api-key or --user, not both")
     try:
@@ -53,8 +56,12 @@ def key_or_login(
 def login_of(
     settings: Settings, user: str | None, password: str | None, client_id: str | None, client_secret: str | None
 ) -> IssuerLogin:
-    """Returns a backend's login if there is a secret, else the user's. Raises WrongUsage."""
-    user, password = "user" if user is None else user, "password" if password is None else password
+    """Returns a backend's login if there is a secret, else the user's.
+
+    Raises WrongUsage.
+    """
+    user = "user" if user is None else user
+    password = "password" if password is None else password
     if client_secret is None:
         return Password(user, password, client_id=client_id or settings.login_client_id)
     if not client_id or not client_secret:
@@ -77,7 +84,10 @@ def connect(settings: Settings, url: str, login: Login, *, retry_seconds: float 
 
 
 async def _judge_503(response: httpx.Response) -> None:
-    """Handles the two kinds of 503 that are no outage. The client would repeat them as if they were."""
+    """Handles the two kinds of 503 that are no outage.
+
+    The client would repeat them as if they were.
+    """
     if response.status_code != 503:
         return
     await response.aread()
@@ -90,8 +100,13 @@ async def _judge_503(response: httpx.Response) -> None:
         response.extensions[RESTARTS_TIME_LIMIT] = True
 
 
-async def check_login(settings: Settings, url: str, login: Login, *, only_reads: bool = False, needs_admin: bool = False) -> None:
-    """Notices a wrong address or login at once, and a key that can't upload. Raises RequestFailed and WrongUsage."""
+async def check_login(
+    settings: Settings, url: str, login: Login, *, only_reads: bool = False, needs_admin: bool = False
+) -> None:
+    """Notices a wrong address or login at once, and a key that can't upload.
+
+    Raises RequestFailed and WrongUsage.
+    """
     if not isinstance(login, ApiKey):
         try:
             await fetch_token(settings, url, login)
@@ -141,8 +156,10 @@ def _wrong_url(error: httpx.InvalidURL) -> WrongUsage:
 
 
 async def fetch_token(settings: Settings, url: str, login: IssuerLogin) -> str:
-    """Returns an access token, without waiting for a service that is unavailable. The arguments are those of `connect`. Raises
-    RequestFailed and WrongUsage."""
+    """Returns an access token, without waiting for a service that is unavailable.
+
+    The arguments are those of `connect`. Raises RequestFailed and WrongUsage.
+    """
     async with connect(settings, url, login, retry_seconds=0) as client:
         try:
             return await client.token()
@@ -161,10 +178,14 @@ async def fetch_token(settings: Settings, url: str, login: IssuerLogin) -> str:
 
 
 async def token_from_issuer(settings: Settings, url: str | None, login: IssuerLogin) -> str:
-    """Returns an access token from Keycloak or the service at `url`, or else from the issuer in the settings. If they name
-    none, a running embedded service comes before the default."""
+    """Returns an access token from Keycloak or the service at `url`, or else from the issuer in the settings.
+
+    If they name none, a running embedded service comes before the default.
+    """
     if settings.api_keys_only and not url:
-        raise RequestFailed("No token: API_KEYS_ONLY says that there is no issuer. Make a key: image-processor keys add NAME")
+        raise RequestFailed(
+            "No token: API_KEYS_ONLY says that there is no issuer. Make a key: image-processor keys add NAME"
+        )
     url = with_scheme(url) if url else _embedded_issuer(settings)
     if url or not settings.oidc_issuer:
         issuer = f"{url.rstrip('/')}/realms/{settings.keycloak_realm}" if url else settings.issuer
@@ -200,7 +221,10 @@ def _embedded_issuer(settings: Settings) -> str | None:
     if not is_service(address):
         address = service_using(settings.data_dir) or ""
     with _local_client(5) as client, suppress(httpx.TransportError):
-        if address and client.get(f"{address}/realms/{settings.keycloak_realm}/protocol/openid-connect/certs").is_success:
+        if (
+            address
+            and client.get(f"{address}/realms/{settings.keycloak_realm}/protocol/openid-connect/certs").is_success
+        ):
             return address
         if address and _takes_only_keys(client.get(f"{address}/openapi.json")):
             return address
@@ -214,7 +238,10 @@ def _takes_only_keys(description: httpx.Response) -> bool:
 
 
 def is_service(address: str) -> bool:
-    """Returns whether a service listens there, and not another program. One that is too busy to respond counts."""
+    """Returns whether a service listens there, and not another program.
+
+    One that is too busy to respond counts.
+    """
     with _local_client(2) as client:
         try:
             return client.get(f"{address}/health").text == '{"status":"ok"}'
@@ -225,5 +252,8 @@ def is_service(address: str) -> bool:
 
 
 def _local_client(timeout_seconds: float) -> httpx.Client:
-    """For plain HTTP to this machine. It trusts no CA, because loading them takes longer than the request."""
+    """For plain HTTP to this machine.
+
+    It trusts no CA, because loading them takes longer than the request.
+    """
     return httpx.Client(mounts=DIRECT, timeout=timeout_seconds, verify=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))

@@ -1,4 +1,7 @@
-"""`image-processor audit`: lists the audit trail. It needs only the database."""
+"""`image-processor audit`: lists the audit trail.
+
+It needs only the database.
+"""
 
 import json
 import sys
@@ -37,7 +40,9 @@ def audit(
     account: Annotated[str | None, _name_option(help="only changes to this account")] = None,
     actor: Annotated[str | None, _name_option(help="only this actor, such as user:SUB or key:NAME")] = None,
     target: Annotated[str | None, _name_option(help="only this image id, webhook id or API key name")] = None,
-    picture: Annotated[str | None, _name_option(parser=_parse_picture, help="only this whole image key or file name")] = None,
+    picture: Annotated[
+        str | None, _name_option(parser=_parse_picture, help="only this whole image key or file name")
+    ] = None,
     since: Annotated[datetime | None, time_option(help="only changes since then, such as 2027-01-31T14:00Z")] = None,
     until: Annotated[datetime | None, time_option(help="only changes before then")] = None,
     limit: Annotated[int, typer.Option(min=1, max=10_000, metavar="N", help="list at most this many")] = 100,
@@ -49,7 +54,8 @@ def audit(
     Prints a table on a terminal, and otherwise one JSON object a line."""
     from gateway.audit.list_entries import audit_filter, list_entries
 
-    only, settings = audit_filter(account, actor, target, since, until, picture), quiet_settings(data)
+    only = audit_filter(account, actor, target, since, until, picture)
+    settings = quiet_settings(data)
     entries, last = run_with_ports(settings, lambda ports: list_entries(ports, only, None, limit), only_reads=True)
     if sys.stdout.isatty() and not as_json:
         typer.echo(_table(entries) if entries else "No entries.")
@@ -57,7 +63,9 @@ def audit(
         for entry in entries:
             typer.echo(json.dumps(entry.model_dump(mode="json")))
     if last:
-        typer.echo(f"There are older entries. Raise --limit, or go on with --until {entries[-1].at.isoformat()}", err=True)
+        typer.echo(
+            f"There are older entries. Raise --limit, or go on with --until {entries[-1].at.isoformat()}", err=True
+        )
     if not settings.audit_days:
         typer.echo("AUDIT_DAYS is 0, so nothing is recorded.", err=True)
 
@@ -65,7 +73,8 @@ def audit(
 def _table(entries: Sequence["AuditEntryResource"]) -> str:
     rows = [("TIME", "ACTOR", "ACTION", "ACCOUNT", "TARGET")]
     for each in entries:
-        actor, account = with_name(each.actor, each.actor_name), with_name(each.account, each.account_name)
+        actor = with_name(each.actor, each.actor_name)
+        account = with_name(each.account, each.account_name)
         rows.append((f"{each.at:%Y-%m-%d %H:%M:%SZ}", actor, each.action, account, each.target or "-"))
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     return "\n".join(printable("  ".join(map(str.ljust, row, widths)).rstrip()) for row in rows)

@@ -1,4 +1,7 @@
-"""The commands that log in and use the API: `token`, `push`, `import`, `export`, `purge` and `hide`. Each imports what it needs."""
+"""The commands that log in and use the API: `token`, `push`, `import`, `export`, `purge` and `hide`.
+
+Each imports what it needs.
+"""
 
 import asyncio
 from pathlib import Path
@@ -23,16 +26,22 @@ def _local_folder(out: Path) -> Path:
 OUT = Annotated[
     Path,
     typer.Option(
-        metavar="DIR", callback=_local_folder, help="the folder for the results; only results of earlier runs are ever overwritten"
+        metavar="DIR",
+        callback=_local_folder,
+        help="the folder for the results; only results of earlier runs are ever overwritten",
     ),
 ]
 PROCESSING = Annotated[
     str | None,
-    typer.Option(metavar="STEPS", help="what to do, as in 'resize:400x400:fill|format:webp'; default: DEFAULT_PROCESSING"),
+    typer.Option(
+        metavar="STEPS", help="what to do, as in 'resize:400x400:fill|format:webp'; default: DEFAULT_PROCESSING"
+    ),
 ]
 RENDITION = Annotated[
     list[str] | None,
-    typer.Option(metavar="NAME=STEPS", help="one of several pictures to make, as in 'thumb=resize:200x200:fill'; repeatable"),
+    typer.Option(
+        metavar="NAME=STEPS", help="one of several pictures to make, as in 'thumb=resize:200x200:fill'; repeatable"
+    ),
 ]
 GATEWAY = Annotated[
     str | None,
@@ -40,14 +49,17 @@ GATEWAY = Annotated[
 ]
 TAG = Annotated[list[str] | None, typer.Option(metavar="TEXT", help="a tag for every image; repeatable")]
 EXCLUDE = Annotated[
-    list[str] | None, typer.Option(metavar="PATTERN", help="files or folders to leave out, as in '*.tif' or drafts; repeatable")
+    list[str] | None,
+    typer.Option(metavar="PATTERN", help="files or folders to leave out, as in '*.tif' or drafts; repeatable"),
 ]
 PDF = Annotated[bool, typer.Option("--pdf", help="also send PDF files")]
 VIDEO = Annotated[bool, typer.Option("--video", help="also send videos")]
 RAW = Annotated[bool, typer.Option("--raw", help="also send camera raw files")]
 API_KEY = Annotated[
     str | None,
-    typer.Option(metavar="KEY", help="log in with an API key; default: IMAGE_PROCESSOR_KEY, unless you give another login"),
+    typer.Option(
+        metavar="KEY", help="log in with an API key; default: IMAGE_PROCESSOR_KEY, unless you give another login"
+    ),
 ]
 USER = Annotated[str | None, typer.Option(help="user name in the realm; default: user")]
 PASSWORD = Annotated[str | None, typer.Option(envvar="KEYCLOAK_PASSWORD", help="their password; default: password")]
@@ -60,7 +72,10 @@ CLIENT_ID = Annotated[
     ),
 ]
 CLIENT_SECRET = Annotated[
-    str | None, typer.Option(envvar="IMAGE_PROCESSOR_CLIENT_SECRET", metavar="SECRET", help="log in as that backend, not as a user")
+    str | None,
+    typer.Option(
+        envvar="IMAGE_PROCESSOR_CLIENT_SECRET", metavar="SECRET", help="log in as that backend, not as a user"
+    ),
 ]
 
 app = Commands()
@@ -86,7 +101,9 @@ def token(
     from common.config.settings import load
 
     settings = load()
-    typer.echo(asyncio.run(token_from_issuer(settings, url, login_of(settings, user, password, client_id, client_secret))))
+    typer.echo(
+        asyncio.run(token_from_issuer(settings, url, login_of(settings, user, password, client_id, client_secret)))
+    )
 
 
 @app.command()
@@ -101,11 +118,14 @@ def push(
     video: VIDEO = False,
     raw: RAW = False,
     again: Annotated[
-        bool, typer.Option("--again", help="make existing results again, and overwrite them even if you have edited them")
+        bool,
+        typer.Option("--again", help="make existing results again, and overwrite them even if you have edited them"),
     ] = False,
     as_json: Annotated[
         bool,
-        typer.Option("--json", help="print a JSON object for each file, with its id and links, and a last one with the totals"),
+        typer.Option(
+            "--json", help="print a JSON object for each file, with its id and links, and a last one with the totals"
+        ),
     ] = False,
     url: GATEWAY = None,
     api_key: API_KEY = None,
@@ -136,7 +156,8 @@ def push(
 
     settings = load()
     login = key_or_login(settings, api_key, user, password, client_id, client_secret)
-    renditions, tags = requested_renditions(processing, rendition or []), requested_tags(tag or [])
+    renditions = requested_renditions(processing, rendition or [])
+    tags = requested_tags(tag or [])
     opt_ins = opt_ins_of(pdf=pdf, video=video, raw=raw)
     options = PushOptions(given, out, renditions, again=again, tags=tags, exclude=exclude or [], opt_ins=opt_ins)
     quiet = settings.model_copy(update={"log_level": "error"})
@@ -145,16 +166,20 @@ def push(
 
 @app.command("import")
 def import_(
-    source: Annotated[str, typer.Argument(metavar="SOURCE", help="s3://BUCKET/PREFIX, a folder, or a file with a list of URLs")],
-    out: Annotated[Path, typer.Option(metavar="FILE", help="the file for the report: a CSV of key, id, link and error")] = Path(
-        "imported.csv"
-    ),
+    source: Annotated[
+        str, typer.Argument(metavar="SOURCE", help="s3://BUCKET/PREFIX, a folder, or a file with a list of URLs")
+    ],
+    out: Annotated[
+        Path, typer.Option(metavar="FILE", help="the file for the report: a CSV of key, id, link and error")
+    ] = Path("imported.csv"),
     tag: TAG = None,
     exclude: EXCLUDE = None,
     pdf: PDF = False,
     video: VIDEO = False,
     raw: RAW = False,
-    key_prefix: Annotated[str | None, typer.Option(metavar="TEXT", help="a prefix for every image key, as in old-shop/")] = None,
+    key_prefix: Annotated[
+        str | None, typer.Option(metavar="TEXT", help="a prefix for every image key, as in old-shop/")
+    ] = None,
     link: Annotated[
         str, typer.Option(metavar="STEPS", help="the processing of the links in the report")
     ] = "resize:1600:down|format:auto",
@@ -166,12 +191,15 @@ def import_(
         bool, typer.Option("--verify", help="fetch imported files again: report changed ones, restore lost originals")
     ] = False,
     replace: Annotated[
-        bool, typer.Option("--replace", help="fetch files that were imported before, and replace those that have changed")
+        bool,
+        typer.Option("--replace", help="fetch files that were imported before, and replace those that have changed"),
     ] = False,
     encoding: Annotated[
         str | None, typer.Option(metavar="NAME", help="the list's encoding if it isn't Unicode, as in cp1252")
     ] = None,
-    url_column: Annotated[list[str] | None, typer.Option(metavar="NAME", help="a list's column of URLs; may be repeated")] = None,
+    url_column: Annotated[
+        list[str] | None, typer.Option(metavar="NAME", help="a list's column of URLs; may be repeated")
+    ] = None,
     key_column: Annotated[
         str | None, typer.Option(metavar="NAME", help="a list's column that names the picture or product")
     ] = None,
@@ -230,10 +258,16 @@ def import_(
 @app.command()
 def export(
     destination: Annotated[str, typer.Argument(metavar="DEST", help="a folder, or s3://BUCKET/PREFIX")],
-    owner: Annotated[str | None, typer.Option(metavar="ACCOUNT", help="for admins: whose images; default: your own")] = None,
+    owner: Annotated[
+        str | None, typer.Option(metavar="ACCOUNT", help="for admins: whose images; default: your own")
+    ] = None,
     tag: Annotated[list[str] | None, typer.Option(metavar="TEXT", help="only images with this tag; repeatable")] = None,
-    key_prefix: Annotated[str | None, typer.Option(metavar="TEXT", help="only images whose key begins with this")] = None,
-    rendition: Annotated[str | None, typer.Option(metavar="NAME", help="copy this rendition instead of the original")] = None,
+    key_prefix: Annotated[
+        str | None, typer.Option(metavar="TEXT", help="only images whose key begins with this")
+    ] = None,
+    rendition: Annotated[
+        str | None, typer.Option(metavar="NAME", help="copy this rendition instead of the original")
+    ] = None,
     url: GATEWAY = None,
     api_key: API_KEY = None,
     user: USER = None,
@@ -262,7 +296,9 @@ def export(
 
 @app.command()
 def purge(
-    pictures: Annotated[list[str], typer.Argument(metavar="URL...", help="any URL of each picture, in any size or dialect")],
+    pictures: Annotated[
+        list[str], typer.Argument(metavar="URL...", help="any URL of each picture, in any size or dialect")
+    ],
     url: GATEWAY = None,
     api_key: API_KEY = None,
     user: USER = None,
@@ -282,7 +318,11 @@ def purge(
 
     settings = load()
     login = key_or_login(settings, api_key, user, password, client_id, client_secret)
-    run("purge", settings.model_copy(update={"log_level": "error"}), lambda stop: run_purge(settings, url, login, pictures, stop))
+    run(
+        "purge",
+        settings.model_copy(update={"log_level": "error"}),
+        lambda stop: run_purge(settings, url, login, pictures, stop),
+    )
 
 
 @app.command()

@@ -23,7 +23,14 @@ from common.observability.log_output import configure_logging, log_loop_error
 from common.observability.telemetry import log
 from common.observability.tracing import exporting
 from common.runtime.connections import is_loopback
-from common.runtime.http_server import allow_open_files, copies_of, listen, server_config, warn_of_platform_port, watching_process
+from common.runtime.http_server import (
+    allow_open_files,
+    copies_of,
+    listen,
+    server_config,
+    warn_of_platform_port,
+    watching_process,
+)
 from common.runtime.plugins import load_plugins, plugin_names
 from common.runtime.scratch import restore_scratch_folder, scratch_folder
 from common.runtime.stop_signals import handling_stop, mark_working, notify_watchdog
@@ -31,7 +38,8 @@ from common.usecases.guard_database import MAKE_KEY, DatabaseGuard
 from common.wiring import open_ports
 
 PROTOCOL = "gateway.server:LimitedProtocol"
-# While a thread parses a hostile upload, the event loop waits this long for Python's lock after each system call. Default: 0.005.
+# While a thread parses a hostile upload, the event loop waits this long for Python's lock after each system call.
+# Default: 0.005.
 SWITCH_SECONDS = 0.001
 # How long the start waits for the database. On a busy machine, the first connection can take more than a second.
 DATABASE_SECONDS = 5
@@ -39,15 +47,19 @@ SIGNAL_AGAIN_SECONDS = 0.2
 
 
 def run_gateway(settings: Settings) -> None:
-    """Serves until SIGTERM or SIGINT, then finishes running requests. Raises WrongConfiguration.
+    """Serves until SIGTERM or SIGINT, then finishes running requests.
 
-    Starts even while services are unavailable or the database isn't migrated: `/health/ready` says so."""
+    Raises WrongConfiguration.
+
+    Starts even while services are unavailable or the database isn't migrated: `/health/ready` says so.
+    """
     configure_logging(settings.log_level, settings.log_format)
     if plugins := plugin_names():
         log.info("plugins loaded", steps=plugins)
     allow_open_files()
     warn_of_platform_port(settings.gateway_port, "GATEWAY_PORT")
-    # Compose's DNS names a container before it is ready. A proxy that is refused asks another gateway, instead of waiting for this.
+    # Compose's DNS names a container before it is ready. A proxy that is refused asks another gateway, instead of
+    # waiting for this.
     listener = listen(settings.gateway_host, settings.gateway_port, "GATEWAY_PORT", once_served=True)
     # Both refuse wrong settings here, in one line, instead of in each process.
     with exporting(settings.otel_exporter_otlp_endpoint, "gateway"):
@@ -66,7 +78,10 @@ def run_gateway(settings: Settings) -> None:
 
 
 async def _verify_database(settings: Settings) -> bool:
-    """Returns whether the database is known to be fit for serving. Raises WrongConfiguration."""
+    """Returns whether the database is known to be fit for serving.
+
+    Raises WrongConfiguration.
+    """
     async with open_ports(settings) as ports:
         guard = DatabaseGuard(ports, has_development_key=settings.has_development_link_key)
         try:
@@ -88,7 +103,10 @@ class _Server(uvicorn.Server):
 
 
 class _StopRequested(BaseException):
-    """Interrupts the supervisor. uvicorn would act on a signal only after each starting process has passed a health check."""
+    """Interrupts the supervisor.
+
+    uvicorn would act on a signal only after each starting process has passed a health check.
+    """
 
 
 class _Supervisor(Multiprocess):
@@ -106,7 +124,10 @@ class _Supervisor(Multiprocess):
             self.join_all()
 
     def join_all(self) -> None:
-        """Repeats the signal. If it arrives just before a process loads the gateway, uvicorn finishes that start first."""
+        """Repeats the signal.
+
+        If it arrives just before a process loads the gateway, uvicorn finishes that start first.
+        """
         while children := multiprocessing.active_children():
             for child in children:
                 child.terminate()
@@ -139,7 +160,10 @@ class GatewayProcess:
         self._is_verified = is_verified
 
     def __setstate__(self, state: dict[str, object]) -> None:
-        """Imports the protocol in a new process while SIGTERM still ends it. uvicorn would defer the signal during that import."""
+        """Imports the protocol in a new process while SIGTERM still ends it.
+
+        uvicorn would defer the signal during that import.
+        """
         import_module(PROTOCOL.partition(":")[0])
         vars(self).update(state)
 
@@ -157,7 +181,10 @@ class GatewayProcess:
             await self._app(scope, receive, send)
 
     async def _run(self, scope: Scope, receive: Receive, send: Send, starting: ExitStack) -> None:
-        """Opens the services before the first request, and closes them after the last one. Closes `starting` when it is ready."""
+        """Opens the services before the first request, and closes them after the last one.
+
+        Closes `starting` when it is ready.
+        """
         # Imported here because it takes seconds. By now, this process responds to the supervisor's health checks.
         from gateway.app import create_app
         from gateway.server import LimitedProtocol
@@ -174,7 +201,9 @@ class GatewayProcess:
         stopping = scope["state"]["stopping"] = asyncio.Event()
         with scratch_folder(), exporting(settings.otel_exporter_otlp_endpoint, "gateway"), watching_process():
             async with open_ports(settings, shares_keys=True) as ports, applying_bucket_cors(settings, ports.blobs):
-                guard = DatabaseGuard(ports, has_development_key=settings.has_development_link_key, is_verified=self._is_verified)
+                guard = DatabaseGuard(
+                    ports, has_development_key=settings.has_development_link_key, is_verified=self._is_verified
+                )
                 app = self._app = create_app(settings, ports, stopping=stopping, guard=guard)
                 gc.freeze()  # what exists by now stays anyway, and searching it for garbage delays every request
                 await receive()
@@ -183,7 +212,10 @@ class GatewayProcess:
                 log.info("gateway started", host=settings.gateway_host, port=settings.gateway_port)
                 await send({"type": "lifespan.startup.complete"})
                 watching = asyncio.create_task(guard.watch())
-                async with watching_erasures(ports, app.state.gateway.limits.erasing), app.state.gateway.names.writing():
+                async with (
+                    watching_erasures(ports, app.state.gateway.limits.erasing),
+                    app.state.gateway.names.writing(),
+                ):
                     await receive()
                 watching.cancel()
                 await asyncio.wait([watching])
@@ -193,7 +225,10 @@ class GatewayProcess:
 
 
 def _end_with_parent() -> None:
-    """Stops this process when its parent has died. Otherwise it would serve on, and keep the port from the next gateway."""
+    """Stops this process when its parent has died.
+
+    Otherwise it would serve on, and keep the port from the next gateway.
+    """
     parent = multiprocessing.parent_process()
     if parent is None:
         return

@@ -1,4 +1,7 @@
-"""The help of the commands. Typer's own shows Python's types, and keeps the line breaks of docstrings."""
+"""The help of the commands.
+
+Typer's own shows Python's types, and keeps the line breaks of docstrings.
+"""
 
 import inspect
 from collections.abc import Callable
@@ -16,7 +19,9 @@ SECTIONS = {
     "Back up and move a server": ("backup", "transfer", "claim-bucket"),
 }
 
-_RUN = "Run everything in one process with 'serve' (or 'standalone' to try it), or its parts with 'gateway' and 'worker'."
+_RUN = (
+    "Run everything in one process with 'serve' (or 'standalone' to try it), or its parts with 'gateway' and 'worker'."
+)
 _ADVICE = {
     **dict.fromkeys(("server", "start", "run", "up", "dev"), _RUN),
     **dict.fromkeys(("upload", "send", "process", "resize", "convert"), "Send pictures with 'push'."),
@@ -27,7 +32,10 @@ _ADVICE = {
 
 # Typer's releases differ in the types of contexts, formatters and parameters, so these are `Any` here.
 def usage_of(parameter: Any) -> str:
-    """As in `--out DIR`. An optional argument's metavar has its brackets already."""
+    """As in `--out DIR`.
+
+    An optional argument's metavar has its brackets already.
+    """
     value = parameter.metavar or parameter.name.upper()
     if parameter.param_type_name == "argument":
         return str(value)
@@ -35,11 +43,16 @@ def usage_of(parameter: Any) -> str:
 
 
 def meaning_of(parameter: Any, quote: str = "") -> str:
-    """Its help, default and variable. `quote` is put around the values."""
+    """Its help, default and variable.
+
+    `quote` is put around the values.
+    """
     notes = (
         parameter.help,
         parameter.required and parameter.param_type_name == "option" and "required",
-        parameter.default is not None and parameter.default is not False and f"default: {quote}{parameter.default}{quote}",
+        parameter.default is not None
+        and parameter.default is not False
+        and f"default: {quote}{parameter.default}{quote}",
         parameter.envvar and f"or set {quote}{parameter.envvar}{quote}",
     )
     return "; ".join(note for note in notes if note)

@@ -20,7 +20,8 @@ _NO_DATABASE = "The database is unavailable, and POSTGRES_URL isn't set. For `se
 DATA = Annotated[
     Path | None,
     typer.Option(
-        metavar="DIR", help="work on this data folder of `serve` or `standalone`; default: the installation that the settings name"
+        metavar="DIR",
+        help="work on this data folder of `serve` or `standalone`; default: the installation that the settings name",
     ),
 ]
 
@@ -28,7 +29,8 @@ DATA = Annotated[
 def settings_for(data: Path | None) -> "Settings":
     """Without a folder, returns the settings of the full stack, or those of a server in DATA_DIR if they name no database.
 
-    Raises WrongConfiguration if the embedded mode has never used the folder."""
+    Raises WrongConfiguration if the embedded mode has never used the folder.
+    """
     from cli.embedded.settings import folder_settings
     from common.config.settings import load
 
@@ -41,7 +43,10 @@ def settings_for(data: Path | None) -> "Settings":
 
 
 def signing_settings(data: Path | None) -> "Settings":
-    """Only `serve` gives a folder a link key of its own. Links to any other folder are signed as `standalone` signs them."""
+    """Only `serve` gives a folder a link key of its own.
+
+    Links to any other folder are signed as `standalone` signs them.
+    """
     from cli.embedded.served_folder import is_served
     from cli.embedded.settings import embedded_settings
 
@@ -77,7 +82,10 @@ def quiet_settings(data: Path | None) -> "Settings":
 
 
 def run_with_ports(settings: "Settings", work: Callable[["Ports"], Awaitable[T]], *, only_reads: bool = False) -> T:
-    """Runs a command's work, on a replica too if it `only_reads`. Raises NotMigrated if the database is at an earlier revision."""
+    """Runs a command's work, on a replica too if it `only_reads`.
+
+    Raises NotMigrated if the database is at an earlier revision.
+    """
     from common.domain.confirmed_reads import confirmed_reads
     from common.domain.diagnosis import Diagnosis
     from common.errors import Unavailable

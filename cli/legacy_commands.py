@@ -1,4 +1,6 @@
-"""Commands of the first release, which scripts may still call: `dead …`, and `accounts` alone. The help doesn't list them.
+"""Commands of the first release, which scripts may still call: `dead …`, and `accounts` alone.
+
+The help doesn't list them.
 
 `dead` goes by the rows, as `failed` does. Only `dead purge` works on the broker's messages.
 """
@@ -35,8 +37,12 @@ app = Commands()
 dead = Commands("The earlier name of `failed`.")
 app.add_typer(dead, name="dead", hidden=True)
 
-REASONS = Annotated[list[str] | None, typer.Option("--reason", metavar="CODE", help="only with this error code; repeatable")]
-OLDER = Annotated[timedelta | None, typer.Option(parser=parse_age, metavar="AGE", help="only what failed longer ago, such as 7d")]
+REASONS = Annotated[
+    list[str] | None, typer.Option("--reason", metavar="CODE", help="only with this error code; repeatable")
+]
+OLDER = Annotated[
+    timedelta | None, typer.Option(parser=parse_age, metavar="AGE", help="only what failed longer ago, such as 7d")
+]
 IMAGES = Annotated[list[UUID] | None, typer.Option("--image", metavar="ID", help="only this image; repeatable")]
 LIMIT = Annotated[int | None, typer.Option(min=1, metavar="N", help="at most this many")]
 ALL = Annotated[bool, typer.Option("--all", help="all of them")]
@@ -73,7 +79,8 @@ class DeadFilter:
         from cli.failed.retry_failed import FailedFilter, find_failed
 
         criteria = FailedFilter(ids=frozenset(self.images or ()), skips_cancelled=not self.reasons)
-        now, failed = await ports.upkeep.now(), find_failed(ports, criteria)
+        now = await ports.upkeep.now()
+        failed = find_failed(ports, criteria)
         found = [row async for row in failed if self.includes(row.image_id, _reason(row), now - row.updated_at)]
         return found if newest_first else sorted(found, key=lambda row: row.updated_at)
 
@@ -103,7 +110,9 @@ def show(image: Annotated[UUID, typer.Argument(metavar="ID")], as_json: AS_JSON 
     """Show an image's row, and why it failed."""
 
     async def read(ports: "Ports") -> tuple[Job | None, list[Job]]:
-        return await ports.images.job(image), await DeadFilter(None, None, None, [image]).find(ports, newest_first=False)
+        return await ports.images.job(image), await DeadFilter(None, None, None, [image]).find(
+            ports, newest_first=False
+        )
 
     row, failed = run_with_ports(quiet_settings(data), read, only_reads=True)
     if row is None or row.deleted:
@@ -131,14 +140,17 @@ def redrive(
     """Process failed images again, with all their attempts."""
     from cli.failed.retry_failed import retry_failed
 
-    selection, settings = DeadFilter(reason, older_than, newer_than, image), quiet_settings(data)
+    selection = DeadFilter(reason, older_than, newer_than, image)
+    settings = quiet_settings(data)
     selection.check_for_change(everything=everything)
 
     async def retry(ports: "Ports", is_dry: bool) -> list[str]:
         found = await selection.find(ports, newest_first=rows or bool(data))
         return [_reason(row) for row in found[:limit] if is_dry or await retry_failed(ports, row.id)]
 
-    _change(lambda is_dry: run_with_ports(settings, lambda ports: retry(ports, is_dry)), "image", "sent again", dry_run, yes)
+    _change(
+        lambda is_dry: run_with_ports(settings, lambda ports: retry(ports, is_dry)), "image", "sent again", dry_run, yes
+    )
 
 
 @dead.command()
@@ -157,20 +169,28 @@ def purge(
     from common.adapters.rabbitmq.connection import broker_at
     from common.adapters.rabbitmq.queue import purge_dead
 
-    selection, settings = DeadFilter(reason, older_than, newer_than, image), quiet_settings(data)
+    selection = DeadFilter(reason, older_than, newer_than, image)
+    settings = quiet_settings(data)
     selection.check_for_change(everything=everything)
     if data is not None or settings.broker != "rabbitmq":
         raise WrongUsage("Only RabbitMQ keeps dead letters, so there is nothing to purge.")
-    broker = broker_at(settings.rabbitmq_url.get_secret_value(), settings.tls_ca_file, declares=settings.rabbitmq_declare)
+    broker = broker_at(
+        settings.rabbitmq_url.get_secret_value(), settings.tls_ca_file, declares=settings.rabbitmq_declare
+    )
 
     def remove(is_dry: bool) -> list[str]:
-        return asyncio.run(purge_dead(broker, selection.includes, limit, settings.service_timeout_seconds, dry_run=is_dry))
+        return asyncio.run(
+            purge_dead(broker, selection.includes, limit, settings.service_timeout_seconds, dry_run=is_dry)
+        )
 
     _change(remove, "dead letter", "removed", dry_run, yes)
 
 
 def _change(work: Callable[[bool], list[str]], what: str, done: str, dry_run: bool, yes: bool) -> None:
-    """Says what would be done, asks, and does it. `work` gets whether it is a dry run, and returns a reason for each thing."""
+    """Says what would be done, asks, and does it.
+
+    `work` gets whether it is a dry run, and returns a reason for each thing.
+    """
 
     def tell(reasons: list[str], verb: str) -> bool:
         counts = ", ".join(f"{count} {printable(reason)}" for reason, count in Counter(reasons).most_common())
@@ -201,24 +221,32 @@ def _summary(row: Job) -> dict[str, Any]:
 
 def accounts(
     context: typer.Context,
-    remove: Annotated[str | None, typer.Option(hidden=True, help="instead, drop an account that is no longer used")] = None,
+    remove: Annotated[
+        str | None, typer.Option(hidden=True, help="instead, drop an account that is no longer used")
+    ] = None,
     wait: Annotated[float, typer.Option(hidden=True, min=0, help="seconds to retry if a service is unavailable")] = 0,
 ) -> None:
-    """`accounts` without a subcommand: makes the programs' accounts, with the rights in accounts/. Safe to run again.
+    """`accounts` without a subcommand: makes the programs' accounts, with the rights in accounts/.
 
-    It works on the services whose administrator you name, also with _FILE: POSTGRES_ADMIN_URL and POSTGRES_OWNER_URL (the role
-    that migrates), REDIS_ADMIN_URL, RABBITMQ_ADMIN_URL (the management API) and optionally RABBITMQ_MONITORING_URL (a user who
-    only counts messages), MINIO_ADMIN_ACCESS_KEY and MINIO_ADMIN_SECRET_KEY."""
+    Safe to run again.
+
+    It works on the services whose administrator you name, also with _FILE: POSTGRES_ADMIN_URL and POSTGRES_OWNER_URL
+    (the role that migrates), REDIS_ADMIN_URL, RABBITMQ_ADMIN_URL (the management API) and optionally
+    RABBITMQ_MONITORING_URL (a user who only counts messages), MINIO_ADMIN_ACCESS_KEY and MINIO_ADMIN_SECRET_KEY.
+    """
     if context.invoked_subcommand:
         if remove or wait:
             raise WrongUsage(f"--remove and --wait don't go with `accounts {context.invoked_subcommand}`.")
         return
     from cli.admin_credentials import VARIABLES, open_accounts
 
-    known, deadline = open_accounts(quiet_settings(None)), time.monotonic() + wait
+    known = open_accounts(quiet_settings(None))
+    deadline = time.monotonic() + wait
     if not known:
         variables = ", ".join(VARIABLES.values())
-        raise WrongUsage(f"Add `list` or `erase NAME`. To make the programs' own accounts, set {variables}, or some of them.")
+        raise WrongUsage(
+            f"Add `list` or `erase NAME`. To make the programs' own accounts, set {variables}, or some of them."
+        )
     if all(remove in each.in_use for each in known.values()):
         raise WrongUsage(f"--remove: {remove} is in use.")
     are_unavailable = False

@@ -1,4 +1,6 @@
-"""The command line. Expected errors are printed as one line; the exit code is 2 for wrong settings and options, else 1.
+"""The command line.
+
+Expected errors are printed as one line; the exit code is 2 for wrong settings and options, else 1.
 
 Each command imports what it needs when it runs, so that it doesn't pay for the others, and the help pays for none.
 """
@@ -54,7 +56,9 @@ def _print_version(is_requested: bool) -> None:
 
 @app.callback()
 def _options(
-    _: Annotated[bool, typer.Option("--version", callback=_print_version, is_eager=True, help="print the version")] = False,
+    _: Annotated[
+        bool, typer.Option("--version", callback=_print_version, is_eager=True, help="print the version")
+    ] = False,
 ) -> None:
     pass
 
@@ -119,8 +123,12 @@ def standalone(
             "signature; repeatable",
         ),
     ] = None,
-    samples: Annotated[Path | None, typer.Option(hidden=True, help="for scripts/quickstart: the source without --source")] = None,
-    sample: Annotated[Path | None, typer.Option(hidden=True, help="for scripts/quickstart: the picture without IMAGE")] = None,
+    samples: Annotated[
+        Path | None, typer.Option(hidden=True, help="for scripts/quickstart: the source without --source")
+    ] = None,
+    sample: Annotated[
+        Path | None, typer.Option(hidden=True, help="for scripts/quickstart: the picture without IMAGE")
+    ] = None,
 ) -> None:
     """Try everything in one process, on this machine alone.
 
@@ -146,15 +154,22 @@ def serve(
     data: Annotated[
         Path | None, typer.Option(metavar="DIR", help="database, pictures and link key; default: DATA_DIR, data")
     ] = None,
-    url: Annotated[str | None, typer.Option(help="this server's own public address; required; default: PUBLIC_URL")] = None,
+    url: Annotated[
+        str | None, typer.Option(help="this server's own public address; required; default: PUBLIC_URL")
+    ] = None,
     host: Annotated[str | None, typer.Option(help="address to listen on; default: GATEWAY_HOST, 127.0.0.1")] = None,
-    port: Annotated[int | None, typer.Option(min=1, max=65535, help="port to listen on; default: GATEWAY_PORT, 3000")] = None,
+    port: Annotated[
+        int | None, typer.Option(min=1, max=65535, help="port to listen on; default: GATEWAY_PORT, 3000")
+    ] = None,
     source: Annotated[
         list[str] | None,
-        typer.Option(metavar="NAME=ORIGIN", help="a folder, bucket or address, whose URLs need a signature; repeatable"),
+        typer.Option(
+            metavar="NAME=ORIGIN", help="a folder, bucket or address, whose URLs need a signature; repeatable"
+        ),
     ] = None,
     public_source: Annotated[
-        list[str] | None, typer.Option(metavar="NAME=ORIGIN", help="like --source, but its URLs may resize without a signature")
+        list[str] | None,
+        typer.Option(metavar="NAME=ORIGIN", help="like --source, but its URLs may resize without a signature"),
     ] = None,
 ) -> None:
     """Run everything on one server, in production.
@@ -181,7 +196,8 @@ def migrate() -> None:
 
 @app.command()
 def status(
-    data: DATA = None, as_json: Annotated[bool, typer.Option("--json", help="print the JSON of GET /api/v1/overview")] = False
+    data: DATA = None,
+    as_json: Annotated[bool, typer.Option("--json", help="print the JSON of GET /api/v1/overview")] = False,
 ) -> None:
     """Show the workers, and whether they keep up.
 
@@ -230,7 +246,8 @@ def sweep(
     ] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="only say what would be removed")] = False,
     however_many: Annotated[
-        bool, typer.Option("--however-many", help="remove objects even if the database doesn't know a large part of them")
+        bool,
+        typer.Option("--however-many", help="remove objects even if the database doesn't know a large part of them"),
     ] = False,
 ) -> None:
     """Remove stored objects that belong to no image.
@@ -254,15 +271,22 @@ def sweep(
 @app.command()
 def sign(
     target: Annotated[
-        str, typer.Argument(metavar="URL_OR_ID", help="a source's URL, whole or from /s/ on; or the id of an image, for a link")
+        str,
+        typer.Argument(
+            metavar="URL_OR_ID", help="a source's URL, whole or from /s/ on; or the id of an image, for a link"
+        ),
     ],
     steps: Annotated[
-        str | None, typer.Argument(metavar="[STEPS]", help="after an id: the processing, as in 'resize:400|format:auto'")
+        str | None,
+        typer.Argument(metavar="[STEPS]", help="after an id: the processing, as in 'resize:400|format:auto'"),
     ] = None,
     expires_in: Annotated[
-        int | None, typer.Option(min=1, max=10**10, metavar="SECONDS", help="seconds until the URL stops working; default: never")
+        int | None,
+        typer.Option(min=1, max=10**10, metavar="SECONDS", help="seconds until the URL stops working; default: never"),
     ] = None,
-    private: Annotated[bool, typer.Option("--private", help="no CDN or proxy may cache the link; needs --expires-in")] = False,
+    private: Annotated[
+        bool, typer.Option("--private", help="no CDN or proxy may cache the link; needs --expires-in")
+    ] = False,
     data: DATA = None,
 ) -> None:
     """Sign a source's URL, or make a link to an uploaded image.
@@ -283,8 +307,12 @@ class Dialect(StrEnum):
 
 @app.command()
 def check_urls(
-    files: Annotated[list[Path], typer.Argument(metavar="FILE...", help="access logs or lists of URLs, also in gzip; - for stdin")],
-    dialect: Annotated[Dialect | None, typer.Option(help=f"one of {', '.join(Dialect)}; default: guessed from each URL")] = None,
+    files: Annotated[
+        list[Path], typer.Argument(metavar="FILE...", help="access logs or lists of URLs, also in gzip; - for stdin")
+    ],
+    dialect: Annotated[
+        Dialect | None, typer.Option(help=f"one of {', '.join(Dialect)}; default: guessed from each URL")
+    ] = None,
 ) -> None:
     """Say how many of another service's URLs can be served.
 

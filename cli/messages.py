@@ -6,11 +6,17 @@ _ESCAPES = {code: f"\\x{code:02x}" for code in (*range(0x20), *range(0x7F, 0xA0)
 
 
 class RequestFailed(Exception):
-    """The service responded with an error, or didn't respond. The text says what to do."""
+    """The service responded with an error, or didn't respond.
+
+    The text says what to do.
+    """
 
 
 class WrongUsage(Exception):
-    """The command's options don't go together. The text says which do."""
+    """The command's options don't go together.
+
+    The text says which do.
+    """
 
 
 FORESEEN = (ImageProcessorError, RequestFailed, WrongUsage)
@@ -35,12 +41,18 @@ def printable(value: object) -> str:
 
 
 def with_name(subject: str, name: str | None) -> str:
-    """Returns an id with its person's name. The id is first, so that no name can pose as one, or begin a spreadsheet's cell."""
+    """Returns an id with its person's name.
+
+    The id is first, so that no name can pose as one, or begin a spreadsheet's cell.
+    """
     return f"{subject} ({printable(name)})" if name else subject
 
 
 def escaped(text: str) -> str:
-    """Spells out control characters, as in `\\x1b`. Unlike `printable`, it keeps all that a key may contain, so it suits files."""
+    """Spells out control characters, as in `\\x1b`.
+
+    Unlike `printable`, it keeps all that a key may contain, so it suits files.
+    """
     return text.translate(_ESCAPES)
 
 

@@ -13,15 +13,23 @@ from common.config.settings import Settings
 from image_processor_client import AsyncClient, ImageProcessorError, Refused
 
 
-async def run_purge(settings: Settings, url: str | None, login: Login, pictures: Sequence[str], stop: asyncio.Event) -> None:
-    """Purges the pictures at these URLs. Raises typer.Exit with the exit code, RequestFailed and WrongUsage."""
+async def run_purge(
+    settings: Settings, url: str | None, login: Login, pictures: Sequence[str], stop: asyncio.Event
+) -> None:
+    """Purges the pictures at these URLs.
+
+    Raises typer.Exit with the exit code, RequestFailed and WrongUsage.
+    """
     async with logged_in(settings, url, login, stop) as client:
         if not await finishes(_purge_all(client, pictures), stop):
             raise typer.Exit(EXIT_STOPPED)
 
 
 async def _purge_all(client: AsyncClient, pictures: Sequence[str]) -> None:
-    """Purges each URL and prints its cache tags. If one is refused, the others are still purged."""
+    """Purges each URL and prints its cache tags.
+
+    If one is refused, the others are still purged.
+    """
     has_failed = False
     for picture in pictures:
         try:

@@ -18,16 +18,20 @@ if TYPE_CHECKING:
 
 
 def run(name: str, settings: "Settings", program: Callable[[asyncio.Event], Awaitable[None]]) -> None:
-    """Runs a program to its end. SIGTERM and SIGINT set the event that it gets. `name` is the service's name in traces.
+    """Runs a program to its end.
 
-    Until the program calls `mark_working`, a signal also ends the process a second later."""
+    SIGTERM and SIGINT set the event that it gets. `name` is the service's name in traces.
+
+    Until the program calls `mark_working`, a signal also ends the process a second later.
+    """
     from common.observability.log_output import log_loop_error  # here, because the help needs no library for logs
 
     configure_logging(settings.log_level, settings.log_format)
     gc.freeze()  # what the imports made stays anyway, and searching it for garbage stops everything else
 
     async def until_signal() -> None:
-        loop, stop = asyncio.get_running_loop(), asyncio.Event()
+        loop = asyncio.get_running_loop()
+        stop = asyncio.Event()
         loop.set_exception_handler(log_loop_error)
 
         def request_stop(number: int) -> None:
@@ -51,8 +55,12 @@ def run(name: str, settings: "Settings", program: Callable[[asyncio.Event], Awai
 
 
 async def finishes(work: Coroutine[Any, Any, None], stop: asyncio.Event) -> bool:
-    """Runs the work and raises what it raises. If `stop` is set first, cancels it and returns False."""
-    working, stopping = asyncio.create_task(work), asyncio.create_task(stop.wait())
+    """Runs the work and raises what it raises.
+
+    If `stop` is set first, cancels it and returns False.
+    """
+    working = asyncio.create_task(work)
+    stopping = asyncio.create_task(stop.wait())
     try:
         await asyncio.wait([working, stopping], return_when=asyncio.FIRST_COMPLETED)
         if working.done():

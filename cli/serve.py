@@ -43,9 +43,17 @@ from common.wiring import migrate_with_copy
 
 
 def run_serve(
-    data: Path | None, url: str | None, host: str | None, port: int | None, private: Sequence[str], public: Sequence[str]
+    data: Path | None,
+    url: str | None,
+    host: str | None,
+    port: int | None,
+    private: Sequence[str],
+    public: Sequence[str],
 ) -> None:
-    """Serves until SIGTERM or SIGINT. `private`, `public`: sources, each as `NAME=ORIGIN`. Raises WrongConfiguration."""
+    """Serves until SIGTERM or SIGINT.
+
+    `private`, `public`: sources, each as `NAME=ORIGIN`. Raises WrongConfiguration.
+    """
     configured = configured_settings(data_dir=data, public_url=url, gateway_host=host, gateway_port=port)
     _check(configured)
     sources = named_sources(named_sources(configured.sources, private, is_public=False), public, is_public=True)
@@ -58,8 +66,12 @@ def run_serve(
     warn_of_overridden(configured, settings, "in `serve`")
     warn_of_platform_port(settings.gateway_port, "--port" if port else "GATEWAY_PORT")
     warn_of_other_port(settings)
-    if "minio_endpoint" not in settings.model_fields_set and any(each.bucket and not each.endpoint for each in sources.values()):
-        log.warning(f"Buckets are read from {settings.minio_endpoint}. For AWS, set AWS_REGION; for others, MINIO_ENDPOINT.")
+    if "minio_endpoint" not in settings.model_fields_set and any(
+        each.bucket and not each.endpoint for each in sources.values()
+    ):
+        log.warning(
+            f"Buckets are read from {settings.minio_endpoint}. For AWS, set AWS_REGION; for others, MINIO_ENDPOINT."
+        )
     with only_user_of(settings.data_dir, address_of(settings), mode=0o700):
         settings = _prepare_folder(configured, settings)
         run("serve", settings, lambda stop: _serve(settings, stop))
@@ -68,7 +80,8 @@ def run_serve(
 def warn_of_other_port(settings: Settings) -> None:
     """Warns if the public address is a port of this machine on which the server doesn't listen.
 
-    HTTPS, a path or another host mean a proxy, and a container's port may be published as any other."""
+    HTTPS, a path or another host mean a proxy, and a container's port may be published as any other.
+    """
     url = urlsplit(settings.base_url)
     is_direct = url.scheme == "http" and url.hostname in ("localhost", "127.0.0.1", "::1") and not url.path.strip("/")
     port = url.port or 80
@@ -82,18 +95,28 @@ def warn_of_other_port(settings: Settings) -> None:
 def _check(configured: Settings) -> None:
     if "postgres_url" in configured.model_fields_set:
         raise WrongConfiguration(
-            "POSTGRES_URL", "`serve` keeps its database in its data folder. Unset this, or run `gateway` and `worker` instead"
+            "POSTGRES_URL",
+            "`serve` keeps its database in its data folder. Unset this, or run `gateway` and `worker` instead",
         )
     if not configured.public_url:
         raise WrongConfiguration(
-            "--url", "give the address at which clients reach this server, as in https://img.example.com, or set PUBLIC_URL"
+            "--url",
+            "give the address at which clients reach this server, as in https://img.example.com, or set PUBLIC_URL",
         )
-    if "link_keys" in configured.model_fields_set and DEVELOPMENT_LINK_KEY in configured.link_keys.get_secret_value().lower():
-        raise WrongConfiguration("LINK_KEYS", "everybody knows the development key. Unset this, and `serve` makes a key")
+    if (
+        "link_keys" in configured.model_fields_set
+        and DEVELOPMENT_LINK_KEY in configured.link_keys.get_secret_value().lower()
+    ):
+        raise WrongConfiguration(
+            "LINK_KEYS", "everybody knows the development key. Unset this, and `serve` makes a key"
+        )
 
 
 def _prepare_folder(configured: Settings, settings: Settings) -> Settings:
-    """Returns the settings with the folder's link key. The caller holds the folder's lock."""
+    """Returns the settings with the folder's link key.
+
+    The caller holds the folder's lock.
+    """
     data = settings.data_dir
     _check_store(settings)
     _check_database(data)
@@ -122,13 +145,18 @@ def _prepare_folder(configured: Settings, settings: Settings) -> Settings:
             )
         make_link_key(data)
     elif key and key.lower() not in settings.link_keys.get_secret_value().lower():
-        log.warning(f"LINK_KEYS lacks the key in {data / LINK_KEY}, so links that it signed don't work. Add it at the end.")
+        log.warning(
+            f"LINK_KEYS lacks the key in {data / LINK_KEY}, so links that it signed don't work. Add it at the end."
+        )
     record_settings(settings)
     return server_settings(configured)
 
 
 def _check_database(data: Path) -> None:
-    """Refuses a database that a crash has left damaged. Warns of one that is probably not the one that the operator means."""
+    """Refuses a database that a crash has left damaged.
+
+    Warns of one that is probably not the one that the operator means.
+    """
     database = data / DATABASE
     if not database.exists() or not database.stat().st_size:
         advice = (
@@ -154,18 +182,24 @@ def _check_database(data: Path) -> None:
 
 def _check_store(settings: Settings) -> None:
     """With another store, every image would seem to have lost its files."""
-    data, blobs = settings.data_dir, settings.storage_path
+    data = settings.data_dir
+    blobs = settings.storage_path
     has_pictures = any(has_files(str(folder)) for folder in blobs.glob("[!.]*"))
     if settings.storage_type == "s3" and has_pictures:
-        raise WrongConfiguration("STORAGE_TYPE", f"the pictures are in {blobs}. Unset this, or first move them to the bucket")
+        raise WrongConfiguration(
+            "STORAGE_TYPE", f"the pictures are in {blobs}. Unset this, or first move them to the bucket"
+        )
     recorded = recorded_settings(data)
     if settings.storage_type == recorded.get("storage_type") == "s3":
         for name in sorted(OF_BUCKET - {"minio_region", "s3_addressing_style"}):
             if getattr(settings, name) != recorded.get(name):
-                log.warning(f"{name.upper()} has changed since the last start. Stored pictures must be at the new place too.")
+                log.warning(
+                    f"{name.upper()} has changed since the last start. Stored pictures must be at the new place too."
+                )
     if settings.storage_type == "local" and recorded.get("storage_type") == "s3" and not has_pictures:
         raise WrongConfiguration(
-            "STORAGE_TYPE", f"the pictures of {data} are in a bucket. Unset this, copy them to {blobs}, or choose a new folder"
+            "STORAGE_TYPE",
+            f"the pictures of {data} are in a bucket. Unset this, copy them to {blobs}, or choose a new folder",
         )
 
 
@@ -198,7 +232,9 @@ async def warn_of_wrong_store(settings: Settings, ports: Ports) -> None:
         advice += ". If only results are lost, `image-processor verify --repair` makes them again"
         log.warning(f"The files of {len(sample.lost)} of {sample.checked} sampled images aren't in {store}. {advice}.")
     elif sample.has_only_objects:
-        log.warning(f"The database has no images, but there are pictures in {store}. Check --data, or restore the database.")
+        log.warning(
+            f"The database has no images, but there are pictures in {store}. Check --data, or restore the database."
+        )
 
 
 def _migrate(settings: Settings) -> None:

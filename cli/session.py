@@ -13,14 +13,24 @@ from common.config.settings import Settings
 from common.runtime.stop_signals import mark_working
 from image_processor_client import AsyncClient, ImageProcessorError, Refused
 
-EXIT_FAILED, EXIT_STOPPED = 1, 130
+EXIT_FAILED = 1
+EXIT_STOPPED = 130
 
 
 @asynccontextmanager
 async def logged_in(
-    settings: Settings, url: str | None, login: Login, stop: asyncio.Event, *, only_reads: bool = False, needs_admin: bool = False
+    settings: Settings,
+    url: str | None,
+    login: Login,
+    stop: asyncio.Event,
+    *,
+    only_reads: bool = False,
+    needs_admin: bool = False,
 ) -> AsyncIterator[AsyncClient]:
-    """Yields a client that is logged in to the service. Raises RequestFailed and WrongUsage."""
+    """Yields a client that is logged in to the service.
+
+    Raises RequestFailed and WrongUsage.
+    """
     async with _service_address(settings, url, stop) as address:
         await check_login(settings, address, login, only_reads=only_reads, needs_admin=needs_admin)
         mark_working()
@@ -29,7 +39,10 @@ async def logged_in(
 
 
 async def own_account(client: AsyncClient) -> str | None:
-    """Returns the caller if the service lets them name an owner. Without it, an admin finds other people's keys too."""
+    """Returns the caller if the service lets them name an owner.
+
+    Without it, an admin finds other people's keys too.
+    """
     try:
         owner = await client.account()
         async with aclosing(client.images(owner=owner)) as images:
@@ -51,7 +64,10 @@ def exit_if_incomplete(*, is_done: bool, failed: int) -> None:
 
 
 async def check_steps(client: AsyncClient, processings: Iterable[str]) -> None:
-    """Has the service check the steps once, so that a mistake doesn't fail each picture. Raises WrongUsage and RequestFailed."""
+    """Has the service check the steps once, so that a mistake doesn't fail each picture.
+
+    Raises WrongUsage and RequestFailed.
+    """
     try:
         for steps in processings:
             await client.check(steps)
@@ -83,7 +99,8 @@ async def _service_address(settings: Settings, url: str | None, stop: asyncio.Ev
             is_told = True
         await asyncio.sleep(0.5)
     typer.echo(
-        f"No service responds at {usual}, so this runs one until it is done. It keeps the pictures in {own.data_dir}.", err=True
+        f"No service responds at {usual}, so this runs one until it is done. It keeps the pictures in {own.data_dir}.",
+        err=True,
     )
     async with embedded_service(own, stop):
         yield address_of(own)

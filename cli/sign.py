@@ -28,7 +28,10 @@ _PLAIN_IN_PATH = "/:@!$&()*+;="
 
 
 def sign(target: str, steps: str | None, expires_in: int | None, data: Path | None, *, private: bool) -> str:
-    """Returns a link if there are steps, and else the signed URL. Raises WrongUsage, InvalidProcessing and InvalidParameter."""
+    """Returns a link if there are steps, and else the signed URL.
+
+    Raises WrongUsage, InvalidProcessing and InvalidParameter.
+    """
     expires = None if expires_in is None else int(time.time()) + expires_in
     try:
         parsed = urlsplit(target.strip()) if steps is None else UUID(target)
@@ -45,7 +48,10 @@ def sign(target: str, steps: str | None, expires_in: int | None, data: Path | No
 
 
 def _signed_url(settings: Settings, url: SplitResult, expires: int | None) -> str:
-    """Returns the URL, whole or as a path as it was given. A new signature or expiry replaces the old one."""
+    """Returns the URL, whole or as a path as it was given.
+
+    A new signature or expiry replaces the old one.
+    """
     if url.fragment:
         raise WrongUsage("a browser doesn't send what follows a # in a URL; write it as %23, or leave it out")
     url = url._replace(path=_encoded(url.path, _PLAIN_IN_PATH))
@@ -57,14 +63,18 @@ def _signed_url(settings: Settings, url: SplitResult, expires: int | None) -> st
     imgix.parse(query, settings.named_processings)
     signature = signature_of(settings.signing_keys[0], f"{path}?{query}" if query else path)
     if settings.has_development_link_key and url.hostname not in _THIS_MACHINE:
-        typer.echo("These settings have the signing key for development. Run this on the server, or set its LINK_KEYS.", err=True)
+        typer.echo(
+            "These settings have the signing key for development. Run this on the server, or set its LINK_KEYS.",
+            err=True,
+        )
     return url._replace(query="&".join([*pairs, f"s={signature}"])).geturl()
 
 
 def _source_path(settings: Settings, url: SplitResult) -> str:
     """Returns the path from `/s/` on, which the signature covers.
 
-    The source needn't be in the settings, because it may come from another process's `--source`."""
+    The source needn't be in the settings, because it may come from another process's `--source`.
+    """
     path = url.path
     if root := settings.url_parser.hosts.get(url.hostname or ""):
         path = root + path.removeprefix("/")
@@ -76,12 +86,17 @@ def _source_path(settings: Settings, url: SplitResult) -> str:
     try:
         decoded_path(within)
     except ImageNotFound:
-        raise WrongUsage(f"a picture's path must follow {PREFIX}{name}/, as in shoes/red.jpg; no part may be . or ..") from None
+        raise WrongUsage(
+            f"a picture's path must follow {PREFIX}{name}/, as in shoes/red.jpg; no part may be . or .."
+        ) from None
     return path
 
 
 def _encoded_pair(pair: str) -> str:
-    """Encodes a parameter as the clients do. A plus stays, because it means a space in most parameters."""
+    """Encodes a parameter as the clients do.
+
+    A plus stays, because it means a space in most parameters.
+    """
     return "=".join(_encoded(part, "+") for part in pair.split("=", 1))
 
 

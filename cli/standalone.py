@@ -44,11 +44,15 @@ async def run_standalone(
     once: bool,
     sample: Path | None = None,
 ) -> None:
-    """Runs the service, and processes the pictures. Raises RequestFailed if `once` is set and a picture failed.
+    """Runs the service, and processes the pictures.
 
-    `sample`: is processed if there are no `pictures`, and stored only once."""
+    Raises RequestFailed if `once` is set and a picture failed.
+
+    `sample`: is processed if there are no `pictures`, and stored only once.
+    """
     sys.setswitchinterval(SWITCH_SECONDS)
-    report, are_sent = PushReport(), True
+    report = PushReport()
+    are_sent = True
     async with _service(settings, stop, once=once) as address:
         given = pictures or ([sample] if sample else [])
         if given:
@@ -75,7 +79,10 @@ async def run_standalone(
 
 
 async def _stored_sample(client: AsyncClient, sample: Path) -> dict[Path, str]:
-    """Returns the id of the image that an earlier run made from the sample, if it is still there. Raises RequestFailed."""
+    """Returns the id of the image that an earlier run made from the sample, if it is still there.
+
+    Raises RequestFailed.
+    """
     try:
         sha256 = hashlib.sha256(await asyncio.to_thread(sample.read_bytes)).hexdigest()
         images = [each async for each in client.images("completed", name=sample.name, sha256=sha256, earlier=False)]
@@ -87,7 +94,10 @@ async def _stored_sample(client: AsyncClient, sample: Path) -> dict[Path, str]:
 
 @asynccontextmanager
 async def _service(settings: Settings, stop: asyncio.Event, *, once: bool) -> AsyncIterator[str]:
-    """Yields the service's address. A single run needs no particular port, and uses a service that has its folder already."""
+    """Yields the service's address.
+
+    A single run needs no particular port, and uses a service that has its folder already.
+    """
     if once and (running := service_using(settings.data_dir)):
         mark_working()
         yield running
@@ -123,7 +133,8 @@ The service keeps its data in the folder {settings.data_dir}. Ctrl-C stops it.""
 
 
 def _about_the_result(settings: Settings) -> str:
-    link, option = "`result.url` in the response is a link that anybody can open.", "-F processing=resize:800"
+    link = "`result.url` in the response is a link that anybody can open."
+    option = "-F processing=resize:800"
     if (default := settings.default_renditions.get(DEFAULT_NAME)) is None:
         return f"That only stores the file. Add {option}, and {link}"
     is_gray = any(isinstance(step, Grayscale) for step in default.steps)

@@ -19,22 +19,32 @@ BROKER_SECONDS = 5.0
 
 
 def run_status(settings: Settings, *, as_json: bool) -> None:
-    """Prints the overview. Raises NotMigrated, or RequestFailed if the database is unavailable."""
+    """Prints the overview.
+
+    Raises NotMigrated, or RequestFailed if the database is unavailable.
+    """
     try:
-        overview, names = run_with_ports(settings, partial(_read_status, is_one_process=settings.is_one_process), only_reads=True)
+        overview, names = run_with_ports(
+            settings, partial(_read_status, is_one_process=settings.is_one_process), only_reads=True
+        )
     except Unavailable as error:
         other = "" if settings.is_one_process else " For `serve` or `standalone`, give --data DIR."
         raise RequestFailed(
             f"The database can't be read ({error.reason}). `image-processor doctor` says what to do.{other}"
         ) from error
     # Only a gateway checks the services.
-    typer.echo(overview.model_dump_json(exclude={"services"}) if as_json else "\n".join(map(printable, _lines(overview, names))))
+    typer.echo(
+        overview.model_dump_json(exclude={"services"})
+        if as_json
+        else "\n".join(map(printable, _lines(overview, names)))
+    )
 
 
 async def _read_status(ports: Ports, *, is_one_process: bool) -> tuple[Overview, dict[str, str]]:
     """Returns the overview, and its accounts' names.
 
-    Also asks the broker. Workers go on without it, so the jobs don't show its outage."""
+    Also asks the broker. Workers go on without it, so the jobs don't show its outage.
+    """
     overview = await read_overview(ports, is_one_process=is_one_process)
     try:
         await asyncio.wait_for(ports.queue.check(), BROKER_SECONDS)
@@ -51,19 +61,25 @@ def _lines(overview: Overview, names: dict[str, str]) -> Iterator[str]:
     yield ""
     oldest = f" (the oldest for {jobs.oldest_wait_seconds:,} s)" if jobs.waiting else ""
     yield f"Jobs:      {jobs.waiting:,} waiting{oldest}, {jobs.running:,} running, {jobs.delayed:,} delayed, {jobs.failed:,} failed"
-    hour = (f"{sum(getattr(each, name) for each in overview.minutes):,} {name}" for name in ("completed", "failed", "variants"))
+    hour = (
+        f"{sum(getattr(each, name) for each in overview.minutes):,} {name}"
+        for name in ("completed", "failed", "variants")
+    )
     yield f"Last hour: {', '.join(hour)}"
     if overview.workers:
         width = max(len("WORKER"), *(len(each.name) for each in overview.workers))
         yield from ("", f"{'WORKER':{width}}  BUSY  PROCESSES  VERSION  SANDBOX  STARTED")
         for each in overview.workers:
-            sandbox, started = "yes" if each.is_sandboxed else "no", f"{each.started_at:%Y-%m-%d %H:%M} UTC"
+            sandbox = "yes" if each.is_sandboxed else "no"
+            started = f"{each.started_at:%Y-%m-%d %H:%M} UTC"
             fault = f"  {each.fault}" if each.fault else ""
             yield f"{each.name:{width}}  {each.busy:4.0%}  {each.processes:9}  {each.version:7}  {sandbox:7}  {started}{fault}"
             yield from (f"  has {ability}" for ability in each.differences)
     if overview.accounts:
         yield from ("", "Accounts with the most waiting jobs:")
-        yield from (f"  {with_name(each.account, names.get(each.account))}: {each.waiting:,}" for each in overview.accounts)
+        yield from (
+            f"  {with_name(each.account, names.get(each.account))}: {each.waiting:,}" for each in overview.accounts
+        )
     if overview.failures:
         yield from ("", "Failures, which `image-processor failed list` shows:")
         for failure in overview.failures:

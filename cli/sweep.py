@@ -24,7 +24,9 @@ def run_sweep(settings: Settings, grace_seconds: float, *, dry_run: bool, howeve
 
     async def once(ports: Ports) -> None:
         if ports.shares_blobs and not dry_run:
-            raise RequestFailed("The bucket may have another user, so nothing is removed. If it has none, run `claim-bucket`.")
+            raise RequestFailed(
+                "The bucket may have another user, so nothing is removed. If it has none, run `claim-bucket`."
+            )
         grace = timedelta(seconds=grace_seconds)
         with confirmed_reads(enabled=False):  # the sweep confirms the few reads that remove a file
             found = await sweep(ports, grace, pause, dry_run=dry_run, however_many=however_many)
@@ -53,4 +55,6 @@ def _say(found: Findings, removed: str) -> None:
         f"{counted(found.keys_expired, 'expired idempotency key')} removed."
     )
     if found.damaged_images:
-        typer.echo("`image-processor verify` names the lost files, and `verify --repair` makes the results again.", err=True)
+        typer.echo(
+            "`image-processor verify` names the lost files, and `verify --repair` makes the results again.", err=True
+        )

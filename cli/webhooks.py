@@ -22,7 +22,9 @@ WEBHOOK = Annotated[UUID, typer.Argument(metavar="ID", help="the webhook")]
 
 @app.command("list")
 def list_(
-    owner: Annotated[str | None, typer.Option(metavar="SUBJECT", help="only webhooks of this user (the token's `sub`)")] = None,
+    owner: Annotated[
+        str | None, typer.Option(metavar="SUBJECT", help="only webhooks of this user (the token's `sub`)")
+    ] = None,
     data: DATA = None,
 ) -> None:
     """List webhooks, the oldest first."""
@@ -38,7 +40,9 @@ def list_(
 @app.command()
 def deliveries(
     webhook_id: WEBHOOK,
-    limit: Annotated[int, typer.Option(min=1, max=PAGE, metavar="N", help=f"list at most this many, up to {PAGE}")] = 20,
+    limit: Annotated[
+        int, typer.Option(min=1, max=PAGE, metavar="N", help=f"list at most this many, up to {PAGE}")
+    ] = 20,
     data: DATA = None,
 ) -> None:
     """List a webhook's deliveries, the newest event first."""
@@ -57,7 +61,8 @@ def deliveries(
 def retry(
     webhook_id: WEBHOOK,
     event_ids: Annotated[
-        list[UUID] | None, typer.Argument(metavar="[EVENT]...", help="the events to send; default: all pending and failed ones")
+        list[UUID] | None,
+        typer.Argument(metavar="[EVENT]...", help="the events to send; default: all pending and failed ones"),
     ] = None,
     data: DATA = None,
 ) -> None:

@@ -1,4 +1,7 @@
-"""The JSON of an image and its renditions, for the gateway's responses and for events. Names and types are part of the contract."""
+"""The JSON of an image and its renditions, for the gateway's responses and for events.
+
+Names and types are part of the contract.
+"""
 
 from collections.abc import Callable
 from datetime import datetime
@@ -17,8 +20,7 @@ Focus = Annotated[list[Annotated[float, Field(ge=0, le=1)]], Field(min_length=2,
 
 
 class Addresses(NamedTuple):
-    """Where a rendition's result can be fetched without a token: `presigned` for a while, or None if the store can't make such a
-    URL, and `link` for ever."""
+    """Where a rendition's result can be fetched without a token: `presigned` for a while, or None if the store can't make such a URL, and `link` for ever."""
 
     presigned: str | None
     link: str
@@ -61,7 +63,9 @@ class RenditionResource(BaseModel):
     error: ImageFailure | None = Field(validation_alias="failure")
     result: ImageResult | None
     remaking: bool = Field(False, description="a new picture is being made, and this one stays until then")
-    remake_error: ImageFailure | None = Field(None, validation_alias="remake_failure", description="why the last remake has failed")
+    remake_error: ImageFailure | None = Field(
+        None, validation_alias="remake_failure", description="why the last remake has failed"
+    )
     links: RenditionLinks = Field(default_factory=lambda: RenditionLinks(self_=""))
 
     @classmethod
@@ -134,7 +138,9 @@ class ImageResource(ImageState):
     purge_at: datetime | None = Field(description="when it will be deleted from the trash")
     focus: Focus | None = Field(description="the point that crops keep, as fractions from the left and the top")
     is_copy: bool = Field(description="a source has fetched it, and replaces or deletes it as its origin does")
-    rendition: str | None = Field(None, description="the name of the first rendition; null if the upload asked for none")
+    rendition: str | None = Field(
+        None, description="the name of the first rendition; null if the upload asked for none"
+    )
     result: ImageResult | None
     renditions: dict[str, RenditionResource] = {}
     placeholder: Placeholder | None = None

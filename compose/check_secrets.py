@@ -1,7 +1,8 @@
 """Checks that the services accept each new secret and refuse the old one, and ends Grafana's sessions.
 
-scripts/rotate runs this in the network of a gateway, or of Grafana. The arguments name the secrets. The standard input has their
-values, as `compose/secrets.sh json` prints them. Only a refused login counts as a refusal: any other failure fails the check.
+scripts/rotate runs this in the network of a gateway, or of Grafana. The arguments name the secrets. The standard input
+has their values, as `compose/secrets.sh json` prints them. Only a refused login counts as a refusal: any other failure
+fails the check.
 """
 
 import asyncio
@@ -27,7 +28,9 @@ TIMEOUT_SECONDS = 30
 
 def postgres_accepts(user: str, password: str) -> bool:
     async def connect() -> None:
-        connection = await asyncpg.connect(host="postgres", user=user, password=password, database=user.removesuffix("_app"))
+        connection = await asyncpg.connect(
+            host="postgres", user=user, password=password, database=user.removesuffix("_app")
+        )
         await connection.close()
 
     try:
@@ -39,7 +42,9 @@ def postgres_accepts(user: str, password: str) -> bool:
 
 def redis_accepts(user: str, password: str) -> bool:
     try:
-        with redis.Redis.from_url("redis://redis", username=user, password=password, socket_timeout=TIMEOUT_SECONDS) as client:
+        with redis.Redis.from_url(
+            "redis://redis", username=user, password=password, socket_timeout=TIMEOUT_SECONDS
+        ) as client:
             client.ping()
     except redis.AuthenticationError:
         return False
@@ -82,7 +87,10 @@ def end_grafana_sessions(password: str) -> None:
 
 
 def gateway_accepts(key: str) -> bool:
-    """Asks for an image that doesn't exist. The gateway looks for it only if the signature is right."""
+    """Asks for an image that doesn't exist.
+
+    The gateway looks for it only if the signature is right.
+    """
     response = httpx.get(LOCAL + link_path(bytes.fromhex(key), uuid4(), "resize:100"), timeout=TIMEOUT_SECONDS)
     if response.status_code not in (403, 404):
         response.raise_for_status()
@@ -111,13 +119,17 @@ def check(name: str, secrets: dict[str, str]) -> tuple[bool, str]:
         new = secrets[name].partition(",")[0]
         old = {*secrets.get("dropped_keys.retiring", "").split(",")} - {"", *secrets[name].split(",")}
     else:
-        new, old = secrets[name], {secrets[f"{name}.retiring"]}
+        new = secrets[name]
+        old = {secrets[f"{name}.retiring"]}
     works = ACCEPTS[name](new)
     if any(map(ACCEPTS[name], old)):
         return False, "the old value still works"
     if name == "grafana_password":
         if not works:
-            return True, "changed, but not checked, because admin can't log in. If it was renamed, end its sessions in Grafana"
+            return (
+                True,
+                "changed, but not checked, because admin can't log in. If it was renamed, end its sessions in Grafana",
+            )
         end_grafana_sessions(new)
     if not works:
         return False, "the new value is refused"
@@ -125,7 +137,8 @@ def check(name: str, secrets: dict[str, str]) -> tuple[bool, str]:
 
 
 def main(names: list[str]) -> int:
-    secrets, status = json.load(sys.stdin), 0
+    secrets = json.load(sys.stdin)
+    status = 0
     for name in names:
         try:
             is_finished, result = check(name, secrets)

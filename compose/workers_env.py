@@ -1,4 +1,6 @@
-"""Writes, checks and unpacks workers.env. `scripts/share` and `scripts/join` run this in a worker's container.
+"""Writes, checks and unpacks workers.env.
+
+`scripts/share` and `scripts/join` run this in a worker's container.
 
 Each line is NAME="VALUE". Compose reads a JSON string as it was meant, once each $ is doubled.
 """
@@ -28,7 +30,9 @@ SECRETS = ("POSTGRES_URL", "REDIS_URL", "RABBITMQ_URL", "MINIO_ACCESS_KEY", "MIN
 COPIED = re.compile("PILLOW|EXTRAS|WORKER_(MEMORY|CPUS)|CONFIG_FILE|OTEL_.*|AWS_(DEFAULT_)?REGION")
 # A worker checks no tokens, and its `doctor` couldn't reach Keycloak.
 OF_LOGINS = re.compile("(KEYCLOAK|OIDC|JWKS)_.*")
-WRONG_PASSWORD = re.compile("password|ACCESS_REFUSED|Authentication|SignatureDoesNotMatch|InvalidAccessKeyId|AccessDenied")
+WRONG_PASSWORD = re.compile(
+    "password|ACCESS_REFUSED|Authentication|SignatureDoesNotMatch|InvalidAccessKeyId|AccessDenied"
+)
 CONNECT_SECONDS = 5
 AGAIN = "Run scripts/share on the first machine, and copy workers.env again."
 
@@ -49,10 +53,16 @@ def write(address: str) -> None:
         sys.exit(refusal)
     settings = load()
     if settings.broker == "kafka":
-        sys.exit("Kafka asks for no password, so it can't be published. Use RabbitMQ or Redis: see docs/operations/brokers.md.")
+        sys.exit(
+            "Kafka asks for no password, so it can't be published. Use RabbitMQ or Redis: see docs/operations/brokers.md."
+        )
     if settings.storage_type != "s3":
         sys.exit("Other machines can't read this one's STORAGE_PATH. Use an object store.")
-    values = {name: value for name, value in os.environ.items() if name.lower() in Settings.model_fields or COPIED.fullmatch(name)}
+    values = {
+        name: value
+        for name, value in os.environ.items()
+        if name.lower() in Settings.model_fields or COPIED.fullmatch(name)
+    }
     for name in map(str.upper, Settings.model_fields):
         if path := os.getenv(f"{name}_FILE"):
             values[name] = Path(path).read_text(encoding="utf-8-sig").rstrip("\r\n")
@@ -129,7 +139,11 @@ async def fault_of(check_service: Callable[[], Awaitable[None]]) -> str | None:
     except NotMigrated:
         return "The database is older than this checkout. Run scripts/upgrade on the first machine, or check out its version here."
     except ImageProcessorError as error:
-        what = f"The {error.service} can't be used ({error.reason:.200})" if isinstance(error, Unavailable) else error.detail
+        what = (
+            f"The {error.service} can't be used ({error.reason:.200})"
+            if isinstance(error, Unavailable)
+            else error.detail
+        )
         if WRONG_PASSWORD.search(what):
             return f"{what}. The secrets in workers.env may be old. {AGAIN}"
         return f"{what}. On the first machine, run: docker compose exec gateway image-processor doctor"

@@ -84,7 +84,8 @@ class _Api(DescribedApi):
     def build_middleware_stack(self) -> ASGIApp:
         """Skips the layers that FastAPI puts around our middleware, which already handles errors and telemetry.
 
-        One of them applies FastAPI's `max_body_size`, so that option has no effect here. Routes limit their own bodies."""
+        One of them applies FastAPI's `max_body_size`, so that option has no effect here. Routes limit their own bodies.
+        """
         layer: Any = super().build_middleware_stack()
         while not isinstance(layer, RequestRecord):
             layer = layer.app
@@ -100,14 +101,19 @@ def create_app(
     guard: DatabaseGuard | None = None,
     example_url: str | None = None,
 ) -> FastAPI:
-    """Creates the application. Each one has its own routes and limits.
+    """Creates the application.
 
-    `issuer`: the embedded mode's token issuer, which serves Keycloak's addresses. `stopping`: set when the server stops.
+    Each one has its own routes and limits.
+
+    `issuer`: the embedded mode's token issuer, which serves Keycloak's addresses. `stopping`: set when the server
+    stops.
     `guard`: says whether the database may be served, unless the caller has made sure of that.
-    `example_url`: a source's picture that the web page offers."""
+    `example_url`: a source's picture that the web page offers.
+    """
     routes = [route for make in ROUTERS for route in make().routes]
     for route in routes:
-        if isinstance(route, APIRoute):  # Starlette's `{name:path}` stops at a line break, which a text in a URL may have
+        # Starlette's `{name:path}` stops at a line break, which a text in a URL may have
+        if isinstance(route, APIRoute):
             route.path_regex = re.compile(route.path_regex.pattern, re.DOTALL)
     pictures = [
         route

@@ -1,4 +1,6 @@
-"""Finds out who sent a request. Routes get that as the dependency `Caller`, or `CallerOrReader` if a reader's key may use them.
+"""Finds out who sent a request.
+
+Routes get that as the dependency `Caller`, or `CallerOrReader` if a reader's key may use them.
 
 The token is checked first, and then the caller's rate, before anything else in the request is read. Tokens and keys are
 never logged.
@@ -20,7 +22,10 @@ from gateway.watch_erasures import admit_writer
 
 
 def bearer_of(request: Request) -> str:
-    """Returns the access token or API key, from the header only (RFC 6750, section 2.1). Raises Unauthorized."""
+    """Returns the access token or API key, from the header only (RFC 6750, section 2.1).
+
+    Raises Unauthorized.
+    """
     given = request.headers.getlist("Authorization")
     if len(given) > 1:
         raise Unauthorized("There are several Authorization headers; send one.")
@@ -28,14 +33,19 @@ def bearer_of(request: Request) -> str:
     scheme, _, token = (given[0] if given else "").strip(" \t").partition(" ")
     token = token.strip(" ")
     if scheme.lower() == "dpop":
-        raise Unauthorized("The token is bound to a key, which is not supported. Send a Bearer token.", token_given=False)
+        raise Unauthorized(
+            "The token is bound to a key, which is not supported. Send a Bearer token.", token_given=False
+        )
     if scheme.lower() != "bearer" or not token:
         raise Unauthorized("Send an access token in the header Authorization: Bearer …", token_given=False)
     return token
 
 
 async def caller_of(request: Request) -> Principal:
-    """Returns who sent the request. Raises Unauthorized, Forbidden, RateLimited, and Unavailable if the token can't be checked."""
+    """Returns who sent the request.
+
+    Raises Unauthorized, Forbidden, RateLimited, and Unavailable if the token can't be checked.
+    """
     gateway = await gateway_of(request)
     try:
         with confirmed_reads(enabled=False):  # no success rests on the list of API keys
@@ -52,7 +62,8 @@ async def caller_of(request: Request) -> Principal:
 class _Admission(SecurityBase):
     """Checks the token, the rate and the names in the query, and tells OpenAPI that the route needs a token.
 
-    This is one dependency, because FastAPI takes longer to resolve one than most of these checks take."""
+    This is one dependency, because FastAPI takes longer to resolve one than most of these checks take.
+    """
 
     scheme_name = "token"
     model = HTTPBearer(description="An API key (`ipk_…`), or an access token you have")

@@ -17,7 +17,9 @@ CHECK_SECONDS = 1.0
 class AwaitDatabase:
     """Responds with 503 to everything but the probes, while the guard rejects the database.
 
-    Until it is verified, each request asks the database. So none is refused after `/health/ready` has reported the migration."""
+    Until it is verified, each request asks the database. So none is refused after `/health/ready` has reported the
+    migration.
+    """
 
     def __init__(self, app: ASGIApp, guard: DatabaseGuard) -> None:
         self._app = app
@@ -30,7 +32,10 @@ class AwaitDatabase:
             await problem_of(scope, fault)(scope, receive, send)
 
     async def _fault(self, seconds: float | None) -> Unavailable | None:
-        """Returns the error to respond with if the guard rejects the database. Returns None if it is fine, or can't be checked."""
+        """Returns the error to respond with if the guard rejects the database.
+
+        Returns None if it is fine, or can't be checked.
+        """
         try:
             with suppress(Unavailable, TimeoutError):
                 async with asyncio.timeout(seconds):
@@ -40,7 +45,10 @@ class AwaitDatabase:
         return None
 
     async def _try(self, scope: Scope, receive: Receive, send: Send) -> Unavailable | None:
-        """Runs the route. If it fails because the database has come back without its tables, returns the guard's error instead."""
+        """Runs the route.
+
+        If it fails because the database has come back without its tables, returns the guard's error instead.
+        """
         has_begun = False
 
         async def sending(message: Message) -> None:

@@ -10,21 +10,26 @@ from common.ports.work_limits import Client
 from common.runtime.coalescer import Coalescer, Key, Value
 
 LONGEST_WAIT_SECONDS = 20.0
-# Watching the client and the gateway's stop costs two tasks. Most requests have their picture within this time, and need none.
+# Watching the client and the gateway's stop costs two tasks. Most requests have their picture within this time, and
+# need none.
 UNWATCHED_SECONDS = 0.3
 
 
 class WaitingClient:
     def __init__(self, client: Client, stopping: asyncio.Event, seconds: float) -> None:
-        self._client, self._stopping = client, stopping
+        self._client = client
+        self._stopping = stopping
         self._now = asyncio.get_running_loop().time
         self._deadline, self._watch_at = self._now() + seconds, self._now() + min(seconds, UNWATCHED_SECONDS)
         self._watchers: tuple[asyncio.Task[Exception], asyncio.Task[bool]] | None = None
 
     async def wait_for(self, coalescer: Coalescer[Key, Value], key: Key) -> Value:
-        """Returns a shared task's result. A task that was refused for another client's address doesn't count.
+        """Returns a shared task's result.
 
-        Raises the client's error if it disconnects, and Unavailable at the deadline or when the gateway stops."""
+        A task that was refused for another client's address doesn't count.
+
+        Raises the client's error if it disconnects, and Unavailable at the deadline or when the gateway stops.
+        """
         while True:
             try:
                 return await self._join(coalescer, key)
@@ -39,7 +44,10 @@ class WaitingClient:
             if task.done():
                 return task.result()
             if self._watchers is None:
-                self._watchers = asyncio.create_task(self._client.disconnection()), asyncio.create_task(self._stopping.wait())
+                self._watchers = (
+                    asyncio.create_task(self._client.disconnection()),
+                    asyncio.create_task(self._stopping.wait()),
+                )
             gone, stopping = self._watchers
             awaited: list[asyncio.Task[Any]] = [task, gone, stopping]
             await asyncio.wait(awaited, timeout=self._deadline - self._now(), return_when=asyncio.FIRST_COMPLETED)

@@ -14,7 +14,8 @@ class WorkerFollower:
     """Tells the workers how many new pictures wait, and counts their render processes while some do."""
 
     def __init__(self, ports: Ports, on_processes: Callable[[int], None]) -> None:
-        self._ports, self._on_processes = ports, on_processes
+        self._ports = ports
+        self._on_processes = on_processes
         self._counting: asyncio.Task[None] | None = None
         self._due_at = 0.0
 

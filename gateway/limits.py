@@ -1,4 +1,7 @@
-"""How much work one gateway process does at once. docs/operations/limits.md lists the limits that clients meet."""
+"""How much work one gateway process does at once.
+
+docs/operations/limits.md lists the limits that clients meet.
+"""
 
 import asyncio
 from collections.abc import Callable
@@ -14,16 +17,21 @@ from gateway.http.spool import BudgetedSpool, MemoryBudget
 
 MAX_DOWNLOADS = 1000
 # The list of files of each takes up to a few megabytes.
-MAX_ARCHIVES, ARCHIVES_OF_AN_ACCOUNT = 16, 4
+MAX_ARCHIVES = 16
+ARCHIVES_OF_AN_ACCOUNT = 4
 MAX_FETCHES = 64
 # Each holds a connection to its origin, or an open file.
-MAX_FILES, FILES_OF_A_CLIENT = 512, 64
+MAX_FILES = 512
+FILES_OF_A_CLIENT = 64
 # While a render process works on one call, the next is on its way.
 CALLS_PER_PROCESS = 2
-# Each call in the workers' queue is polled, and slows that queue down. One that waits in the gateway may hold its original.
-MAX_PASSED_CALLS, PASSED_CALLS_QUEUE = 32, 200
+# Each call in the workers' queue is polled, and slows that queue down. One that waits in the gateway may hold its
+# original.
+MAX_PASSED_CALLS = 32
+PASSED_CALLS_QUEUE = 200
 MIN_WORKING_UPLOADS = 16
-# Nobody sees a client leave while its upload is queued. So after an overload, the oldest may have been abandoned for a while.
+# Nobody sees a client leave while its upload is queued. So after an overload, the oldest may have been abandoned for a
+# while.
 UPLOAD_LOSS_SECONDS = 10.0
 MAX_STREAMS = 2000
 # For work that takes milliseconds, and little memory while it waits.
@@ -37,18 +45,27 @@ T = TypeVar("T")
 
 
 class GatewayLimits:
-    """All limits of one process. Use cases get them as the port `WorkLimits`."""
+    """All limits of one process.
+
+    Use cases get them as the port `WorkLimits`.
+    """
 
     def __init__(self, settings: Settings, on_render_demand: Callable[[int], None] = lambda _: None) -> None:
-        uploads, waits = settings.max_concurrent_uploads, settings.max_concurrent_waits
+        uploads = settings.max_concurrent_uploads
+        waits = settings.max_concurrent_waits
         # The demand for new pictures counts in the backlog, by which workers are scaled.
-        upload_meter, render_meter = Meter(UPLOADS_SHED.inc), Meter(RENDERS_SHED.inc, Demand(on_render_demand))
+        upload_meter = Meter(UPLOADS_SHED.inc)
+        render_meter = Meter(RENDERS_SHED.inc, Demand(on_render_demand))
         # The client decides how long these take. A waiting upload has up to 0.8 MB of its body in buffers.
         working = WorkBound(max(MIN_WORKING_UPLOADS, uploads // 10))
-        self.uploads = Limit("uploads", Shares(uploads, 2 * uploads), Losses(UPLOAD_LOSS_SECONDS), working, upload_meter)
+        self.uploads = Limit(
+            "uploads", Shares(uploads, 2 * uploads), Losses(UPLOAD_LOSS_SECONDS), working, upload_meter
+        )
         # See gateway/sources/pace_lookups.py. More workers wouldn't shorten these queues, so they count as no demand.
         self.path_lookups, self.variant_lookups = (
-            Limit("requests by path", Shares(LONG_QUEUE, LONG_QUEUE, size_each=1), Losses(), meter=Meter(RENDERS_SHED.inc))
+            Limit(
+                "requests by path", Shares(LONG_QUEUE, LONG_QUEUE, size_each=1), Losses(), meter=Meter(RENDERS_SHED.inc)
+            )
             for _ in range(2)
         )
         # Each source is an account, so a slow origin takes nothing from uploads.
@@ -63,10 +80,14 @@ class GatewayLimits:
         self.files = Limit("downloads of files", Shares(MAX_FILES, 0))
         self.files_of_client = Limit("downloads of files", Shares(LONG_QUEUE, 0, size_each=FILES_OF_A_CLIENT))
         calls = CALLS_PER_PROCESS * settings.worker_processes
-        self.renders = Limit("new pictures by path", Shares(LONG_QUEUE, LONG_QUEUE), Losses(), WorkBound(calls), render_meter)
+        self.renders = Limit(
+            "new pictures by path", Shares(LONG_QUEUE, LONG_QUEUE), Losses(), WorkBound(calls), render_meter
+        )
         passed = Shares(MAX_PASSED_CALLS, PASSED_CALLS_QUEUE)
         self.passed_calls = Limit("pictures that only some workers can make", passed, Losses(), meter=render_meter)
-        self.new_links = Limit("new pictures by link", Shares(LONG_QUEUE, LONG_QUEUE), Losses(), WorkBound(calls), render_meter)
+        self.new_links = Limit(
+            "new pictures by link", Shares(LONG_QUEUE, LONG_QUEUE), Losses(), WorkBound(calls), render_meter
+        )
         self.erasing = ErasingAccounts()  # gateway/watch_erasures.py keeps it up to date
         self.memory = MemoryBudget(FILES_IN_MEMORY_BYTES)
         self.downloads = Limit("downloads", Shares(MAX_DOWNLOADS, 2 * MAX_DOWNLOADS))

@@ -48,7 +48,8 @@ MAX_HEADERS = 100
 MAX_HEADER_BYTES = 32 * 1024
 # Of path and query.
 MAX_ADDRESS_BYTES = 8 * 1024
-# These headers are parsed, and a kilobyte can take some milliseconds in which nobody else is served. The limit is for all of them.
+# These headers are parsed, and a kilobyte can take some milliseconds in which nobody else is served. The limit is for
+# all of them.
 PARSED = ("Accept", "Content-Type", "If-Match", "If-Modified-Since", "If-None-Match", "If-Range", "Prefer", "Range")
 MAX_PARSED_BYTES = 2 * 1024
 _PARSED = frozenset(name.lower().encode() for name in PARSED)
@@ -65,12 +66,18 @@ _sent_bytes_of = cache(SOURCE_SENT_BYTES.labels)
 
 
 def middleware(settings: Settings) -> list[Middleware]:
-    """The outermost comes first. CORS is outside everything that responds with an error, so that pages can read the errors too."""
-    is_embedded, is_server = settings.mode == "embedded", settings.mode == "server"
+    """The outermost comes first.
+
+    CORS is outside everything that responds with an error, so that pages can read the errors too.
+    """
+    is_embedded = settings.mode == "embedded"
+    is_server = settings.mode == "server"
     cors = [Middleware(Cors, **_cors(settings.cors_origins, is_embedded))] if settings.cors_origins else []
     hosts = settings.url_parser.hosts
     hidden = PRIVATE if is_server or settings.hide_metrics else ()
-    shared_root = [Middleware(SharedRoot, IMGPROXY, settings.url_parser.imgproxy_shape)] if is_server and settings.sources else []
+    shared_root = (
+        [Middleware(SharedRoot, IMGPROXY, settings.url_parser.imgproxy_shape)] if is_server and settings.sources else []
+    )
     public_path = path_of(settings.base_url)
     return [
         Middleware(RequestRecord, settings.imgproxy.path_prefix),
@@ -85,7 +92,10 @@ def middleware(settings: Settings) -> list[Middleware]:
 
 
 def _cors(origins: list[str], is_embedded: bool) -> dict[str, Any]:
-    """Pages send tokens themselves, so cookies aren't needed. In the embedded mode, `*` means every origin on this machine."""
+    """Pages send tokens themselves, so cookies aren't needed.
+
+    In the embedded mode, `*` means every origin on this machine.
+    """
     own = LOOPBACK_ORIGIN if is_embedded and "*" in origins else None
     return {
         "allow_origins": [origin for origin in origins if origin != "*"] if own else origins,
@@ -98,19 +108,32 @@ def _cors(origins: list[str], is_embedded: bool) -> dict[str, Any]:
 
 class Cors(CORSMiddleware):
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Leaves out pictures and tickets, which are for every origin. Caches couldn't share pictures that depend on the origin."""
+        """Leaves out pictures and tickets, which are for every origin.
+
+        Caches couldn't share pictures that depend on the origin.
+        """
         is_open = scope["type"] == "http" and scope["path"].startswith((*PICTURES, TICKET_PREFIX))
         await (self.app if is_open else super().__call__)(scope, receive, send)
 
     def preflight_response(self, request_headers: Headers) -> Response:
-        """Tells a page of another origin nothing, which the browser takes for a refusal. Starlette's error isn't a problem."""
+        """Tells a page of another origin nothing, which the browser takes for a refusal.
+
+        Starlette's error isn't a problem.
+        """
         response = super().preflight_response(request_headers)
         is_short = len(response.headers.get("Access-Control-Allow-Headers", "")) <= MAX_REPEATED_BYTES
-        return response if response.status_code == 200 and is_short else Response(status_code=204, headers={"Vary": "Origin"})
+        return (
+            response
+            if response.status_code == 200 and is_short
+            else Response(status_code=204, headers={"Vary": "Origin"})
+        )
 
 
 class RequestRecord:
-    """Gives each request an id, a log line, metrics and a Writer. `imgproxy_prefix` isn't logged, so that a signature is found."""
+    """Gives each request an id, a log line, metrics and a Writer.
+
+    `imgproxy_prefix` isn't logged, so that a signature is found.
+    """
 
     def __init__(self, app: ASGIApp, imgproxy_prefix: str = "") -> None:
         self._app = app
@@ -137,7 +160,8 @@ class RequestRecord:
                 timings.sent_bytes += len(message.get("body", b""))
             await send(message)
 
-        started, may_write = time.perf_counter(), scope["method"] not in ("GET", "HEAD")
+        started = time.perf_counter()
+        may_write = scope["method"] not in ("GET", "HEAD")
         # A repeated change may find that it is done already, and say so.
         with _span(scope, request_id) as traced, confirmed_reads(enabled=may_write):
             bound = structlog.contextvars.bind_contextvars(request_id=request_id)
@@ -157,14 +181,20 @@ def _request_id(scope: Scope) -> str:
 
 
 def _span(scope: Scope, request_id: str) -> AbstractContextManager[Span]:
-    """Continues the client's trace if it sent one. Probes aren't traced."""
+    """Continues the client's trace if it sent one.
+
+    Probes aren't traced.
+    """
     if not is_tracing() or scope["path"] in PROBES:
         return NO_SPAN
     return span(scope["method"], "server", Headers(scope=scope).get("traceparent"), request_id=request_id)
 
 
 def _record(scope: Scope, path: str, traced: Span, status: int | None, seconds: float) -> None:
-    """Counts by route template, because paths contain ids. `status` is None if the client disconnected before the response."""
+    """Counts by route template, because paths contain ids.
+
+    `status` is None if the client disconnected before the response.
+    """
     # Mounted applications have no route, only the path where they are mounted.
     route = getattr(scope.get("route"), "path", None) or scope.get("root_path") or "unmatched"
     method = scope["method"] if scope["method"] in METHODS else "other"
@@ -185,7 +215,9 @@ def _record(scope: Scope, path: str, traced: Span, status: int | None, seconds: 
             more["key_name"] = more["account"] if caller.key_name == caller.subject else caller.key_name
     if reason := scope["state"].get("refusal"):
         more["reason"] = reason
-    level("request", method=method, route=route, path=path, status=status, milliseconds=round(seconds * 1000, 1), **more)
+    level(
+        "request", method=method, route=route, path=path, status=status, milliseconds=round(seconds * 1000, 1), **more
+    )
 
 
 def _by_path(timings: Timings) -> dict[str, object]:
@@ -221,10 +253,18 @@ def _describe(traced: Span, method: str, route: str, path: str, status: int | No
 
 class Guard:
     """Refuses requests whose headers are too long, or whose host is wrong in the embedded mode, before anything parses them.
-    Responds to unexpected errors with a 500, and logs their traceback. `not_forwarded`: paths that get 404 through a proxy."""
+
+    Responds to unexpected errors with a 500, and logs their traceback. `not_forwarded`: paths that get 404 through a
+    proxy.
+    """
 
     def __init__(
-        self, app: ASGIApp, *, loopback_only: bool, picture_hosts: Container[str] = (), not_forwarded: Container[str] = ()
+        self,
+        app: ASGIApp,
+        *,
+        loopback_only: bool,
+        picture_hosts: Container[str] = (),
+        not_forwarded: Container[str] = (),
     ) -> None:
         self._app = app
         self._loopback_only = loopback_only
@@ -260,7 +300,8 @@ class Guard:
             if not has_begun:
                 stopping = Unavailable("gateway", "it is stopping")
                 await problem_of(scope, stopping)(scope, receive, send)
-        except Exception as error:  # noqa: BLE001 - the last place that can respond, and log the error with the request's id
+        # the last place that can respond, and log the error with the request's id
+        except Exception as error:  # noqa: BLE001
             if has_begun:
                 # The response has no end, so uvicorn closes the connection, and the client notices.
                 _log_cut_response(error)

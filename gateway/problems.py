@@ -1,7 +1,9 @@
-"""Translates errors into HTTP responses. No other module knows which status belongs to an error.
+"""Translates errors into HTTP responses.
 
-Every error is `application/problem+json` (RFC 9457), with the headers that its status needs: the challenge of a 401 or 403 (RFC
-6750), or `Retry-After`. The response to an internal error contains only the request's id.
+No other module knows which status belongs to an error.
+
+Every error is `application/problem+json` (RFC 9457), with the headers that its status needs: the challenge of a 401 or
+403 (RFC 6750), or `Retry-After`. The response to an internal error contains only the request's id.
 """
 
 import json
@@ -63,14 +65,19 @@ class Problem(BaseModel):
     request_id: str
     code: str | None = Field(None, description="tells some problems from others of the same type")
     errors: list[FieldError] | None = None
-    send_to: str | None = Field(None, description="for `too-large`: another route for uploads, which takes larger files")
+    send_to: str | None = Field(
+        None, description="for `too-large`: another route for uploads, which takes larger files"
+    )
     # Only for Cloudinary's SDKs. The one for Python takes a response without this member for a success.
     error: SkipJsonSchema[dict[str, str] | None] = None
 
 
 @dataclass(frozen=True, slots=True)
 class Kind:
-    """How clients see an error. `slug` is the last part of the problem's `type`, and never changes."""
+    """How clients see an error.
+
+    `slug` is the last part of the problem's `type`, and never changes.
+    """
 
     status: int
     slug: str
@@ -192,7 +199,9 @@ def problem(
 ) -> Response:
     is_from_sdk = _CLOUDINARY_CALL.match(scope["path"][:QUOTED_CHARACTERS]) is not None
     if is_from_sdk and kind.status in (404, 405) and not scope["path"].startswith(API_PREFIX):
-        kind, detail = BAD_REQUEST, _WRONG_PREFIX  # an application may take a 404 to mean that its picture is gone
+        # an application may take a 404 to mean that its picture is gone
+        kind = BAD_REQUEST
+        detail = _WRONG_PREFIX
     content = Problem(
         type=kind.urn,
         title=kind.title,
@@ -224,7 +233,9 @@ def internal_problem(scope: Scope) -> Response:
 
 
 def problem_of(scope: Scope, error: ImageProcessorError) -> Response:
-    wrong_fields = [FieldError(field=error.field, message=error.message)] if isinstance(error, errors.InvalidParameter) else None
+    wrong_fields = (
+        [FieldError(field=error.field, message=error.message)] if isinstance(error, errors.InvalidParameter) else None
+    )
     send_to = error.send_to if isinstance(error, errors.TooLarge) else None
     return problem(scope, kind_of(error), error.detail, _headers(scope, error), wrong_fields, send_to, error.code)
 
@@ -265,7 +276,10 @@ def _challenge(scope: Scope, **parameters: str) -> str:
 
 
 def log_unavailable(request: Request, error: errors.TryLater) -> None:
-    """Warns of a 503. An overload gets one warning a second, and its other reasons go into their requests' lines."""
+    """Warns of a 503.
+
+    An overload gets one warning a second, and its other reasons go into their requests' lines.
+    """
     if error.service in ("gateway", "workers"):
         if time.monotonic() < getattr(request.app.state, "quiet_until", 0):
             request.state.refusal = error.reason
@@ -275,7 +289,10 @@ def log_unavailable(request: Request, error: errors.TryLater) -> None:
 
 
 def install_problems(app: FastAPI) -> None:
-    """Makes the application turn expected errors into problems. The middleware handles all others, and logs their traceback."""
+    """Makes the application turn expected errors into problems.
+
+    The middleware handles all others, and logs their traceback.
+    """
 
     def on_error(request: Request, error: ImageProcessorError) -> Response:
         if kind_of(error) is INTERNAL:
@@ -297,7 +314,8 @@ def install_problems(app: FastAPI) -> None:
 
     def on_validation(request: Request, error: RequestValidationError) -> Response:
         wrong_fields = [
-            FieldError(field=_field(found["loc"]), message=found["msg"].removeprefix("Value error, ")) for found in error.errors()
+            FieldError(field=_field(found["loc"]), message=found["msg"].removeprefix("Value error, "))
+            for found in error.errors()
         ]
         detail = "; ".join(f"{found.field}: {found.message}" for found in wrong_fields)
         return problem(request.scope, VALIDATION, detail, wrong_fields=wrong_fields)
@@ -314,8 +332,10 @@ async def _handle(handler: Callable[[Request, Any], Response], request: Request,
 
 
 def drop_traceback(error: BaseException) -> None:
-    """Call this before the response is sent, which a client can delay. A traceback keeps the variables of its functions, such as
-    the megabytes that were parsed of a refused picture."""
+    """Call this before the response is sent, which a client can delay.
+
+    A traceback keeps the variables of its functions, such as the megabytes that were parsed of a refused picture.
+    """
     earlier = error.__context__, error.__cause__
     error.__traceback__ = error.__context__ = error.__cause__ = None
     # A parser may keep its error. With the traceback, that is a cycle, which would stay until the garbage is collected.
@@ -329,8 +349,15 @@ def _field(location: Sequence[Any]) -> str:
 
 
 def _allowed_methods(app: FastAPI, scope: Scope) -> list[str]:
-    """Returns the methods of all routes at this address. The framework would only name those of the first one."""
+    """Returns the methods of all routes at this address.
+
+    The framework would only name those of the first one.
+    """
     # Only a parameter can be that long, and each route would read all of it.
     scope = {**scope, "path": re.sub(r"[^/]{100,}", "long", scope["path"])}
     routes = [route for route in app.router.routes if route.matches({**scope})[0] is not Match.NONE]
-    return [method for method in METHODS if any(route.matches({**scope, "method": method})[0] is Match.FULL for route in routes)]
+    return [
+        method
+        for method in METHODS
+        if any(route.matches({**scope, "method": method})[0] is Match.FULL for route in routes)
+    ]

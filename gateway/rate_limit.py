@@ -7,7 +7,10 @@ from common.ports.work_limits import WorkLimits
 
 
 async def check_rate(ports: Ports, limits: WorkLimits, account: str) -> None:
-    """Counts a request of the account. Raises RateLimited. Admits everybody while the rates can't be looked up."""
+    """Counts a request of the account.
+
+    Raises RateLimited. Admits everybody while the rates can't be looked up.
+    """
     if ports.limiter is None:
         return
     # Otherwise a burst could use up the cache's connections, and pass uncounted.

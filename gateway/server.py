@@ -1,7 +1,8 @@
 """What the gateway adds to uvicorn: a cap on connections, deadlines, and problems for requests that can't be parsed.
 
-The parser is h11. It reads one request at a time, keeps trailers apart from headers, and reads the body of a request with
-`Upgrade`. httptools is faster, but takes that body for the next request. Floods are the proxy's job (docs/operations/limits.md).
+The parser is h11. It reads one request at a time, keeps trailers apart from headers, and reads the body of a request
+with `Upgrade`. httptools is faster, but takes that body for the next request. Floods are the proxy's job
+(docs/operations/limits.md).
 """
 
 import asyncio
@@ -33,11 +34,13 @@ MAX_HEADERS = 250
 SHORT_CHUNK_BYTES = 64
 MAX_SHORT_CHUNKS = 4096
 HEAD_SECONDS = 15.0
-# A client has to read about 128 KiB of a response in this time. Half of that is in the OS's buffer (common/runtime/http_server.py).
+# A client has to read about 128 KiB of a response in this time. Half of that is in the OS's buffer
+# (common/runtime/http_server.py).
 UNREAD_SECONDS = 30.0
 # How long a client may go on sending a body that was refused, at any speed.
 DRAIN_SECONDS = 60.0
-# A longer drain needs the speed of an upload. It ends at this size, and only this share of the connections may have one.
+# A longer drain needs the speed of an upload. It ends at this size, and only this share of the connections may have
+# one.
 LONG_DRAIN_BYTES = 100 * 1024 * 1024
 LONG_DRAIN_SHARE = 0.1
 # The memory of a connection with a usual request.
@@ -48,16 +51,22 @@ _TOO_LONG = f"The head of a request may have {MAX_HEADERS} headers and {MAX_HEAD
 
 @cache
 def _stop_backtracking() -> None:
-    """Makes two patterns of h11 give up at once on a line that they can't match. They accept the same lines as before.
+    """Makes two patterns of h11 give up at once on a line that they can't match.
 
-    Otherwise they take time that grows with the square of the line's blanks, and one request could stop the process for minutes.
-    Nothing public shows a trailer or a chunk's first line before h11 matches it."""
+    They accept the same lines as before.
+
+    Otherwise they take time that grows with the square of the line's blanks, and one request could stop the process for
+    minutes. Nothing public shows a trailer or a chunk's first line before h11 matches it.
+    """
     _readers.header_field_re = re.compile(rb"(?=[^\0\n\v\f\r]*+\Z)" + _readers.header_field_re.pattern)
     _readers.chunk_header_re = re.compile(rb"(?=[^\n]*+\n\Z)" + _readers.chunk_header_re.pattern)
 
 
 class _Parser(h11.Connection):
-    """Checks what it has parsed, and passes errors to `refuse`. uvicorn would respond to them in plain text."""
+    """Checks what it has parsed, and passes errors to `refuse`.
+
+    uvicorn would respond to them in plain text.
+    """
 
     def __init__(self, refuse: Callable[[ImageProcessorError], None]) -> None:
         super().__init__(h11.SERVER, MAX_HEAD_BYTES)
@@ -75,7 +84,9 @@ class _Parser(h11.Connection):
                 self._count(event)
         except h11.RemoteProtocolError as error:
             malformed = BadRequest("This is not a valid HTTP/1.1 request with one Host header (RFC 9112).")
-            self._refuse(HeadersTooLarge(_TOO_LONG) if error.error_status_hint == HEADERS_TOO_LARGE.status else malformed)
+            self._refuse(
+                HeadersTooLarge(_TOO_LONG) if error.error_status_hint == HEADERS_TOO_LARGE.status else malformed
+            )
         except ImageProcessorError as error:
             self._refuse(error)
         else:
@@ -91,10 +102,14 @@ class _Parser(h11.Connection):
 def _checked(request: h11.Request) -> h11.Request:
     """Returns the request without `Upgrade` (RFC 9110, section 7.8), and with a path as its target (RFC 9112, section 3.2.2)."""
     headers = request.headers.raw_items()
-    if len(headers) > MAX_HEADERS or len(request.target) + sum(len(name) + len(value) for name, value in headers) > MAX_HEAD_BYTES:
+    if (
+        len(headers) > MAX_HEADERS
+        or len(request.target) + sum(len(name) + len(value) for name, value in headers) > MAX_HEAD_BYTES
+    ):
         raise HeadersTooLarge(_TOO_LONG)
     names = {name.lower() for name, _ in headers}
-    # A proxy may see the end of these two elsewhere, and its clients would get each other's responses (RFC 9112, section 6.3).
+    # A proxy may see the end of these two elsewhere, and its clients would get each other's responses (RFC 9112,
+    # section 6.3).
     if {b"content-length", b"transfer-encoding"} <= names:
         raise BadRequest("Send either Content-Length or Transfer-Encoding.")
     if request.method == b"CONNECT":
@@ -103,14 +118,20 @@ def _checked(request: h11.Request) -> h11.Request:
         return request
     remaining = [(name, value) for name, value in headers if name.lower() != b"upgrade"]
     return h11.Request(
-        method=request.method, target=_ORIGIN.sub(b"/", request.target), headers=remaining, http_version=request.http_version
+        method=request.method,
+        target=_ORIGIN.sub(b"/", request.target),
+        headers=remaining,
+        http_version=request.http_version,
     )
 
 
 class JoinedWrites:
-    """A transport that sends a response's head with its body. That saves a system call and a packet, and wakes the client once.
+    """A transport that sends a response's head with its body.
 
-    The first write waits for the second, but only until the event loop's next iteration: a stream's head isn't delayed."""
+    That saves a system call and a packet, and wakes the client once.
+
+    The first write waits for the second, but only until the event loop's next iteration: a stream's head isn't delayed.
+    """
 
     def __init__(self, transport: asyncio.Transport) -> None:
         self._transport = transport
@@ -119,7 +140,8 @@ class JoinedWrites:
 
     def write(self, data: bytes) -> None:
         if not self._has_begun:
-            self._head, self._has_begun = data, True
+            self._head = data
+            self._has_begun = True
             asyncio.get_running_loop().call_soon(self._send_head)
         elif self._head:
             self._send_head(data)
@@ -134,7 +156,8 @@ class JoinedWrites:
         self._transport.close()
 
     def _send_head(self, body: bytes = b"") -> None:
-        head, self._head = self._head, b""
+        head = self._head
+        self._head = b""
         if head and not self._transport.is_closing():
             self._transport.writelines([head, body] if body else [head])
 
@@ -152,11 +175,14 @@ class LimitedProtocol(H11Protocol):
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # as uvicorn's
         super().connection_made(transport)
-        # Any unread byte pauses the writing, and starts its deadline. Otherwise `close` could wait for the client for ever.
+        # Any unread byte pauses the writing, and starts its deadline. Otherwise `close` could wait for the client for
+        # ever.
         transport.set_write_buffer_limits(0)
         self._set_deadline("head", HEAD_SECONDS, transport.close)
         if len(self.connections) > self._max_connections():
-            self._refuse(Unavailable("gateway", "too many connections", "The gateway has too many connections; try again soon."))
+            self._refuse(
+                Unavailable("gateway", "too many connections", "The gateway has too many connections; try again soon.")
+            )
 
     def data_received(self, data: bytes) -> None:
         if self.conn.their_state is h11.IDLE and not self.conn.trailing_data[0]:
@@ -185,7 +211,10 @@ class LimitedProtocol(H11Protocol):
         super().resume_writing()
 
     def shutdown(self) -> None:
-        """uvicorn calls this when the server stops. Waits and event streams then end at once."""
+        """uvicorn calls this when the server stops.
+
+        Waits and event streams then end at once.
+        """
         if stopping := self.app_state.get("stopping"):
             stopping.set()
         if "drain" in self._deadlines or self.transport.is_closing():
@@ -197,15 +226,20 @@ class LimitedProtocol(H11Protocol):
         for name in list(self._deadlines):
             self._clear_deadline(name)
         self._long_drains.discard(self)
-        # Given an error, uvicorn would leave its timer running, which keeps this object for as long as an idle connection.
+        # Given an error, uvicorn would leave its timer running, which keeps this object for as long as an idle
+        # connection.
         super().connection_lost(None)
         # These refer back to this object, so its buffers would stay until the garbage is collected.
         self.conn, self.app = h11.Connection(h11.SERVER), self.config.loaded_app
 
     async def _respond(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Runs the application. If it responds before the body has arrived, this drops the rest and then closes the connection.
+        """Runs the application.
 
-        Many clients read only after they have sent everything. Closing earlier would reset the connection and lose the response."""
+        If it responds before the body has arrived, this drops the rest and then closes the connection.
+
+        Many clients read only after they have sent everything. Closing earlier would reset the connection and lose the
+        response.
+        """
         is_early = is_held = False
         cycle = self.cycle
 
@@ -218,7 +252,8 @@ class LimitedProtocol(H11Protocol):
                 if is_early := self.conn.their_state is h11.SEND_BODY:
                     message = {**message, "headers": [*message["headers"], (b"connection", b"close")]}
             elif is_early and not message.get("more_body"):
-                message, is_held = {**message, "more_body": True}, True
+                message = {**message, "more_body": True}
+                is_held = True
             await send(message)
 
         await self.config.loaded_app(scope, receive, send_response)
@@ -230,7 +265,10 @@ class LimitedProtocol(H11Protocol):
             await send_response({"type": "http.response.body"})
 
     async def _drain(self, receive: Receive) -> None:
-        """Drops the rest of a refused body. Closes the connection if the body exceeds a limit."""
+        """Drops the rest of a refused body.
+
+        Closes the connection if the body exceeds a limit.
+        """
         began = next_chunk_by = self.loop.time()
         received = 0
 
@@ -247,7 +285,8 @@ class LimitedProtocol(H11Protocol):
         self._set_deadline("drain", DRAIN_SECONDS, extend_or_close)
         while self.conn.their_state is h11.SEND_BODY and (message := await receive())["type"] != "http.disconnect":
             # Without `pop`, the chunk would stay in memory until the next one comes.
-            received, now = received + len(message.pop("body")), self.loop.time()
+            received = received + len(message.pop("body"))
+            now = self.loop.time()
             next_chunk_by = now + max_pause_seconds(received, now - began)
             if received > LONG_DRAIN_BYTES and self in self._long_drains:
                 self.transport.close()
@@ -266,16 +305,24 @@ class LimitedProtocol(H11Protocol):
     def _reset(self) -> None:
         """Also empties the system's buffers, which count as the container's memory for minutes after a normal close."""
         with suppress(OSError):
-            self.transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            self.transport.get_extra_info("socket").setsockopt(
+                socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0)
+            )
         self.transport.abort()
 
     def _refuse(self, error: ImageProcessorError) -> None:
         """Responds with a problem, unless a response has begun, and closes the connection."""
         if self.conn.our_state in (h11.IDLE, h11.SEND_RESPONSE) and not self.transport.is_closing():
-            request_id, kind = str(uuid7()), kind_of(error)
+            request_id = str(uuid7())
+            kind = kind_of(error)
             response = problem_of({"path": "/", "state": {"request_id": request_id}}, error)
-            response.headers.update({"Connection": "close", "X-Request-ID": request_id, "X-Content-Type-Options": "nosniff"})
-            head = [f"HTTP/1.1 {kind.status} {kind.title}", *(f"{name}: {value}" for name, value in response.headers.items())]
+            response.headers.update(
+                {"Connection": "close", "X-Request-ID": request_id, "X-Content-Type-Options": "nosniff"}
+            )
+            head = [
+                f"HTTP/1.1 {kind.status} {kind.title}",
+                *(f"{name}: {value}" for name, value in response.headers.items()),
+            ]
             self.transport.write("\r\n".join([*head, "", ""]).encode() + response.body)
             HTTP_REQUESTS.labels("other", "unparsed", str(kind.status)).inc()
             log.info("request refused", status=kind.status, request_id=request_id)

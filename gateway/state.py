@@ -1,4 +1,7 @@
-"""What all requests of one gateway share. Routes get it as the dependency `InGateway`."""
+"""What all requests of one gateway share.
+
+Routes get it as the dependency `InGateway`.
+"""
 
 import asyncio
 from datetime import timedelta
@@ -49,9 +52,16 @@ class Gateway:
     """What all requests share, as `app.state.gateway`."""
 
     def __init__(
-        self, settings: Settings, ports: Ports, stopping: asyncio.Event | None = None, guard: DatabaseGuard | None = None
+        self,
+        settings: Settings,
+        ports: Ports,
+        stopping: asyncio.Event | None = None,
+        guard: DatabaseGuard | None = None,
     ) -> None:
-        """`stopping`: set when the server stops, so that waits end. `guard`: judges the database."""
+        """`stopping`: set when the server stops, so that waits end.
+
+        `guard`: judges the database.
+        """
         settings.warn_of_unusable_watermark()
         for gap in protection_gaps(settings.named_sources.values()):
             warn_once(f"SOURCES: {gap.detail}. {gap.advice}")
@@ -91,13 +101,18 @@ class Gateway:
             count_source_from_zero(name)
 
     def _uploads_to(self, pictures: CloudPictures) -> CloudUploads:
-        transformer = Transformer(self.ports, self.limits, self.uploads, self.settings.url_parser, self.sources, pictures)
+        transformer = Transformer(
+            self.ports, self.limits, self.uploads, self.settings.url_parser, self.sources, pictures
+        )
         return CloudUploads(self.ports, self.limits, self.uploads, pictures, transformer)
 
     async def image(self, caller: Principal, image_id: UUID) -> Image:
-        """Returns the image. Raises ImageNotFound, also if the caller may not see it.
+        """Returns the image.
 
-        If it has many renditions, it is abridged, because thousands of requests may wait."""
+        Raises ImageNotFound, also if the caller may not see it.
+
+        If it has many renditions, it is abridged, because thousands of requests may wait.
+        """
         image = await self.whole_image(caller, image_id)
         return image if image.rendition_count <= MAX_HELD_RENDITIONS else image.abridged()
 
@@ -109,7 +124,11 @@ class Gateway:
     async def _describe(self, event: Event) -> str:
         settings = self.settings
         return await describe_event(
-            self.ports, event, lambda row: settings.link(row.image_id, row.processing), settings.retention, settings.signing_keys
+            self.ports,
+            event,
+            lambda row: settings.link(row.image_id, row.processing),
+            settings.retention,
+            settings.signing_keys,
         )
 
 

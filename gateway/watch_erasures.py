@@ -14,7 +14,10 @@ from common.ports.work_limits import WorkLimits
 
 @asynccontextmanager
 async def watching_erasures(ports: Ports, erasing: ErasingAccounts) -> AsyncIterator[None]:
-    """Reads the erasures and quotas regularly while the block runs. While the database is unavailable, the last erasures hold."""
+    """Reads the erasures and quotas regularly while the block runs.
+
+    While the database is unavailable, the last erasures hold.
+    """
     watching = asyncio.create_task(_watch(ports, erasing))
     try:
         yield
@@ -48,7 +51,8 @@ async def read_erasures(ports: Ports, erasing: ErasingAccounts) -> None:
 async def admit_writer(ports: Ports, limits: WorkLimits, account: str) -> None:
     """Names the account for which the request writes, so that the database checks each write.
 
-    Raises AccountErasing. Only such an account costs a query, so that it can write as soon as its erasure is done."""
+    Raises AccountErasing. Only such an account costs a query, so that it can write as soon as its erasure is done.
+    """
     if account in limits.erasing:
         async with limits.reads.slot(account):
             await read_erasures(ports, limits.erasing)

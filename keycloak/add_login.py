@@ -1,4 +1,6 @@
-"""Adds a user or a backend's client to the realm, and prints its credentials. scripts/add runs this.
+"""Adds a user or a backend's client to the realm, and prints its credentials.
+
+scripts/add runs this.
 
 Uses only the standard library, so that it runs before the project is installed.
 """
@@ -22,9 +24,12 @@ KEYCLOAK_ADMIN_PASSWORD, as for scripts/setup_keycloak.sh."""
 
 class Realm:
     def __init__(self, keycloak: Keycloak, name: str) -> None:
-        self._keycloak, self._path = keycloak, f"/{quote(name)}"
+        self._keycloak = keycloak
+        self._path = f"/{quote(name)}"
         if keycloak.ask("GET", self._path) is None:
-            raise SetupError(f"{keycloak.url} has no realm {name}: run scripts/setup_keycloak.sh, or set KEYCLOAK_REALM")
+            raise SetupError(
+                f"{keycloak.url} has no realm {name}: run scripts/setup_keycloak.sh, or set KEYCLOAK_REALM"
+            )
 
     def find(self, kind: str, **query: str) -> JSON | None:
         found: list[JSON] = self._keycloak.ask("GET", f"{self._path}/{kind}?{urlencode(query)}")
@@ -40,7 +45,10 @@ class Realm:
         self._keycloak.ask(method, self._path + path, body)
 
     def end_sessions(self, user_id: str) -> None:
-        """Logs a user out everywhere. Keycloak lists offline tokens as consents."""
+        """Logs a user out everywhere.
+
+        Keycloak lists offline tokens as consents.
+        """
         for consent in self._keycloak.ask("GET", f"{self._path}/users/{user_id}/consents"):
             self.send("DELETE", f"/users/{user_id}/consents/{quote(consent['clientId'], safe='')}")
         self.send("POST", f"/users/{user_id}/logout")
@@ -111,16 +119,21 @@ def parse(arguments: list[str]) -> argparse.Namespace:
         each.set_defaults(add=add)
         each.add_argument("name", metavar="NAME", type=_name)
         each.add_argument("--admin", action="store_true", help="may see every image")
-        each.add_argument("--reset", action="store_true", help="replace the credentials of one that exists; its images stay")
+        each.add_argument(
+            "--reset", action="store_true", help="replace the credentials of one that exists; its images stay"
+        )
     user.add_argument("--email", help="default: NAME if that is an address, else NAME@users.invalid")
     user.add_argument("--full-name", default="", metavar="TEXT", help="first and last name; default: NAME")
     return parser.parse_args(arguments)
 
 
 def main(arguments: list[str]) -> int:
-    given, environment = parse(arguments), os.environ
+    given = parse(arguments)
+    environment = os.environ
     try:
-        keycloak = Keycloak(environment.get("KEYCLOAK_URL") or "http://localhost:8080", environment.get("TLS_CA_FILE", ""))
+        keycloak = Keycloak(
+            environment.get("KEYCLOAK_URL") or "http://localhost:8080", environment.get("TLS_CA_FILE", "")
+        )
         keycloak.log_in_when_started(
             environment.get("KEYCLOAK_ADMIN") or "admin", environment.get("KEYCLOAK_ADMIN_PASSWORD") or "admin"
         )

@@ -1,7 +1,9 @@
-"""Imports ImageProcessor-realm.json into a running Keycloak. scripts/setup_keycloak.sh runs this.
+"""Imports ImageProcessor-realm.json into a running Keycloak.
 
-Keycloak's own import creates the realm. If the realm exists, it adds the roles, clients, scope mappings and users that are missing,
-and leaves the others as they are. GATEWAY_PUBLIC_URL is added to the client's addresses.
+scripts/setup_keycloak.sh runs this.
+
+Keycloak's own import creates the realm. If the realm exists, it adds the roles, clients, scope mappings and users that
+are missing, and leaves the others as they are. GATEWAY_PUBLIC_URL is added to the client's addresses.
 
 Uses only the standard library, so that it runs before the project is installed.
 """
@@ -60,7 +62,9 @@ class Keycloak:
     def log_in(self, admin: str, password: str, realm: str = "master") -> None:
         self._headers = {"Accept": "application/json"}
         form = {"grant_type": "password", "client_id": "admin-cli", "username": admin, "password": password}
-        status, response = self._send("POST", f"/realms/{realm}/protocol/openid-connect/token", urlencode(form).encode())
+        status, response = self._send(
+            "POST", f"/realms/{realm}/protocol/openid-connect/token", urlencode(form).encode()
+        )
         if status in (400, 401):
             raise LoginRefused(
                 f"{self.url} does not accept {admin} as an administrator: set KEYCLOAK_ADMIN, KEYCLOAK_ADMIN_PASSWORD"
@@ -73,7 +77,10 @@ class Keycloak:
         self._headers |= {"Authorization": f"Bearer {response['access_token']}", "Content-Type": "application/json"}
 
     def log_in_when_started(self, admin: str, password: str) -> None:
-        """Logs in, and waits for a Keycloak that is still starting. A refused connection fails at once."""
+        """Logs in, and waits for a Keycloak that is still starting.
+
+        A refused connection fails at once.
+        """
         deadline = time.monotonic() + START_SECONDS
         announced = False
         while True:
@@ -104,7 +111,8 @@ class Keycloak:
 
     def _send(self, method: str, path: str, body: bytes | None, seconds: int = REQUEST_SECONDS) -> tuple[int, Any]:
         try:
-            request = Request(self.url + path, body, self._headers, method=method)  # noqa: S310 - the operator chose the address
+            # the operator chose the address
+            request = Request(self.url + path, body, self._headers, method=method)  # noqa: S310
             with urlopen(request, timeout=seconds, context=self._trust) as response:  # noqa: S310 # nosec B310
                 return response.status, json.loads(response.read() or "null")
         except HTTPError as error:
@@ -114,11 +122,16 @@ class Keycloak:
             # Docker accepts a connection to a published port, and closes it if the container doesn't listen yet.
             if isinstance(getattr(error, "reason", error), (ConnectionResetError, BrokenPipeError)):
                 raise NotStarted(f"{self.url} closed the connection") from error
-            raise SetupError(f"{self.url} does not respond ({error}): is Keycloak up, and KEYCLOAK_URL right?") from error
+            raise SetupError(
+                f"{self.url} does not respond ({error}): is Keycloak up, and KEYCLOAK_URL right?"
+            ) from error
 
 
 def read_realm(name: str, *, demo_users: bool) -> JSON:
-    """Returns the content of the realm's file. `name`: another name for the realm; if it is empty, the file's own."""
+    """Returns the content of the realm's file.
+
+    `name`: another name for the realm; if it is empty, the file's own.
+    """
     text = REALM_FILE.read_text(encoding="utf-8")
     if name:
         # Keycloak names the role that everybody has after the realm.
@@ -140,13 +153,18 @@ def import_realm(keycloak: Keycloak, realm: JSON) -> list[str]:
         return ["the realm"]
     parts = {part: realm[part] for part in ("roles", "clients", "users")}
     report = keycloak.ask("POST", f"{path}/partialImport", {"ifResourceExists": "SKIP", **parts})
-    return [f"{each['resourceType'].lower()} {each['resourceName']}" for each in report["results"] if each["action"] == "ADDED"]
+    return [
+        f"{each['resourceType'].lower()} {each['resourceName']}"
+        for each in report["results"]
+        if each["action"] == "ADDED"
+    ]
 
 
 def add_scope_mappings(keycloak: Keycloak, realm: JSON, client_id: str = "") -> list[str]:
     """Puts the file's roles into the scopes of the gateway's client and its backends, or only into that of `client_id`.
 
-    Keycloak's partial import leaves scope mappings out. Returns what was added."""
+    Keycloak's partial import leaves scope mappings out. Returns what was added.
+    """
     [mapping] = realm["scopeMappings"]
     path = f"/{quote(realm['realm'])}/clients"
     added = []
@@ -163,10 +181,13 @@ def add_scope_mappings(keycloak: Keycloak, realm: JSON, client_id: str = "") -> 
 
 
 def add_address(keycloak: Keycloak, realm: JSON, gateway_url: str) -> list[str]:
-    """Lets browsers log in from the gateway's public address. Returns what was changed.
+    """Lets browsers log in from the gateway's public address.
 
-    With HTTPS and without demo users, this is production. Then the addresses on localhost are removed, because any program on a
-    user's machine could get that user's token there."""
+    Returns what was changed.
+
+    With HTTPS and without demo users, this is production. Then the addresses on localhost are removed, because any
+    program on a user's machine could get that user's token there.
+    """
     address = urlsplit(gateway_url)
     if address.scheme not in ("http", "https") or not address.netloc:
         raise SetupError(f"GATEWAY_PUBLIC_URL: {gateway_url!r} is no address like https://images.example.com")
@@ -184,7 +205,10 @@ def add_address(keycloak: Keycloak, realm: JSON, gateway_url: str) -> list[str]:
 
 
 def apply_realm(keycloak: Keycloak, realm: JSON, gateway_url: str) -> list[str]:
-    """Makes all that is missing, and returns its names. `gateway_url` may be empty."""
+    """Makes all that is missing, and returns its names.
+
+    `gateway_url` may be empty.
+    """
     made = import_realm(keycloak, realm) + add_scope_mappings(keycloak, realm)
     if gateway_url:
         made += add_address(keycloak, realm, gateway_url)

@@ -1,6 +1,7 @@
 """Updates the full stack's realm, and makes the demo user if the stack is only a trial.
 
-scripts/setup_keycloak.sh runs this in Keycloak's network, if it was given no password. The standard input has two lines:
+scripts/setup_keycloak.sh runs this in Keycloak's network, if it was given no password. The standard input has two
+lines:
 the password of Keycloak's admin, and what `docker inspect` prints for the stack's containers.
 """
 
@@ -63,10 +64,15 @@ def obstacle_to_demo_user(containers: list[JSON], gateway_url: str, people: set[
 
 
 def offer_demo_user(keycloak: Keycloak, realm_name: str, containers: list[JSON], gateway_url: str) -> str:
-    """Makes the demo user if nothing is against it. Returns what to tell the operator."""
+    """Makes the demo user if nothing is against it.
+
+    Returns what to tell the operator.
+    """
     users = keycloak.ask("GET", f"/{quote(realm_name)}/users")
     people = {user["username"] for user in users if not user.get("serviceAccountClientId")}
-    how_to_delete = f"Before others can reach the stack, delete it in Keycloak's console: realm {realm_name}, Users, Delete user."
+    how_to_delete = (
+        f"Before others can reach the stack, delete it in Keycloak's console: realm {realm_name}, Users, Delete user."
+    )
     if DEMO_USER in people:
         return f"The realm already has `{DEMO_USER}`. Everybody knows the demo user's password.\n{how_to_delete}"
     if obstacle := obstacle_to_demo_user(containers, gateway_url, people):

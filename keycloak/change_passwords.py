@@ -1,4 +1,6 @@
-"""Gives the production stack's two Keycloak users their new passwords, and checks them. scripts/rotate runs this.
+"""Gives the production stack's two Keycloak users their new passwords, and checks them.
+
+scripts/rotate runs this.
 
 The arguments name the secrets. The standard input has their values, as `compose/secrets.sh json` prints them.
 """
@@ -26,7 +28,10 @@ def accepts(realm: str, username: str, password: str) -> bool:
 
 
 def log_in(secrets: dict[str, str]) -> Keycloak:
-    """Logs in as the temporary admin if there is one, or else with admin's new or old password. Raises LoginRefused."""
+    """Logs in as the temporary admin if there is one, or else with admin's new or old password.
+
+    Raises LoginRefused.
+    """
     keycloak = Keycloak(URL, "")
     if username := os.getenv("RECOVERY_USER"):
         keycloak.log_in(username, os.environ["RECOVERY_PASSWORD"])
@@ -48,7 +53,11 @@ def change(name: str, secrets: dict[str, str]) -> str:
         return f"not checked, because the user {username} was removed"
     # After an interruption, a policy may forbid setting the same password again.
     if not accepts(realm_name, username, secrets[name]):
-        realm.send("PUT", f"/users/{user['id']}/reset-password", {"type": "password", "value": secrets[name], "temporary": False})
+        realm.send(
+            "PUT",
+            f"/users/{user['id']}/reset-password",
+            {"type": "password", "value": secrets[name], "temporary": False},
+        )
     Realm(log_in(secrets), realm_name).end_sessions(user["id"])
     if not accepts(realm_name, username, secrets[name]):
         return f"changed, but not checked, because {username} can't log in with a password alone"

@@ -1,4 +1,7 @@
-"""What alembic runs for each command, on its caller's connection. Without a connection, it prints the SQL for PostgreSQL."""
+"""What alembic runs for each command, on its caller's connection.
+
+Without a connection, it prints the SQL for PostgreSQL.
+"""
 
 from collections.abc import Collection, Mapping
 from typing import Any
@@ -14,8 +17,13 @@ from common.observability.telemetry import log
 from migrations import online
 
 
-def end_revision(ctx: MigrationContext, step: MigrationInfo, heads: Collection[Any], run_args: Mapping[str, Any]) -> None:
-    """Releases a revision's locks before the next one takes others. Holding both could deadlock with a request."""
+def end_revision(
+    ctx: MigrationContext, step: MigrationInfo, heads: Collection[Any], run_args: Mapping[str, Any]
+) -> None:
+    """Releases a revision's locks before the next one takes others.
+
+    Holding both could deadlock with a request.
+    """
     online.commit()
     if online.is_postgres() and not context.is_offline_mode():
         log.info("revision applied" if step.is_upgrade else "revision undone", revision=step.up_revision_id)
@@ -34,6 +42,8 @@ context.configure(
 )
 # Another attempt goes on after the last revision that was committed.
 online.in_transaction(context.run_migrations)
-if context.config.attributes.get("repairs") and not context.get_bind().scalar(select_index(is_postgres=online.is_postgres())):
+if context.config.attributes.get("repairs") and not context.get_bind().scalar(
+    select_index(is_postgres=online.is_postgres())
+):
     with Operations.context(context.get_context()):
         online.in_transaction(context.script.get_revision("0044").module.build_missing_index)

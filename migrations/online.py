@@ -1,8 +1,9 @@
 """Steps for revisions that run while the last release keeps serving.
 
-On PostgreSQL, each revision runs in a transaction that waits only briefly for a lock, and is tried again if it doesn't get it.
-`create_index`, `in_batches` and `outside_transaction` commit that transaction. So a revision that uses them may be interrupted
-halfway, and must skip what it has done: see `has_table` and `has_column`.
+On PostgreSQL, each revision runs in a transaction that waits only briefly for a lock, and is tried again if it doesn't
+get it.
+`create_index`, `in_batches` and `outside_transaction` commit that transaction. So a revision that uses them may be
+interrupted halfway, and must skip what it has done: see `has_table` and `has_column`.
 
 On SQLite, no other program uses the database. These steps then stay in the one transaction of the upgrade.
 """
@@ -19,10 +20,11 @@ from alembic import context, op
 
 from common.observability.telemetry import log
 
-# Requests queue behind a statement that waits for a lock. This is below PostgreSQL's `deadlock_timeout` of one second, so in a
-# deadlock the migration gives up before a request is cancelled.
+# Requests queue behind a statement that waits for a lock. This is below PostgreSQL's `deadlock_timeout` of one second,
+# so in a deadlock the migration gives up before a request is cancelled.
 LOCK_TIMEOUT_MILLISECONDS = 300
-MIN_PAUSE_SECONDS, MAX_PAUSE_SECONDS = 0.2, 3.0
+MIN_PAUSE_SECONDS = 0.2
+MAX_PAUSE_SECONDS = 3.0
 BATCH_ROWS = 1000
 PROGRESS_SECONDS = 5.0
 # lock_not_available and deadlock_detected: https://www.postgresql.org/docs/current/errcodes-appendix.html
@@ -48,11 +50,16 @@ def has_table(name: str) -> bool:
 
 
 def has_column(table: str, name: str) -> bool:
-    return not context.is_offline_mode() and any(each["name"] == name for each in sa.inspect(op.get_bind()).get_columns(table))
+    return not context.is_offline_mode() and any(
+        each["name"] == name for each in sa.inspect(op.get_bind()).get_columns(table)
+    )
 
 
 def create_index(name: str, table: str, columns: Sequence[str | sa.TextClause], **options: Any) -> None:
-    """Builds an index while the table is read and written. `options` are those of `op.create_index`."""
+    """Builds an index while the table is read and written.
+
+    `options` are those of `op.create_index`.
+    """
 
     def build() -> None:
         if not context.is_offline_mode():
@@ -81,7 +88,8 @@ def _wait_for_earlier_build(name: str) -> None:
 def in_batches(table: str, fill: Callable[[UUID, UUID], None]) -> None:
     """Calls `fill` with the first and the last id of each batch of the table's rows, in ascending order.
 
-    Each call has a transaction of its own, and may be repeated. Rows that are added meanwhile may be left out."""
+    Each call has a transaction of its own, and may be repeated. Rows that are added meanwhile may be left out.
+    """
     if context.is_offline_mode():
         return
     id_column = sa.table(table, sa.column("id", sa.Uuid())).c.id
@@ -103,7 +111,8 @@ def in_batches(table: str, fill: Callable[[UUID, UUID], None]) -> None:
 def outside_transaction() -> Iterator[None]:
     """Commits the revision's transaction, and begins another after the block.
 
-    Statements in the block have no lock timeout, so they must not take a lock that blocks reads or writes."""
+    Statements in the block have no lock timeout, so they must not take a lock that blocks reads or writes.
+    """
     commit()
     yield
     begin()

@@ -1,4 +1,6 @@
-"""Where the real services are, for tests that need them. A missing service skips them, but fails `scripts/test --all`.
+"""Where the real services are, for tests that need them.
+
+A missing service skips them, but fails `scripts/test --all`.
 
 The addresses are the settings' own defaults, so the same environment variables point the tests elsewhere.
 """
@@ -62,12 +64,18 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 
 
 def pytest_make_parametrize_id(val: object, argname: str) -> str | None:
-    """Keeps binary data out of the names of tests. Every process must find the same names, and a gzip file holds the time."""
+    """Keeps binary data out of the names of tests.
+
+    Every process must find the same names, and a gzip file holds the time.
+    """
     return argname if isinstance(val, bytes) and not val.isascii() else None
 
 
 def pytest_collection_finish() -> None:
-    """Garbage collections pass over what the imports made. That takes a tenth off the time of the unit tests."""
+    """Garbage collections pass over what the imports made.
+
+    That takes a tenth off the time of the unit tests.
+    """
     gc.freeze()
 
 
@@ -106,7 +114,10 @@ def configure_for_now(level: str, *_: object) -> None:
 
 @pytest.fixture(autouse=True)
 def logging_stays_as_it_is(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    """A program sets up its logging for good. Where a test calls one in this process, that would be every later test's, too."""
+    """A program sets up its logging for good.
+
+    Where a test calls one in this process, that would be every later test's, too.
+    """
     for module in ("cli.installation", "cli.keys.command", "cli.main", "cli.running"):
         monkeypatch.setattr(f"{module}.configure_logging", configure_for_now)
     # By default, each traceback comes with all variables, which takes longer than most tests.
@@ -125,7 +136,8 @@ def no_new_files() -> None:
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Leaves to `scripts/test --all` what needs the real Keycloak, repeats, property tests, and all rows of a table but the first.
 
-    Also gives tests that share programs to one process."""
+    Also gives tests that share programs to one process.
+    """
     sampled = set()
     for item in items:
         fixtures = set(getattr(item, "fixturenames", ()))
@@ -160,7 +172,10 @@ def require_url(name: str, url: str, default_port: int) -> None:
 
 
 def require_services(settings: Settings) -> None:
-    """All that the pipeline needs. Tokens come from `settings.issuer`."""
+    """All that the pipeline needs.
+
+    Tokens come from `settings.issuer`.
+    """
     for name, url, port in (
         ("PostgreSQL", settings.postgres_url.get_secret_value(), 5432),
         ("RabbitMQ", settings.rabbitmq_url.get_secret_value(), 5672),

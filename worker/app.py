@@ -58,13 +58,20 @@ BUSY_POLLS_PER_REFILL = 5
 
 @asynccontextmanager
 async def open_renderer(settings: Settings) -> AsyncIterator[Renderer]:
-    """Starts the pool, with the spare process of `HeldJobs`. Raises WrongConfiguration if it is unfit to render."""
-    async with RenderPool(settings, RENDER_WITH_CREDIT if settings.keep_copyright else RENDER, spare_processes=1) as renderer:
+    """Starts the pool, with the spare process of `HeldJobs`.
+
+    Raises WrongConfiguration if it is unfit to render.
+    """
+    async with RenderPool(
+        settings, RENDER_WITH_CREDIT if settings.keep_copyright else RENDER, spare_processes=1
+    ) as renderer:
         await check_rendering(renderer)
         renderer.end_idle_processes()
         if not renderer.is_sandboxed:
             if settings.require_sandbox:
-                raise WrongConfiguration("REQUIRE_SANDBOX", f"render processes have no sandbox here. It needs {SANDBOX_NEEDS}.")
+                raise WrongConfiguration(
+                    "REQUIRE_SANDBOX", f"render processes have no sandbox here. It needs {SANDBOX_NEEDS}."
+                )
             # On another system, nobody can do anything about it.
             level = log.warning if sys.platform == "linux" else log.info
             level(f"render processes have no sandbox: it needs {SANDBOX_NEEDS}")
@@ -74,7 +81,10 @@ async def open_renderer(settings: Settings) -> AsyncIterator[Renderer]:
 
 
 def create_health_app(ports: Ports, fault: Callable[[], str | None] = lambda: None) -> Starlette:
-    """Serves the probes and Prometheus. In /health/ready, `consumer` says whether messages reach this worker."""
+    """Serves the probes and Prometheus.
+
+    In /health/ready, `consumer` says whether messages reach this worker.
+    """
     app = Starlette(routes=[Route(path, endpoint) for path, endpoint in PROBES.items()])
     app.state.dependencies = Dependencies(ports, consumes=True, fault=fault)
     return app
@@ -83,10 +93,14 @@ def create_health_app(ports: Ports, fault: Callable[[], str | None] = lambda: No
 async def run_worker(
     settings: Settings, ports: Ports, renderer: Renderer, stop: asyncio.Event, *, with_health: bool = True
 ) -> None:
-    """Works until `stop` is set, and then finishes the running jobs. First waits until the database is available and migrated.
+    """Works until `stop` is set, and then finishes the running jobs.
 
-    `with_health=False` if a gateway in the same process serves the health checks."""
-    drained, worker = asyncio.Event(), _Worker(settings, ports, renderer, stop)
+    First waits until the database is available and migrated.
+
+    `with_health=False` if a gateway in the same process serves the health checks.
+    """
+    drained = asyncio.Event()
+    worker = _Worker(settings, ports, renderer, stop)
     async with asyncio.TaskGroup() as tasks:
         if with_health:
             warn_of_platform_port(settings.worker_port, "WORKER_PORT")
@@ -106,15 +120,23 @@ class _Worker:
     """A worker's parts, and the loops that run them."""
 
     def __init__(self, settings: Settings, ports: Ports, renderer: Renderer, stop: asyncio.Event) -> None:
-        self._settings, self._ports, self._renderer, self._stop = settings, ports, renderer, stop
-        self._held, self._fitness = HeldJobs(settings.worker_processes), Fitness()
+        self._settings = settings
+        self._ports = ports
+        self._renderer = renderer
+        self._stop = stop
+        self._held = HeldJobs(settings.worker_processes)
+        self._fitness = Fitness()
         self._claimer = Claimer(self._held, self._fitness)
-        self._marks, self._tally, self._recovery = MarkFiles(), Tally(), Recovery()
+        self._marks = MarkFiles()
+        self._tally = Tally()
+        self._recovery = Recovery()
         self._due = DueWatcher(ports.upkeep)
         self.reporter = Reporter(ports, renderer, self._held.renders, self._held.claim_ids, self._tally)
 
     async def run(self) -> None:
-        settings, ports, stop = self._settings, self._ports, self._stop
+        settings = self._settings
+        ports = self._ports
+        stop = self._stop
         outage = BrokerOutage(ports.messages, self._due.wakeups(DueWork.WAITING))
         health = FitnessWatcher(ports, self.reporter, self._fitness, self._recovery, is_alone=settings.is_one_process)
         async with self.reporter.reporting(), asyncio.TaskGroup() as tasks:
@@ -135,7 +157,9 @@ class _Worker:
                     task.cancel()
 
     async def _do_due_work(self, outage: BrokerOutage) -> None:
-        settings, ports, stop = self._settings, self._ports, self._stop
+        settings = self._settings
+        ports = self._ports
+        stop = self._stop
         policy = DispatchPolicy(stale_after=timedelta(seconds=settings.stale_seconds), retry=retry_policy(settings))
         often = policy.stale_after / 10
         async with asyncio.TaskGroup() as tasks:
@@ -144,7 +168,9 @@ class _Worker:
             tasks.create_task(self._dispatch(policy, outage))
             tasks.create_task(self._whenever(DueWork.JOBS, lambda: finish_due_deletions(ports)))
             tasks.create_task(self._whenever(DueWork.ERASURES, lambda: erase_accounts(ports, stop)))
-            tasks.create_task(Deliveries(ports, delivery_policy(settings)).run(self._due.wakeups(DueWork.DELIVERIES), stop))
+            tasks.create_task(
+                Deliveries(ports, delivery_policy(settings)).run(self._due.wakeups(DueWork.DELIVERIES), stop)
+            )
             # The last task, so that the others already wait for its first poll.
             tasks.create_task(_repeat(stop, settings.dispatch_interval_seconds, self._due.poll))
             await stop.wait()
@@ -152,26 +178,36 @@ class _Worker:
             refilling.cancel()
 
     async def _run_jobs(self, outage: BrokerOutage) -> None:
-        settings, ports, claimer, policy = self._settings, self._ports, self._claimer, _process_policy(self._settings)
-        runner = JobRunner(ports, self._renderer, policy, claimer, marks=self._marks, tally=self._tally, recovery=self._recovery)
+        settings = self._settings
+        ports = self._ports
+        claimer = self._claimer
+        policy = _process_policy(self._settings)
+        runner = JobRunner(
+            ports, self._renderer, policy, claimer, marks=self._marks, tally=self._tally, recovery=self._recovery
+        )
 
         async def handle(message: JobMessage, on_claim: Callable[[], None]) -> None:
             mark_working()
             await runner.run(message, on_claim)
 
         log.info("worker started", processes=settings.worker_processes, capacity=claimer.prefetch)
-        await consume(ports.messages, handle, claimer.prefetch, self._stop, settings.shutdown_seconds, outage, self._fitness)
+        await consume(
+            ports.messages, handle, claimer.prefetch, self._stop, settings.shutdown_seconds, outage, self._fitness
+        )
 
     async def _serve_render_calls(self, health: FitnessWatcher) -> None:
         requests = RequestRenderer(self._ports, self._renderer, self._held.renders, self._marks, self._tally)
-        await self._ports.renders.serve(requests.render, self._settings.worker_processes, self._stop, health, requests.kind)
+        await self._ports.renders.serve(
+            requests.render, self._settings.worker_processes, self._stop, health, requests.kind
+        )
 
     async def _measure_backlog(self) -> None:
         self._claimer.record_jobless_messages(await measure(self._ports, self._tally))
 
     def _start_chores(self, tasks: asyncio.TaskGroup) -> list[asyncio.Task[None]]:
         """Gives each chore a loop of its own, so that none waits for another."""
-        upkeep, pause = upkeep_policy(self._settings), partial(_pause, self._stop)
+        upkeep = upkeep_policy(self._settings)
+        pause = partial(_pause, self._stop)
         often = min(LONGEST_TICK_SECONDS, self._settings.sweep_interval_seconds / 2)
         chores = (
             partial(do_chores, self._ports, upkeep),

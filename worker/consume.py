@@ -29,7 +29,10 @@ CONNECT_SECONDS = 5.0
 
 
 class MessageOutcome(StrEnum):
-    """ACK: done, or the row says what comes next. REQUEUE: any worker may try again. REJECT: the message can't be read."""
+    """ACK: done, or the row says what comes next.
+
+    REQUEUE: any worker may try again. REJECT: the message can't be read.
+    """
 
     ACK = "ack"
     REQUEUE = "requeue"
@@ -37,10 +40,14 @@ class MessageOutcome(StrEnum):
 
 
 class BrokerOutage:
-    """Tells when a worker has to do without messages. `polls` yields whenever a poll has found waiting jobs."""
+    """Tells when a worker has to do without messages.
+
+    `polls` yields whenever a poll has found waiting jobs.
+    """
 
     def __init__(self, source: JobSource, polls: AsyncIterator[None]) -> None:
-        self._source, self.polls = source, polls
+        self._source = source
+        self.polls = polls
         self.expect_messages_in(CONNECT_SECONDS)
 
     def expect_messages_in(self, seconds: float) -> None:
@@ -59,14 +66,19 @@ async def consume(
     outage: BrokerOutage | None = None,
     fitness: Fitness | None = None,
 ) -> None:
-    """Handles messages, of which up to `prefetch` are unacknowledged, until `stop` is set. `fitness` may suspend that.
+    """Handles messages, of which up to `prefetch` are unacknowledged, until `stop` is set.
 
-    At the stop, it lets the running jobs finish for `shutdown_seconds`, and cancels and requeues the rest."""
+    `fitness` may suspend that.
+
+    At the stop, it lets the running jobs finish for `shutdown_seconds`, and cancels and requeues the rest.
+    """
     messages = _Messages(handle, prefetch)
     running = messages.running
     try:
         if outage and fitness:
-            await _race(messages.receive_unless_deferring(source, outage, fitness), messages.claim_during(outage), stop.wait())
+            await _race(
+                messages.receive_unless_deferring(source, outage, fitness), messages.claim_during(outage), stop.wait()
+            )
         else:
             await _race(messages.receive(source), stop.wait())
     finally:
@@ -79,7 +91,10 @@ async def consume(
 
 
 async def _race(*works: Coroutine[None, None, object]) -> None:
-    """Runs all until one ends, and raises its error. Cancels the others once, and waits for them even if it is cancelled."""
+    """Runs all until one ends, and raises its error.
+
+    Cancels the others once, and waits for them even if it is cancelled.
+    """
     tasks = [asyncio.create_task(work) for work in works]
     try:
         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
@@ -99,11 +114,14 @@ async def _race(*works: Coroutine[None, None, object]) -> None:
 class _Messages:
     """Handles each message in a task, and then responds to the broker.
 
-    A worker that is far from the store holds many jobs. A message for each would need a deep prefetch, which hides a backlog from
-    idle workers. So further jobs acknowledge theirs once the claim is committed: if the worker dies, the lease brings them back."""
+    A worker that is far from the store holds many jobs. A message for each would need a deep prefetch, which hides a
+    backlog from idle workers. So further jobs acknowledge theirs once the claim is committed: if the worker dies, the
+    lease brings them back.
+    """
 
     def __init__(self, handle: Handle, prefetch: int) -> None:
-        self._handle, self._prefetch = handle, prefetch
+        self._handle = handle
+        self._prefetch = prefetch
         self._free = asyncio.Semaphore(prefetch)
         self._processes = prefetch - FOR_NEXT_CLAIMS
         self._keeping_message: set[object] = set()  # the tasks that keep their message until their jobs end
@@ -132,7 +150,10 @@ class _Messages:
             await _race(changed.wait(), *receiving)
 
     async def claim_during(self, outage: BrokerOutage) -> None:
-        """Claims one job after another without a message, until none waits. Each claim waits for room, as a message's does."""
+        """Claims one job after another without a message, until none waits.
+
+        Each claim waits for room, as a message's does.
+        """
         async for _ in outage.polls:
             while outage.is_ongoing():
                 has_claimed: asyncio.Queue[bool] = asyncio.Queue()
@@ -157,7 +178,9 @@ class _Messages:
 
     async def _run(self, delivery: Delivery) -> None:
         """Decides when the message is acknowledged: when its job has ended, or at the claim if that job is claimed ahead."""
-        task, outcome, is_acknowledged = asyncio.current_task(), MessageOutcome.REQUEUE, False
+        task = asyncio.current_task()
+        outcome = MessageOutcome.REQUEUE
+        is_acknowledged = False
 
         def on_claim() -> None:
             nonlocal is_acknowledged
@@ -205,7 +228,8 @@ async def _outcome_of(delivery: Delivery, handle: Callable[[JobMessage], Awaitab
         await asyncio.sleep(PAUSE_SECONDS)
         return MessageOutcome.REQUEUE
     except Exception as error:  # noqa: BLE001 - every message needs an outcome
-        # After a bug of ours, requeueing would make a busy loop. Instead the lease ends, and the dispatcher sends a new message.
+        # After a bug of ours, requeueing would make a busy loop. Instead the lease ends, and the dispatcher sends a new
+        # message.
         outcome = MessageOutcome.REJECT if isinstance(error, UnreadableMessage) else MessageOutcome.ACK
         log.error("message not processed", outcome=outcome, exc_info=error)
         return outcome

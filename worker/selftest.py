@@ -1,5 +1,6 @@
-"""Checks that this installation renders pictures correctly. Libraries differ from machine to machine, and this finds a wrong one
-before it spoils anybody's picture.
+"""Checks that this installation renders pictures correctly.
+
+Libraries differ from machine to machine, and this finds a wrong one before it spoils anybody's picture.
 
 Writes a small picture in each format, and reads it back. Of a format that is only read, it reads the record's sample.
 """
@@ -26,7 +27,8 @@ _SIDE = 8
 _PLUGIN_SIDE = 256
 _READ_BACK = parse(f"resize:{_SIDE}|grayscale|format:bmp")
 # The gray levels that red, green, blue and white must have (BT.601), and how far lossy formats may be off.
-_LEVELS, _TOLERANCE = (76, 150, 29, 255), 8
+_LEVELS = (76, 150, 29, 255)
+_TOLERANCE = 8
 # The service starts without these modules. Each has the name of its package, and what needs it.
 _DRAWING_MODULES = {"resvg": ("resvg", "SVG and text"), "pypdfium2_raw": ("pypdfium2", "PDF")}
 INSTALL_PACKAGES = "Install the service with Python 3.11 to 3.14, on x86-64 or arm64: there, every package has a wheel."
@@ -42,7 +44,10 @@ def missing_packages() -> list[str]:
 
 
 async def check_rendering(renderer: Renderer) -> None:
-    """Checks each format and each plugin. Raises WrongConfiguration, which says which one fails, and why."""
+    """Checks each format and each plugin.
+
+    Raises WrongConfiguration, which says which one fails, and why.
+    """
     for missing in missing_packages():
         log.warning(missing, advice=INSTALL_PACKAGES)
     for kind in Format:
@@ -79,7 +84,9 @@ def _too_large() -> NoReturn:
 
 async def _check(renderer: Renderer, kind: Format) -> None:
     try:
-        written = await _render(renderer, _PICTURE, parse(f"format:{kind.label}")) if kind.is_written else kind.traits.sample
+        written = (
+            await _render(renderer, _PICTURE, parse(f"format:{kind.label}")) if kind.is_written else kind.traits.sample
+        )
         bitmap = await _render(renderer, written, _READ_BACK)
     except (RenderFailed, RuntimeError) as error:
         raise _wrong(kind, str(error).strip().splitlines()[-1]) from error
@@ -92,5 +99,6 @@ async def _check(renderer: Renderer, kind: Format) -> None:
 
 def _wrong(kind: Format, why: str) -> WrongConfiguration:
     return WrongConfiguration(
-        "installation", f"{kind.name} pictures come out wrong here: {why}. Install the packages that scripts/setup installs."
+        "installation",
+        f"{kind.name} pictures come out wrong here: {why}. Install the packages that scripts/setup installs.",
     )

@@ -1,4 +1,7 @@
-"""Check that this worker can use the object store and its temporary folder. If not, leave jobs and calls to workers that can."""
+"""Check that this worker can use the object store and its temporary folder.
+
+If not, leave jobs and calls to workers that can.
+"""
 
 import asyncio
 import shutil
@@ -21,33 +24,44 @@ from worker.upkeep.send_reports import TIMEOUT_SECONDS, Reporter
 CHECK_SECONDS = CHECK_EVERY_SECONDS = 5.0
 # Calls may have no worker until one that defers to its peers sees that the last of them has failed too.
 TICK_SECONDS = 1.0
-# No image has this key. `BlobStore.check` wouldn't do: it uses other connections than transfers, and can't be cancelled.
+# No image has this key. `BlobStore.check` wouldn't do: it uses other connections than transfers, and can't be
+# cancelled.
 PROBE_KEY = str(UUID(int=0))
 # Space for a large photo and its result.
 MIN_FREE_BYTES = 32 << 20
-NO_STORE, NO_FOLDER, NO_WRITES = (
-    "can't reach the object store",
-    "can't write its temporary folder",
-    "can't write to the object store",
-)
+NO_STORE = "can't reach the object store"
+NO_FOLDER = "can't write its temporary folder"
+NO_WRITES = "can't write to the object store"
 
 
 class FitnessWatcher:
-    """A WorkerHealth. Without a fit peer, the worker goes on: the verdict may be wrong, and not all work needs what it lacks.
+    """A WorkerHealth.
 
-    `is_alone`: there are no peers, so any other report is of an earlier run."""
+    Without a fit peer, the worker goes on: the verdict may be wrong, and not all work needs what it lacks.
 
-    def __init__(self, ports: Ports, reporter: Reporter, fitness: Fitness, recovery: Recovery, *, is_alone: bool) -> None:
-        self._ports, self._reporter, self._fitness, self._is_alone = ports, reporter, fitness, is_alone
+    `is_alone`: there are no peers, so any other report is of an earlier run.
+    """
+
+    def __init__(
+        self, ports: Ports, reporter: Reporter, fitness: Fitness, recovery: Recovery, *, is_alone: bool
+    ) -> None:
+        self._ports = ports
+        self._reporter = reporter
+        self._fitness = fitness
+        self._is_alone = is_alone
         self._probes = Coalescer(self._probe, cancel_abandoned=True)
-        self._recovery, self.has_decided = recovery, asyncio.Event()
+        self._recovery = recovery
+        self.has_decided = asyncio.Event()
 
     @property
     def defers_to_peers(self) -> bool:
         return self._fitness.defers_to_peers
 
     async def run(self) -> None:
-        """Checks until it is cancelled. An idle worker checks too, because its peers rely on its reports."""
+        """Checks until it is cancelled.
+
+        An idle worker checks too, because its peers rely on its reports.
+        """
         while True:
             with self._probes.join(PROBE_KEY) as probe:
                 while not probe.done():
@@ -68,7 +82,8 @@ class FitnessWatcher:
         return self.defers_to_peers
 
     async def _probe(self, key: str) -> None:
-        reporter, before = self._reporter, self._reporter.fault
+        reporter = self._reporter
+        before = self._reporter.fault
         fault, reason = await self._find_fault(key)
         reporter.record_check(fault, reaches_store=fault != NO_STORE)
         self._fitness.record_check(is_unfit=fault is not None)
@@ -80,7 +95,8 @@ class FitnessWatcher:
 
     async def _find_fault(self, key: str) -> tuple[str | None, str]:
         """Returns the fault, if any, and its reason for the log."""
-        blobs, fault = self._ports.blobs, NO_STORE
+        blobs = self._ports.blobs
+        fault = NO_STORE
         try:
             with suppress(BlobNotFound):
                 await asyncio.wait_for(blobs.head(Bucket.RAW, key, 1), CHECK_SECONDS)
@@ -105,7 +121,9 @@ class FitnessWatcher:
         with suppress(Unavailable, TimeoutError):
             async with asyncio.timeout(TIMEOUT_SECONDS):
                 live = [] if self._is_alone else await self._ports.reports.live_reports(1.6 * REPORT_EVERY)
-                return any(each.id != self._reporter.id and not each.fault and each.reaches_store is not False for each in live)
+                return any(
+                    each.id != self._reporter.id and not each.fault and each.reaches_store is not False for each in live
+                )
         return False
 
 
@@ -115,4 +133,6 @@ def _try_folder() -> None:
         file.write(b"probe")
     usage = shutil.disk_usage(folder := tempfile.gettempdir())
     if usage.total and usage.free < MIN_FREE_BYTES:  # some file systems report no size at all
-        raise Full("disk of the worker", f"{folder} has {usage.free >> 20} MiB free, and needs {MIN_FREE_BYTES >> 20} MiB")
+        raise Full(
+            "disk of the worker", f"{folder} has {usage.free >> 20} MiB free, and needs {MIN_FREE_BYTES >> 20} MiB"
+        )

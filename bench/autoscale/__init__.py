@@ -1,1 +1,4 @@
-"""Workers under Kubernetes' real autoscaler. bench/README.md has the method."""
+"""Workers under Kubernetes' real autoscaler.
+
+bench/README.md has the method.
+"""

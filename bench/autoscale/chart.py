@@ -9,12 +9,17 @@ from bench.autoscale.scenarios import Scenario
 from bench.autoscale.verdict import MAX_WAIT_SECONDS, Record
 from bench.ratio_chart import INK, LOSS, WIDTH, WIN, svg, text
 
-LEFT, RIGHT, HEIGHT = 40, WIDTH - 20, 400
+LEFT = 40
+RIGHT = WIDTH - 20
+HEIGHT = 400
 
 
 @dataclass(frozen=True)
 class Panel:
-    """`top` and `bottom` are pixels. `seconds` and `max_value` are the ends of the axes."""
+    """`top` and `bottom` are pixels.
+
+    `seconds` and `max_value` are the ends of the axes.
+    """
 
     top: int
     bottom: int
@@ -40,14 +45,23 @@ class Panel:
 
 
 def chart(scenario: Scenario, record: Record) -> str:
-    """Returns the SVG of a scenario whose requests come evenly. Unserved requests are orange."""
+    """Returns the SVG of a scenario whose requests come evenly.
+
+    Unserved requests are orange.
+    """
     moments = sorted([*scenario.paths, *scenario.uploads])
     lines: dict[tuple[str, str], list[tuple[float, float]]] = {
-        ("needed for the load", INK): [(now, scenario.render_seconds / (later - now)) for now, later in pairwise(moments)],
-        ("wanted by the gauge", LOSS): [(each.second, each.wanted) for each in record.samples if each.wanted is not None],
+        ("needed for the load", INK): [
+            (now, scenario.render_seconds / (later - now)) for now, later in pairwise(moments)
+        ],
+        ("wanted by the gauge", LOSS): [
+            (each.second, each.wanted) for each in record.samples if each.wanted is not None
+        ],
         ("ready", WIN): [(each.second, each.ready) for each in record.samples],
     }
-    workers = Panel(34, 220, scenario.seconds, math.ceil(max(value for points in lines.values() for _, value in points)))
+    workers = Panel(
+        34, 220, scenario.seconds, math.ceil(max(value for points in lines.values() for _, value in points))
+    )
     waits = Panel(270, HEIGHT - 30, scenario.seconds, max(MAX_WAIT_SECONDS, record.longest_wait()))
     parts = workers.grid("Workers", 1)
     parts += waits.grid(
@@ -60,5 +74,8 @@ def chart(scenario: Scenario, record: Record) -> str:
     for each in record.outcomes:
         colour = WIN if each.is_served else LOSS
         parts.append(f'<circle cx="{waits.x(each.began)}" cy="{waits.y(each.wait_seconds)}" r="1.5" fill="{colour}"/>')
-    parts += [text(waits.x(second), HEIGHT - 10, f"{second // 60} min", "middle") for second in range(0, scenario.seconds + 1, 60)]
+    parts += [
+        text(waits.x(second), HEIGHT - 10, f"{second // 60} min", "middle")
+        for second in range(0, scenario.seconds + 1, 60)
+    ]
     return svg(HEIGHT, parts)

@@ -18,7 +18,8 @@ from tests.support.polling import eventually
 from tests.support.stack import Process, free_port
 
 COMPONENT = ROOT / "k8s/components/backlog-hpa"
-KUBERNETES_VERSION, ETCD_VERSION = "1.34", "3.4"
+KUBERNETES_VERSION = "1.34"
+ETCD_VERSION = "3.4"
 START_SECONDS = 180
 # As in k8s/overlays/prod.
 MIN_WORKERS = 2
@@ -34,7 +35,10 @@ class Cluster:
                 raise RuntimeError(f"Kubernetes refused {path}: {await response.text()}")
 
     async def deploy(self, namespace: str, workers: int) -> None:
-        """Creates a namespace with a Deployment of workers. Its pods stay pending."""
+        """Creates a namespace with a Deployment of workers.
+
+        Its pods stay pending.
+        """
         labels = {"app": "worker"}
         pod = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "worker", "image": "none"}]}}
         deployment = {"replicas": workers, "selector": {"matchLabels": labels}, "template": pod}
@@ -52,7 +56,9 @@ class Cluster:
         return any((each["type"], each["status"]) == ("ScalingActive", "True") for each in conditions)
 
     async def replicas(self, namespace: str) -> int:
-        return int((await self._read(f"/apis/apps/v1/namespaces/{namespace}/deployments/worker/scale"))["spec"]["replicas"])
+        return int(
+            (await self._read(f"/apis/apps/v1/namespaces/{namespace}/deployments/worker/scale"))["spec"]["replicas"]
+        )
 
     async def _read(self, path: str) -> Any:
         return await (await self._api.get(path, raise_for_status=True)).json()
@@ -65,8 +71,11 @@ def _autoscalers(namespace: str) -> str:
 @asynccontextmanager
 async def control_plane(folder: Path) -> AsyncIterator[Cluster]:
     """Installs the programs from conda-forge, once, and runs them with their files and logs in `folder`."""
-    etcd, kubernetes = _install("etcd", ETCD_VERSION), _install("kubernetes-server", KUBERNETES_VERSION)
-    port, etcd_url, token = free_port(), f"http://127.0.0.1:{free_port()}", secrets.token_hex()
+    etcd = _install("etcd", ETCD_VERSION)
+    kubernetes = _install("kubernetes-server", KUBERNETES_VERSION)
+    port = free_port()
+    etcd_url = f"http://127.0.0.1:{free_port()}"
+    token = secrets.token_hex()
     url = f"https://127.0.0.1:{port}"
     _write_credentials(folder, url, token)
     connector = aiohttp.TCPConnector(ssl=ssl.create_default_context(cafile=folder / "ca.crt"))

@@ -15,13 +15,17 @@ POD_START_SECONDS = 10
 
 class Kubelet:
     def __init__(self, start_worker: Callable[[], Pod], http: aiohttp.ClientSession) -> None:
-        self._start_worker, self._http = start_worker, http
+        self._start_worker = start_worker
+        self._http = http
         self._start_times: list[float] = []
         self.workers: list[Pod] = []
         self.stopped_in_render = 0
 
     async def reconcile(self, replicas: int) -> int:
-        """Starts or stops workers, and returns how many are ready. Call it about once a second."""
+        """Starts or stops workers, and returns how many are ready.
+
+        Call it about once a second.
+        """
         while len(self.workers) + len(self._start_times) < replicas:
             self._start_times.append(time.monotonic() + POD_START_SECONDS)
         while len(self.workers) + len(self._start_times) > replicas:

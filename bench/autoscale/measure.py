@@ -25,7 +25,8 @@ from bench.spike import requests
 from bench.spike.clients import Request, at_moments, send
 from tests.support.polling import eventually
 
-CLIENT_TIMEOUT_SECONDS, DRAIN_SECONDS = 60, 60
+CLIENT_TIMEOUT_SECONDS = 60
+DRAIN_SECONDS = 60
 # As in k8s/base/worker.yaml.
 WORKER_SETTINGS = {"WORKER_PROCESSES": "1", "POSTGRES_POOL_SIZE": "4"}
 UNFINISHED = "SELECT count(*) FROM images WHERE owner = $1 AND status NOT IN ('completed', 'failed')"
@@ -35,7 +36,9 @@ JOBS = "SELECT created_at, coalesce(completed_at, now()) - created_at, status FR
 async def measure(scenario: Scenario, site: Site, cluster: Cluster, prometheus: Prometheus, out: Path) -> Record:
     """Writes each sample and outcome to a file in `out` as soon as it is known."""
     step = f"pause:{1000 * scenario.render_seconds}"
-    with_plugin = site.environment | install_pause_step(site.folder) | {"SOURCES": site.sources, "DEFAULT_PROCESSING": step}
+    with_plugin = (
+        site.environment | install_pause_step(site.folder) | {"SOURCES": site.sources, "DEFAULT_PROCESSING": step}
+    )
     for_workers = (with_plugin if scenario.workers_have_plugin else site.environment) | WORKER_SETTINGS
     async with aiohttp.ClientSession() as http, AsyncExitStack() as cleanup:
 
@@ -47,10 +50,13 @@ async def measure(scenario: Scenario, site: Site, cluster: Cluster, prometheus: 
         database = await asyncpg.connect(site.environment["POSTGRES_URL"])
         cleanup.push_async_callback(database.close)
         cleanup.callback(prometheus.scrape, site.namespace, {})
-        gateway, kubelet = start("gateway", with_plugin), Kubelet(lambda: start("worker", for_workers), http)
+        gateway = start("gateway", with_plugin)
+        kubelet = Kubelet(lambda: start("worker", for_workers), http)
         watcher = Watcher(site.namespace, cluster, prometheus, kubelet, gateway, database)
         await watcher.deploy(scenario.workers)
-        await eventually(lambda: responds(http, gateway.probe_url), f"the gateway; its log: {gateway.log}", START_SECONDS)
+        await eventually(
+            lambda: responds(http, gateway.probe_url), f"the gateway; its log: {gateway.log}", START_SECONDS
+        )
 
         journal = Journal(out / f"{site.namespace}.jsonl")
         async with asyncio.TaskGroup() as tasks:
@@ -117,7 +123,8 @@ class Watcher:
 
     async def tick(self, journal: Journal) -> None:
         """Follows the autoscaler's decision, adds a sample, and sleeps for a second."""
-        replicas, second = await self.cluster.replicas(self.namespace), journal.second()
+        replicas = await self.cluster.replicas(self.namespace)
+        second = journal.second()
         ready = await self._reconcile(replicas)
         wanted = await self.prometheus.query(f'image_processor_workers_wanted{{namespace="{self.namespace}"}} >= 0')
         jobs = await self.database.fetchval(UNFINISHED, UPLOADER)

@@ -18,7 +18,8 @@ from tests.support.certified_server import certified
 from tests.support.polling import eventually
 from tests.support.stack import Process, free_port
 
-GROUP, VERSION = "external.metrics.k8s.io", "v1beta1"
+GROUP = "external.metrics.k8s.io"
+VERSION = "v1beta1"
 API = f"{GROUP}/{VERSION}"
 # As in k8s/components/monitoring.
 SCRAPE_INTERVAL = "15s"
@@ -26,7 +27,8 @@ SCRAPE_INTERVAL = "15s"
 
 class Prometheus:
     def __init__(self, http: aiohttp.ClientSession, targets: Path) -> None:
-        self._http, self._targets = http, targets
+        self._http = http
+        self._targets = targets
 
     def scrape(self, namespace: str, ports_by_job: dict[str, list[int]]) -> None:
         """Replaces the namespace's targets."""
@@ -49,7 +51,8 @@ async def external_metrics(cluster: Cluster, folder: Path) -> AsyncIterator[Prom
     (targets := folder / "targets").mkdir()
     pods = {"job_name": "pods", "scrape_interval": SCRAPE_INTERVAL, "file_sd_configs": [{"files": ["targets/*.json"]}]}
     (folder / "prometheus.yml").write_text(json.dumps({"scrape_configs": [pods]}), encoding="utf-8")
-    address, adapter_port = f"127.0.0.1:{free_port()}", free_port()
+    address = f"127.0.0.1:{free_port()}"
+    adapter_port = free_port()
     flags = ["--config.file=prometheus.yml", "--storage.tsdb.path=tsdb", f"--web.listen-address={address}"]
     async with aiohttp.ClientSession(f"http://{address}") as http, AsyncExitStack() as cleanup:
         cleanup.callback(Process(flags, {}, folder / "prometheus.log", [str(ROOT / "scripts/prometheus")]).kill)
@@ -68,11 +71,16 @@ def _adapter(prometheus: Prometheus) -> web.Application:
     queries = {rule["name"]["as"]: rule["metricsQuery"] for rule in values["rules"]["external"]}
 
     async def discover(_: web.Request) -> web.Response:
-        resources = [{"name": name, "namespaced": True, "kind": "ExternalMetricValueList", "verbs": ["get"]} for name in queries]
-        return web.json_response({"kind": "APIResourceList", "apiVersion": "v1", "groupVersion": API, "resources": resources})
+        resources = [
+            {"name": name, "namespaced": True, "kind": "ExternalMetricValueList", "verbs": ["get"]} for name in queries
+        ]
+        return web.json_response(
+            {"kind": "APIResourceList", "apiVersion": "v1", "groupVersion": API, "resources": resources}
+        )
 
     async def read(request: web.Request) -> web.Response:
-        name, namespace = request.match_info["name"], request.match_info["namespace"]
+        name = request.match_info["name"]
+        namespace = request.match_info["namespace"]
         found = await prometheus.query(queries[name].replace("<<.LabelMatchers>>", f'namespace="{namespace}"'))
         about = {"metricName": name, "timestamp": datetime.now(UTC).isoformat()}
         items = [about | {"value": f"{int(1000 * value)}m"} for value in found if not math.isnan(value)]
@@ -85,7 +93,9 @@ def _adapter(prometheus: Prometheus) -> web.Application:
 
 async def _register(cluster: Cluster, port: int) -> None:
     await cluster.create("/api/v1/namespaces", "monitoring", {})
-    await cluster.create("/api/v1/namespaces/monitoring/services", "adapter", {"type": "ExternalName", "externalName": "localhost"})
+    await cluster.create(
+        "/api/v1/namespaces/monitoring/services", "adapter", {"type": "ExternalName", "externalName": "localhost"}
+    )
     service = {
         "group": GROUP,
         "version": VERSION,

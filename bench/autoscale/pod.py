@@ -1,4 +1,7 @@
-"""A stand-in for a pod: a native gateway or worker. It is forked, so that a few cores can start dozens."""
+"""A stand-in for a pod: a native gateway or worker.
+
+It is forked, so that a few cores can start dozens.
+"""
 
 import os
 import sys

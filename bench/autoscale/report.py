@@ -23,14 +23,19 @@ from bench.running import stopped_by_signals
 from bench.services import own_postgres
 
 # Two cores suffice for so many scenarios, if their workers don't all start together.
-AT_ONCE, STAGGER_SECONDS = 6, 10
+AT_ONCE = 6
+STAGGER_SECONDS = 10
 PLOTTED = "ramp-paths"
 Row = dict[str, Any]
 
 
 def run(out: Path, names: list[str]) -> bool:
-    """Returns whether every aim is met. Raises NotRunning."""
-    console, raw = Console(width=180), out / "autoscale"
+    """Returns whether every aim is met.
+
+    Raises NotRunning.
+    """
+    console = Console(width=180)
+    raw = out / "autoscale"
     raw.mkdir(parents=True, exist_ok=True)
     console.print(f"Each scenario writes its rows to {raw} while it runs. The logs follow at the end.")
     with stopped_by_signals(), ExitStack() as cleanup:
@@ -60,17 +65,27 @@ async def _measure_all(sites: list[Site], folder: Path, out: Path, console: Cons
             return row
 
         async with asyncio.TaskGroup() as group:
-            tasks = [group.create_task(measure_one(site, number * STAGGER_SECONDS)) for number, site in enumerate(sites)]
+            tasks = [
+                group.create_task(measure_one(site, number * STAGGER_SECONDS)) for number, site in enumerate(sites)
+            ]
     return [task.result() for task in tasks]
 
 
 def _row(name: str, record: Record) -> Row:
     replicas = [each.replicas for each in record.samples]
-    return {"scenario": name, "workers": [replicas[0], max(replicas), replicas[-1]]} | asdict(SCENARIOS[name].judge(record))
+    return {"scenario": name, "workers": [replicas[0], max(replicas), replicas[-1]]} | asdict(
+        SCENARIOS[name].judge(record)
+    )
 
 
 def _cells(row: Row) -> list[str]:
-    return [row["scenario"], ", ".join(map(str, row["workers"])), row["aim"], row["figures"], "yes" if row["is_met"] else "no"]
+    return [
+        row["scenario"],
+        ", ".join(map(str, row["workers"])),
+        row["aim"],
+        row["figures"],
+        "yes" if row["is_met"] else "no",
+    ]
 
 
 def _table(rows: list[Row]) -> Table:

@@ -8,14 +8,16 @@ from bench.autoscale.verdict import Judge, catches_up, does_not_grow, keeps_up, 
 from bench.spike.clients import random_moments
 from tests.support.chaos.proxy import Proxy
 
-RAMP_SECONDS, OUTAGE_BEGINS = 300, 45
+RAMP_SECONDS = 300
+OUTAGE_BEGINS = 45
 
 
 @dataclass(frozen=True)
 class Scenario:
     """`paths` and `uploads`: the second at which each new picture is requested.
 
-    `outage`: how the proxy before the store fails, from OUTAGE_BEGINS to the end."""
+    `outage`: how the proxy before the store fails, from OUTAGE_BEGINS to the end.
+    """
 
     judge: Judge
     seconds: int
@@ -37,7 +39,8 @@ def _even(rate: float, seconds: float, start: float = 0) -> list[float]:
 
 def _ramp(seconds: float, render_seconds: float) -> list[float]:
     """Returns a load that grows from one worker's capacity to four's, and then stays."""
-    moments, now = [], 0.0
+    moments = []
+    now = 0.0
     while now < seconds:
         moments.append(now)
         now += render_seconds / (1 + 3 * min(1, now / RAMP_SECONDS))
@@ -45,7 +48,10 @@ def _ramp(seconds: float, render_seconds: float) -> list[float]:
 
 
 def _outage(fault: Callable[[Proxy], None]) -> Scenario:
-    """A burst leaves jobs waiting when the store fails. Two workers are enough for it and the usual load."""
+    """A burst leaves jobs waiting when the store fails.
+
+    Two workers are enough for it and the usual load.
+    """
     uploads = sorted(_even(0.4, 180) + _even(10, 2, start=OUTAGE_BEGINS - 3))
     return Scenario(does_not_grow, 180, 1, paths=_even(0.4, 180), uploads=uploads, outage=fault)
 

@@ -14,14 +14,16 @@ from common.config.settings import load
 from tests.support.chaos.proxy import Proxy
 from tests.support.pictures import jpeg, photo
 
-UPLOADER, SOURCE = "shop", "pictures"
+UPLOADER = "shop"
+SOURCE = "pictures"
 
 
 @dataclass(frozen=True)
 class Site:
     """One scenario's share of the services.
 
-    `sources`: a value for SOURCES, which needs the plugin. `store`: the proxy before the object store."""
+    `sources`: a value for SOURCES, which needs the plugin. `store`: the proxy before the object store.
+    """
 
     namespace: str
     folder: Path
@@ -34,12 +36,17 @@ class Site:
 
 @contextmanager
 def prepared(folder: Path, postgres_url: str) -> Iterator[Site]:
-    """The folder's name is the namespace. Raises NotRunning. Not for use in a running event loop."""
+    """The folder's name is the namespace.
+
+    Raises NotRunning. Not for use in a running event loop.
+    """
     (origin := folder / SOURCE).mkdir(parents=True)
     (origin / "0.jpg").write_bytes(picture := jpeg(photo(96, 64)))
     source = {"origin": str(origin), "owner": "site", "public": True, "unsigned": ["pause"], "new_per_minute": 100_000}
     with ExitStack() as cleanup:
-        settings = load(api_keys_only=True, postgres_url=postgres_url, redis_url=cleanup.enter_context(own_redis(folder)))
+        settings = load(
+            api_keys_only=True, postgres_url=postgres_url, redis_url=cleanup.enter_context(own_redis(folder))
+        )
         host, port = addresses(settings)["minio"]
         store = cleanup.enter_context(Proxy(port, host))
         with redirect_stdout(io.StringIO()):  # each migration prints a line

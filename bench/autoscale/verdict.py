@@ -1,14 +1,22 @@
-"""The record of a scenario, and the aims by which it is judged. Times are seconds since the load began."""
+"""The record of a scenario, and the aims by which it is judged.
+
+Times are seconds since the load began.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass
 
-MAX_WAIT_SECONDS, GROWTH_SECONDS, THIRD_MINUTE = 15, 60, 120
+MAX_WAIT_SECONDS = 15
+GROWTH_SECONDS = 60
+THIRD_MINUTE = 120
 
 
 @dataclass(frozen=True)
 class Sample:
-    """`wanted`: the gauge, if Prometheus knows it. `replicas`: the autoscaler's decision. `jobs`: the unfinished uploads."""
+    """`wanted`: the gauge, if Prometheus knows it.
+
+    `replicas`: the autoscaler's decision. `jobs`: the unfinished uploads.
+    """
 
     second: float
     wanted: float | None
@@ -20,7 +28,10 @@ class Sample:
 
 @dataclass(frozen=True)
 class Outcome:
-    """The end of a request, or of an upload's job. The wait includes the render."""
+    """The end of a request, or of an upload's job.
+
+    The wait includes the render.
+    """
 
     began: float
     wait_seconds: float
@@ -66,7 +77,8 @@ def keeps_up(record: Record) -> Verdict:
 
 
 def catches_up(record: Record) -> Verdict:
-    growth, late = record.first_growth(), record.unserved(THIRD_MINUTE)
+    growth = record.first_growth()
+    late = record.unserved(THIRD_MINUTE)
     grew = "never grew" if growth is None else f"grew after {growth:.0f} s"
     return Verdict(
         f"grows within {GROWTH_SECONDS} s; all served after {THIRD_MINUTE} s",
@@ -86,7 +98,8 @@ def stays_level(record: Record) -> Verdict:
 
 def does_not_grow(record: Record) -> Verdict:
     """A run without waiting jobs proves nothing, so it misses the aim."""
-    jobs, wanted = record.samples[-1].jobs, [each.wanted for each in record.samples if each.wanted is not None]
+    jobs = record.samples[-1].jobs
+    wanted = [each.wanted for each in record.samples if each.wanted is not None]
     gauge = f"at most {max(wanted):.1f} wanted" if wanted else "no gauge"
     return Verdict("no growth", f"{jobs} jobs waited; {gauge}", jobs > 0 and record.first_growth() is None)
 

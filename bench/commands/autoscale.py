@@ -30,7 +30,9 @@ def autoscale(
         if not any(fnmatchcase(name, pattern) for name in SCENARIOS):
             raise typer.BadParameter(f"{pattern!r} matches none of {NAMES}", param_hint="--only")
     try:
-        is_met = report.run(out, [name for name in SCENARIOS if any(fnmatchcase(name, pattern) for pattern in patterns)])
+        is_met = report.run(
+            out, [name for name in SCENARIOS if any(fnmatchcase(name, pattern) for pattern in patterns)]
+        )
     except NotRunning as error:
         typer.echo(f"A service is missing. {error}", err=True)
         raise typer.Exit(2) from error

@@ -22,7 +22,9 @@ def everyday(
     against: Annotated[
         str, typer.Option(metavar="REF", help="the commit to compare with; by default the last release")
     ] = LAST_RELEASE,
-    commit: Annotated[str | None, typer.Option(metavar="REF", help="judge this commit in place of this checkout")] = None,
+    commit: Annotated[
+        str | None, typer.Option(metavar="REF", help="judge this commit in place of this checkout")
+    ] = None,
     only: Annotated[
         list[str] | None,
         typer.Option(metavar="NAME", help=f"a scenario, or a pattern such as 'pool-*'; may be given again: {NAMES}"),
@@ -33,7 +35,8 @@ def everyday(
     """Whether ordinary traffic is served as well as by another commit. It takes about ten minutes.
 
     Exits with 1 if this checkout is clearly worse, and with 2 if the two couldn't be compared."""
-    base, candidate = _resolve(against, "--against"), None if commit is None else _resolve(commit, "--commit")
+    base = _resolve(against, "--against")
+    candidate = None if commit is None else _resolve(commit, "--commit")
     systems = [system] if system else [*System]
     names = _select(only or ["*"], systems)
     try:

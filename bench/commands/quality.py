@@ -14,24 +14,32 @@ from bench.commands import Out
 
 
 def crops(
-    photos: Annotated[Path, typer.Option(metavar="DIR", exists=True, file_okay=False, help="the folder VOC2007 of PASCAL VOC")],
+    photos: Annotated[
+        Path, typer.Option(metavar="DIR", exists=True, file_okay=False, help="the folder VOC2007 of PASCAL VOC")
+    ],
     quick: Annotated[bool, typer.Option("--quick", help="20 photos: whether it works, not how well")] = False,
     out: Out = Path("bench-results"),
 ) -> None:
     """What fill:auto keeps of labelled people and things, beside the centre and libvips."""
     if not (photos / "ImageSets/Main/val.txt").exists():
-        raise typer.BadParameter("name the folder that has Annotations, ImageSets and JPEGImages", param_hint="--photos")
+        raise typer.BadParameter(
+            "name the folder that has Annotations, ImageSets and JPEGImages", param_hint="--photos"
+        )
     cropping.run(out, photos, quick=quick)
 
 
 def redaction(
-    photos: Annotated[Path, typer.Option(metavar="DIR", exists=True, file_okay=False, help="the half val of WIDER FACE")],
+    photos: Annotated[
+        Path, typer.Option(metavar="DIR", exists=True, file_okay=False, help="the half val of WIDER FACE")
+    ],
     quick: Annotated[bool, typer.Option("--quick", help="a few photos: whether it works, not how well")] = False,
     out: Out = Path("bench-results"),
 ) -> None:
     """Which share of labelled faces redact:faces hides, and its CPU time."""
     if not (photos / "wider_face_val_bbx_gt.txt").exists():
-        raise typer.BadParameter("name the folder that has WIDER_val and wider_face_val_bbx_gt.txt", param_hint="--photos")
+        raise typer.BadParameter(
+            "name the folder that has WIDER_val and wider_face_val_bbx_gt.txt", param_hint="--photos"
+        )
     redacting.run(out, photos, quick=quick)
 
 
@@ -43,7 +51,9 @@ def bytes_(
     screenshots: Annotated[
         Path | None, typer.Option(metavar="FOLDER", exists=True, file_okay=False, help="default: those in the docs")
     ] = None,
-    most: Annotated[int, typer.Option(metavar="N", min=1, help="how many photos to take, and half as many screenshots")] = 6,
+    most: Annotated[
+        int, typer.Option(metavar="N", min=1, help="how many photos to take, and half as many screenshots")
+    ] = 6,
     out: Out = Path("bench-results"),
 ) -> None:
     """Bytes and CPU time of each format and effort at equal SSIMULACRA2. Needs Rust.
@@ -58,9 +68,13 @@ def bytes_(
 
 def weight(
     photos: Annotated[Path, typer.Option(metavar="DIR", exists=True, file_okay=False, help="JPEG files from cameras")],
-    graphics: Annotated[Path, typer.Option(metavar="DIR", exists=True, file_okay=False, help="PNG files, such as screenshots")],
+    graphics: Annotated[
+        Path, typer.Option(metavar="DIR", exists=True, file_okay=False, help="PNG files, such as screenshots")
+    ],
     keep: Annotated[Path | None, typer.Option(metavar="DIR", file_okay=False, help="save every response here")] = None,
-    quick: Annotated[bool, typer.Option("--quick", help="two pictures of each kind: whether it works, not how well")] = False,
+    quick: Annotated[
+        bool, typer.Option("--quick", help="two pictures of each kind: whether it works, not how well")
+    ] = False,
     out: Out = Path("bench-results"),
 ) -> None:
     """What a page weighs with each server's defaults: bytes, score and CPU time beside imgproxy's. Needs Rust."""
@@ -77,6 +91,8 @@ def weight(
 def _files(folder: Path, suffixes: tuple[str, ...], fewest: int, option: str) -> list[Path]:
     files = sorted(path for path in folder.iterdir() if path.suffix.lower() in suffixes)
     if len(files) < fewest:
-        message = f"this needs at least {fewest} files that end in {' or '.join(suffixes)}, and {folder} has {len(files)}"
+        message = (
+            f"this needs at least {fewest} files that end in {' or '.join(suffixes)}, and {folder} has {len(files)}"
+        )
         raise typer.BadParameter(message, param_hint=option)
     return files

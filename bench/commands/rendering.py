@@ -17,7 +17,9 @@ from common.domain.cost import HAS_SIMD
 
 
 def accounts(
-    quick: Annotated[bool, typer.Option("--quick", help="few pictures, one turn each: whether it works, not how fast")] = False,
+    quick: Annotated[
+        bool, typer.Option("--quick", help="few pictures, one turn each: whether it works, not how fast")
+    ] = False,
     out: Out = Path("bench-results"),
 ) -> None:
     """CPU time and memory of the render pool with 50 accounts, beside one account."""
@@ -25,7 +27,9 @@ def accounts(
 
 
 def steps(
-    quick: Annotated[bool, typer.Option("--quick", help="small pictures, one turn each: whether it works, not how fast")] = False,
+    quick: Annotated[
+        bool, typer.Option("--quick", help="small pictures, one turn each: whether it works, not how fast")
+    ] = False,
     out: Out = Path("bench-results"),
 ) -> None:
     """CPU time of one picture on one thread, beside libvips."""
@@ -35,17 +39,23 @@ def steps(
 
 
 def pillows(
-    quick: Annotated[bool, typer.Option("--quick", help="small pictures, one turn each: whether it works, not how fast")] = False,
+    quick: Annotated[
+        bool, typer.Option("--quick", help="small pictures, one turn each: whether it works, not how fast")
+    ] = False,
     out: Out = Path("bench-results"),
 ) -> None:
     """CPU time of one picture without pillow-simd's kernels, and with them."""
     if not HAS_SIMD:
-        raise typer.BadParameter("this needs pillow-simd's kernels, which scripts/setup --dev builds on Linux with x86-64")
+        raise typer.BadParameter(
+            "this needs pillow-simd's kernels, which scripts/setup --dev builds on Linux with x86-64"
+        )
     both_pillows.run(out, quick=quick)
 
 
 def renders(
-    quick: Annotated[bool, typer.Option("--quick", help="small pictures, one turn each: whether it works, not how fast")] = False,
+    quick: Annotated[
+        bool, typer.Option("--quick", help="small pictures, one turn each: whether it works, not how fast")
+    ] = False,
     out: Out = Path("bench-results"),
 ) -> None:
     """CPU time and memory of one render, beside the last release."""
@@ -53,7 +63,9 @@ def renders(
 
 
 def posters(
-    quick: Annotated[bool, typer.Option("--quick", help="a small video, one turn each: whether it works, not how fast")] = False,
+    quick: Annotated[
+        bool, typer.Option("--quick", help="a small video, one turn each: whether it works, not how fast")
+    ] = False,
     out: Out = Path("bench-results"),
 ) -> None:
     """CPU time and colours of a video's frame, beside the ffmpeg command."""
@@ -63,7 +75,9 @@ def posters(
 
 
 def costs(
-    quick: Annotated[bool, typer.Option("--quick", help="a small picture, one turn each: whether it works, not how fast")] = False,
+    quick: Annotated[
+        bool, typer.Option("--quick", help="a small picture, one turn each: whether it works, not how fast")
+    ] = False,
     out: Out = Path("bench-results"),
 ) -> None:
     """CPU time of each step and format, beside the figures by which uploads are judged that would take too long."""

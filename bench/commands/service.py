@@ -54,9 +54,13 @@ def pipeline(
     ] = None,
     photos: Annotated[
         Path | None,
-        typer.Option(metavar="FOLDER", exists=True, file_okay=False, help="measure only its JPEGs, beside the generated photos"),
+        typer.Option(
+            metavar="FOLDER", exists=True, file_okay=False, help="measure only its JPEGs, beside the generated photos"
+        ),
     ] = None,
-    quick: Annotated[bool, typer.Option("--quick", help="one picture, one turn each: whether it works, not how fast")] = False,
+    quick: Annotated[
+        bool, typer.Option("--quick", help="one picture, one turn each: whether it works, not how fast")
+    ] = False,
     out: Out = Path("bench-results"),
 ) -> None:
     """Uploads on the real services, beside Celery: `cpu` measures CPU time and scores, and `distance` rates near and far."""
@@ -84,12 +88,21 @@ def memory(
 
 def links(
     only: Annotated[list[Part] | None, typer.Option(help="measure only this; may be given again")] = None,
-    row: Annotated[list[imgproxy_cases.Row] | None, typer.Option(help="beside imgproxy: only this row; may be given again")] = None,
-    origin: Annotated[beside_imgproxy.Origin | None, typer.Option(help="beside imgproxy: only from this origin")] = None,
-    stock: Annotated[bool, typer.Option("--stock", help="beside imgproxy: also measure a server without the kernels")] = False,
-    turns: Annotated[int | None, typer.Option(metavar="N", min=1, help="beside imgproxy: turns for each row; default 3")] = None,
+    row: Annotated[
+        list[imgproxy_cases.Row] | None, typer.Option(help="beside imgproxy: only this row; may be given again")
+    ] = None,
+    origin: Annotated[
+        beside_imgproxy.Origin | None, typer.Option(help="beside imgproxy: only from this origin")
+    ] = None,
+    stock: Annotated[
+        bool, typer.Option("--stock", help="beside imgproxy: also measure a server without the kernels")
+    ] = False,
+    turns: Annotated[
+        int | None, typer.Option(metavar="N", min=1, help="beside imgproxy: turns for each row; default 3")
+    ] = None,
     photos: Annotated[
-        Path | None, typer.Option(metavar="DIR", exists=True, file_okay=False, help="beside imgproxy: photos of your own")
+        Path | None,
+        typer.Option(metavar="DIR", exists=True, file_okay=False, help="beside imgproxy: photos of your own"),
     ] = None,
     quick: Annotated[bool, typer.Option("--quick", help="few requests: whether it works, not how fast")] = False,
     out: Out = Path("bench-results"),
@@ -107,7 +120,8 @@ def links(
         if part is Part.IMGPROXY and not shutil.which(installed.IMGPROXY):
             typer.echo("imgproxy: left out, because it isn't on the PATH")
         elif part is Part.IMGPROXY:
-            rows, origins = row or [*imgproxy_cases.Row], [origin] if origin else [*beside_imgproxy.Origin]
+            rows = row or [*imgproxy_cases.Row]
+            origins = [origin] if origin else [*beside_imgproxy.Origin]
             try:
                 beside_imgproxy.run(out, rows, origins, turns=turns or (1 if quick else 3), stock=stock, photos=photos)
             except imgproxy_cases.NoPhotos as error:
@@ -118,7 +132,9 @@ def links(
 
 def server(
     quick: Annotated[bool, typer.Option("--quick", help="few images: whether it works, not how fast")] = False,
-    images: Annotated[list[int] | None, typer.Option(metavar="N", min=0, help="images to start with; may be given again")] = None,
+    images: Annotated[
+        list[int] | None, typer.Option(metavar="N", min=0, help="images to start with; may be given again")
+    ] = None,
     out: Out = Path("bench-results"),
 ) -> None:
     """What `image-processor serve` holds: memory, uploads, links, and the time of a start, a list and a backup."""
@@ -134,8 +150,12 @@ def files(
 
 
 def fleet(
-    workers: Annotated[list[int] | None, typer.Option(metavar="N", min=1, help="may be given again; default 1, 4, 16, 40")] = None,
-    seconds: Annotated[float, typer.Option(min=0.5, max=9, help="how long a render sleeps; raise it if the CPU is full")] = 3,
+    workers: Annotated[
+        list[int] | None, typer.Option(metavar="N", min=1, help="may be given again; default 1, 4, 16, 40")
+    ] = None,
+    seconds: Annotated[
+        float, typer.Option(min=0.5, max=9, help="how long a render sleeps; raise it if the CPU is full")
+    ] = 3,
     out: Out = Path("bench-results"),
 ) -> None:
     """How busy many workers stay, and their connections and queries. Renders sleep, so that few cores are enough."""
@@ -146,9 +166,12 @@ def spike(
     kind: Annotated[list[Kind] | None, typer.Option(help="only these requests; may be given again")] = None,
     system: Annotated[list[System] | None, typer.Option(help="only this; may be given again")] = None,
     times: Annotated[
-        list[float] | None, typer.Option(metavar="N", min=0.1, help="load ÷ capacity; may be given again; default 0.8, 2, 4")
+        list[float] | None,
+        typer.Option(metavar="N", min=0.1, help="load ÷ capacity; may be given again; default 0.8, 2, 4"),
     ] = None,
-    seconds: Annotated[float, typer.Option(min=3, max=120, help="how long a spike lasts; below 30, a collapse may not show")] = 30,
+    seconds: Annotated[
+        float, typer.Option(min=3, max=120, help="how long a spike lasts; below 30, a collapse may not show")
+    ] = 30,
     out: Out = Path("bench-results"),
 ) -> None:
     """How many clients are served in time while more arrive than a system can serve, beside imgproxy.
@@ -162,7 +185,9 @@ def spike(
         elif Kind.PATH in kinds and shutil.which(installed.IMGPROXY):
             cases.append((each, Kind.PATH))
         elif system:
-            raise typer.BadParameter(f"{each} needs --kind path, and the program `imgproxy` on the PATH", param_hint="--system")
+            raise typer.BadParameter(
+                f"{each} needs --kind path, and the program `imgproxy` on the PATH", param_hint="--system"
+            )
         elif Kind.PATH in kinds:
             typer.echo(f"{each}: left out, because it isn't on the PATH")
     spikes.run(out, cases, times or [0.8, 2, 4], seconds)
@@ -170,7 +195,9 @@ def spike(
 
 def size(
     only: Annotated[list[Subject] | None, typer.Option(help="measure only this; may be given again")] = None,
-    rows: Annotated[list[int] | None, typer.Option(metavar="N", min=1000, help="rows to start with; may be given again")] = None,
+    rows: Annotated[
+        list[int] | None, typer.Option(metavar="N", min=1000, help="rows to start with; may be given again")
+    ] = None,
     quick: Annotated[bool, typer.Option("--quick", help="few rows: whether it works, not how fast")] = False,
     out: Out = Path("bench-results"),
 ) -> None:
@@ -183,7 +210,8 @@ def size(
 
 def simulate(
     rate: Annotated[
-        list[float] | None, typer.Option(metavar="N", min=0.1, help="images a second; may be given again; default 10, 1000, 10000")
+        list[float] | None,
+        typer.Option(metavar="N", min=0.1, help="images a second; may be given again; default 10, 1000, 10000"),
     ] = None,
     picture: Annotated[str, typer.Option(help="whose costs, where OUT has results of pipeline")] = "640x480",
     seed: Annotated[int, typer.Option(help="the same gives the same")] = 1,

@@ -1,1 +1,4 @@
-"""The same ordinary traffic on two commits, side by side. bench/README.md has the method."""
+"""The same ordinary traffic on two commits, side by side.
+
+bench/README.md has the method.
+"""

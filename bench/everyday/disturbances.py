@@ -1,4 +1,7 @@
-"""Things that happen beside a scenario's traffic. Their own requests aren't judged."""
+"""Things that happen beside a scenario's traffic.
+
+Their own requests aren't judged.
+"""
 
 import asyncio
 import time
@@ -24,23 +27,30 @@ MAX_SECONDS = 60
 # How long a disturbance lasts before the judged traffic begins.
 LEAD_SECONDS = 2
 STALLED_PER_SECOND = 30
-VISIT_EVERY_SECONDS, LEAVE_AFTER_SECONDS = 3, 1
+VISIT_EVERY_SECONDS = 3
+LEAVE_AFTER_SECONDS = 1
 RESTART_AFTER_SECONDS = 3
 WAITING_PDFS = 24
-IMPORTED_IMAGES, IMPORT_RENDER_MS = 30, 3000
+IMPORTED_IMAGES = 30
+IMPORT_RENDER_MS = 3000
 BUSY_CONNECTIONS = 16
 
 
 @asynccontextmanager
 async def leaving_visitors(site: Site, pictures: Iterator[Request]) -> AsyncIterator[None]:
     moments = [float(second) for second in range(1, MAX_SECONDS, VISIT_EVERY_SECONDS)]
-    async with _meanwhile(at_moments(moments, time.monotonic(), lambda: send(site.port, next(pictures), LEAVE_AFTER_SECONDS))):
+    async with _meanwhile(
+        at_moments(moments, time.monotonic(), lambda: send(site.port, next(pictures), LEAVE_AFTER_SECONDS))
+    ):
         yield
 
 
 @asynccontextmanager
 async def stalled_origin(site: Site) -> AsyncIterator[None]:
-    """Visitors ask the owner's other source for pictures. Its origin accepts connections, and never responds."""
+    """Visitors ask the owner's other source for pictures.
+
+    Its origin accepts connections, and never responds.
+    """
 
     async def stall(reader: asyncio.StreamReader, _: asyncio.StreamWriter) -> None:
         await reader.read()
@@ -69,7 +79,8 @@ async def worker_restart(site: Site) -> AsyncIterator[None]:
 @asynccontextmanager
 async def pdfs_without_worker(site: Site) -> AsyncIterator[None]:
     """A PDF's upload waits for a worker to measure it."""
-    stack, pdfs = _stack_of(site), uploads(site.api_key, coloured_pdf("red"))
+    stack = _stack_of(site)
+    pdfs = uploads(site.api_key, coloured_pdf("red"))
     await asyncio.to_thread(stack.workers[-1].stop)
     async with _meanwhile(at_moments([0] * WAITING_PDFS, time.monotonic(), lambda: send_patiently(site, next(pdfs)))):
         await asyncio.sleep(LEAD_SECONDS)
@@ -79,7 +90,10 @@ async def pdfs_without_worker(site: Site) -> AsyncIterator[None]:
 
 @asynccontextmanager
 async def waiting_import(site: Site) -> AsyncIterator[None]:
-    """The owner's slow uploads wait for the worker. They are deleted afterwards, or they would delay the next scenario."""
+    """The owner's slow uploads wait for the worker.
+
+    They are deleted afterwards, or they would delay the next scenario.
+    """
     image_ids = await store_originals(site, IMPORTED_IMAGES, f"costly:{IMPORT_RENDER_MS}")
     yield
     async with client_of(site) as http:

@@ -35,11 +35,16 @@ class Comparison:
 
 
 def measure(base: str, candidate: str | None, systems: list[System], names: list[str]) -> Iterator[Comparison]:
-    """Without a candidate, it measures this checkout. A repeated comparison replaces the first. Raises NotRunning."""
+    """Without a candidate, it measures this checkout.
+
+    A repeated comparison replaces the first. Raises NotRunning.
+    """
     if System.STACK in systems:
         check_services()
     with stopped_by_signals(), tempfile.TemporaryDirectory(prefix="bench-") as folder, ExitStack() as cleanup:
-        commands = {side: check_out(commit, Path(folder, side)) for side, commit in (("base", base), ("candidate", candidate))}
+        commands = {
+            side: check_out(commit, Path(folder, side)) for side, commit in (("base", base), ("candidate", candidate))
+        }
 
         def start(system: System, side: str) -> Site:
             site = cleanup.enter_context(started(system, commands[side], Path(folder, f"{side}-{system}")))
@@ -71,7 +76,9 @@ async def _warm_up(site: Site) -> None:
 
 async def _compare_all(name: str, pairs: dict[System, Pair]) -> list[Comparison]:
     await asyncio.sleep(REST_SECONDS)
-    found = await asyncio.gather(*(_compare(name, system, pair) for system, pair in pairs.items() if runs_on(name, system)))
+    found = await asyncio.gather(
+        *(_compare(name, system, pair) for system, pair in pairs.items() if runs_on(name, system))
+    )
     await asyncio.gather(*(finish_links(site) for pair in pairs.values() for site in pair))
     return found
 

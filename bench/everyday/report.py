@@ -28,12 +28,18 @@ def run(out: Path, base: str, candidate: str | None, systems: list[System], name
     for row in rows:
         table.add_row(*_cells(row).values())
     worse = sum(bool(row.worse) for row in rows)
-    show(console, out, "everyday", [table, f"In {worse or 'none'} of {len(rows)} rows, {judged} is clearly worse than {base}."])
+    show(
+        console,
+        out,
+        "everyday",
+        [table, f"In {worse or 'none'} of {len(rows)} rows, {judged} is clearly worse than {base}."],
+    )
     return worse > 0
 
 
 def _cells(row: Comparison) -> dict[str, str]:
-    base, candidate = row.base, row.candidate
+    base = row.base
+    candidate = row.candidate
     return {
         "scenario": row.scenario,
         "system": row.system,

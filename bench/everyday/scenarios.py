@@ -1,4 +1,7 @@
-"""The traffic of an ordinary day. No scenario asks for more than the service can do."""
+"""The traffic of an ordinary day.
+
+No scenario asks for more than the service can do.
+"""
 
 import asyncio
 import subprocess
@@ -19,7 +22,15 @@ from bench.everyday.disturbances import (
     waiting_import,
     worker_restart,
 )
-from bench.everyday.pictures import PAGE_PICTURES, NewPictures, load_page, new_files, new_links, new_sizes, send_patiently
+from bench.everyday.pictures import (
+    PAGE_PICTURES,
+    NewPictures,
+    load_page,
+    new_files,
+    new_links,
+    new_sizes,
+    send_patiently,
+)
 from bench.everyday.sites import Site, System
 from bench.everyday.uploads import client_of, large_photo, main_job, small_photo, write_mixed_folder
 from bench.everyday.verdict import Figures, of_pages, of_replies
@@ -28,14 +39,17 @@ from bench.spike.requests import uploads
 from tests.support.stack import Process
 
 Scenario = Callable[[Site], Awaitable[Figures]]
-RENDER_MS, SLOW_RENDER_MS = 200, 700
+RENDER_MS = 200
+SLOW_RENDER_MS = 700
 # Pictures a second, of one render process.
 CAPACITY = 1000 / RENDER_MS
 PROCESSING = f"resize:200|pause:{RENDER_MS}"
-# In mean intervals. A few random moments could be an overload, so these are fixed. At 0.8 of the capacity, three pages overlap.
+# In mean intervals. A few random moments could be an overload, so these are fixed. At 0.8 of the capacity, three pages
+# overlap.
 PAGE_MOMENTS = 0, 0.4, 1.4, 3
 PUSH_SECONDS = 120
-QUICK_RENDER_MS, STORED_PICTURES = 50, 64
+QUICK_RENDER_MS = 50
+STORED_PICTURES = 64
 
 
 async def backends(site: Site) -> Figures:
@@ -47,7 +61,9 @@ async def phones(site: Site) -> Figures:
     moments = random_moments(0.8 * CAPACITY, seconds=8)
     async with client_of(site) as http:
         return of_replies(
-            await at_moments(moments, time.monotonic(), lambda: main_job(http, large_photo(), PROCESSING, upload_seconds=6))
+            await at_moments(
+                moments, time.monotonic(), lambda: main_job(http, large_photo(), PROCESSING, upload_seconds=6)
+            )
         )
 
 
@@ -61,19 +77,23 @@ async def push(site: Site) -> Figures:
     folder = Path(mkdtemp(dir=site.folder))
     files = write_mixed_folder(folder / "in", each=10)
     options = ["--pdf", "--out", "out", "--processing", PROCESSING, "--url", site.url, "--api-key", site.api_key]
-    began, process = time.monotonic(), Process(["push", "in", *options], {}, folder / "log", site.command)
+    began = time.monotonic()
+    process = Process(["push", "in", *options], {}, folder / "log", site.command)
     try:
         with suppress(subprocess.TimeoutExpired):
             await asyncio.to_thread(process.wait, PUSH_SECONDS)
     finally:
         process.kill()
-    seconds, results = time.monotonic() - began, list((folder / "out").glob("[!.]*"))
+    seconds = time.monotonic() - began
+    results = list((folder / "out").glob("[!.]*"))
     return Figures(files, files - len(results), seconds, seconds)
 
 
 async def visitors(site: Site) -> Figures:
     """Each asks for one picture, and leaves after 10 seconds."""
-    return of_replies(await at_random(site.port, await new_files(site, RENDER_MS), CAPACITY / 2, time.monotonic(), seconds=12))
+    return of_replies(
+        await at_random(site.port, await new_files(site, RENDER_MS), CAPACITY / 2, time.monotonic(), seconds=12)
+    )
 
 
 async def one_page(kind: NewPictures, site: Site) -> Figures:
@@ -97,24 +117,35 @@ async def stored_page(site: Site) -> Figures:
         # A busy gateway accepts connections one by one, which would hide the pace of its lookups.
         senders = [await cleanup.enter_async_context(kept_connection(fresh.port)) for _ in pictures]
         async with busy_connections(fresh, popular):
-            return of_replies(await asyncio.gather(*(send(picture) for send, picture in zip(senders, pictures, strict=True))))
+            return of_replies(
+                await asyncio.gather(*(send(picture) for send, picture in zip(senders, pictures, strict=True)))
+            )
 
 
 async def pages(kind: NewPictures, site: Site, *, load: float) -> Figures:
-    pictures, interval = await kind(site, RENDER_MS), PAGE_PICTURES / (load * CAPACITY)
+    pictures = await kind(site, RENDER_MS)
+    interval = PAGE_PICTURES / (load * CAPACITY)
     moments = [moment * interval for moment in PAGE_MOMENTS]
     return of_pages(await at_moments(moments, time.monotonic(), lambda: load_page(site, pictures)))
 
 
 async def pool(
-    kind: NewPictures, site: Site, *, connections: int, total: int, render_ms: int = RENDER_MS, has_leavers: bool = False
+    kind: NewPictures,
+    site: Site,
+    *,
+    connections: int,
+    total: int,
+    render_ms: int = RENDER_MS,
+    has_leavers: bool = False,
 ) -> Figures:
     pictures = await kind(site, render_ms)
     async with leaving_visitors(site, pictures) if has_leavers else nullcontext():
         return await _in_pool(lambda: send_patiently(site, next(pictures)), connections, total)
 
 
-async def beside(disturbance: Callable[[Site], AbstractAsyncContextManager[None]], scenario: Scenario, site: Site) -> Figures:
+async def beside(
+    disturbance: Callable[[Site], AbstractAsyncContextManager[None]], scenario: Scenario, site: Site
+) -> Figures:
     async with disturbance(site):
         return await scenario(site)
 

@@ -21,7 +21,8 @@ from tests.support.sockets import free_port
 
 OWNER = "shop"
 # The owner's two sources.
-PICTURES, STALLED = "pictures", "stalled"
+PICTURES = "pictures"
+STALLED = "stalled"
 
 
 class System(StrEnum):
@@ -33,7 +34,8 @@ class System(StrEnum):
 class Site:
     """One commit's running system, to which scenarios send their traffic.
 
-    `origin_port`: where the source STALLED expects its origin. `sent_links`: those of the current scenario."""
+    `origin_port`: where the source STALLED expects its origin. `sent_links`: those of the current scenario.
+    """
 
     command: Command
     folder: Path
@@ -49,12 +51,18 @@ class Site:
 
 
 def check_services() -> None:
-    """Checks that the full stack's services are up. Raises NotRunning."""
+    """Checks that the full stack's services are up.
+
+    Raises NotRunning.
+    """
     server_processes(load(api_keys_only=True))
 
 
 def check_out(commit: str | None, folder: Path) -> Command:
-    """Returns the command that runs a commit's code on this checkout's libraries. None means this checkout."""
+    """Returns the command that runs a commit's code on this checkout's libraries.
+
+    None means this checkout.
+    """
     return program_of(commit, folder) if commit else THIS_CHECKOUT  # type: ignore[no-untyped-call] # tests have no annotations
 
 

@@ -41,7 +41,10 @@ async def store_originals(site: Site, images: int, processing: str = "none") -> 
 
 
 async def main_job(http: httpx.AsyncClient, picture: bytes, processing: str, upload_seconds: float = 0) -> Reply:
-    """The reply covers all three steps. The client repeats no request that fails."""
+    """The reply covers all three steps.
+
+    The client repeats no request that fails.
+    """
     began = time.monotonic()
     try:
         async with asyncio.timeout(TIMEOUT_SECONDS):

@@ -9,12 +9,16 @@ from bench.spike.clients import Reply
 TOP_PICTURES = 8
 # A count of random events varies by about its square root.
 COUNT_DEVIATIONS = 1.5
-WAIT_FACTOR, WAIT_MARGIN_SECONDS = 1.3, 1.0
+WAIT_FACTOR = 1.3
+WAIT_MARGIN_SECONDS = 1.0
 
 
 @dataclass(frozen=True)
 class Figures:
-    """The waits include those of failed requests. `top_seconds`: the mean wait for a page's top pictures."""
+    """The waits include those of failed requests.
+
+    `top_seconds`: the mean wait for a page's top pictures.
+    """
 
     sent: int
     failures: int
@@ -35,7 +39,9 @@ def of_pages(pages: list[list[Reply]]) -> Figures:
         of_replies([reply for page in pages for reply in page]),
         pages=len(pages),
         whole_pages=sum(all(reply.served for reply in page) for page in pages),
-        top_seconds=statistics.mean(max(reply.ended for reply in page[:TOP_PICTURES]) - page[0].began for page in pages),
+        top_seconds=statistics.mean(
+            max(reply.ended for reply in page[:TOP_PICTURES]) - page[0].began for page in pages
+        ),
     )
 
 

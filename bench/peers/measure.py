@@ -1,4 +1,6 @@
-"""How every peer in Python is measured: PROGRAM PICTURE RESULT COUNT STEPS → one JSON line. No dependencies.
+"""How every peer in Python is measured: PROGRAM PICTURE RESULT COUNT STEPS → one JSON line.
+
+No dependencies.
 
 It waits for a line before each picture and before the JSON, and writes one after each picture.
 """
@@ -9,7 +11,10 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-PICTURE, RESULT, COUNT, STEPS = Path(sys.argv[1]), Path(sys.argv[2]), int(sys.argv[3]), sys.argv[4]
+PICTURE = Path(sys.argv[1])
+RESULT = Path(sys.argv[2])
+COUNT = int(sys.argv[3])
+STEPS = sys.argv[4]
 
 
 def measured(work: Callable[[], object], version: str) -> None:
@@ -27,7 +32,10 @@ def measured(work: Callable[[], object], version: str) -> None:
 
 
 def _peak_mib() -> float | None:
-    """Returns the most memory that this process has had, on Linux. `getrusage` would also count the process that started it."""
+    """Returns the most memory that this process has had, on Linux.
+
+    `getrusage` would also count the process that started it.
+    """
     status = Path("/proc/self/status")
     if not status.exists():
         return None

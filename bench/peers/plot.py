@@ -1,4 +1,7 @@
-"""A bar chart of what a benchmark wrote: JSON PLOT X Y BY. `X`, `Y` and `BY` are columns; each value of `BY` is a series."""
+"""A bar chart of what a benchmark wrote: JSON PLOT X Y BY.
+
+`X`, `Y` and `BY` are columns; each value of `BY` is a series.
+"""
 
 import json
 import sys

@@ -1,4 +1,7 @@
-"""Goodput against load, with a panel for each kind of request. Takes the arguments of plot.py."""
+"""Goodput against load, with a panel for each kind of request.
+
+Takes the arguments of plot.py.
+"""
 
 import json
 import sys

@@ -1,4 +1,7 @@
-"""Where libvips's `attention` cuts. Takes a JSON file of [photo, width, height] lists, and prints a box for each as JSON."""
+"""Where libvips's `attention` cuts.
+
+Takes a JSON file of [photo, width, height] lists, and prints a box for each as JSON.
+"""
 
 import json
 import os

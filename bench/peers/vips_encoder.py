@@ -1,4 +1,7 @@
-"""libvips with its defaults, without metadata. Reads [SOURCE, TARGET, QUALITY] a line, and prints the encoder's CPU ms."""
+"""libvips with its defaults, without metadata.
+
+Reads [SOURCE, TARGET, QUALITY] a line, and prints the encoder's CPU ms.
+"""
 
 import json
 import os

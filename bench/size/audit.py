@@ -1,7 +1,7 @@
 """What a page of the audit trail costs, with each filter and each pair, and a search for names.
 
-A figure is the CPU time of the database and Python together, without HTTP. The account and the actor have a third of all entries,
-and the picture's file name 1 %. The actor is given without its prefix, which takes four queries.
+A figure is the CPU time of the database and Python together, without HTTP. The account and the actor have a third of
+all entries, and the picture's file name 1 %. The actor is given without its prefix, which takes four queries.
 """
 
 import asyncio
@@ -31,10 +31,12 @@ from common.wiring.database import sql_stores
 from gateway.audit.list_entries import audit_filter, list_entries
 
 # PostgreSQL may change a statement's plan after five calls.
-REQUESTS, PAGE = 10, 100
+REQUESTS = 10
+PAGE = 100
 START = datetime(2026, 1, 1, tzinfo=UTC)
 FILTERS = ("account", "actor", "target", "since", "until", "picture")
-# One entry a second. Two busy accounts have a third each, and a thousand others share the rest. A target has three entries.
+# One entry a second. Two busy accounts have a third each, and a thousand others share the rest. A target has three
+# entries.
 # One target in a hundred has the same file name.
 _FILL = """
     INSERT INTO audit_entries (id, at, actor, actor_account, action, account, target, request_id, filename_hash, key_hash)
@@ -53,17 +55,26 @@ _ON_POSTGRES = {
     "id": "CAST(lpad(to_hex(n), 32, '0') AS uuid)",
     "at": "to_timestamp(n + :start)",
 }
-_ON_SQLITE = {"hash": "printf('%032x', n / 3)", "id": "printf('%032x', n)", "at": "datetime(n + :start, 'unixepoch') || '.000000'"}
+_ON_SQLITE = {
+    "hash": "printf('%032x', n / 3)",
+    "id": "printf('%032x', n)",
+    "at": "datetime(n + :start, 'unixepoch') || '.000000'",
+}
 
 
 def run(out: Path, sizes: list[int] | None, *, quick: bool) -> None:
-    console, rows = Console(width=140), []
-    table = Table("CPU ms for a page", *(Column(title, justify="right") for title in ("entries", "PostgreSQL", "SQLite")))
+    console = Console(width=140)
+    rows = []
+    table = Table(
+        "CPU ms for a page", *(Column(title, justify="right") for title in ("entries", "PostgreSQL", "SQLite"))
+    )
     for count in sizes or (QUICK_SIZES if quick else SIZES[-1:]):
         found = {"PostgreSQL": _on_postgres(count), "SQLite": _on_sqlite(count)}
         for case in _cases(count):
             table.add_row(case, f"{count:,}", *(f"{times[case]:.1f}" for times in found.values()))
-            rows += [{"entries": count, "what": f"{kind}, {case}", "value": times[case]} for kind, times in found.items()]
+            rows += [
+                {"entries": count, "what": f"{kind}, {case}", "value": times[case]} for kind, times in found.items()
+            ]
     show(console, out, "audit", [table])
     console.print(f"Written: {write_results(out, 'audit', rows, x='entries', y='value', by='what')}")
 
@@ -114,8 +125,10 @@ def _on_sqlite(count: int) -> dict[str, float]:
 
 
 def _measure(url: str, count: int, cpu_seconds: Callable[[], float]) -> dict[str, float]:
-    database, times = Database(url, 1, TIMEOUT_SECONDS), {}
-    ports = cast(Ports, SimpleNamespace(**vars(sql_stores(database)), remembers_names=True))  # searches need only the stores
+    database = Database(url, 1, TIMEOUT_SECONDS)
+    times = {}
+    # searches need only the stores
+    ports = cast(Ports, SimpleNamespace(**vars(sql_stores(database)), remembers_names=True))
     with asyncio.Runner() as runner:
         try:
             for case, (filters, matches) in _cases(count).items():
@@ -131,13 +144,20 @@ def _measure(url: str, count: int, cpu_seconds: Callable[[], float]) -> dict[str
 
 async def _read_names(ports: Ports, filters: dict[str, Any]) -> int:
     for _ in range(REQUESTS):
-        found = await (ports.names.find_names(filters["q"], PAGE) if "q" in filters else ports.names.names_of(filters["ids"]))
+        found = await (
+            ports.names.find_names(filters["q"], PAGE) if "q" in filters else ports.names.names_of(filters["ids"])
+        )
     return len(found)
 
 
 async def _read_pages(ports: Ports, filters: dict[str, Any]) -> int:
-    """Reads page after page, and begins again at the end. Returns the number of entries."""
-    only, position, total = audit_filter(*(filters.get(name) for name in FILTERS)), None, 0
+    """Reads page after page, and begins again at the end.
+
+    Returns the number of entries.
+    """
+    only = audit_filter(*(filters.get(name) for name in FILTERS))
+    position = None
+    total = 0
     for _ in range(REQUESTS):
         entries, position = await list_entries(ports, only, position, PAGE)
         total += len(entries)

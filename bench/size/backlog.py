@@ -1,4 +1,7 @@
-"""What a backlog costs each image, and how long other work waits beside it. docs/reference/performance.md has the method."""
+"""What a backlog costs each image, and how long other work waits beside it.
+
+docs/reference/performance.md has the method.
+"""
 
 import asyncio
 import math
@@ -40,8 +43,11 @@ from gateway.overview.read_overview import CACHE_SECONDS
 from tests.support.polling import wait_until
 from tests.support.receivers import receiving
 
-SIZES, QUICK_SIZES = [1_000, 1_000_000], [1_000]
-WARM_UP_JOBS, REFILL_JOBS, TIMEOUT_SECONDS = 30, 100, 120
+SIZES = [1_000, 1_000_000]
+QUICK_SIZES = [1_000]
+WARM_UP_JOBS = 30
+REFILL_JOBS = 100
+TIMEOUT_SECONDS = 120
 AN_IMAGE = "an image"
 SETTINGS: dict[str, Any] = {"worker_processes": 1, "webhook_hosts": "localhost"}
 _BACKENDS = text("SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()")
@@ -51,22 +57,26 @@ _BACKENDS = text("SELECT pid FROM pg_stat_activity WHERE datname = current_datab
 class Effort:
     """How thorough a run is.
 
-    `counts_every`: the workers' MEASURE_INTERVAL_SECONDS. `stored`: the waiting jobs that have an original and a message.
-    `turns`: for each delay."""
+    `counts_every`: the workers' MEASURE_INTERVAL_SECONDS. `stored`: the waiting jobs that have an original and a
+    message.
+    `turns`: for each delay.
+    """
 
     counts_every: float
     stored: int
     turns: int
 
 
-FULL, QUICK = Effort(Settings.model_fields["measure_interval_seconds"].default, 1_000, 3), Effort(2, 600, 1)
+FULL = Effort(Settings.model_fields["measure_interval_seconds"].default, 1_000, 3)
+QUICK = Effort(2, 600, 1)
 
 
 class Observer:
     """The benchmark's own connection to the database."""
 
     def __init__(self, runner: asyncio.Runner, connection: AsyncConnection) -> None:
-        self._runner, self._connection = runner, connection
+        self._runner = runner
+        self._connection = connection
         self._cpu_seconds: dict[int, float] = {}
 
     def execute(self, statement: Executable) -> CursorResult[Any]:
@@ -87,7 +97,10 @@ class Observer:
         self.execute(text(f"ALTER DATABASE {name} SET max_parallel_workers_per_gather = 0"))
 
     def postgres_cpu_seconds(self) -> float:
-        """Returns the CPU time of this database's other connections. A closed one counts until the last call that saw it."""
+        """Returns the CPU time of this database's other connections.
+
+        A closed one counts until the last call that saw it.
+        """
         for pid in self.execute(_BACKENDS).scalars():
             self._cpu_seconds[pid] = max(self._cpu_seconds.get(pid, 0), processes.own_cpu_seconds(pid))
         return sum(self._cpu_seconds.values())
@@ -95,7 +108,10 @@ class Observer:
 
 @dataclass
 class Backlog:
-    """A full stack with waiting jobs. `http` has the API key of their account."""
+    """A full stack with waiting jobs.
+
+    `http` has the API key of their account.
+    """
 
     system: Running
     database: Observer
@@ -117,17 +133,23 @@ class Backlog:
 
     def refill(self) -> None:
         """Replaces the completed jobs, so that the backlog keeps its size."""
-        first, last = self.replaced + 1, self.completed()
+        first = self.replaced + 1
+        last = self.completed()
         if last >= self.stored + self.replaced:
-            raise RuntimeError("the worker ran out of jobs with an original; measure fewer sizes, or on an idle machine")
+            raise RuntimeError(
+                "the worker ran out of jobs with an original; measure fewer sizes, or on an idle machine"
+            )
         if last - self.replaced >= REFILL_JOBS:
-            self.database.execute(self.jobs.inserting(self.jobs.count + first, self.jobs.count + last, is_postgres=True))
+            self.database.execute(
+                self.jobs.inserting(self.jobs.count + first, self.jobs.count + last, is_postgres=True)
+            )
             asyncio.run(store_and_publish(self.system.settings, self.jobs, self.stored + first, self.stored + last))
             self.replaced = last
 
 
 def run(out: Path, sizes: list[int] | None, *, quick: bool) -> None:
-    console, effort = Console(width=140), QUICK if quick else FULL
+    console = Console(width=140)
+    effort = QUICK if quick else FULL
     found = _full_stacks(sorted(set(sizes or (QUICK_SIZES if quick else SIZES))), effort)
     console.print(found)
     for count, figures in found.items():
@@ -145,12 +167,17 @@ def _write(console: Console, out: Path, found: dict[int, Figures]) -> None:
         ratios = (f"{found[count][what] / base:.2f}" if what.startswith(AN_IMAGE) else "" for count in larger)
         table.add_row(what, *(f"{each[what]:,.1f}" for each in found.values()), *ratios)
     show(console, out, "backlog", [table])
-    rows = [{"jobs": count, "what": what, "value": value} for count, each in found.items() for what, value in each.items()]
+    rows = [
+        {"jobs": count, "what": what, "value": value} for count, each in found.items() for what, value in each.items()
+    ]
     console.print(f"Written: {write_results(out, 'backlog', rows, x='jobs', y='value', by='what')}")
 
 
 def _full_stacks(sizes: list[int], effort: Effort) -> dict[int, Figures]:
-    """Measures each size on a stack of its own. They run at the same time, because a virtual machine's speed drifts."""
+    """Measures each size on a stack of its own.
+
+    They run at the same time, because a virtual machine's speed drifts.
+    """
     with ExitStack() as stack:
         backlogs = [stack.enter_context(_backlog(count, effort)) for count in sizes]
         uncounted = [_overview_ms(each.database, each.http) for each in backlogs]
@@ -163,14 +190,19 @@ def _full_stacks(sizes: list[int], effort: Effort) -> dict[int, Figures]:
             each.refill()
             figures["the overview, PostgreSQL's CPU ms"] = _overview_ms(each.database, each.http)
             figures["the same before a worker runs"] = uncounted_ms
-            figures.update(_delays(each.database, each.http, each.other_key, each.jobs.job_id(each.stored + each.replaced), effort))
+            figures.update(
+                _delays(each.database, each.http, each.other_key, each.jobs.job_id(each.stored + each.replaced), effort)
+            )
             each.system.workers[0].stop()
         return dict(zip(sizes, found, strict=True))
 
 
 @contextmanager
 def _backlog(count: int, effort: Effort) -> Iterator[Backlog]:
-    """Starts a gateway on a database with so many waiting jobs. No worker runs yet."""
+    """Starts a gateway on a database with so many waiting jobs.
+
+    No worker runs yet.
+    """
     settings = SETTINGS | {"measure_interval_seconds": effort.counts_every}
     with (
         tempfile.TemporaryDirectory(prefix="bench-") as folder,
@@ -191,8 +223,12 @@ def _backlog(count: int, effort: Effort) -> Iterator[Backlog]:
 
 
 def _one_server(folder: Path, count: int, effort: Effort) -> Figures:
-    """Starts `serve` on a folder with a backlog. The open connection keeps the log, so `serve` checks it as after a crash."""
-    jobs, url = WaitingJobs(count, 0), f"sqlite:///{folder}/data/images.db"
+    """Starts `serve` on a folder with a backlog.
+
+    The open connection keeps the log, so `serve` checks it as after a crash.
+    """
+    jobs = WaitingJobs(count, 0)
+    url = f"sqlite:///{folder}/data/images.db"
     upgrade(url)
     for bucket in Bucket:
         (folder / "data/blobs" / bucket).mkdir(parents=True)
@@ -226,7 +262,9 @@ def observed(url: str) -> Iterator[Observer]:
             runner.run(engine.dispose())
 
 
-async def store_and_publish(settings: Settings, jobs: WaitingJobs, first: int, last: int, picture: bytes = PICTURE) -> None:
+async def store_and_publish(
+    settings: Settings, jobs: WaitingJobs, first: int, last: int, picture: bytes = PICTURE
+) -> None:
     async with open_ports(settings, for_worker=True) as ports:
 
         async def add(job_id: UUID) -> None:
@@ -243,7 +281,9 @@ def _cpu_of_an_image(backlogs: list[Backlog], effort: Effort) -> list[Figures]:
     intervals = math.ceil((largest.jobs.count * LIFETIME_PER_JOB).total_seconds() / effort.counts_every)
     for each in backlogs:
         each.database.wait_for(each.jobs.job_id(WARM_UP_JOBS), "completed")
-    counted_at, starts, began = largest.counted_at(), [each.totals() for each in backlogs], time.monotonic()
+    counted_at = largest.counted_at()
+    starts = [each.totals() for each in backlogs]
+    began = time.monotonic()
     period = intervals * effort.counts_every
 
     def has_ended() -> bool:
@@ -255,7 +295,8 @@ def _cpu_of_an_image(backlogs: list[Backlog], effort: Effort) -> list[Figures]:
         return time.monotonic() - began >= period and (intervals == 1 or largest.counted_at() != counted_at)
 
     wait_until(has_ended, "a recount", period + TIMEOUT_SECONDS)
-    seconds, found = time.monotonic() - began, []
+    seconds = time.monotonic() - began
+    found = []
     for each, start in zip(backlogs, starts, strict=True):
         images, postgres, worker = (after - before for before, after in zip(start, each.totals(), strict=True))
         parts = {"PostgreSQL's CPU ms": postgres, "the worker's CPU ms": worker, "both": postgres + worker}
@@ -271,7 +312,10 @@ def _overview_ms(database: Observer, http: httpx.Client) -> float:
 
 
 def _delays(database: Observer, http: httpx.Client, other_key: str, last_stored: UUID, effort: Effort) -> Figures:
-    """Returns the median time until each kind of work is done. `http` has the API key of the backlog's account."""
+    """Returns the median time until each kind of work is done.
+
+    `http` has the API key of the backlog's account.
+    """
     seconds: dict[str, list[float]] = {}
 
     @contextmanager

@@ -38,8 +38,12 @@ _TOTALS = """INSERT INTO totals (owner, tag, images, jobs, size_bytes)
 
 @asynccontextmanager
 async def bulk_load(database: AsyncConnection) -> AsyncIterator[None]:
-    """Builds the indexes and totals afterwards. The caller inserts the tags, folders and searched texts that it needs."""
-    dialect, execute = database.dialect.name, database.exec_driver_sql
+    """Builds the indexes and totals afterwards.
+
+    The caller inserts the tags, folders and searched texts that it needs.
+    """
+    dialect = database.dialect.name
+    execute = database.exec_driver_sql
     removing, restoring = zip(*await execute(_SLOWING[dialect]), strict=True)
     for statement in (*_BEFORE[dialect], *removing):
         await execute(statement)

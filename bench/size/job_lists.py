@@ -1,4 +1,7 @@
-"""What a page of each list of jobs costs PostgreSQL beside a backlog. docs/reference/performance.md has the method."""
+"""What a page of each list of jobs costs PostgreSQL beside a backlog.
+
+docs/reference/performance.md has the method.
+"""
 
 import tempfile
 from collections.abc import Iterator
@@ -21,7 +24,8 @@ from gateway.jobs.routes import JOBS
 from gateway.requests.cursors import cursor_of_job
 
 # PostgreSQL may change a statement's plan after five calls.
-REQUESTS, OTHER_JOBS = 10, 1000
+REQUESTS = 10
+OTHER_JOBS = 1000
 # For each page, its owner and whether it begins in the middle.
 PAGES = {
     "first": (None, False),
@@ -38,12 +42,17 @@ _CHANGES: dict[str, dict[str, str | None]] = {
 
 
 def run(out: Path, sizes: list[int] | None, *, quick: bool) -> None:
-    console, rows = Console(width=140), []
-    table = Table("PostgreSQL's CPU ms for a page", *(Column(title, justify="right") for title in ("waiting jobs", *PAGES)))
+    console = Console(width=140)
+    rows = []
+    table = Table(
+        "PostgreSQL's CPU ms for a page", *(Column(title, justify="right") for title in ("waiting jobs", *PAGES))
+    )
     for count in sizes or (QUICK_SIZES if quick else SIZES[-1:]):
         for state, times in _measure(WaitingJobs(count + len(_CHANGES) * OTHER_JOBS, 0), count):
             table.add_row(state, f"{count:,}", *(f"{each:.1f}" for each in times))
-            rows += [{"jobs": count, "what": f"{state}, {page}", "value": ms} for page, ms in zip(PAGES, times, strict=True)]
+            rows += [
+                {"jobs": count, "what": f"{state}, {page}", "value": ms} for page, ms in zip(PAGES, times, strict=True)
+            ]
     show(console, out, "jobs", [table])
     console.print(f"Written: {write_results(out, 'jobs', rows, x='jobs', y='value', by='what')}")
 
@@ -57,7 +66,9 @@ def _measure(jobs: WaitingJobs, waiting: int) -> Iterator[tuple[str, list[float]
         with filled(system.environment["POSTGRES_URL"], jobs) as database:
             database.forbid_parallel_queries()
             middles = {"waiting": waiting // 2}
-            for first, (name, changes) in zip(range(waiting + 1, jobs.count, OTHER_JOBS), _CHANGES.items(), strict=True):
+            for first, (name, changes) in zip(
+                range(waiting + 1, jobs.count, OTHER_JOBS), _CHANGES.items(), strict=True
+            ):
                 chosen = IMAGES.c.id.between(jobs.job_id(first), jobs.job_id(first + OTHER_JOBS - 1))
                 database.execute(IMAGES.update().where(chosen).values(queued_at=None, **changes))
                 middles[name] = first + OTHER_JOBS // 2
@@ -69,7 +80,10 @@ def _measure(jobs: WaitingJobs, waiting: int) -> Iterator[tuple[str, list[float]
                     middle = JobPosition(row.due_at, row.id)
                     yield (
                         state,
-                        [_page_ms(database, http, state, owner, middle if deep else None) for owner, deep in PAGES.values()],
+                        [
+                            _page_ms(database, http, state, owner, middle if deep else None)
+                            for owner, deep in PAGES.values()
+                        ],
                     )
 
 

@@ -1,4 +1,7 @@
-"""What requests and an upgrade cost in a large library. docs/reference/performance.md has the method."""
+"""What requests and an upgrade cost in a large library.
+
+docs/reference/performance.md has the method.
+"""
 
 import asyncio
 import statistics
@@ -29,7 +32,8 @@ from common.ports.blob_store import Bucket
 from common.runtime.connections import DIRECT
 
 # PostgreSQL may change a statement's plan after five runs.
-WARM_UP_TURNS, TURNS = 6, 31
+WARM_UP_TURNS = 6
+TURNS = 31
 SETTINGS: dict[str, Any] = {"max_stored_bytes": 10**12, "worker_processes": 1}
 _ADD_USER = ("keys", "add", "user", "--account", OWNER)
 _POSTGRES_BYTES = text("SELECT pg_database_size(current_database())")
@@ -73,7 +77,10 @@ def _migration(url: str, count: int) -> Figures:
 
 
 def _gateway(folder: Path, url: str) -> Figures:
-    """Returns PostgreSQL's CPU times. No worker runs."""
+    """Returns PostgreSQL's CPU times.
+
+    No worker runs.
+    """
     with (
         running(folder, gateways=0, workers=0, api_keys_only=True, postgres_url=url, **SETTINGS) as system,
         observed(url) as database,
@@ -117,6 +124,8 @@ def _requests(http: httpx.Client, user_key: str, cpu_seconds: Callable[[], float
         "an upload with a quota": lambda: post("/api/v1/images", files={"image": PICTURE}),
     }
     return {
-        f"{what}, CPU ms": statistics.median([milliseconds(request) for _ in range(WARM_UP_TURNS + TURNS)][WARM_UP_TURNS:])
+        f"{what}, CPU ms": statistics.median(
+            [milliseconds(request) for _ in range(WARM_UP_TURNS + TURNS)][WARM_UP_TURNS:]
+        )
         for what, request in requests.items()
     }

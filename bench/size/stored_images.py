@@ -13,15 +13,20 @@ from common.adapters.sql.schema.migrate import config_for
 
 REVISION = "0044"
 # In the names of five images, which are spread over the library.
-RARE_WORD, RARE_IMAGES = "zebra", 5
+RARE_WORD = "zebra"
+RARE_IMAGES = 5
 COMMON_TAG = "photo"
 # What the triggers of migrations/versions/0044_search_index.py write for ASCII without an alt text.
 _TEXTS = """INSERT INTO image_texts (image_id, owner, forms)
     SELECT id, owner, upper(filename || ' ' || coalesce(key, trashed_key) || ' ' || tags || ' ')
     FROM images WHERE upload_id IS NULL"""
 # What the image with the number `n` has.
-_FOLDER, _OWN_TAG = "'album-' || (1000 + n / 1000) || '/'", "'event-' || (100 + n % 199)"
-_IS_TRASHED, _HAS_FAILED, _HAS_MORE, _HAS_COMMON_TAG = "n % 100 = 51", "n % 1000 = 52", "n % 10 = 5", "n % 10 <> 3"
+_FOLDER = "'album-' || (1000 + n / 1000) || '/'"
+_OWN_TAG = "'event-' || (100 + n % 199)"
+_IS_TRASHED = "n % 100 = 51"
+_HAS_FAILED = "n % 1000 = 52"
+_HAS_MORE = "n % 10 = 5"
+_HAS_COMMON_TAG = "n % 10 <> 3"
 
 
 async def fill(urls: list[str], count: int) -> None:
@@ -47,7 +52,11 @@ def _inserts(count: int, *, is_postgres: bool) -> list[str]:
     prefix = f"{time.time_ns() // 10**6:012x}70008000"
 
     def job_id(n: str) -> str:
-        return f"CAST('{prefix}' || lpad(to_hex({n}), 12, '0') AS uuid)" if is_postgres else f"printf('{prefix}%012x', {n})"
+        return (
+            f"CAST('{prefix}' || lpad(to_hex({n}), 12, '0') AS uuid)"
+            if is_postgres
+            else f"printf('{prefix}%012x', {n})"
+        )
 
     def insert(table: str, columns: dict[str, object], where: str = "true") -> str:
         return f"INSERT INTO {table} ({', '.join(columns)}) SELECT {', '.join(map(str, columns.values()))} FROM up WHERE {where}"
@@ -67,7 +76,10 @@ def _inserts(count: int, *, is_postgres: bool) -> list[str]:
         *(
             insert("image_folders", {"owner": f"'{owner}'", "image_id": "id"} | level, f"NOT {_IS_TRASHED}")
             for owner in ("", OWNER)
-            for level in ({"depth": 0, "folder": "''", "rest": "folder || name"}, {"depth": 1, "folder": "folder", "rest": "name"})
+            for level in (
+                {"depth": 0, "folder": "''", "rest": "folder || name"},
+                {"depth": 1, "folder": "folder", "rest": "name"},
+            )
         ),
     ]
 
@@ -75,14 +87,34 @@ def _inserts(count: int, *, is_postgres: bool) -> list[str]:
 def _columns(sha256: str) -> tuple[dict[str, object], dict[str, object]]:
     """Returns the columns of every job, and those that only an image's first job has."""
     now = "(SELECT CURRENT_TIMESTAMP)"
-    file = {"content_type": "'image/jpeg'", "width": WIDTH, "height": HEIGHT, "size_bytes": len(PICTURE), "sha256": sha256}
-    job: dict[str, object] = {"id": "id", "owner": f"'{OWNER}'", "filename": "name", "processing": "'resize:64'", **file}
-    job |= {"priority": "'normal'", "request_id": "'bench'", "is_legacy": "false", "fence": 1, "attempts": 1, "outages": 0}
+    file = {
+        "content_type": "'image/jpeg'",
+        "width": WIDTH,
+        "height": HEIGHT,
+        "size_bytes": len(PICTURE),
+        "sha256": sha256,
+    }
+    job: dict[str, object] = {
+        "id": "id",
+        "owner": f"'{OWNER}'",
+        "filename": "name",
+        "processing": "'resize:64'",
+        **file,
+    }
+    job |= {
+        "priority": "'normal'",
+        "request_id": "'bench'",
+        "is_legacy": "false",
+        "fence": 1,
+        "attempts": 1,
+        "outages": 0,
+    }
     job |= {"version": 4, "created_at": now, "updated_at": now, "completed_at": now}
     job["status"] = f"CASE WHEN {_HAS_FAILED} THEN 'failed' ELSE 'completed' END"
     job |= dict.fromkeys(["failure_code", "failure_detail"], f"CASE WHEN {_HAS_FAILED} THEN 'corrupt-image' END")
     job |= {
-        f"result_{name}": f"CASE WHEN NOT {_HAS_FAILED} THEN {value} END" for name, value in (file | {"key": "id || '/1'"}).items()
+        f"result_{name}": f"CASE WHEN NOT {_HAS_FAILED} THEN {value} END"
+        for name, value in (file | {"key": "id || '/1'"}).items()
     }
     return job, {
         "has_more": _HAS_MORE,

@@ -25,14 +25,19 @@ from tests.support.polling import wait_until
 from tests.support.stack import Process
 
 SIZES = [1_000]
-PHOTOS, QUICK_PHOTOS = 300, 10
-WIDTH, HEIGHT, OLD, NEW = 1920, 1280, "resize:800", "resize:801"
+PHOTOS = 300
+QUICK_PHOTOS = 10
+WIDTH = 1920
+HEIGHT = 1280
+OLD = "resize:800"
+NEW = "resize:801"
 TIMEOUT_SECONDS = 900
 _C = IMAGES.c
 
 
 def run(out: Path, sizes: list[int] | None, *, quick: bool) -> None:
-    console, counts = Console(width=140), sorted(sizes or SIZES)
+    console = Console(width=140)
+    counts = sorted(sizes or SIZES)
     titles = "images", "plain backlog, a second", "`update`, a second", "ratio", "the command's peak RSS, MB"
     table = Table("services", *(Column(title, justify="right") for title in titles))
     rows: list[dict[str, Any]] = []
@@ -40,19 +45,27 @@ def run(out: Path, sizes: list[int] | None, *, quick: bool) -> None:
         delays = FAR_MS if distance == "far" else None
         with (
             tempfile.TemporaryDirectory(prefix="bench-") as folder,
-            running(Path(folder), gateways=0, workers=0, delays_ms=delays, api_keys_only=True, worker_processes=1) as system,
+            running(
+                Path(folder), gateways=0, workers=0, delays_ms=delays, api_keys_only=True, worker_processes=1
+            ) as system,
         ):
             plain, updated, rss_mb = _measure(system, WaitingJobs(count, QUICK_PHOTOS if quick else PHOTOS))
         rows.append({"services": distance, "images": count, "plain": plain, "ratio": updated / plain, "rss_mb": rss_mb})
         console.print(rows[-1])
-        table.add_row(distance, f"{count:,}", f"{plain:.1f}", f"{updated:.1f}", f"{updated / plain:.2f}", f"{rss_mb:.0f}")
+        table.add_row(
+            distance, f"{count:,}", f"{plain:.1f}", f"{updated:.1f}", f"{updated / plain:.2f}", f"{rss_mb:.0f}"
+        )
     show(console, out, "update", [table])
     console.print(f"Written: {write_results(out, 'update', rows, x='images', y='ratio', by='services')}")
 
 
 def _measure(system: Running, jobs: WaitingJobs) -> tuple[float, float, float]:
-    """Renders the first images as a backlog, and then updates them. The other rows have the new steps already."""
-    picture, last = jpeg(photo(WIDTH, HEIGHT)), jobs.job_id(jobs.resized)
+    """Renders the first images as a backlog, and then updates them.
+
+    The other rows have the new steps already.
+    """
+    picture = jpeg(photo(WIDTH, HEIGHT))
+    last = jobs.job_id(jobs.resized)
     file = {"width": WIDTH, "height": HEIGHT, "size_bytes": len(picture), "sha256": hashlib.sha256(picture).hexdigest()}
     result = {f"result_{name}": value for name, value in (file | {"key": "none", "content_type": "image/jpeg"}).items()}
     done = {"status": "completed", "completed_at": func.now(), "due_at": None, "queued_at": None, "turn": None}
@@ -63,13 +76,15 @@ def _measure(system: Running, jobs: WaitingJobs) -> tuple[float, float, float]:
         system.start_worker()
         for number in range(jobs.resized, 0, -1):
             database.wait_for(jobs.job_id(number), "completed")
-        plain, rss_mb = _rate(database, _C.completed_at, jobs), _update(system)
+        plain = _rate(database, _C.completed_at, jobs)
+        rss_mb = _update(system)
         return plain, _rate(database, _C.remade_at, jobs), rss_mb
 
 
 def _update(system: Running) -> float:
     """Runs the command, and returns its peak memory in MB."""
-    command, peak = Process(["renditions", "update", "default", NEW], system.environment, system.folder / "update.log"), 0
+    command = Process(["renditions", "update", "default", NEW], system.environment, system.folder / "update.log")
+    peak = 0
 
     def has_ended() -> bool:
         nonlocal peak
@@ -87,5 +102,7 @@ def _update(system: Running) -> float:
 
 def _rate(database: Observer, ended_at: ColumnElement[Any], jobs: WaitingJobs) -> float:
     """Returns the pictures a second, after a tenth of them have warmed the worker up."""
-    times = sorted(database.execute(select(ended_at).where(_C.id <= jobs.job_id(jobs.resized))).scalars())[jobs.resized // 10 :]
+    times = sorted(database.execute(select(ended_at).where(_C.id <= jobs.job_id(jobs.resized))).scalars())[
+        jobs.resized // 10 :
+    ]
     return float((len(times) - 1) / (times[-1] - times[0]).total_seconds())

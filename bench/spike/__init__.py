@@ -1,1 +1,4 @@
-"""More requests than a system can serve, from clients who leave. bench/README.md has the method."""
+"""More requests than a system can serve, from clients who leave.
+
+bench/README.md has the method.
+"""

@@ -1,4 +1,7 @@
-"""Clients that cost little CPU time. Each sends prepared bytes on its own connection, and leaves after a while."""
+"""Clients that cost little CPU time.
+
+Each sends prepared bytes on its own connection, and leaves after a while.
+"""
 
 import asyncio
 import random
@@ -18,7 +21,10 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class Reply:
-    """How a request ended. `status`: HTTP's, `left` if the client gave up, or `broken` if the response was cut short."""
+    """How a request ended.
+
+    `status`: HTTP's, `left` if the client gave up, or `broken` if the response was cut short.
+    """
 
     status: str
     began: float
@@ -76,7 +82,8 @@ async def kept_connection(port: int) -> AsyncIterator[Callable[[Request], Awaita
     transport, connection = await loop.create_connection(_Connection, "127.0.0.1", port)
 
     async def send_next(request: Request) -> Reply:
-        began, connection.status = time.monotonic(), loop.create_future()
+        began = time.monotonic()
+        connection.status = loop.create_future()
         if transport.is_closing():
             return Reply("broken", began, began)
         transport.writelines(request)
@@ -118,7 +125,8 @@ async def at_moments(moments: list[float], start: float, client: Callable[[], Co
 
 async def steady_rate(port: int, requests: Iterator[Request], clients: int, seconds: float) -> float:
     """Returns the requests served in a second, if each client sends its next one when it has a response."""
-    began, replies = time.monotonic(), []
+    began = time.monotonic()
+    replies = []
 
     async def client() -> None:
         while time.monotonic() < began + seconds:

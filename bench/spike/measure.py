@@ -36,7 +36,8 @@ def measure(system: System, kind: Kind, multiples: list[float], seconds: float) 
                     raise TimeoutError(f"{system} is still busy a minute after its warm-up")
             return target
 
-        target, capacity = None, 0.0
+        target = None
+        capacity = 0.0
         for clients in CLIENTS:
             target = rested(target)
             capacity = max(capacity, uvloop.run(steady_rate(target.port, target.load, clients, seconds / 7)))
@@ -63,12 +64,18 @@ def _becomes_idle(target: Target, seconds: int) -> bool:
 
 
 async def _spike(target: Target, capacity: float, multiple: float, seconds: float) -> Row:
-    """Only the last third counts, because a queue takes time to outgrow the clients' timeout. Below the capacity none grows,
-    so only a third is sent, and all of it counts. The second account is part of the load, and of the goodput."""
-    third, memory, lines = seconds / 3, [0], _log_lines(target)
+    """Only the last third counts, because a queue takes time to outgrow the clients' timeout.
+
+    Below the capacity none grows, so only a third is sent, and all of it counts. The second account is part of the
+    load, and of the goodput.
+    """
+    third = seconds / 3
+    memory = [0]
+    lines = _log_lines(target)
     length, calm = (seconds, third) if multiple >= 1 else (third, 0)
     rate = multiple * capacity - (BYSTANDERS_PER_SECOND if "second_account" in target.bystanders else 0)
-    start, own_cpu = time.monotonic(), time.process_time()
+    start = time.monotonic()
+    own_cpu = time.process_time()
     end = start + length
     watching = asyncio.create_task(_watch_memory(target, memory))
     load, after, *others = await asyncio.gather(
@@ -94,7 +101,11 @@ async def _spike(target: Target, capacity: float, multiple: float, seconds: floa
         "log_lines_per_unserved": (_log_lines(target) - lines) / unserved if unserved else None,
         "client_cores": (time.process_time() - own_cpu) / (time.monotonic() - start),
     } | {
-        name: {"sent": len(replies), "served": sum(each.served for each in replies), "median_seconds": _median_wait(replies)}
+        name: {
+            "sent": len(replies),
+            "served": sum(each.served for each in replies),
+            "median_seconds": _median_wait(replies),
+        }
         for name, replies in bystanders.items()
     }
 

@@ -15,7 +15,8 @@ COLUMNS = "kind", "system", "load", "goodput", "median wait, s", "recovery, s", 
 
 
 def run(out: Path, cases: list[tuple[System, Kind]], multiples: list[float], seconds: float) -> None:
-    console, rows = Console(width=200), []
+    console = Console(width=200)
+    rows = []
     try:
         for system, kind in cases:
             for row in measure(system, kind, multiples, seconds):
@@ -27,7 +28,9 @@ def run(out: Path, cases: list[tuple[System, Kind]], multiples: list[float], sec
             for row in rows:
                 table.add_row(*map(_cells(row).get, COLUMNS))
             show(console, out, "spike", [table])
-            console.print(f"Written: {write_results(out, 'spike', rows, x='multiple', y='goodput', by='system', chart=PLOT_SPIKE)}")
+            console.print(
+                f"Written: {write_results(out, 'spike', rows, x='multiple', y='goodput', by='system', chart=PLOT_SPIKE)}"
+            )
 
 
 def _cells(row: Row) -> dict[str, str]:

@@ -33,7 +33,9 @@ def new_files(folder: Path, path: str) -> Iterator[Request]:
 def uploads(key: str, picture: bytes) -> Iterator[Request]:
     """Eight random bytes behind the picture make each file a new one."""
     boundary = os.urandom(16).hex()
-    opening = f'--{boundary}\r\nContent-Disposition: form-data; name="image"; filename="a.jpg"\r\n\r\n'.encode() + picture
+    opening = (
+        f'--{boundary}\r\nContent-Disposition: form-data; name="image"; filename="a.jpg"\r\n\r\n'.encode() + picture
+    )
     closing = f"\r\n--{boundary}--\r\n".encode()
     head = (
         f"POST {IMAGES} HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer {key}\r\n"

@@ -69,7 +69,11 @@ def started(system: System, kind: Kind, picture: bytes) -> Iterator[Target]:
         for account in ACCOUNTS:
             Path(folder, account).mkdir()
             Path(folder, account, "0.jpg").write_bytes(picture)
-        yield _ours(system, kind, picture, Path(folder), cleanup) if system.is_ours else _imgproxy(system, Path(folder), cleanup)
+        yield (
+            _ours(system, kind, picture, Path(folder), cleanup)
+            if system.is_ours
+            else _imgproxy(system, Path(folder), cleanup)
+        )
 
 
 def _imgproxy(system: System, folder: Path, cleanup: ExitStack) -> Target:
@@ -86,7 +90,8 @@ def _ours(system: System, kind: Kind, picture: bytes, folder: Path, cleanup: Exi
         usual_timeout = Settings.model_fields["service_timeout_seconds"].default
         server = cleanup.enter_context(one_server(folder, service_timeout_seconds=usual_timeout, **settings))
         url, pids, logs = server.url, [server.pid], [folder / "log"]
-        where, environment = ["--data", "data"], {}
+        where = ["--data", "data"]
+        environment = {}
     else:
         stack = cleanup.enter_context(running(folder, api_keys_only=True, **settings))
         programs = [*stack.gateways, *stack.workers]
@@ -114,4 +119,7 @@ def _ours(system: System, kind: Kind, picture: bytes, folder: Path, cleanup: Exi
 
 def _uploaded(url: str, key: str, picture: bytes, images: int) -> list[str]:
     with httpx.Client(base_url=url, mounts=DIRECT, headers={"Authorization": f"Bearer {key}"}, timeout=60) as http:
-        return [http.post(IMAGES, files={"image": picture + os.urandom(8)}).raise_for_status().json()["id"] for _ in range(images)]
+        return [
+            http.post(IMAGES, files={"image": picture + os.urandom(8)}).raise_for_status().json()["id"]
+            for _ in range(images)
+        ]

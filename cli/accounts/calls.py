@@ -23,7 +23,8 @@ POLL_SECONDS = 1.0
 def call_service(work: Callable[[AsyncClient], Awaitable[None]], url: str | None, *credentials: str | None) -> None:
     """Runs `work` with a client that is logged in to the gateway.
 
-    `credentials`: as `key_or_login` takes them. Raises RequestFailed, WrongUsage, and typer.Exit after Ctrl-C."""
+    `credentials`: as `key_or_login` takes them. Raises RequestFailed, WrongUsage, and typer.Exit after Ctrl-C.
+    """
     settings = load()
     login = key_or_login(settings, *credentials)
 
@@ -102,7 +103,8 @@ async def _print_unattributed_webhooks(client: AsyncClient) -> None:
 async def _confirm() -> bool:
     """Leaves the event loop running, because that handles Ctrl-C."""
     typer.echo("Go on? [y/N]: ", nl=False)
-    loop, has_line = asyncio.get_running_loop(), asyncio.Event()
+    loop = asyncio.get_running_loop()
+    has_line = asyncio.Event()
     loop.add_reader(sys.stdin.fileno(), has_line.set)
     try:
         await has_line.wait()

@@ -1,4 +1,7 @@
-"""`image-processor accounts`: lists accounts, sets a quota, or erases an account. All log in as an admin, and use the API."""
+"""`image-processor accounts`: lists accounts, sets a quota, or erases an account.
+
+All log in as an admin, and use the API.
+"""
 
 import sys
 from typing import Annotated
@@ -52,7 +55,9 @@ def quota(
         size_bytes = None if size == "default" else int(str(understood("max_stored_bytes", int, size)))
     except ValueError:
         raise WrongUsage("SIZE must be a size such as 5GB, or `default`.") from None
-    call_service(lambda client: set_quota(client, name, size_bytes), url, api_key, user, password, client_id, client_secret)
+    call_service(
+        lambda client: set_quota(client, name, size_bytes), url, api_key, user, password, client_id, client_secret
+    )
 
 
 @app.command()
@@ -73,4 +78,12 @@ def erase(
 
     if not (yes or sys.stdin.isatty()):
         raise WrongUsage("There is no terminal to ask on: add --yes.")
-    call_service(lambda client: erase_and_wait(client, name, asks=not yes), url, api_key, user, password, client_id, client_secret)
+    call_service(
+        lambda client: erase_and_wait(client, name, asks=not yes),
+        url,
+        api_key,
+        user,
+        password,
+        client_id,
+        client_secret,
+    )

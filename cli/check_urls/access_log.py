@@ -10,26 +10,44 @@ from typing import NamedTuple
 
 LONGEST_LINE = 65_536
 
-# The request line of nginx, Apache and load balancers, with the status after it, or that of thumbor, with the status before it.
+# The request line of nginx, Apache and load balancers, with the status after it, or that of thumbor, with the status
+# before it.
 _REQUEST = re.compile(
     r'(?:\b(?P<early>[1-5][0-9]{2}) |["\s]|^)(?P<method>GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) (?P<target>(?:/|https?://)[^\s"]*)'
     r'(?:(?: HTTP/[0-9.]+)?" (?P<status>[1-5][0-9]{2})\b)?'
 )
-_URL = re.compile(r"(?:(?:https?:)?//(?:[^/?#@]*@)?(?P<host>[^/?#]+))?(?P<path>/[^?#]*)(?:\?(?P<query>[^#]*))?", re.IGNORECASE)
+_URL = re.compile(
+    r"(?:(?:https?:)?//(?:[^/?#@]*@)?(?P<host>[^/?#]+))?(?P<path>/[^?#]*)(?:\?(?P<query>[^#]*))?", re.IGNORECASE
+)
 # JSON can spell half of a surrogate pair, which no encoding can write.
 _SURROGATE = re.compile(r"[\ud800-\udfff]")
 # In lower case, the best first: those of nginx, Caddy, Traefik, CloudFront, Cloudflare and Google Cloud.
-_TARGETS = "request_uri", "requesturl", "clientrequesturi", "requestpath", "request", "url", "uri", "path", "cs-uri-stem"
+_TARGETS = (
+    "request_uri",
+    "requesturl",
+    "clientrequesturi",
+    "requestpath",
+    "request",
+    "url",
+    "uri",
+    "path",
+    "cs-uri-stem",
+)
 _QUERIES = "cs-uri-query", "args", "query_string", "query"
 _HOSTS = "x-host-header", "http_host", "host", "requesthost", "clientrequesthost", "cs(host)", "cs-host"
 _METHODS = "method", "request_method", "requestmethod", "clientrequestmethod", "cs-method"
 _STATUSES = "status", "sc-status", "downstreamstatus", "edgeresponsestatus"
 # For lines of CloudFront whose header is gone, as after `grep`.
-_CLOUDFRONT = "date time x-edge-location sc-bytes c-ip cs-method cs(host) cs-uri-stem sc-status referer agent cs-uri-query"
+_CLOUDFRONT = (
+    "date time x-edge-location sc-bytes c-ip cs-method cs(host) cs-uri-stem sc-status referer agent cs-uri-query"
+)
 
 
 class LogEntry(NamedTuple):
-    """`path` and `query` are as they were sent. `host` may be empty. `has_failed`: the server that wrote the log sent an error."""
+    """`path` and `query` are as they were sent.
+
+    `host` may be empty. `has_failed`: the server that wrote the log sent an error.
+    """
 
     host: str
     path: str
@@ -38,9 +56,12 @@ class LogEntry(NamedTuple):
 
 
 def requests_in(file: io.BufferedReader) -> Iterator[LogEntry | None]:
-    """Yields a request for each line, or None if it isn't a GET or HEAD. Skips empty lines and comments.
+    """Yields a request for each line, or None if it isn't a GET or HEAD.
 
-    Raises OSError, EOFError and zlib.error if the file is damaged."""
+    Skips empty lines and comments.
+
+    Raises OSError, EOFError and zlib.error if the file is damaged.
+    """
     columns = _CLOUDFRONT.split()
     for line in _lines(file):
         if line is None:
@@ -60,7 +81,8 @@ def _lines(file: io.BufferedReader) -> Iterator[str | None]:
         while line := text.readline(LONGEST_LINE):
             is_whole = True
             while len(line) == LONGEST_LINE and not line.endswith("\n"):
-                line, is_whole = text.readline(LONGEST_LINE), False
+                line = text.readline(LONGEST_LINE)
+                is_whole = False
             yield line.strip() if is_whole else None
 
 
@@ -82,7 +104,12 @@ def _from_json(line: str) -> LogEntry | None:
         return _from_json(printed) if printed.startswith("{") else _from_text(printed.strip())
     inner = [record[name] for name in ("request", "httpRequest") if isinstance(record.get(name), dict)]
     return _from_fields(
-        {name.lower(): str(value) for part in (record, *inner) for name, value in part.items() if isinstance(value, str | int)}
+        {
+            name.lower(): str(value)
+            for part in (record, *inner)
+            for name, value in part.items()
+            if isinstance(value, str | int)
+        }
     )
 
 
@@ -107,7 +134,9 @@ def _from_fields(fields: Mapping[str, str]) -> LogEntry | None:
 def _request(target: str, method: str, status: str) -> LogEntry | None:
     if method not in ("", "GET", "HEAD") or not (url := _URL.match(_encodable(target))):
         return None
-    return LogEntry(_name_of(url["host"] or ""), url["path"], url["query"] or "", has_failed=status.startswith(("4", "5")))
+    return LogEntry(
+        _name_of(url["host"] or ""), url["path"], url["query"] or "", has_failed=status.startswith(("4", "5"))
+    )
 
 
 def _name_of(host: str) -> str:

@@ -1,4 +1,7 @@
-"""`image-processor check-urls`: says which share of a log's picture URLs this service can serve. It fetches nothing."""
+"""`image-processor check-urls`: says which share of a log's picture URLs this service can serve.
+
+It fetches nothing.
+"""
 
 import io
 import sys
@@ -20,10 +23,13 @@ from common.config.settings import Settings
 from common.dialects.url_parser import UrlParser
 
 # A log may name new options without end. Of each list, so many are counted, and so many shown.
-MAX_COUNTED, MAX_SHOWN = 10_000, 30
-_LONGEST_NAME, _LONGEST_EXAMPLE = 150, 300
+MAX_COUNTED = 10_000
+MAX_SHOWN = 30
+_LONGEST_NAME = 150
+_LONGEST_EXAMPLE = 300
 # Longer URLs are judged each time, so that the cache stays small.
-_CACHED_VERDICTS, _CACHED_CHARACTERS = 2_000, 1_000
+_CACHED_VERDICTS = 2_000
+_CACHED_CHARACTERS = 1_000
 _KEEP_COPYRIGHT = "imgproxy keeps a picture's copyright by default. To keep it here too, set KEEP_COPYRIGHT=true."
 
 
@@ -38,7 +44,9 @@ class Tally:
         for name in dict.fromkeys(name[:_LONGEST_NAME] for name in names if name):
             key = name if name in self.counts or len(self.counts) < MAX_COUNTED else "(others)"
             self.counts[key] += 1
-            self.examples.setdefault(key, example if len(example) <= _LONGEST_EXAMPLE else f"{example[:_LONGEST_EXAMPLE]}…")
+            self.examples.setdefault(
+                key, example if len(example) <= _LONGEST_EXAMPLE else f"{example[:_LONGEST_EXAMPLE]}…"
+            )
 
     def lines(self, title: str, total: int) -> Iterator[str]:
         if self.counts:
@@ -53,7 +61,10 @@ class Tally:
 
 @dataclass(slots=True)
 class UrlReport:
-    """`urls` and `served` are by dialect. `failed`: picture URLs that got an error in the log. `other`: all other lines."""
+    """`urls` and `served` are by dialect.
+
+    `failed`: picture URLs that got an error in the log. `other`: all other lines.
+    """
 
     urls: Counter[str] = field(default_factory=Counter)
     served: Counter[str] = field(default_factory=Counter)
@@ -65,7 +76,8 @@ class UrlReport:
     routes: Tally = field(default_factory=Tally)
 
     def read(self, requests: Iterable[LogEntry | None], settings: Settings, dialect: str | None) -> None:
-        parser, judge = settings.url_parser, Judge(settings).verdict
+        parser = settings.url_parser
+        judge = Judge(settings).verdict
         cached = lru_cache(_CACHED_VERDICTS)(judge)
         for request in requests:
             if request is None or (url := recognised(request, parser, dialect)) is None:
@@ -85,7 +97,8 @@ class UrlReport:
 
     def lines(self, settings: Settings) -> Iterator[str]:
         parser = settings.url_parser
-        total, served = self.urls.total(), self.served.total()
+        total = self.urls.total()
+        served = self.served.total()
         if total:
             yield f"{served} of {counted(total, 'picture URL')} can be served ({_share(served, total)})."
         else:
@@ -118,14 +131,21 @@ class UrlReport:
 
 
 def run_check_urls(settings: Settings, files: Sequence[Path], dialect: str | None) -> bool:
-    """Prints the report. Returns whether the files were whole and had picture URLs. Raises WrongUsage if one can't be opened."""
-    report, is_whole = UrlReport(), True
+    """Prints the report.
+
+    Returns whether the files were whole and had picture URLs. Raises WrongUsage if one can't be opened.
+    """
+    report = UrlReport()
+    is_whole = True
     for path in files:
         with _opened(path) as file:
             try:
                 report.read(requests_in(file), settings, dialect)
             except (OSError, EOFError, zlib.error) as error:
-                typer.echo(printable(f"image-processor: {path} is damaged, so only its beginning is counted: {error}"), err=True)
+                typer.echo(
+                    printable(f"image-processor: {path} is damaged, so only its beginning is counted: {error}"),
+                    err=True,
+                )
                 is_whole = False
     for line in report.lines(settings):
         typer.echo(line)

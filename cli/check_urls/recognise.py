@@ -36,10 +36,11 @@ SIGNATURE_PARAMETER = re.compile(r"(?:^|&)s=[\w-]{20,}(?=&|\Z)", re.ASCII)
 class SplitUrl(NamedTuple):
     """A URL, split at its signature.
 
-    `prefix`: the path before the signature. `rest`: the path after it, without a leading slash. imgix's URLs have only `rest`.
-    In Cloudinary's, `rest` is all that follows the cloud's name.
+    `prefix`: the path before the signature. `rest`: the path after it, without a leading slash. imgix's URLs have only
+    `rest`. In Cloudinary's, `rest` is all that follows the cloud's name.
 
-    `endpoint`: what stands between the prefix and the signature: imgproxy's `info/`, or a cloud's name and a slash."""
+    `endpoint`: what stands between the prefix and the signature: imgproxy's `info/`, or a cloud's name and a slash.
+    """
 
     dialect: str
     prefix: str
@@ -54,7 +55,10 @@ class SplitUrl(NamedTuple):
 
 
 def recognised(request: LogEntry, parser: UrlParser, dialect: str | None) -> SplitUrl | None:
-    """Returns None if the request isn't for a picture. With a `dialect`, or on a host of this service, no other is considered."""
+    """Returns None if the request isn't for a picture.
+
+    With a `dialect`, or on a host of this service, no other is considered.
+    """
     if path := routed_path(request, parser):
         dialect = "imgix" if path.startswith(PREFIX) else path.split("/")[1]
     if dialect == "cloudinary" or (dialect is None and _CLOUDINARY_HOST.fullmatch(request.host)):
@@ -100,7 +104,12 @@ def unknown_preset(url: SplitUrl, parser: UrlParser) -> str | None:
     """Returns a name that stands alone before imgproxy's address, and is neither an option nor a preset."""
     first, _, address = url.rest.partition("/")
     names = first.split(":")
-    if url.dialect != "imgproxy" or url.endpoint or names[0] in (*LONG_NAMES, "plain") or not _IMGPROXY_ADDRESS.match(address):
+    if (
+        url.dialect != "imgproxy"
+        or url.endpoint
+        or names[0] in (*LONG_NAMES, "plain")
+        or not _IMGPROXY_ADDRESS.match(address)
+    ):
         return None
     return next((name for name in names if name not in parser.imgproxy.named_presets), None)
 
@@ -115,7 +124,9 @@ def _of_cloudinary(request: LogEntry, routed: str | None, parser: UrlParser) -> 
         return None
     cloud = segments[start - 1] if start else (host and host["cloud"]) or next(iter(parser.clouds), "CLOUD")
     signature = next((each for each in rest.split("/", 3)[:3] if SIGNATURE.fullmatch(each)), "")
-    return SplitUrl("cloudinary", "".join(f"/{each}" for each in segments[: max(start - 1, 0)]), signature, rest, f"{cloud}/")
+    return SplitUrl(
+        "cloudinary", "".join(f"/{each}" for each in segments[: max(start - 1, 0)]), signature, rest, f"{cloud}/"
+    )
 
 
 def _signed_dialect(signature: str, rest: str) -> str | None:
@@ -126,6 +137,10 @@ def _signed_dialect(signature: str, rest: str) -> str | None:
     options = re.match("([a-z_-]+)(?::|%3A)", rest)
     if (options and options[1] in LONG_NAMES) or _IMGPROXY_ADDRESS.match(rest):
         return "imgproxy"
-    if signature == "insecure" or _IMGPROXY_SIGNATURE.fullmatch(signature) or (signature == "_" and rest.startswith("plain/")):
+    if (
+        signature == "insecure"
+        or _IMGPROXY_SIGNATURE.fullmatch(signature)
+        or (signature == "_" and rest.startswith("plain/"))
+    ):
         return "imgproxy"
     return "thumbor" if signature == "unsafe" else None

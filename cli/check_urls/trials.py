@@ -43,9 +43,12 @@ class Trial:
             with suppress(ImageProcessorError):
                 parts = split(self.path.removeprefix(CLOUDINARY))
                 if cloud := self.parser.cloud_source(parts).cloud:
-                    return replace(self, path=self.path.replace(url.signature, signature_segment(cloud, parts.signed_text), 1))
+                    return replace(
+                        self, path=self.path.replace(url.signature, signature_segment(cloud, parts.signed_text), 1)
+                    )
             return self
-        parser, rest = _with_keys(self.parser), url.rest.encode()
+        parser = _with_keys(self.parser)
+        rest = url.rest.encode()
         if url.dialect == "imgix":
             query = SIGNATURE_PARAMETER.sub("", self.query).removeprefix("&")
             signature = signature_of(_KEY, f"{self.path}?{query}" if query else self.path)
@@ -60,15 +63,23 @@ class Trial:
         """Adds a public source for the address."""
         is_web = address.lower().startswith(("http://", "https://")) or "://" not in address
         # Unlike `beginning_of`, this keeps a user and password, which an alias must match too.
-        alias = "/".join(address.split("/")[:3]) + "/" if "://" in address and not address.startswith(("local:", "file:")) else ""
+        alias = (
+            "/".join(address.split("/")[:3]) + "/"
+            if "://" in address and not address.startswith(("local:", "file:"))
+            else ""
+        )
         owner = (self.parser.clouds.get(self.cloud_name) or next(iter(self.parser.sources.values()))).owner
-        source = replace(ANY_SOURCE, owner=owner, origin=f"{'https' if is_web else 's3'}://trial.invalid/", aliases=(alias,))
+        source = replace(
+            ANY_SOURCE, owner=owner, origin=f"{'https' if is_web else 's3'}://trial.invalid/", aliases=(alias,)
+        )
         return replace(self, parser=replace(self.parser, sources={**self.parser.sources, f"for {alias}": source}))
 
     def with_cloud(self) -> Self:
         """Adds a public source for the cloud of a Cloudinary URL."""
         owner = next(iter(self.parser.sources.values())).owner
-        source = replace(ANY_SOURCE, owner=owner, cloud=Cloud(name=self.cloud_name, api_key="", api_secret=_KEY.decode()))
+        source = replace(
+            ANY_SOURCE, owner=owner, cloud=Cloud(name=self.cloud_name, api_key="", api_secret=_KEY.decode())
+        )
         return replace(self, parser=replace(self.parser, sources={**self.parser.sources, "for the cloud": source}))
 
     def with_preset(self, name: str) -> Self:

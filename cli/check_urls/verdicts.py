@@ -1,4 +1,7 @@
-"""Asks the gateway's own parser whether it would serve a URL. After a refusal, it asks again with each setting that may help."""
+"""Asks the gateway's own parser whether it would serve a URL.
+
+After a refusal, it asks again with each setting that may help.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -37,7 +40,15 @@ from gateway.state import rendition_policy
 
 # Stands for the picture, which isn't fetched.
 _PHOTO = Upload(
-    id=UUID(int=0), owner="", filename="", content_type=Format.JPEG, size_bytes=0, sha256="", width=4000, height=3000, request_id=""
+    id=UUID(int=0),
+    owner="",
+    filename="",
+    content_type=Format.JPEG,
+    size_bytes=0,
+    sha256="",
+    width=4000,
+    height=3000,
+    request_id="",
 )
 _BY_ENDING = {"svg": Original(Format.SVG, (200, 100)), "ico": Original(Format.ICO, (48, 48))}
 _DOCUMENT = Original(Format.PDF, (1240, 1754))
@@ -50,14 +61,20 @@ _KEYS = {
     "imgix": "a source's imgix_token",
     "cloudinary": "the secret in a source's cloudinary_url",
 }
-_HOSTS = {"imgproxy": "IMGPROXY_HOST", "thumbor": "THUMBOR_HOST", "imgix": "a source's `host`", "cloudinary": "CLOUDINARY_HOST"}
+_HOSTS = {
+    "imgproxy": "IMGPROXY_HOST",
+    "thumbor": "THUMBOR_HOST",
+    "imgix": "a source's `host`",
+    "cloudinary": "CLOUDINARY_HOST",
+}
 
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
     """The URL can be served if there are no `obstacles`.
 
-    `origins`: the beginnings of addresses that no source covers. `routes`: what the URL needs to reach the gateway."""
+    `origins`: the beginnings of addresses that no source covers. `routes`: what the URL needs to reach the gateway.
+    """
 
     obstacles: tuple[str, ...]
     ignored: tuple[str, ...] = ()
@@ -69,17 +86,23 @@ class Judge:
     """Without sources, it assumes a public one for every address, and that keys which aren't set would fit."""
 
     def __init__(self, settings: Settings) -> None:
-        self._parser, self._policy = settings.url_parser, rendition_policy(settings)
-        self._first = self._parser if self._parser.sources else replace(self._parser, sources={ANY_SOURCE.name: ANY_SOURCE})
+        self._parser = settings.url_parser
+        self._policy = rendition_policy(settings)
+        self._first = (
+            self._parser if self._parser.sources else replace(self._parser, sources={ANY_SOURCE.name: ANY_SOURCE})
+        )
 
     def verdict(self, url: SplitUrl, request: LogEntry) -> Verdict:
-        routed, prefix = routed_path(request, self._parser), foreign_prefix(url, request, self._parser)
+        routed = routed_path(request, self._parser)
+        prefix = foreign_prefix(url, request, self._parser)
         if len((routed or request.path).encode()) + len(request.query.encode()) > MAX_ADDRESS_BYTES:
             return Verdict((f"a URL of more than {MAX_ADDRESS_BYTES} bytes",))
         # What looks like a prefix may be a short signature.
         if routed and prefix and isinstance(self._outcome(Trial(self._parser, routed, request.query)), ParsedRequest):
             prefix = ""
-        verdicts = [self._explained(url, trial) for trial in self._trials(url, None if prefix else routed, request.query)]
+        verdicts = [
+            self._explained(url, trial) for trial in self._trials(url, None if prefix else routed, request.query)
+        ]
         verdict = min(verdicts, key=lambda each: len(each.obstacles))
         if verdict.obstacles and (name := unknown_preset(url, self._parser)):
             verdict = Verdict((f"{name}: if it is a preset, add it to IMGPROXY_PRESETS",))
@@ -135,7 +158,9 @@ class Judge:
             for names, changed in self._remedies(url, trial, outcome):
                 after = self._outcome(changed)
                 if isinstance(after, ParsedRequest) or _obstacle(after) != _obstacle(outcome):
-                    obstacles, trial, outcome = [*obstacles, *names], changed, after
+                    obstacles = [*obstacles, *names]
+                    trial = changed
+                    outcome = after
                     break
             else:
                 break
@@ -184,7 +209,9 @@ class Judge:
         if url.dialect == "cloudinary":
             return url.endpoint.removesuffix("/") in self._parser.clouds
         tokens = any(source.imgix_token for source in self._parser.sources.values())
-        return bool({"imgproxy": self._parser.imgproxy.keys, "thumbor": self._parser.thumbor.key, "imgix": tokens}[url.dialect])
+        return bool(
+            {"imgproxy": self._parser.imgproxy.keys, "thumbor": self._parser.thumbor.key, "imgix": tokens}[url.dialect]
+        )
 
 
 def _cloudinary_routes(url: SplitUrl, request: LogEntry, hosts: list[str], advice: str) -> tuple[str, ...]:
@@ -197,7 +224,10 @@ def _cloudinary_routes(url: SplitUrl, request: LogEntry, hosts: list[str], advic
 
 
 def _obstacle(error: ImageProcessorError) -> tuple[object, ...]:
-    """Returns what tells one refusal from another. A remedy has helped if this changes."""
+    """Returns what tells one refusal from another.
+
+    A remedy has helped if this changes.
+    """
     match error:
         case SignatureNeeded():
             return SignatureNeeded, error.names
@@ -250,8 +280,14 @@ def _unsigned(option: str) -> str:
 
 def _ignored(request: ParsedRequest) -> tuple[str, ...]:
     opt_in = OPT_IN | imgproxy_names.OPT_IN
-    missing = {} if request.is_signed else {name: step for name, step in opt_in.items() if step not in request.source.unsigned}
+    missing = (
+        {}
+        if request.is_signed
+        else {name: step for name, step in opt_in.items() if step not in request.source.unsigned}
+    )
     return tuple(
-        f"{name}, unless the source's `unsigned` has {missing[name]}" if isinstance(name, str) and name in missing else str(name)
+        f"{name}, unless the source's `unsigned` has {missing[name]}"
+        if isinstance(name, str) and name in missing
+        else str(name)
         for name in request.options.ignored
     )

@@ -1,8 +1,8 @@
 """`image-processor backup`: makes a folder hold what a server's folder held at one moment.
 
-It copies the database, then the objects that this copy names. Meanwhile the server keeps deleted objects for it. Only then does
-the copy replace the last backup's database, and only after that are deleted and retired objects removed. So an interrupted run
-leaves the last backup whole, and the next run needn't copy the same objects again.
+It copies the database, then the objects that this copy names. Meanwhile the server keeps deleted objects for it. Only
+then does the copy replace the last backup's database, and only after that are deleted and retired objects removed. So
+an interrupted run leaves the last backup whole, and the next run needn't copy the same objects again.
 """
 
 import fcntl
@@ -40,7 +40,9 @@ BATCH = 500
 def run_backup(data: Path, target: Path) -> None:
     """Raises WrongConfiguration for a target that holds something else, Unavailable, or RequestFailed."""
     with file_errors(), _prepared(data, target) as work:
-        has_bucket, copied, problems = uses_bucket(data), 0, 0
+        has_bucket = uses_bucket(data)
+        copied = 0
+        problems = 0
         with nullcontext() if has_bucket else holding_deleted(data / BLOBS):
             typer.echo("Copying the database …", err=True)
             (work / DATABASE).touch(0o600)
@@ -74,7 +76,9 @@ def _prepared(data: Path, target: Path) -> Iterator[Path]:
         try:
             fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            raise WrongConfiguration("TARGET", f"another backup is writing to {target}. Wait until it has ended") from None
+            raise WrongConfiguration(
+                "TARGET", f"another backup is writing to {target}. Wait until it has ended"
+            ) from None
         _adopt(data, target)
         shutil.rmtree(target / WORK, ignore_errors=True)
         for warning in make_private(target):
@@ -89,7 +93,10 @@ def _prepared(data: Path, target: Path) -> Iterator[Path]:
 
 
 def _adopt(data: Path, target: Path) -> None:
-    """Makes an empty folder this server's backup. Refuses one with anything else than an unused backup of this server."""
+    """Makes an empty folder this server's backup.
+
+    Refuses one with anything else than an unused backup of this server.
+    """
     if not (data / BACKUP_ID).exists():
         write_durably(data / BACKUP_ID, uuid4().hex.encode())
         # Root may run the first backup, and the server's user the next.
@@ -125,7 +132,9 @@ def _copy_objects(snapshot: Snapshot, data: Path, target: Path) -> tuple[int, in
     for bucket in Bucket:
         (target / BLOBS).mkdir(0o700, exist_ok=True)
         (target / BLOBS / bucket).mkdir(exist_ok=True)
-    progress, copied, objects = Progress("files", snapshot.count_objects()), 0, snapshot.objects()
+    progress = Progress("files", snapshot.count_objects())
+    copied = 0
+    objects = snapshot.objects()
     with ThreadPoolExecutor(THREADS) as threads:
         while batch := list(islice(objects, BATCH)):
             new = [each for each in batch if not _is_there(each, target)]
@@ -150,7 +159,8 @@ def _is_there(stored: StoredObject, target: Path) -> bool:
 
 def _copy(data: Path, target: Path, stored: StoredObject) -> bool:
     """Returns False if the object is missing, or differs from its row."""
-    unfinished, digest = target / WORK / uuid4().hex, hashlib.sha256()
+    unfinished = target / WORK / uuid4().hex
+    digest = hashlib.sha256()
     try:
         original = open_held(data / BLOBS, stored.bucket, stored.key)
     except FileNotFoundError:

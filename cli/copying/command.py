@@ -1,4 +1,7 @@
-"""`image-processor backup`, `transfer` and `claim-bucket`: their options. Each imports what it needs when it runs."""
+"""`image-processor backup`, `transfer` and `claim-bucket`: their options.
+
+Each imports what it needs when it runs.
+"""
 
 from pathlib import Path
 from typing import Annotated
@@ -9,7 +12,9 @@ from cli.help import Commands
 
 app = Commands()
 
-FOLDER = Annotated[Path | None, typer.Option("--data", metavar="DIR", help="the server's folder; default: DATA_DIR, data")]
+FOLDER = Annotated[
+    Path | None, typer.Option("--data", metavar="DIR", help="the server's folder; default: DATA_DIR, data")
+]
 
 
 @app.command()
@@ -31,7 +36,9 @@ def backup(
 @app.command()
 def transfer(
     data: FOLDER = None,
-    skip_damaged: Annotated[bool, typer.Option("--skip-damaged", help="go on although pictures are lost or damaged")] = False,
+    skip_damaged: Annotated[
+        bool, typer.Option("--skip-damaged", help="go on although pictures are lost or damaged")
+    ] = False,
 ) -> None:
     """Copy a stopped server's data to PostgreSQL and a bucket.
 

@@ -40,7 +40,9 @@ def claim(data: Path) -> None:
             typer.echo(f"{data} shares no bucket. Nothing has changed.")
             return
         (data / SHARED_BUCKET).unlink()
-    typer.echo("From its next start, this folder's server deletes objects in the bucket, also those that only another copy knows.")
+    typer.echo(
+        "From its next start, this folder's server deletes objects in the bucket, also those that only another copy knows."
+    )
 
 
 @contextmanager

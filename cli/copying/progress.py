@@ -14,7 +14,9 @@ class Progress:
     """Prints a line at the start and then every few seconds, which suits a log as well as a terminal."""
 
     def __init__(self, unit: str, total: int) -> None:
-        self._unit, self._total, self._done = unit, total, 0
+        self._unit = unit
+        self._total = total
+        self._done = 0
         self.problems = self._lost_results = 0
         self._print()
 

@@ -1,8 +1,8 @@
 """`image-processor transfer`: copies a stopped server's folder to PostgreSQL and an object store.
 
-The objects come first, and each is read back and compared with its row's hash. A second run skips those that are there. The rows
-come last, in one transaction. SQLite writes beside a database even to read it, and this one may need a migration. So the rows
-are read from a temporary copy.
+The objects come first, and each is read back and compared with its row's hash. A second run skips those that are there.
+The rows come last, in one transaction. SQLite writes beside a database even to read it, and this one may need a
+migration. So the rows are read from a temporary copy.
 """
 
 import asyncio
@@ -39,7 +39,10 @@ BATCH = 200
 
 
 def run_transfer(data: Path, *, skip_damaged: bool) -> None:
-    """Raises WrongConfiguration, NotMigrated, Unavailable or RequestFailed. Then PostgreSQL has got no row."""
+    """Raises WrongConfiguration, NotMigrated, Unavailable or RequestFailed.
+
+    Then PostgreSQL has got no row.
+    """
     settings = load()
     installation.configure_logging("error", settings.log_format)
     if settings.is_one_process:
@@ -56,11 +59,16 @@ def run_transfer(data: Path, *, skip_damaged: bool) -> None:
         _mark_transferred(data)
         typer.echo(_about_link_key(settings, data))
         if settings.has_development_link_key:
-            typer.echo("LINK_KEYS has the development key. Gateways won't serve this database until it has only keys of your own.")
+            typer.echo(
+                "LINK_KEYS has the development key. Gateways won't serve this database until it has only keys of your own."
+            )
 
 
 def _mark_transferred(data: Path) -> None:
-    """Marks the data folder as transferred, so that `serve` warns. The folder may be read-only, which is no reason to fail."""
+    """Marks the data folder as transferred, so that `serve` warns.
+
+    The folder may be read-only, which is no reason to fail.
+    """
     try:
         if not (data / TRANSFERRED).exists():
             write_durably(data / TRANSFERRED, b"`image-processor transfer` has copied this folder to the full stack.\n")
@@ -81,7 +89,10 @@ def _without_server(data: Path) -> Iterator[None]:
 
 
 def _copy_database(source: Path, target: Path) -> str:
-    """Copies the database, and the log that a killed server leaves. Returns a hash of their content."""
+    """Copies the database, and the log that a killed server leaves.
+
+    Returns a hash of their content.
+    """
     digest = hashlib.sha256()
     for suffix in ("", "-wal"):
         if (file := Path(f"{source}{suffix}")).exists() and file.stat().st_size:
@@ -89,7 +100,9 @@ def _copy_database(source: Path, target: Path) -> str:
     return digest.hexdigest()
 
 
-async def _transfer(settings: Settings, data: Path, snapshot: Snapshot, fingerprint: str, *, skip_damaged: bool) -> None:
+async def _transfer(
+    settings: Settings, data: Path, snapshot: Snapshot, fingerprint: str, *, skip_damaged: bool
+) -> None:
     target_database = open_target(database_url(settings), settings.tls_ca_file, snapshot, fingerprint)
     # Not held while the objects are copied, because an idle connection may not last for hours.
     async with target_database as target:
@@ -102,7 +115,10 @@ async def _transfer(settings: Settings, data: Path, snapshot: Snapshot, fingerpr
         await _transfer_objects(blobs, data, snapshot, skip_damaged=skip_damaged)
     if uses_bucket(data) and not (data / SHARED_BUCKET).exists():
         mark_bucket_shared(data)
-    async with open_target(database_url(settings), settings.tls_ca_file, snapshot, fingerprint) as target, target.locked():
+    async with (
+        open_target(database_url(settings), settings.tls_ca_file, snapshot, fingerprint) as target,
+        target.locked(),
+    ):
         await _check_is_empty(target)
         counts = await target.copy_rows(Progress("rows", target.count_rows()).advance)
     rows = ", ".join(f"{name} {count}" for name, count in sorted(counts.items()))
@@ -111,7 +127,9 @@ async def _transfer(settings: Settings, data: Path, snapshot: Snapshot, fingerpr
 
 async def _check_is_empty(target: TransferTarget) -> None:
     if tables := await target.tables_with_rows():
-        raise WrongConfiguration("POSTGRES_URL", f"this database has other data ({', '.join(tables)}). Transfer to a new one")
+        raise WrongConfiguration(
+            "POSTGRES_URL", f"this database has other data ({', '.join(tables)}). Transfer to a new one"
+        )
 
 
 async def _transfer_objects(blobs: BlobStore, data: Path, snapshot: Snapshot, *, skip_damaged: bool) -> None:
@@ -153,7 +171,8 @@ async def _transfer_objects(blobs: BlobStore, data: Path, snapshot: Snapshot, *,
 def _object_of(variant: VariantId, data: Path) -> StoredObject | None:
     """Returns the variant's object, or None if it is lost.
 
-    Its row has no hash to check: a gateway detects damage by the object's trailer."""
+    Its row has no hash to check: a gateway detects damage by the object's trailer.
+    """
     with suppress(FileNotFoundError):
         sha256 = _sha256_of(data / BLOBS / Bucket.PROCESSED / variant.key)
         return StoredObject(Bucket.PROCESSED, variant.key, None, sha256, "application/octet-stream", is_cache=True)

@@ -42,7 +42,9 @@ def tls_endpoints(settings: Settings) -> list[Endpoint]:
     if settings.mode == "distributed":
         url = read_url(settings.postgres_url.get_secret_value(), settings.tls_ca_file)
         if "sslmode=disable" not in url.dsn:
-            found += [Endpoint("database", host, port, "sslnegotiation=direct" not in url.dsn) for host, port in url.hosts]
+            found += [
+                Endpoint("database", host, port, "sslnegotiation=direct" not in url.dsn) for host, port in url.hosts
+            ]
         found += _endpoints("cache", settings.redis_url.get_secret_value())
         if settings.broker == "rabbitmq":
             for node in node_urls(settings.rabbitmq_url.get_secret_value()):
@@ -65,7 +67,10 @@ def _endpoints(service: str, url: str) -> list[Endpoint]:
 
 
 async def read_certificate(endpoint: Endpoint) -> x509.Certificate | None:
-    """Returns the server's own certificate, or None if PostgreSQL has no TLS. Raises OSError or ValueError."""
+    """Returns the server's own certificate, or None if PostgreSQL has no TLS.
+
+    Raises OSError or ValueError.
+    """
     # No login is sent, and an expired certificate must be readable too. The service's own examination checks the trust.
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False

@@ -49,7 +49,10 @@ OF_FOLDER = {"object store": "Can this user write to blobs/ in the data folder, 
 
 
 def running_embedded_folder() -> Path | None:
-    """Returns the folder of the embedded service that runs here, unless the settings name a database. Says so if it does."""
+    """Returns the folder of the embedded service that runs here, unless the settings name a database.
+
+    Says so if it does.
+    """
     if served := served_folder():
         return served
     settings = load()
@@ -77,7 +80,9 @@ async def run_doctor(settings: Settings, *, as_json: bool) -> bool:
         if ports.blobs.upload_origin(Bucket.RAW):
             pages = sorted({*settings.cors_origins, settings.own_origin})
             # Its request ends before the common time limit, so that an address for clients only is a warning.
-            more.append(("direct uploads", partial(examine_upload_link, ports.blobs, settings.tls_ca_file, SECONDS / 2, pages)))
+            more.append(
+                ("direct uploads", partial(examine_upload_link, ports.blobs, settings.tls_ca_file, SECONDS / 2, pages))
+            )
         if settings.mode == "distributed":
             more.append(("link key", partial(examine_link_keys, settings, ports)))
         if settings.is_one_process:
@@ -91,13 +96,17 @@ async def run_doctor(settings: Settings, *, as_json: bool) -> bool:
     failed = {finding.what for finding in found if finding.level is Grade.FAILED}
     if "database" in failed and settings.mode == "distributed" and settings.environment != "production" and not as_json:
         typer.echo(
-            "\n`standalone` needs none of these services. To check it, run: image-processor doctor --data ITS_FOLDER", err=True
+            "\n`standalone` needs none of these services. To check it, run: image-processor doctor --data ITS_FOLDER",
+            err=True,
         )
     return not failed
 
 
 def _of_mode(settings: Settings) -> tuple[list[tuple[str, Examination]], list[str], dict[str, str]]:
-    """Returns further examinations, those to leave out, and other advice. A server's queue and cache are in its own memory."""
+    """Returns further examinations, those to leave out, and other advice.
+
+    A server's queue and cache are in its own memory.
+    """
     issuer = "issuer", partial(examine_issuer, settings)
     issuers, without = ([issuer], []) if settings.has_issuer else ([], ["identity provider"])
     if settings.mode == "distributed":
@@ -109,23 +118,34 @@ def _of_mode(settings: Settings) -> tuple[list[tuple[str, Examination]], list[st
         ("link key", partial(examine_link_key, settings)),
         *issuers,
     ]
-    return more, ["clock", "queue", "cache", *without], OF_SERVER | (OF_FOLDER if settings.storage_type == "local" else {})
+    return (
+        more,
+        ["clock", "queue", "cache", *without],
+        OF_SERVER | (OF_FOLDER if settings.storage_type == "local" else {}),
+    )
 
 
 async def examine_source(settings: Settings, name: str, origin: Origin) -> Finding:
-    """Checks that a source's origin and extras are available. In a worker, a folder that fails the check doesn't count."""
+    """Checks that a source's origin and extras are available.
+
+    In a worker, a folder that fails the check doesn't count.
+    """
     folder = settings.sources[name].folder
     # It ends before the common time limit, so that it can give its own advice.
     found = await examine_origin(settings.named_sources[name], origin, SECONDS - 1)
     if folder and found.level is Grade.FAILED and await asyncio.to_thread(_is_worker, settings):
-        found = Finding(detail=f"{folder} isn't checked, because a worker doesn't need it; run `doctor` in a gateway too")
+        found = Finding(
+            detail=f"{folder} isn't checked, because a worker doesn't need it; run `doctor` in a gateway too"
+        )
     needed = settings.named_sources[name].opt_ins
     missing = [extra for extra, is_installed in extras_here().items() if extra in needed and not is_installed]
     if not missing or found.level is Grade.FAILED:
         return found
     if not settings.is_one_process and await asyncio.to_thread(_is_gateway, settings):
         return replace(found, detail=f"{found.detail}; to check its extras, run `doctor` in a worker too")
-    detail = "; ".join([found.detail, *(f"it has `{each}: true`, but the extra `{each}` isn't installed here" for each in missing)])
+    detail = "; ".join(
+        [found.detail, *(f"it has `{each}: true`, but the extra `{each}` isn't installed here" for each in missing)]
+    )
     advice = f"{found.advice} Install each missing extra where pictures are rendered: see docs/guides/video.md."
     return Finding(level=Grade.WARNING, detail=detail, advice=advice.lstrip())
 
@@ -148,11 +168,16 @@ async def examine_face_models(settings: Settings) -> Finding:
 
 def _is_gateway(settings: Settings) -> bool:
     """Returns whether this container or machine has a gateway, and no worker."""
-    return is_service(f"http://127.0.0.1:{settings.gateway_port}") and not is_service(f"http://127.0.0.1:{settings.worker_port}")
+    return is_service(f"http://127.0.0.1:{settings.gateway_port}") and not is_service(
+        f"http://127.0.0.1:{settings.worker_port}"
+    )
 
 
 async def list_plugins() -> Finding:
-    """Lists the installed plugins. A faulty one has already stopped this command, as it stops every program at its start."""
+    """Lists the installed plugins.
+
+    A faulty one has already stopped this command, as it stops every program at its start.
+    """
     return Finding(detail=", ".join(plugin_names()))
 
 
@@ -162,7 +187,9 @@ async def examine_link_keys(settings: Settings, ports: Ports) -> Finding:
         return Finding(detail="LINK_KEYS doesn't have the development key")
     detail = "LINK_KEYS has the development key, so anybody can sign links"
     if await ports.upkeep.was_transferred():
-        return Finding(level=Grade.FAILED, detail=f"{detail}; gateways refuse it after `transfer`", advice=CARRY_KEY_OVER)
+        return Finding(
+            level=Grade.FAILED, detail=f"{detail}; gateways refuse it after `transfer`", advice=CARRY_KEY_OVER
+        )
     if not is_loopback(settings.base_url):
         return Finding(level=Grade.WARNING, detail=f"{detail} at {settings.base_url}", advice=MAKE_KEY)
     return Finding(detail=f"the development key signs links, which is enough for {settings.base_url}")
@@ -180,7 +207,9 @@ async def examine_issuer(settings: Settings) -> Finding:
     except (httpx.HTTPError, httpx.InvalidURL, ValueError, KeyError, TypeError) as error:
         detail = f"{url}: {error!r}"
         usual = (
-            "Is OIDC_ISSUER right?" if settings.oidc_issuer else "Is Keycloak running, and KEYCLOAK_URL and KEYCLOAK_REALM right?"
+            "Is OIDC_ISSUER right?"
+            if settings.oidc_issuer
+            else "Is Keycloak running, and KEYCLOAK_URL and KEYCLOAK_REALM right?"
         )
         return Finding(level=Grade.FAILED, detail=detail, advice=advice_on(detail) or usual)
     if settings.oidc_issuer and str(issuer).rstrip("/") != settings.oidc_issuer:
@@ -193,7 +222,9 @@ async def examine_issuer(settings: Settings) -> Finding:
             advice="Is KEYCLOAK_PUBLIC_URL the address at which clients reach Keycloak?",
         )
     ahead = (
-        (parsedate_to_datetime(response.headers["Date"]) - datetime.now(UTC)).total_seconds() if "Date" in response.headers else 0
+        (parsedate_to_datetime(response.headers["Date"]) - datetime.now(UTC)).total_seconds()
+        if "Date" in response.headers
+        else 0
     )
     if abs(ahead) > LEEWAY_SECONDS:
         return Finding(
@@ -211,7 +242,9 @@ async def examine_encryption(settings: Settings) -> Finding:
         "REDIS_URL": settings.redis_url.get_secret_value(),
     }
     if settings.has_issuer:
-        addresses["OIDC_ISSUER" if settings.oidc_issuer else "KEYCLOAK_URL"] = settings.oidc_issuer or settings.keycloak_url
+        addresses["OIDC_ISSUER" if settings.oidc_issuer else "KEYCLOAK_URL"] = (
+            settings.oidc_issuer or settings.keycloak_url
+        )
     if settings.storage_type == "s3":
         addresses["MINIO_ENDPOINT"] = settings.minio_endpoint
     plain = [variable for variable, address in addresses.items() if not _is_safe(address)]
@@ -232,7 +265,9 @@ async def examine_encryption(settings: Settings) -> Finding:
 async def examine_public_store(settings: Settings) -> Finding:
     """Fails if clients can write to the object store without a signature, as MinIO lets them (CVE-2026-41145).
 
-    The request has a wrong checksum, so nothing is stored. A store that complains about the checksum has accepted the sender."""
+    The request has a wrong checksum, so nothing is stored. A store that complains about the checksum has accepted the
+    sender.
+    """
     address = str(settings.minio_public_endpoint)
     bucket, prefix = settings.s3_locations[Bucket.PROCESSED]
     url = f"{address if '://' in address else f'http://{address}'}/{bucket}/{prefix}doctor"
@@ -244,7 +279,9 @@ async def examine_public_store(settings: Settings) -> Finding:
         "X-Amz-Trailer": "x-amz-checksum-crc32",
     }
     body = b"1\r\nx\r\n0\r\nx-amz-checksum-crc32:AAAAAA==\r\n\r\n"
-    advice = "Put a proxy in front of it that passes only GET and HEAD: see docs/operations/deployment.md, Download URLs."
+    advice = (
+        "Put a proxy in front of it that passes only GET and HEAD: see docs/operations/deployment.md, Download URLs."
+    )
     try:
         async with httpx.AsyncClient(timeout=SECONDS, mounts=DIRECT, verify=trusting(settings.tls_ca_file)) as http:
             response = await http.put(url, params={"X-Amz-Credential": credential}, headers=headers, content=body)
@@ -255,7 +292,9 @@ async def examine_public_store(settings: Settings) -> Finding:
         detail = f"{address} responds with {response.status_code}, so it is unknown whether anybody can write there"
         return Finding(level=Grade.WARNING, detail=detail, advice=advice)
     if response.is_success or "ChecksumMismatch" in response.text:
-        return Finding(level=Grade.FAILED, detail=f"anybody who can reach {address} can overwrite pictures", advice=advice)
+        return Finding(
+            level=Grade.FAILED, detail=f"anybody who can reach {address} can overwrite pictures", advice=advice
+        )
     return Finding(detail=f"{address} refuses a write without a signature")
 
 
@@ -286,9 +325,12 @@ def _say(finding: Finding, *, as_json: bool) -> None:
 
 async def examine_server(settings: Settings) -> Finding:
     """Checks that a server uses the data folder, and warns if other machines reach it without TLS."""
-    address, url = service_using(settings.data_dir), urlsplit(settings.base_url)
+    address = service_using(settings.data_dir)
+    url = urlsplit(settings.base_url)
     if not address:
-        return Finding(level=Grade.WARNING, detail="no server uses this folder", advice="Start it: image-processor serve")
+        return Finding(
+            level=Grade.WARNING, detail="no server uses this folder", advice="Start it: image-processor serve"
+        )
     detail = f"runs on port {urlsplit(address).port}, for {settings.base_url}"
     if url.scheme == "http" and url.hostname not in ("localhost", "127.0.0.1", "::1"):
         advice = "Others on the network can read API keys. Put a proxy with TLS in front of it, and give --url with https://."
@@ -302,5 +344,7 @@ async def examine_link_key(settings: Settings) -> Finding:
     if not file.exists():
         return Finding(detail="the folder has none, so the server signs with LINK_KEYS")
     if file.stat().st_mode & (stat.S_IRWXG | stat.S_IRWXO):
-        return Finding(level=Grade.WARNING, detail=f"other users have rights on {file}", advice=f"Run: chmod 600 {file}")
+        return Finding(
+            level=Grade.WARNING, detail=f"other users have rights on {file}", advice=f"Run: chmod 600 {file}"
+        )
     return Finding(detail=f"only its user can read {file}")

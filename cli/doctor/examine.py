@@ -35,8 +35,10 @@ class Grade(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Finding:
-    """What an examination has found, and `advice` on what to do if it isn't ok. `examine` adds `what` was examined, and how many
-    `seconds` that took."""
+    """What an examination has found, and `advice` on what to do if it isn't ok.
+
+    `examine` adds `what` was examined, and how many `seconds` that took.
+    """
 
     detail: str
     level: Grade = Grade.OK
@@ -55,8 +57,11 @@ async def examine(
     without: Container[str] = (),
     other_advice: Mapping[str, str] | None = None,
 ) -> list[Finding]:
-    """Runs all examinations, and returns their findings. Raises no error if a service is unavailable. `more`: further
-    examinations, by name. `without`: those to leave out. `other_advice`: replaces entries of ADVICE."""
+    """Runs all examinations, and returns their findings.
+
+    Raises no error if a service is unavailable. `more`: further examinations, by name. `without`: those to leave out.
+    `other_advice`: replaces entries of ADVICE.
+    """
     examinations: list[tuple[str, Examination]] = [
         ("database", lambda: _database(ports)),
         ("clock", lambda: _clock(ports)),
@@ -70,7 +75,9 @@ async def examine(
     ]
     advice = (
         ADVICE
-        | {"queue": f"{ports.queue.advice} Uploads go on without it, and workers that lack it claim jobs from the database."}
+        | {
+            "queue": f"{ports.queue.advice} Uploads go on without it, and workers that lack it claim jobs from the database."
+        }
         | dict(other_advice or {})
     )
     examinations = [each for each in examinations if each[0] not in without]
@@ -78,7 +85,8 @@ async def examine(
     async def run(name: str, examination: Examination) -> Finding:
         return await _limited(name, examination, time_limit_seconds, advice.get(name, ""))
 
-    # Redis has only a second to respond. On a busy machine, the others block the event loop for longer while they load CAs.
+    # Redis has only a second to respond. On a busy machine, the others block the event loop for longer while they load
+    # CAs.
     first: dict[str, asyncio.Task[Finding]] = {}
     for name in (name for name in ("cache", "queue") if name not in without):
         first[name] = asyncio.create_task(run(name, dict(examinations)[name]))
@@ -128,7 +136,9 @@ DIAGNOSES = {
 }
 # Advice by what OpenSSL or the service said, which an adapter's reason quotes.
 REASONS = {
-    **dict.fromkeys(("permission denied", "AccessDenied", "ACCESS_REFUSED - access", "NoPermissionError"), RIGHTS_ADVICE),
+    **dict.fromkeys(
+        ("permission denied", "AccessDenied", "ACCESS_REFUSED - access", "NoPermissionError"), RIGHTS_ADVICE
+    ),
     **dict.fromkeys(("too many clients", "remaining connection slots"), CONNECTIONS_ADVICE),
     "CERTIFICATE_VERIFY_FAILED": "Is its certificate by a CA in TLS_CA_FILE, and for the host name in the setting?",
     "WRONG_VERSION_NUMBER": "It responds, but not in TLS: is this its TLS port, and TLS turned on there?",
@@ -142,7 +152,9 @@ REASONS = {
 
 def advice_on(reason: str, diagnosis: Diagnosis | None = None) -> str:
     """Returns advice on what the service said, or else on the adapter's diagnosis, or an empty text."""
-    return next((advice for words, advice in REASONS.items() if words in reason), DIAGNOSES[diagnosis] if diagnosis else "")
+    return next(
+        (advice for words, advice in REASONS.items() if words in reason), DIAGNOSES[diagnosis] if diagnosis else ""
+    )
 
 
 async def _limited(name: str, examination: Examination, seconds: float, if_unavailable: str) -> Finding:
@@ -192,7 +204,9 @@ async def _database(ports: Ports) -> Finding:
         if allowed - used < max(FEW_CONNECTIONS, allowed / 10):
             detail = f"responds, but {used} of its {allowed} connections are in use"
             return Finding(level=Grade.WARNING, detail=detail, advice=CONNECTIONS_ADVICE)
-    if (old := await ports.images.oldest_snapshot()) and (old.delays_events or old.age_transactions >= OLD_SNAPSHOT_TRANSACTIONS):
+    if (old := await ports.images.oldest_snapshot()) and (
+        old.delays_events or old.age_transactions >= OLD_SNAPSHOT_TRANSACTIONS
+    ):
         harm = f"kept a snapshot open for {old.age_transactions:,} transactions, which slows uploads and workers"
         if old.delays_events:
             harm = "an open transaction, which has held events back for over a minute"
@@ -245,9 +259,13 @@ async def _pictures(ports: Ports) -> Finding:
         return Finding(level=Grade.FAILED, detail=detail, advice=advice)
     if sample.has_only_objects:
         advice = "Is this the right database? Check POSTGRES_URL or --data. If the pictures are another service's, set S3_PREFIX."
-        return Finding(level=Grade.WARNING, detail="the store has pictures, but the database has no image", advice=advice)
+        return Finding(
+            level=Grade.WARNING, detail="the store has pictures, but the database has no image", advice=advice
+        )
     if not sample.checked:
-        return Finding(detail="found no finished upload to check; if there should be some, check POSTGRES_URL or --data")
+        return Finding(
+            detail="found no finished upload to check; if there should be some, check POSTGRES_URL or --data"
+        )
     return Finding(detail=f"the store has the files of every sampled image ({sample.checked})")
 
 
@@ -272,9 +290,13 @@ async def _backlog(ports: Ports) -> Finding:
     try:
         await ports.images.check()
     except NotMigrated:
-        return Finding(level=Grade.FAILED, detail="can't be read until the database is migrated", advice=ADVICE["backlog"])
+        return Finding(
+            level=Grade.FAILED, detail="can't be read until the database is migrated", advice=ADVICE["backlog"]
+        )
     backlog = await ports.upkeep.backlog()
-    waiting = ", ".join(f"{count} {status}{_since(backlog.oldest_seconds[status])}" for status, count in backlog.images.items())
+    waiting = ", ".join(
+        f"{count} {status}{_since(backlog.oldest_seconds[status])}" for status, count in backlog.images.items()
+    )
     if backlog.overdue_seconds > OVERDUE_SECONDS:
         return Finding(
             level=Grade.WARNING,

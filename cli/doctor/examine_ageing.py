@@ -19,7 +19,10 @@ def is_ending(start: datetime, end: datetime, now: datetime) -> bool:
 
 
 async def examine_ageing(ports: Ports, endpoints: Iterable[Endpoint], time_limit_seconds: float) -> list[Finding]:
-    """Returns only warnings. Leaves out a service that can't be asked."""
+    """Returns only warnings.
+
+    Leaves out a service that can't be asked.
+    """
 
     async def limited(examination: Awaitable[list[Finding]]) -> list[Finding]:
         try:
@@ -32,18 +35,24 @@ async def examine_ageing(ports: Ports, endpoints: Iterable[Endpoint], time_limit
 
 
 async def _api_keys(ports: Ports) -> list[Finding]:
-    now, found = datetime.now(UTC), []
-    advice = "Make another key for that account and role with `image-processor keys add`, and give it to the application."
+    now = datetime.now(UTC)
+    found = []
+    advice = (
+        "Make another key for that account and role with `image-processor keys add`, and give it to the application."
+    )
     for key in await ports.api_keys.all_api_keys():
         is_in_use = key.last_used_on is not None and now.date() - key.last_used_on <= IN_USE
         if is_in_use and key.expires_at and now < key.expires_at and is_ending(key.created_at, key.expires_at, now):
-            detail = f"{key.name} (account {key.account}, last used on {key.last_used_on}) {_expiry(key.expires_at, now)}"
+            detail = (
+                f"{key.name} (account {key.account}, last used on {key.last_used_on}) {_expiry(key.expires_at, now)}"
+            )
             found.append(Finding(what="API key", level=Grade.WARNING, detail=detail, advice=advice))
     return found
 
 
 async def _certificate(endpoint: Endpoint) -> list[Finding]:
-    certificate, now = await read_certificate(endpoint), datetime.now(UTC)
+    certificate = await read_certificate(endpoint)
+    now = datetime.now(UTC)
     if not certificate or not is_ending(certificate.not_valid_before_utc, certificate.not_valid_after_utc, now):
         return []
     detail = f"the certificate of {endpoint} {_expiry(certificate.not_valid_after_utc, now)}"

@@ -16,7 +16,11 @@ _TRIAL = "from worker.pool.sandbox import try_sandbox; try_sandbox()"
 
 def extras_here() -> dict[str, bool]:
     """Returns whether each extra is installed, by the name that it shares with a source's option."""
-    return {str(kind.traits.opt_in): bool(find_spec(kind.traits.optional_package or "")) for kind in Format if kind.needs_extra}
+    return {
+        str(kind.traits.opt_in): bool(find_spec(kind.traits.optional_package or ""))
+        for kind in Format
+        if kind.needs_extra
+    }
 
 
 async def examine_packages() -> Finding:
@@ -27,7 +31,10 @@ async def examine_packages() -> Finding:
 
 
 async def examine_kernels() -> Finding:
-    """Says whether pillow-simd's kernels are in use. Everything works without them, so their absence is no warning."""
+    """Says whether pillow-simd's kernels are in use.
+
+    Everything works without them, so their absence is no warning.
+    """
     if HAS_SIMD:
         return Finding(detail="pillow-simd's kernels are in use")
     return Finding(detail="pillow-simd's kernels aren't in use, so resizing and blurring take longer")

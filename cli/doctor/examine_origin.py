@@ -15,7 +15,10 @@ _REFUSALS = {
     "html": (Grade.WARNING, "It sends a page for a missing file. Make it respond with 404."),
     "redirect": (Grade.FAILED, "Make the origin the address that it redirects to, or add that host to IMPORT_HOSTS."),
 }
-_BUCKET_REFUSAL = Grade.FAILED, "Give the account s3:GetObject and s3:ListBucket there, or set access_key and secret_key."
+_BUCKET_REFUSAL = (
+    Grade.FAILED,
+    "Give the account s3:GetObject and s3:ListBucket there, or set access_key and secret_key.",
+)
 
 
 async def examine_origin(source: Source, origin: Origin, time_limit_seconds: float) -> Finding:
@@ -25,7 +28,9 @@ async def examine_origin(source: Source, origin: Origin, time_limit_seconds: flo
             with suppress(ImageNotFound):
                 async with origin.open(NO_SUCH_FILE):
                     advice = "Make it respond with 404, and set a fallback. If it redirects elsewhere, set `missing: [redirect]`."
-                    return Finding(level=Grade.WARNING, detail=f"{source.origin} sends a file for a missing path", advice=advice)
+                    return Finding(
+                        level=Grade.WARNING, detail=f"{source.origin} sends a file for a missing path", advice=advice
+                    )
             if source.fallback:
                 async with origin.open(source.fallback):
                     pass
@@ -37,7 +42,9 @@ async def examine_origin(source: Source, origin: Origin, time_limit_seconds: flo
         return _failed(source, error.reason, needs_login=error.needs_login)
     except ImageNotFound:
         advice = f"Put it there, upload it with the key {source.key_prefix}{source.fallback}, or correct the source's fallback."
-        return Finding(level=Grade.WARNING, detail=f"{source.origin} doesn't have the fallback {source.fallback}", advice=advice)
+        return Finding(
+            level=Grade.WARNING, detail=f"{source.origin} doesn't have the fallback {source.fallback}", advice=advice
+        )
     files = f"; it sends these files unchanged: {', '.join(sorted(source.files))}" if source.files else ""
     return Finding(detail=f"{source.origin} {'can be read' if source.is_folder else 'responds'}{files}")
 

@@ -15,7 +15,10 @@ FOLDER = "doctor"
 
 
 async def try_store(blobs: BlobStore) -> None:
-    """Stores, reads, lists, copies and deletes a small object. Raises Unavailable if a call fails, or gives a wrong result."""
+    """Stores, reads, lists, copies and deletes a small object.
+
+    Raises Unavailable if a call fails, or gives a wrong result.
+    """
     await blobs.check()
     for bucket in Bucket:
         async with temporary_key(blobs, bucket) as key:
@@ -38,7 +41,10 @@ async def is_stored(blobs: BlobStore, bucket: Bucket, key: str) -> bool:
 
 @asynccontextmanager
 async def temporary_key(blobs: BlobStore, bucket: Bucket) -> AsyncIterator[str]:
-    """Yields a new key, and deletes its object afterwards. Even a write that has failed may have stored one."""
+    """Yields a new key, and deletes its object afterwards.
+
+    Even a write that has failed may have stored one.
+    """
     key = f"{FOLDER}/{uuid4()}"
     try:
         yield key
@@ -83,7 +89,9 @@ def _named(call: str) -> Iterator[None]:
     try:
         yield
     except BlobNotFound as error:
-        raise Unavailable("object store", f"an object that was just stored is missing (in the call `{call}`)") from error
+        raise Unavailable(
+            "object store", f"an object that was just stored is missing (in the call `{call}`)"
+        ) from error
     except Unavailable as error:
         error.reason += f" (in the call `{call}`)"
         raise

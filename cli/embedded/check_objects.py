@@ -28,7 +28,8 @@ class ObjectSample:
 
     `checked`: how many images were checked. `lost`: the images whose file or result isn't in the store.
 
-    `has_only_objects`: the database has no image, but the store has pictures."""
+    `has_only_objects`: the database has no image, but the store has pictures.
+    """
 
     checked: int = 0
     lost: tuple[UUID, ...] = ()
@@ -36,7 +37,10 @@ class ObjectSample:
 
 
 async def check_objects(ports: Ports) -> ObjectSample:
-    """Looks up the objects of a few finished images. Sources' copies are caches, and don't count. Raises Unavailable."""
+    """Looks up the objects of a few finished images.
+
+    Sources' copies are caches, and don't count. Raises Unavailable.
+    """
     oldest = await ports.upkeep.scan(None, ROWS_PER_PLACE)
     if not oldest:
         return ObjectSample(has_only_objects=await _has_picture(ports))
@@ -49,7 +53,9 @@ async def check_objects(ports: Ports) -> ObjectSample:
         uploads = [row for row in rows if row.is_first and row.state.has_outcome and not row.upload.is_copy]
         sample |= {row.id: row for row in uploads[: IMAGES_PER_PLACE - 1] + uploads[-1:]}
     outcomes = await overlap(lambda row: _has_lost_object(ports, row), sample.values(), len(sample))
-    return ObjectSample(checked=len(sample), lost=tuple(each for each, is_lost in zip(sample, outcomes, strict=True) if is_lost))
+    return ObjectSample(
+        checked=len(sample), lost=tuple(each for each, is_lost in zip(sample, outcomes, strict=True) if is_lost)
+    )
 
 
 async def _has_lost_object(ports: Ports, row: Job) -> bool:

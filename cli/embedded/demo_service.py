@@ -18,9 +18,12 @@ if TYPE_CHECKING:
 
 @asynccontextmanager
 async def embedded_service(settings: Settings, stop: asyncio.Event, address: str = "") -> AsyncIterator[None]:
-    """Runs everything in this process, until the end of the block or until `stop` is set. Then finishes what has begun.
+    """Runs everything in this process, until the end of the block or until `stop` is set.
 
-    `address`: where others may send pictures to it. Raises WrongConfiguration if it can't run."""
+    Then finishes what has begun.
+
+    `address`: where others may send pictures to it. Raises WrongConfiguration if it can't run.
+    """
     if is_served(settings.data_dir):
         advice = "Demo users must not reach its images. Run `serve`, or choose another folder"
         raise WrongConfiguration("--data", f"{settings.data_dir} belongs to `serve`. {advice}")

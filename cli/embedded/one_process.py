@@ -29,7 +29,10 @@ if TYPE_CHECKING:
 async def running_service(
     settings: Settings, stop: asyncio.Event, prepare: Callable[[Settings], "DevIssuer | None"]
 ) -> AsyncIterator[Ports]:
-    """Runs the gateway and the worker. The caller holds the folder's lock. `prepare`: migrates, and returns a built-in issuer."""
+    """Runs the gateway and the worker.
+
+    The caller holds the folder's lock. `prepare`: migrates, and returns a built-in issuer.
+    """
     listener = listen(settings.gateway_host, settings.gateway_port, "--port")
     record_sources(settings)
     # The render processes take as long to start as the database and the key to be made.
@@ -56,7 +59,10 @@ async def running_service(
             app = create_app(settings, ports, issuer, stop, example_url=example_url(settings))
 
             async def serve_and_close() -> None:
-                async with watching_erasures(ports, app.state.gateway.limits.erasing), app.state.gateway.names.writing():
+                async with (
+                    watching_erasures(ports, app.state.gateway.limits.erasing),
+                    app.state.gateway.names.writing(),
+                ):
                     await serve(app, listener, stop, settings.shutdown_seconds, LimitedProtocol)
                 await app.state.gateway.sources.flush()
 

@@ -1,5 +1,7 @@
-"""What `serve` keeps in its data folder beside the database and the pictures: its link key, and the settings that other commands
-need to open the folder. Only the server's user may read any of it."""
+"""What `serve` keeps in its data folder beside the database and the pictures: its link key, and the settings that other commands need to open the folder.
+
+Only the server's user may read any of it.
+"""
 
 import json
 import os
@@ -41,7 +43,10 @@ def is_served(data: Path) -> bool:
 
 
 def recorded_settings(data: Path) -> dict[str, Any]:
-    """Returns the address and the object store of the last start, if there was one. Raises WrongConfiguration."""
+    """Returns the address and the object store of the last start, if there was one.
+
+    Raises WrongConfiguration.
+    """
     try:
         record = json.loads(_read(data / RECORD) or "{}")
         return {name: record[name] for name in record.keys() & {"public_url", "storage_type", *OF_BUCKET}}
@@ -50,7 +55,10 @@ def recorded_settings(data: Path) -> dict[str, Any]:
 
 
 def record_settings(settings: Settings) -> None:
-    """Writes only a change, so that a server also starts on a full disk. Raises WrongConfiguration."""
+    """Writes only a change, so that a server also starts on a full disk.
+
+    Raises WrongConfiguration.
+    """
     of_bucket = OF_BUCKET & {"minio_endpoint", *settings.model_fields_set} if settings.storage_type == "s3" else set()
     record = settings.model_dump(mode="json", include={"public_url", "storage_type", *of_bucket})
     if record != recorded_settings(settings.data_dir):
@@ -58,25 +66,39 @@ def record_settings(settings: Settings) -> None:
 
 
 def stored_link_key(data: Path) -> str | None:
-    """Returns the folder's link key in hex, if it has one. Raises WrongConfiguration."""
+    """Returns the folder's link key in hex, if it has one.
+
+    Raises WrongConfiguration.
+    """
     return _read(data / LINK_KEY)
 
 
 def make_link_key(data: Path) -> None:
-    """The caller holds the folder's lock. Raises WrongConfiguration."""
+    """The caller holds the folder's lock.
+
+    Raises WrongConfiguration.
+    """
     _write(data / LINK_KEY, secrets.token_hex(32))
 
 
 def make_private(data: Path) -> list[str]:
-    """Removes other users' permissions on a data folder or a backup. Returns a warning for each path where that fails.
+    """Removes other users' permissions on a data folder or a backup.
 
-    A folder that also holds other files, such as a home folder, keeps its mode. There, only the server's files become private."""
+    Returns a warning for each path where that fails.
+
+    A folder that also holds other files, such as a home folder, keeps its mode. There, only the server's files become
+    private.
+    """
     try:
         paths = list(data.iterdir())
     except OSError as error:
-        raise WrongConfiguration("--data", f"cannot read {data}: {error.strerror}; run this as the server's user") from None
+        raise WrongConfiguration(
+            "--data", f"cannot read {data}: {error.strerror}; run this as the server's user"
+        ) from None
     secret = [path for path in paths if _SECRET.fullmatch(path.name)]
-    is_ours = all(path in secret or path.name in _OTHER_OWN for path in paths) and not data.stat().st_mode & stat.S_ISVTX
+    is_ours = (
+        all(path in secret or path.name in _OTHER_OWN for path in paths) and not data.stat().st_mode & stat.S_ISVTX
+    )
     warnings = [warning for path in secret if (warning := _restrict(path))]
     # A volume may belong to root. Private files in it are enough.
     return [] if is_ours and _restrict(data) is None else warnings
@@ -85,7 +107,8 @@ def make_private(data: Path) -> list[str]:
 def create_private_files(data: Path) -> None:
     """Creates the database's file and the pictures' folder, which would otherwise get their modes from the umask.
 
-    SQLite gives its log the database's mode. Raises WrongConfiguration."""
+    SQLite gives its log the database's mode. Raises WrongConfiguration.
+    """
     try:
         if not (data / DATABASE).exists():
             (data / DATABASE).touch(0o600)
@@ -124,7 +147,9 @@ def _read(path: Path) -> str | None:
     except (FileNotFoundError, NotADirectoryError):
         return None
     except OSError as error:
-        raise WrongConfiguration("--data", f"cannot read {path}: {error.strerror}; run this as the server's user") from None
+        raise WrongConfiguration(
+            "--data", f"cannot read {path}: {error.strerror}; run this as the server's user"
+        ) from None
 
 
 def _write(path: Path, text: str) -> None:
@@ -135,7 +160,10 @@ def _write(path: Path, text: str) -> None:
 
 
 def write_durably(path: Path, content: bytes) -> None:
-    """After a crash, the file is whole or as it was. Only its user can read it."""
+    """After a crash, the file is whole or as it was.
+
+    Only its user can read it.
+    """
     partial = path.with_name(f"{path.name}.partial")
     partial.touch(0o600)
     partial.write_bytes(content)

@@ -16,19 +16,29 @@ _OF_AWS = ("AWS_ACCESS_KEY_ID", "AWS_PROFILE", "AWS_REGION", "AWS_DEFAULT_REGION
 
 
 def configured_settings(**options: Any) -> Settings:
-    """Returns what the operator has set, without the defaults of `serve`. An option that is None wasn't given."""
+    """Returns what the operator has set, without the defaults of `serve`.
+
+    An option that is None wasn't given.
+    """
     given = {name: value for name, value in options.items() if value is not None}
     return load_draft(mode="server", **given)
 
 
 def data_folder(configured: Settings) -> Path:
-    return _CONTAINER_DATA if os.getenv(IN_CONTAINER) and "data_dir" not in configured.model_fields_set else configured.data_dir
+    return (
+        _CONTAINER_DATA
+        if os.getenv(IN_CONTAINER) and "data_dir" not in configured.model_fields_set
+        else configured.data_dir
+    )
 
 
 def server_settings(configured: Settings, *, prefers_record: bool = False) -> Settings:
-    """Adds the folder's record and link key, and the defaults of `serve`. Writes nothing. Raises WrongConfiguration.
+    """Adds the folder's record and link key, and the defaults of `serve`.
 
-    `prefers_record`: the folder alone says where its pictures are."""
+    Writes nothing. Raises WrongConfiguration.
+
+    `prefers_record`: the folder alone says where its pictures are.
+    """
     data = data_folder(configured)
     given = {name: getattr(configured, name) for name in configured.model_fields_set}
     recorded = recorded_settings(data)
@@ -48,7 +58,11 @@ def server_settings(configured: Settings, *, prefers_record: bool = False) -> Se
         defaults["link_keys"] = key
     try:
         return load(
-            **defaults | _store_of_others(configured) | recorded | given | {"data_dir": data, "storage_path": data / "blobs"}
+            **defaults
+            | _store_of_others(configured)
+            | recorded
+            | given
+            | {"data_dir": data, "storage_path": data / "blobs"}
         )
     except WrongConfiguration as error:
         if "link_keys" in defaults and error.variable == "LINK_KEYS":

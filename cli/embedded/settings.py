@@ -1,4 +1,7 @@
-"""The embedded mode's settings, and the lock on its folder. Commands use them without importing the gateway and the worker."""
+"""The embedded mode's settings, and the lock on its folder.
+
+Commands use them without importing the gateway and the worker.
+"""
 
 import fcntl
 import os
@@ -20,9 +23,13 @@ UNFINISHED_BACKUP = "unfinished-backup"
 
 
 def embedded_settings(port: int | None = None, data: Path | None = None, **more: object) -> Settings:
-    """Returns settings for the embedded mode. `more`: other settings. Raises WrongConfiguration with ENVIRONMENT=production."""
+    """Returns settings for the embedded mode.
+
+    `more`: other settings. Raises WrongConfiguration with ENVIRONMENT=production.
+    """
     configured = load_draft(mode="embedded", **({"data_dir": data} if data else {}))
-    port, data = port or configured.gateway_port, data or configured.data_dir
+    port = port or configured.gateway_port
+    data = data or configured.data_dir
     url = f"http://localhost:{port}"
     return load(
         mode="embedded",
@@ -49,14 +56,16 @@ def embedded_settings(port: int | None = None, data: Path | None = None, **more:
 def folder_settings(data: Path) -> Settings:
     """Returns the settings with which a command opens a data folder of `serve` or `standalone`, also while that runs.
 
-    A folder in which neither has started counts as one of `serve`. Raises WrongConfiguration."""
+    A folder in which neither has started counts as one of `serve`. Raises WrongConfiguration.
+    """
     check_is_whole(data)
     # Links need the port on which the service runs.
     port = urlsplit(service_using(data) or "").port
     if is_served(data):
         ensure_temporary_folder(data)
     configured = configured_settings(data_dir=data, gateway_port=port)
-    # For `transfer`, the settings describe the target. So they aren't unused, and the folder says where its own pictures are.
+    # For `transfer`, the settings describe the target. So they aren't unused, and the folder says where its own
+    # pictures are.
     with as_draft():
         if is_served(data) or not (data / "issuer.pem").exists():
             return server_settings(configured, prefers_record=True)
@@ -64,7 +73,10 @@ def folder_settings(data: Path) -> Settings:
 
 
 def on_free_port(settings: Settings) -> Settings:
-    """Returns embedded settings for a service that runs only for a while. Its links outlive it, so they keep the usual port."""
+    """Returns embedded settings for a service that runs only for a while.
+
+    Its links outlive it, so they keep the usual port.
+    """
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
         port = probe.getsockname()[1]
@@ -74,9 +86,12 @@ def on_free_port(settings: Settings) -> Settings:
 
 @contextmanager
 def only_user_of(data: Path, address: str, mode: int = 0o777) -> Iterator[None]:
-    """Raises WrongConfiguration if another process uses the folder. Each would think that nobody else works on its images.
+    """Raises WrongConfiguration if another process uses the folder.
 
-    `mode`: the permissions of a new folder."""
+    Each would think that nobody else works on its images.
+
+    `mode`: the permissions of a new folder.
+    """
     check_is_whole(data)
     try:
         data.mkdir(mode, parents=True, exist_ok=True)
@@ -103,9 +118,11 @@ def check_is_whole(data: Path) -> None:
 
     Raises WrongConfiguration if SQLite is too old, or if opening the folder would lose images.
 
-    Call this before the process connects to the database."""
+    Call this before the process connects to the database.
+    """
     check_version()
-    if os.path.exists(data / UNFINISHED_BACKUP):  # noqa: PTH110 - Path.exists raises an error for a folder that can't be read
+    # Path.exists raises an error for a folder that can't be read
+    if os.path.exists(data / UNFINISHED_BACKUP):  # noqa: PTH110
         raise WrongConfiguration("--data", f"{data} is an unfinished backup. Run `backup` again, or use another one")
     if has_foreign_log(database := data / DATABASE):
         raise WrongConfiguration(
@@ -116,8 +133,10 @@ def check_is_whole(data: Path) -> None:
 
 
 def service_using(data: Path) -> str | None:
-    """Returns the address of the embedded service that uses the folder, or None. The address is empty if the service isn't for
-    others."""
+    """Returns the address of the embedded service that uses the folder, or None.
+
+    The address is empty if the service isn't for others.
+    """
     try:
         with (data / LOCK).open("rb") as lock:
             fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)

@@ -25,7 +25,10 @@ RECORD = "sources.json"
 
 
 def with_sources(settings: Settings, options: Sequence[str]) -> Settings:
-    """Returns the embedded settings with a trial source for each `NAME=ORIGIN` or `ORIGIN`. Raises WrongConfiguration."""
+    """Returns the embedded settings with a trial source for each `NAME=ORIGIN` or `ORIGIN`.
+
+    Raises WrongConfiguration.
+    """
     if not options:
         return settings
     sources = named_sources(settings.sources, options, is_public=True)
@@ -38,27 +41,39 @@ def with_sources(settings: Settings, options: Sequence[str]) -> Settings:
 
 
 def with_samples(settings: Settings, folder: Path) -> Settings:
-    """Adds the quickstart's source `photos`. Nobody asked for it, so it gives way to settings that conflict with it."""
+    """Adds the quickstart's source `photos`.
+
+    Nobody asked for it, so it gives way to settings that conflict with it.
+    """
     with suppress(WrongConfiguration):
         return with_sources(settings, [f"photos={folder}"])
     return settings
 
 
-def named_sources(known: Mapping[str, SourceFields], options: Sequence[str], *, is_public: bool) -> dict[str, SourceFields]:
-    """Returns the known sources, and one for each option. Raises WrongConfiguration."""
+def named_sources(
+    known: Mapping[str, SourceFields], options: Sequence[str], *, is_public: bool
+) -> dict[str, SourceFields]:
+    """Returns the known sources, and one for each option.
+
+    Raises WrongConfiguration.
+    """
     sources = dict(known)
     for option in options:
         name, source = _named(option, is_public)
         if name in sources:
-            raise WrongConfiguration(OPTION, f"there already is a source {name}; give this one another name, as in NAME=FOLDER")
+            raise WrongConfiguration(
+                OPTION, f"there already is a source {name}; give this one another name, as in NAME=FOLDER"
+            )
         sources[name] = source
     return sources
 
 
 def _named(option: str, is_public: bool) -> tuple[str, SourceFields]:
     name, has_name, origin = option.partition("=")
-    if not has_name or "/" in name or os.path.isdir(option):  # noqa: PTH112 - Path.is_dir raises an error for a long name
-        name, origin = "", option
+    # Path.is_dir raises an error for a long name
+    if not has_name or "/" in name or os.path.isdir(option):  # noqa: PTH112
+        name = ""
+        origin = option
     if name and not NAME.fullmatch(name):
         raise WrongConfiguration(OPTION, "a name may have 1 to 64 letters, digits, _ and -, as in photos=./photos")
     try:
@@ -68,7 +83,9 @@ def _named(option: str, is_public: bool) -> tuple[str, SourceFields]:
     if not source.address:
         raise WrongConfiguration(OPTION, "name a folder or an address, as in photos=./photos")
     if source.folder and not os.path.isdir(source.folder):  # noqa: PTH112 - as above
-        raise WrongConfiguration(OPTION, f"there is no folder {source.folder}; name one that has pictures, as in photos=./photos")
+        raise WrongConfiguration(
+            OPTION, f"there is no folder {source.folder}; name one that has pictures, as in photos=./photos"
+        )
     last = source.address.rstrip("/").rpartition("/")[2]
     return name or re.sub(r"[^A-Za-z0-9_-]+", "-", unquote(last)).strip("-")[:64] or "pictures", source
 
@@ -78,19 +95,28 @@ def example_url(settings: Settings) -> str | None:
     # The demo user can open a trial source's picture in the playground.
     trials_first = sorted(settings.sources.items(), key=lambda named: not isinstance(named[1], TrialSource))
     for name, source in trials_first if settings.mode == "embedded" else ():
-        if source.public and source.folder and (path := _example(source.folder, own_folders(source, settings, settings.data_dir))):
+        if (
+            source.public
+            and source.folder
+            and (path := _example(source.folder, own_folders(source, settings, settings.data_dir)))
+        ):
             return f"{settings.base_url}{PREFIX}{name}/{path}?w=400"
     return None
 
 
 def how_to_see(settings: Settings) -> str:
-    """Returns a line with one URL of a public source, and a line that names the others. Without any, the text is empty."""
+    """Returns a line with one URL of a public source, and a line that names the others.
+
+    Without any, the text is empty.
+    """
     roots = [f"{settings.base_url}{PREFIX}{name}/" for name, source in settings.sources.items() if source.public]
     if not roots:
         return ""
     url = example_url(settings) or f"{roots[0]}PATH?w=400"
     others = ", ".join(f"{root}PATH" for root in roots if not url.startswith(root))
-    return f"Or see a picture by its path, in any size: {url}\n" + (f"The other sources are at {others}\n" if others else "")
+    return f"Or see a picture by its path, in any size: {url}\n" + (
+        f"The other sources are at {others}\n" if others else ""
+    )
 
 
 def _example(root: Path, hidden: Sequence[Path]) -> str | None:
@@ -116,9 +142,12 @@ def _entries(root: Path, hidden: set[str]) -> Iterator[Path]:
 
 
 def record_sources(settings: Settings) -> None:
-    """Records the sources, and replaces the record of the last start. The caller holds the folder's lock.
+    """Records the sources, and replaces the record of the last start.
 
-    Only the file's owner can read it, because an origin may have a password."""
+    The caller holds the folder's lock.
+
+    Only the file's owner can read it, because an origin may have a password.
+    """
     path = settings.data_dir / RECORD
     configured = load_draft(mode=settings.mode, data_dir=settings.data_dir).sources if settings.sources else {}
     record = {
@@ -137,7 +166,10 @@ def record_sources(settings: Settings) -> None:
 
 
 def with_all_sources(settings: Settings, private: Sequence[str], public: Sequence[str]) -> Settings:
-    """Adds the sources of these options, and those of the folder's last start. Raises WrongConfiguration."""
+    """Adds the sources of these options, and those of the folder's last start.
+
+    Raises WrongConfiguration.
+    """
     sources = named_sources(named_sources(settings.sources, private, is_public=False), public, is_public=True)
     if settings.is_one_process:
         sources = _recorded(settings.data_dir / RECORD) | sources
@@ -152,4 +184,6 @@ def _recorded(path: Path) -> dict[str, SourceFields]:
     except FileNotFoundError:
         return {}
     except (OSError, ValueError, WrongConfiguration):
-        raise WrongConfiguration("--data", f"cannot read {path}; run this as the server's user, or restart the server") from None
+        raise WrongConfiguration(
+            "--data", f"cannot read {path}; run this as the server's user, or restart the server"
+        ) from None

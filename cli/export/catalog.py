@@ -1,4 +1,7 @@
-"""The images to copy, the files that are there, and their paths. A temporary database keeps them out of memory."""
+"""The images to copy, the files that are there, and their paths.
+
+A temporary database keeps them out of memory.
+"""
 
 import re
 import sqlite3
@@ -11,7 +14,8 @@ from cli.importing.manifest import EARLIER, MANIFEST, PENDING, UNFINISHED, Line,
 from common.formats import Format
 
 # S3 takes 1,024 bytes, including the prefix.
-MAX_NAME_BYTES, MAX_PATH_BYTES = 255, 800
+MAX_NAME_BYTES = 255
+MAX_PATH_BYTES = 800
 MAX_FALLBACKS = 10
 _TABLES = {MANIFEST: "files", EARLIER: "earlier", PENDING: "pending"}
 # Names that Git takes for its own folder, and Windows for a device.
@@ -30,13 +34,18 @@ class Catalog:
             "CREATE TABLE retained (path, id UNIQUE, key, sha256, line);"
             "CREATE TABLE claims (path PRIMARY KEY, holder) WITHOUT ROWID"
         )
-        self._db.executemany("INSERT INTO claims VALUES (?, 'export')", [(name,) for name in (*_TABLES, UNFINISHED, SCRATCH)])
+        self._db.executemany(
+            "INSERT INTO claims VALUES (?, 'export')", [(name,) for name in (*_TABLES, UNFINISHED, SCRATCH)]
+        )
 
     def close(self) -> None:
         self._db.close()
 
     def select(self, line: Line) -> Line | None:
-        """Adds an image to copy. Drops and returns the image that was selected with the same image key."""
+        """Adds an image to copy.
+
+        Drops and returns the image that was selected with the same image key.
+        """
         other = next(self._lines("selected WHERE key = ? AND id != ?", line.key, line.id), None)
         self._put("selected", line)
         return other
@@ -67,14 +76,19 @@ class Catalog:
         )
 
     def relabel(self) -> None:
-        """Gives all files their images' present keys at once, so that no moved image loses its line. Then reserves their paths."""
+        """Gives all files their images' present keys at once, so that no moved image loses its line.
+
+        Then reserves their paths.
+        """
         self._db.execute("UPDATE files SET key = NULL WHERE id IN (SELECT id FROM selected)")
         for line in self.selected():
             # A restored image has a new id. Without a key, only its bytes lead to its file.
             twins = [] if line.key else self._twins(line)
             alike = [each for each in twins if each.labels == line.labels]
             if old := self.file_of(line.id) or next(iter(alike or twins), None):
-                self.record(line.model_copy(update=old.model_dump(include={"path", "sha256", "content_type", "fingerprint"})))
+                self.record(
+                    line.model_copy(update=old.model_dump(include={"path", "sha256", "content_type", "fingerprint"}))
+                )
         for line in self._lines("files"):
             if not line.key or line.path in paths_for(line):
                 self.claim(line.path, line)
@@ -83,14 +97,20 @@ class Catalog:
                 self.claim(line.path, line.model_copy(update={"key": line.path}))
 
     def claim(self, path: str, line: Line) -> bool:
-        """Reserves the path and its folders. Returns False if another image needs one of these names."""
+        """Reserves the path and its folders.
+
+        Returns False if another image needs one of these names.
+        """
         file = PurePosixPath(_compared(path))
         is_fallback = not line.key or (path != line.key and path.startswith(line.id))
         claims = [
             (str(file), line.id if is_fallback else f"key {line.key}"),
             *((str(each), "folder") for each in file.parents[:-1]),
         ]
-        if any(self._db.execute("SELECT 1 FROM claims WHERE path = ? AND holder != ?", claim).fetchone() for claim in claims):
+        if any(
+            self._db.execute("SELECT 1 FROM claims WHERE path = ? AND holder != ?", claim).fetchone()
+            for claim in claims
+        ):
             return False
         self._db.executemany("INSERT OR IGNORE INTO claims VALUES (?, ?)", claims)
         return True
@@ -121,9 +141,15 @@ class Catalog:
         return next(self._lines("files WHERE id = ?", image_id), None)
 
     def written_at(self, path: str, sha256: str) -> list[Line]:
-        """Returns the lines that describe this file. There are none if the export didn't write it."""
+        """Returns the lines that describe this file.
+
+        There are none if the export didn't write it.
+        """
         return [
-            each for table in ("earlier", "files") for each in self._lines(f"{table} WHERE path = ?", path) if each.sha256 == sha256
+            each
+            for table in ("earlier", "files")
+            for each in self._lines(f"{table} WHERE path = ?", path)
+            if each.sha256 == sha256
         ]
 
     def write(self, name: str, target: Path) -> None:
@@ -132,7 +158,8 @@ class Catalog:
             file.writelines(f"{line.model_dump_json()}\n" for line in self._lines(f"{_TABLES[name]} ORDER BY id"))
 
     def _lines(self, source: str, *values: str | None) -> Iterator[Line]:
-        rows = self._db.execute(f"SELECT line FROM {source}", values)  # noqa: S608 - only this class's own texts  # nosec B608
+        # only this class's own texts
+        rows = self._db.execute(f"SELECT line FROM {source}", values)  # noqa: S608  # nosec B608
         return (Line.model_validate_json(text) for (text,) in rows)
 
     def _put(self, table: str, line: Line) -> None:
@@ -142,10 +169,18 @@ class Catalog:
 
 def paths_for(line: Line) -> Iterator[str]:
     """Yields the paths that the file may have, the best first."""
-    name = re.sub(r'[\x00-\x1f/\\:*?"<>|]', "_", line.filename).encode()[-200:].decode(errors="ignore").rstrip(". ") or "image"
+    name = (
+        re.sub(r'[\x00-\x1f/\\:*?"<>|]', "_", line.filename).encode()[-200:].decode(errors="ignore").rstrip(". ")
+        or "image"
+    )
     name = f"_{name}" if _RESERVED.fullmatch(name) else name
     for path in (line.key, f"{line.id}/{name}", *(f"{line.id}-{number}/{name}" for number in range(2, MAX_FALLBACKS))):
-        if path and stays_inside(path) and not re.match("[A-Za-z]:", path) and not any(map(_RESERVED.fullmatch, path.split("/"))):
+        if (
+            path
+            and stays_inside(path)
+            and not re.match("[A-Za-z]:", path)
+            and not any(map(_RESERVED.fullmatch, path.split("/")))
+        ):
             encoded = (_with_extension(path, Format(line.content_type)) if line.rendition else path).encode()
             if len(encoded) <= MAX_PATH_BYTES and max(map(len, encoded.split(b"/"))) <= MAX_NAME_BYTES:
                 yield encoded.decode()

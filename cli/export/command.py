@@ -38,26 +38,37 @@ class Selection(NamedTuple):
         return has_tags and (line.key or "").startswith(self.key_prefix or "")
 
 
-async def run_export(settings: Settings, url: str | None, login: Login, to: str, selection: Selection, stop: asyncio.Event) -> None:
-    """Exports the selected images. Raises typer.Exit with the exit code, RequestFailed and WrongUsage."""
+async def run_export(
+    settings: Settings, url: str | None, login: Login, to: str, selection: Selection, stop: asyncio.Event
+) -> None:
+    """Exports the selected images.
+
+    Raises typer.Exit with the exit code, RequestFailed and WrongUsage.
+    """
     if "" in (to, *selection):
         raise WrongUsage("DEST, --owner, --key-prefix and --rendition can't be empty")
     async with logged_in(settings, url, login, stop, only_reads=True) as client:
         tally = Tally("copied")
         try:
             with closing(Catalog()) as catalog:
-                is_done = await finishes(_export(client, to, settings.s3_addressing_style, selection, catalog, tally), stop)
+                is_done = await finishes(
+                    _export(client, to, settings.s3_addressing_style, selection, catalog, tally), stop
+                )
         except* (ImageProcessorError, OSError, sqlite3.Error) as group:
             error = group.exceptions[0]
             where = " in TMPDIR" if isinstance(error, sqlite3.Error) else ""
-            raise RequestFailed(f"{str(error).rstrip('.')}{where}. Run the same command again when that is solved.") from None
+            raise RequestFailed(
+                f"{str(error).rstrip('.')}{where}. Run the same command again when that is solved."
+            ) from None
         finally:
             if tally.total:
                 typer.echo(f"{tally.summary()} {LEFT_OUT}")
     exit_if_incomplete(is_done=is_done, failed=tally.counts["failed"])
 
 
-async def _export(client: AsyncClient, to: str, style: str, selection: Selection, catalog: Catalog, tally: Tally) -> None:
+async def _export(
+    client: AsyncClient, to: str, style: str, selection: Selection, catalog: Catalog, tally: Tally
+) -> None:
     owner = selection.owner or await own_account(client)
     account = owner or await client.account()
     async with open_destination(to, style) as destination:
@@ -67,7 +78,9 @@ async def _export(client: AsyncClient, to: str, style: str, selection: Selection
                     raise WrongUsage(f"{MANIFEST} in {to} is of another account or rendition; export to another folder")
                 catalog.record(line)
         await _recall_unlisted(destination, catalog)
-        images = client.images(owner=owner, tags=selection.tags, key_prefix=selection.key_prefix, order="oldest", earlier=False)
+        images = client.images(
+            owner=owner, tags=selection.tags, key_prefix=selection.key_prefix, order="oldest", earlier=False
+        )
         async for image in images:
             if not image.get("is_copy"):
                 await _select(client, catalog, selection, _line_of(image, selection.rendition))
@@ -75,7 +88,9 @@ async def _export(client: AsyncClient, to: str, style: str, selection: Selection
                 if tally.total % LISTED_PER_MESSAGE == 0:
                     typer.echo(f"Listed {tally.total:,} images …")
         if not tally.total:
-            raise WrongUsage(f"the account {account} has no such images; check --url, --owner and the filters. {LEFT_OUT}")
+            raise WrongUsage(
+                f"the account {account} has no such images; check --url, --owner and the filters. {LEFT_OUT}"
+            )
         # An exported image may only have left the filters. Then it must keep its line.
         async for present in results_ahead(partial(_read_again, client), catalog.all_rivals()):
             if present:
@@ -101,8 +116,15 @@ async def _recall_unlisted(destination: Destination, catalog: Catalog) -> None:
 
 
 async def _select(client: AsyncClient, catalog: Catalog, selection: Selection, line: Line) -> None:
-    """Selects an image. If another was listed with its key, that one has changed since, so it is read again."""
-    while (other := catalog.select(line)) and (present := await _read_again(client, other)) and selection.includes(present):
+    """Selects an image.
+
+    If another was listed with its key, that one has changed since, so it is read again.
+    """
+    while (
+        (other := catalog.select(line))
+        and (present := await _read_again(client, other))
+        and selection.includes(present)
+    ):
         line = present
 
 
@@ -114,7 +136,11 @@ async def _read_again(client: AsyncClient, line: Line) -> Line | None:
         if error.slug != "not-found":
             raise
         return None
-    return None if image.get("trashed") or (image.get("former_key") and not image["key"]) else _line_of(image, line.rendition)
+    return (
+        None
+        if image.get("trashed") or (image.get("former_key") and not image["key"])
+        else _line_of(image, line.rendition)
+    )
 
 
 def _line_of(image: Image, rendition: str | None) -> Line:

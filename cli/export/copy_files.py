@@ -1,7 +1,8 @@
 """Copies the selected images, several at once, and keeps the manifest.
 
-A run may stop anywhere, so it never overwrites an original that the saved manifest names. It first chooses all paths and copies
-aside the files that are in the way. Then it saves the manifest and its plan. Only then does it download."""
+A run may stop anywhere, so it never overwrites an original that the saved manifest names. It first chooses all paths
+and copies aside the files that are in the way. Then it saves the manifest and its plan. Only then does it download.
+"""
 
 import asyncio
 import errno
@@ -40,7 +41,10 @@ class Copying:
     tally: Tally
 
     async def run(self, *, is_first: bool) -> None:
-        """Copies the files. Raises the errors that don't concern a single file."""
+        """Copies the files.
+
+        Raises the errors that don't concern a single file.
+        """
         if is_first:
             (mark := self.destination.scratch / uuid4().hex).write_text(f"{NEVER_FINISHED}\n", encoding="utf-8")
             await self.destination.put(UNFINISHED, mark, "text/plain")
@@ -69,7 +73,10 @@ class Copying:
                 save_seconds = time.monotonic() - began
 
     async def _save(self, *names: str) -> None:
-        """Stores the lists as of one moment, in this order. So a line is in EARLIER before it leaves the manifest."""
+        """Stores the lists as of one moment, in this order.
+
+        So a line is in EARLIER before it leaves the manifest.
+        """
         files = {name: self.destination.scratch / uuid4().hex for name in names}
         try:
             for name, file in files.items():
@@ -95,13 +102,18 @@ class Copying:
                     await self.client.usage()
                 elif isinstance(error, Refused) and error.status in HOPELESS_STATUSES and error.code != Unreadable.code:
                     raise
-                self.tally.count("failed", line.key or line.id, _BREAKS_OFF if isinstance(error, Unreachable) else str(error))
+                self.tally.count(
+                    "failed", line.key or line.id, _BREAKS_OFF if isinstance(error, Unreachable) else str(error)
+                )
             else:
                 is_elsewhere = line.key and line.path.startswith(line.id)
                 self.tally.count(status, line.key or line.id, f"saved as {line.path}" if is_elsewhere else "")
 
     async def _release_key(self, old: Line) -> str:
-        """Moves aside an image that has left the selection, and whose key another has now. Its old bytes and other labels stay."""
+        """Moves aside an image that has left the selection, and whose key another has now.
+
+        Its old bytes and other labels stay.
+        """
         with skipping_bad_name():
             exists = stays_inside(old.path) and await self.destination.fingerprint(old.path)
             is_whole = exists and await self.destination.sha256(old.path) == old.sha256
@@ -111,11 +123,15 @@ class Copying:
 
     async def _plan(self, line: Line) -> str:
         if not line.sha256:
-            raise BadFile(f"It has no finished rendition {line.rendition}. Make it with `image-processor renditions update`.")
+            raise BadFile(
+                f"It has no finished rendition {line.rendition}. Make it with `image-processor renditions update`."
+            )
         listed = self.catalog.file_of(line.id)
         # A restored image without a key keeps the file of its former id.
         inherited = [listed.path] if listed and not line.key and listed.sha256 == line.sha256 else []
-        for path in chain((each for each in inherited if stays_inside(each) and not each.startswith(line.id)), paths_for(line)):
+        for path in chain(
+            (each for each in inherited if stays_inside(each) and not each.startswith(line.id)), paths_for(line)
+        ):
             line.path = path
             with skipping_bad_name():
                 if self.catalog.claim(path, line) and (found := await self._make_way(line)) is not None:
@@ -145,7 +161,10 @@ class Copying:
         return found
 
     async def _copy_aside(self, old: Line) -> bool:
-        """Copies a file to ID/FILENAME, and points its line there. Returns whether it could."""
+        """Copies a file to ID/FILENAME, and points its line there.
+
+        Returns whether it could.
+        """
         for path in paths_for(old.model_copy(update={"key": None})):
             with skipping_bad_name():
                 if not self.catalog.claim(path, old):
@@ -153,7 +172,9 @@ class Copying:
                 if not await self.destination.fingerprint(path):
                     await self.destination.copy(old.path, path, old.content_type)
                 if await self.destination.sha256(path) == old.sha256:
-                    record = self.catalog.record if self.catalog.file_at(old.path) == old else self.catalog.record_earlier
+                    record = (
+                        self.catalog.record if self.catalog.file_at(old.path) == old else self.catalog.record_earlier
+                    )
                     record(old.model_copy(update={"path": path, "fingerprint": ""}))
                     return True
         return False
@@ -163,7 +184,9 @@ class Copying:
         try:
             await self.client.save(line.id, file, line.rendition, original=not line.rendition)
             if await asyncio.to_thread(sha256_of, file) != line.sha256:
-                raise BadFile("It doesn't match its checksum. If that happens again, run `image-processor verify --read-data`.")
+                raise BadFile(
+                    "It doesn't match its checksum. If that happens again, run `image-processor verify --read-data`."
+                )
             # Somebody may have written to the planned path since, and some file systems refuse a name only now.
             for path in chain([line.path], paths_for(line.model_copy(update={"key": None}))):
                 with skipping_bad_name():
@@ -177,7 +200,11 @@ class Copying:
 
     async def _may_write(self, path: str, line: Line) -> bool:
         found = await self.destination.fingerprint(path)
-        return not found or (path, found) == (line.path, line.fingerprint) or await self.destination.sha256(path) == line.sha256
+        return (
+            not found
+            or (path, found) == (line.path, line.fingerprint)
+            or await self.destination.sha256(path) == line.sha256
+        )
 
 
 @contextmanager

@@ -1,4 +1,7 @@
-"""Where an export puts its files: a folder or a bucket. In both, a file appears whole or not at all."""
+"""Where an export puts its files: a folder or a bucket.
+
+In both, a file appears whole or not at all.
+"""
 
 import asyncio
 import fcntl
@@ -35,7 +38,10 @@ class FolderDestination:
         (self.root / name).unlink(missing_ok=True)
 
     async def fingerprint(self, path: str) -> str:
-        """Returns a text that changes with the file, or an empty one. Raises OSError if no file can have this path."""
+        """Returns a text that changes with the file, or an empty one.
+
+        Raises OSError if no file can have this path.
+        """
         file = self.root / path
         if follows_link(self.root, path) or (file.exists() and not file.is_file()):
             raise FileExistsError(path)
@@ -58,7 +64,9 @@ class FolderDestination:
         return await self.fingerprint(path)
 
     async def copy(self, source: str, path: str, content_type: str) -> None:
-        await self.put(path, await asyncio.to_thread(shutil.copyfile, self.root / source, self.scratch / uuid4().hex), content_type)
+        await self.put(
+            path, await asyncio.to_thread(shutil.copyfile, self.root / source, self.scratch / uuid4().hex), content_type
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,7 +112,10 @@ Destination = FolderDestination | BucketDestination
 
 @asynccontextmanager
 async def open_destination(given: str, addressing_style: str) -> AsyncIterator[Destination]:
-    """Opens the folder or the bucket that the user has named. Raises WrongUsage and OSError."""
+    """Opens the folder or the bucket that the user has named.
+
+    Raises WrongUsage and OSError.
+    """
     with ExitStack() as stack:
         if given.lower().startswith("s3://"):
             async with open_bucket(given, (), 0, frozenset(), addressing_style) as folder:

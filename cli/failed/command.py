@@ -1,4 +1,7 @@
-"""`image-processor failed`: lists, shows and retries failed images. It reads the database alone, so it works without RabbitMQ."""
+"""`image-processor failed`: lists, shows and retries failed images.
+
+It reads the database alone, so it works without RabbitMQ.
+"""
 
 import json
 import re
@@ -37,12 +40,15 @@ def parse_age(text: str) -> timedelta:
 
 
 CODES = Annotated[
-    list[FailureCode] | None, typer.Option("--code", metavar="CODE", help=f"only this error: {', '.join(FailureCode)}; repeatable")
+    list[FailureCode] | None,
+    typer.Option("--code", metavar="CODE", help=f"only this error: {', '.join(FailureCode)}; repeatable"),
 ]
 OWNER = Annotated[str | None, typer.Option(metavar="SUBJECT", help="only images of this user (the token's `sub`)")]
 NEWER = Annotated[
     timedelta | None,
-    typer.Option(parser=parse_age, metavar="AGE", help="only images that failed within this time, such as 30m, 12h or 7d"),
+    typer.Option(
+        parser=parse_age, metavar="AGE", help="only images that failed within this time, such as 30m, 12h or 7d"
+    ),
 ]
 
 
@@ -98,7 +104,9 @@ def show(
 
 @app.command()
 def retry(
-    image_ids: Annotated[list[UUID] | None, typer.Argument(metavar="[ID]...", help="images, or single renditions")] = None,
+    image_ids: Annotated[
+        list[UUID] | None, typer.Argument(metavar="[ID]...", help="images, or single renditions")
+    ] = None,
     code: CODES = None,
     owner: OWNER = None,
     newer_than: NEWER = None,
@@ -114,11 +122,15 @@ def retry(
     from cli.failed.retry_failed import FailedFilter, find_failed
     from common.usecases.retry_jobs import retry_jobs
 
-    criteria = FailedFilter(ids=frozenset(image_ids or ()), codes=frozenset(code or ()), owner=owner, newer_than=newer_than)
+    criteria = FailedFilter(
+        ids=frozenset(image_ids or ()), codes=frozenset(code or ()), owner=owner, newer_than=newer_than
+    )
     if criteria == FailedFilter() and not every:
         raise WrongUsage("Say which images to retry: by their ids, by --code, --owner or --newer-than, or --all.")
     if not (yes or dry_run or sys.stdin.isatty()):
-        raise WrongUsage("There is no terminal to ask on: add --yes, or --dry-run to see which images would be retried.")
+        raise WrongUsage(
+            "There is no terminal to ask on: add --yes, or --dry-run to see which images would be retried."
+        )
     settings = quiet_settings(data)
 
     async def find(ports: "Ports") -> dict[UUID, tuple[UUID, str]]:
@@ -127,7 +139,9 @@ def retry(
 
     found = run_with_ports(settings, find)
     codes = ", ".join(f"{count} {name}" for name, count in Counter(name for _, name in found.values()).most_common())
-    typer.echo(f"{tally([image_id for image_id, _ in found.values()], 'failed ')} to retry{f' ({codes})' if found else ''}.")
+    typer.echo(
+        f"{tally([image_id for image_id, _ in found.values()], 'failed ')} to retry{f' ({codes})' if found else ''}."
+    )
     if not found or dry_run or not (yes or typer.confirm("Retry?")):
         return
     retried: list[UUID] = []
@@ -144,20 +158,28 @@ def retry(
 
 
 def tally(image_ids: list[UUID], adjective: str = "") -> str:
-    """Returns `3 images`, or `5 renditions of 3 images` if the numbers differ. `image_ids` has an entry for each rendition."""
+    """Returns `3 images`, or `5 renditions of 3 images` if the numbers differ.
+
+    `image_ids` has an entry for each rendition.
+    """
     if (images := len(set(image_ids))) == len(image_ids):
         return counted(images, f"{adjective}image")
     return f"{counted(len(image_ids), f'{adjective}rendition')} of {counted(images, 'image')}"
 
 
 def to_json(job: Job, *further: Job, indent: int | None = None) -> str:
-    """Returns every field of a job and its upload, in ASCII. With `further` jobs, adds their joint state and `rows`."""
+    """Returns every field of a job and its upload, in ASCII.
+
+    With `further` jobs, adds their joint state and `rows`.
+    """
     shown = _flat(job)
     if further:
         image = asdict(image_of([job, *further]), dict_factory=_stored_fields)
         shown |= {name: image[name] for name in ("status", "failure", "delay", "completed_at", "updated_at", "version")}
         shown["rows"] = [_flat(each) for each in (job, *further)]
-    return json.dumps(shown, default=lambda value: value.isoformat() if isinstance(value, datetime) else str(value), indent=indent)
+    return json.dumps(
+        shown, default=lambda value: value.isoformat() if isinstance(value, datetime) else str(value), indent=indent
+    )
 
 
 def _stored_fields(fields: list[tuple[str, Any]]) -> dict[str, Any]:
@@ -168,7 +190,8 @@ def _stored_fields(fields: list[tuple[str, Any]]) -> dict[str, Any]:
 def _flat(job: Job) -> dict[str, Any]:
     """Operators' scripts rely on these names."""
     own = asdict(job, dict_factory=_stored_fields)
-    upload, has_others = own.pop("upload"), own.pop("has_others")
+    upload = own.pop("upload")
+    has_others = own.pop("has_others")
     own["deaths"] = own.pop("crashes")
     del own["has_message"], own["is_finished"]
     return {
@@ -183,5 +206,7 @@ def _flat(job: Job) -> dict[str, Any]:
 def to_row(job: Job) -> str:
     """Returns a failed rendition as a row under HEADER, with its processing and the error's text on a second line."""
     code, detail = (job.failure.code, job.failure.detail) if job.failure else ("", "")
-    row = _ROW.format(str(job.image_id), f"{job.updated_at:%Y-%m-%d %H:%M:%SZ}", code, job.attempts, job.owner, job.filename)
+    row = _ROW.format(
+        str(job.image_id), f"{job.updated_at:%Y-%m-%d %H:%M:%SZ}", code, job.attempts, job.owner, job.filename
+    )
     return f"{printable(row)}\n    {printable(job.processing)}  {printable(detail)}"

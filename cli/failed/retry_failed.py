@@ -15,10 +15,13 @@ PAGE = 100
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FailedFilter:
-    """Which failed images an operator means: those that match every field. An empty field matches all.
+    """Which failed images an operator means: those that match every field.
+
+    An empty field matches all.
 
     `newer_than`: the time since the failure, by the database's clock.
-    `skips_cancelled`: leaves out cancelled jobs, unless `ids` or `codes` name them."""
+    `skips_cancelled`: leaves out cancelled jobs, unless `ids` or `codes` name them.
+    """
 
     ids: frozenset[UUID] = frozenset()
     codes: frozenset[str] = frozenset()
@@ -30,14 +33,19 @@ class FailedFilter:
         return (
             job.failure is not None
             and (not self.codes or job.failure.code in self.codes)
-            and bool(job.failure.code is not FailureCode.CANCELLED or not self.skips_cancelled or self.ids or self.codes)
+            and bool(
+                job.failure.code is not FailureCode.CANCELLED or not self.skips_cancelled or self.ids or self.codes
+            )
             and (self.owner is None or job.owner == self.owner)
             and (self.newer_than is None or now - job.updated_at < self.newer_than)
         )
 
 
 async def find_jobs(ports: Ports, image_id: UUID) -> list[Job]:
-    """Returns the jobs of an image's renditions. For the id of a further rendition, returns its job alone. Raises Unavailable."""
+    """Returns the jobs of an image's renditions.
+
+    For the id of a further rendition, returns its job alone. Raises Unavailable.
+    """
     image = await ports.images.get(image_id)
     ids = [each.id for each in image.renditions] if image else []
     # A replacement without renditions has a job, too.
@@ -47,7 +55,10 @@ async def find_jobs(ports: Ports, image_id: UUID) -> list[Job]:
 
 
 async def find_failed(ports: Ports, criteria: FailedFilter) -> AsyncGenerator[Job, None]:
-    """Yields the matching jobs, the newest upload first. Raises Unavailable."""
+    """Yields the matching jobs, the newest upload first.
+
+    Raises Unavailable.
+    """
     now = await ports.upkeep.now()
     for of_id in sorted(criteria.ids, reverse=True) or (None,):
         before: UUID | None = None

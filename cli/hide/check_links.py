@@ -19,7 +19,9 @@ DATE_TOLERANCE = timedelta(seconds=5)
 
 
 def results_of(*images: Image) -> list[Result]:
-    found = [image["result"] for image in images] + [each["result"] for image in images for each in image["renditions"].values()]
+    found = [image["result"] for image in images] + [
+        each["result"] for image in images for each in image["renditions"].values()
+    ]
     return [each for each in found if each]
 
 
@@ -48,7 +50,9 @@ async def find_problems(visitor: httpx.AsyncClient, trashed: list[Image], new: I
             is_gone = response.status_code == 404 or (url in paths and response.is_client_error)
             return None if is_gone else f"can't be checked ({response.status_code})"
         tags = response.headers.get("Cache-Tag", "") + response.headers.get("Surrogate-Key", "")
-        is_old = any(each["id"] in tags for each in trashed) or hashlib.sha256(response.content).hexdigest() in old_hashes
+        is_old = (
+            any(each["id"] in tags for each in trashed) or hashlib.sha256(response.content).hexdigest() in old_hashes
+        )
         return "a cache still serves" if is_old or _predates(response, new) or url not in paths else None
 
     problems = dict.fromkeys(sorted(paths | {each["url"] for each in results_of(*trashed)}), "")
@@ -60,7 +64,10 @@ async def find_problems(visitor: httpx.AsyncClient, trashed: list[Image], new: I
 
 
 def _predates(response: httpx.Response, image: Image) -> bool:
-    """Whether the picture was made before the image was uploaded. CDNs pass its date on, but may remove its cache tags."""
+    """Whether the picture was made before the image was uploaded.
+
+    CDNs pass its date on, but may remove its cache tags.
+    """
     try:
         made_at = parsedate_to_datetime(response.headers.get("Last-Modified", ""))
     except ValueError:

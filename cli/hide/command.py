@@ -54,7 +54,9 @@ async def run_hide(
         except RequestFailed as error:
             raise RequestFailed(f"{error}\nThe area may still be public.") from None
         except (ImageProcessorError, OSError) as error:
-            raise RequestFailed(f"{printable(error)}\nThe area may still be public. Fix that, and repeat the command.") from None
+            raise RequestFailed(
+                f"{printable(error)}\nThe area may still be public. Fix that, and repeat the command."
+            ) from None
     exit_if_incomplete(is_done=is_done, failed=0)
 
 
@@ -79,7 +81,10 @@ async def _warning_when_stopped(stop: asyncio.Event) -> AsyncIterator[None]:
 
 
 async def hide(client: AsyncClient, visitor: httpx.AsyncClient, image_id: str, edit: Edit, *, asks: bool) -> None:
-    """Does what is left to do. Raises RequestFailed, OSError and the client's errors."""
+    """Does what is left to do.
+
+    Raises RequestFailed, OSError and the client's errors.
+    """
     old = await client.get(image_id)
     replacement = Replacement(client, old, edit)
     await replacement.check_allowed()
@@ -94,7 +99,9 @@ async def hide(client: AsyncClient, visitor: httpx.AsyncClient, image_id: str, e
     chosen: set[str] = set()
     if asks:
         versions = await replacement.versions(old["key"] or old["former_key"])
-        chosen = await review(client, old, copy, [each for each in versions if each["id"] != image_id and not each["is_copy"]])
+        chosen = await review(
+            client, old, copy, [each for each in versions if each["id"] != image_id and not each["is_copy"]]
+        )
     new = await replacement.complete(new or await replacement.upload(copy))
     new = await replacement.trash(new, chosen)
     place = f"the key {printable(new['key'])}" if new["key"] else "no key"
@@ -115,13 +122,18 @@ async def _check_links(
     purge = f"Purge these cache tags at your CDN: {' '.join(sorted({each['id'] for each in trashed}))}"
     if problems := await find_problems(visitor, trashed, new, await path_urls(client, new)):
         return [*problems, purge]
-    typer.echo("Its renditions' links give 404." if results_of(old) else "It has no renditions, so try a link that you shared.")
+    typer.echo(
+        "Its renditions' links give 404." if results_of(old) else "It has no renditions, so try a link that you shared."
+    )
     typer.echo(f"Caches may still hold other links, and URLs by path. {purge}")
     return []
 
 
 async def _list_public(client: AsyncClient, replacement: Replacement, old: Image, new: Image) -> list[str]:
-    """Prints the images that may show the area. Returns what to do about those that surely do."""
+    """Prints the images that may show the area.
+
+    Returns what to do about those that surely do.
+    """
     same = {each["id"]: each async for each in client.images(owner=old["owner"], sha256=old["sha256"])}
     if versions := [each["id"] for each in await replacement.versions(new["key"]) if each["id"] not in same]:
         typer.echo("Look at these earlier versions on the web page, and trash those that show the area:")

@@ -30,7 +30,10 @@ class Copy:
 
 
 class Steps:
-    """The service makes the copy. Raises WrongUsage."""
+    """The service makes the copy.
+
+    Raises WrongUsage.
+    """
 
     is_picture = True
 
@@ -54,7 +57,9 @@ class Steps:
         for step in self._redactions:
             # Two colours give the same file only if nothing is painted.
             target = step.split(":")[1]
-            black, white = [await client.preview(image["id"], f"redact:{target}:{digit * 6}|format:{kind}") for digit in "0f"]
+            black, white = [
+                await client.preview(image["id"], f"redact:{target}:{digit * 6}|format:{kind}") for digit in "0f"
+            ]
             if black == white:
                 why = "finds no face" if target == "faces" else "covers nothing"
                 raise RequestFailed(f"{step} {why}. Name an area within {image['width']}x{image['height']} pixels.")
@@ -82,9 +87,12 @@ class Steps:
 
 
 class EditedFile:
-    """The user has made the copy. It is read once, so the bytes that they approve are the ones sent.
+    """The user has made the copy.
 
-    Raises WrongUsage, UnsupportedMedia and TooLarge."""
+    It is read once, so the bytes that they approve are the ones sent.
+
+    Raises WrongUsage, UnsupportedMedia and TooLarge.
+    """
 
     def __init__(self, path: Path, limits: Limits) -> None:
         try:
@@ -101,13 +109,16 @@ class EditedFile:
         self.is_picture = header is not None and header.kind is not Format.SVG
 
     async def copy_of(self, _: AsyncClient, image: Image) -> Copy:
-        """Raises RequestFailed if the file is unedited, may keep an embedded picture, or has a size that would uncover an area
-        that a rendition hides."""
+        """Raises RequestFailed if the file is unedited, may keep an embedded picture, or has a size that would uncover an area that a rendition hides."""
         if self.identity == image["sha256"]:
-            raise RequestFailed("--file is the same file as the original, so it hides nothing more. Give the edited copy.")
+            raise RequestFailed(
+                "--file is the same file as the original, so it hides nothing more. Give the edited copy."
+            )
         has_redaction = any("redact:" in steps for steps in kept_renditions(image, self).values())
         if has_redaction and self._size not in (None, (image["width"], image["height"])):
-            raise RequestFailed(f"A rendition has a redact, so the file must keep the size {image['width']}x{image['height']}.")
+            raise RequestFailed(
+                f"A rendition has a redact, so the file must keep the size {image['width']}x{image['height']}."
+            )
         if self._kind in SENT_AS_THEY_ARE:
             return self._copy
         return Copy(without_embedded(self._copy.content, self._limits), self._copy.suffix)
@@ -121,13 +132,20 @@ class EditedFile:
         ]
 
     def warnings(self, copy: Copy) -> list[str]:
-        """Returns why the copy may still hold the area. It may be the upload of a release that cleaned nothing."""
+        """Returns why the copy may still hold the area.
+
+        It may be the upload of a release that cleaned nothing.
+        """
         if self._kind in SENT_AS_THEY_ARE:
-            return ["Your file is sent as it is. Check that no preview, attachment or covered content in it shows the area."]
+            return [
+                "Your file is sent as it is. Check that no preview, attachment or covered content in it shows the area."
+            ]
         with suppress(RequestFailed):
             if copy.content == without_embedded(self._copy.content, self._limits):
                 return []
-        return ["The copy of the earlier run keeps any thumbnail in your file. Afterwards, hide the copy too, with STEPS."]
+        return [
+            "The copy of the earlier run keeps any thumbnail in your file. Afterwards, hide the copy too, with STEPS."
+        ]
 
 
 Edit = Steps | EditedFile
@@ -145,7 +163,9 @@ def _obstacle(image: Image, rendition: Rendition, edit: Edit) -> str | None:
         return "has failed"
     if any(step.startswith(f"watermark:{image['id']}") for step in steps):
         return "has the unredacted image as its watermark"
-    if edit.is_picture and any(step.startswith(("page:", "second:", "format:svg")) and step != "page:1" for step in steps):
+    if edit.is_picture and any(
+        step.startswith(("page:", "second:", "format:svg")) and step != "page:1" for step in steps
+    ):
         return "can't be made from a plain picture"
     return None
 
@@ -158,4 +178,6 @@ def losses(image: Image, edit: Edit) -> list[str]:
     if edit.is_picture and (image["duration"] or image["content_type"] in ("image/svg+xml", "application/pdf")):
         lost.append(f"the type {image['content_type']}, because the copy is a plain picture")
     renditions = image["renditions"].items()
-    return lost + [f"the rendition {name}, which {why}" for name, each in renditions if (why := _obstacle(image, each, edit))]
+    return lost + [
+        f"the rendition {name}, which {why}" for name, each in renditions if (why := _obstacle(image, each, edit))
+    ]

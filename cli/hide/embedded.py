@@ -1,6 +1,7 @@
 """Keeps only what draws a picture, because thumbnails, previews and videos in its file may still show the hidden area.
 
-The cleaning is the one that pictures in an SVG get. It copies all coded pixels, so a file is refused if some are never shown.
+The cleaning is the one that pictures in an SVG get. It copies all coded pixels, so a file is refused if some are never
+shown.
 """
 
 import struct
@@ -23,16 +24,24 @@ _AROUND_PNG_CHUNK_BYTES = 12
 _FIRST_WEBP_CHUNK_AT = 12
 _WEBP_PICTURES = (b"VP8 ", b"VP8L", b"ANMF")
 
-_ASCII, _SHORT, _LONG = 2, 3, 4
-_ORIENTATION, _EXIF, _COLOUR_SPACE, _INTEROPERABILITY, _INDEX = 0x0112, 0x8769, 0xA001, 0xA005, 1
+_ASCII = 2
+_SHORT = 3
+_LONG = 4
+_ORIENTATION = 0x0112
+_EXIF = 0x8769
+_COLOUR_SPACE = 0xA001
+_INTEROPERABILITY = 0xA005
+_INDEX = 1
 # Each directory follows the one before it.
-_EXIF_AT, _INTEROPERABILITY_AT = 38, 68
+_EXIF_AT = 38
+_INTEROPERABILITY_AT = 68
 
 
 def without_embedded(content: bytes, limits: Limits) -> bytes:
     """Returns the picture with its frames, orientation and colour profile, and nothing else.
 
-    Raises RequestFailed if another picture could remain, and what `read_header` raises."""
+    Raises RequestFailed if another picture could remain, and what `read_header` raises.
+    """
     kind = recognize(content)
     if kind not in CLEANED:
         raise _refusal(f"its format is {kind.name if kind else 'unknown'}")

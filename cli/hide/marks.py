@@ -21,14 +21,20 @@ def mark_for(image_id: str, edit_identity: str, copy_sha256: str) -> str:
 
 
 def hidden_ids(filename: str) -> list[str]:
-    """Returns the ids of the images that this one is a copy of. The last is the one that it has replaced."""
+    """Returns the ids of the images that this one is a copy of.
+
+    The last is the one that it has replaced.
+    """
     return [each["id"] for each in MARK.finditer(filename)]
 
 
 def marked_name(old_name: str, mark: str, suffix: str) -> str:
-    """Returns the old name with the mark behind it. Shortens the name, because the service would cut off the mark.
+    """Returns the old name with the mark behind it.
 
-    The copy of a copy keeps the first marks, since an export may still have those images."""
+    Shortens the name, because the service would cut off the mark.
+
+    The copy of a copy keeps the first marks, since an export may still have those images.
+    """
     earlier = [each[0] for each in MARK.finditer(old_name)][:MAX_EARLIER_MARKS]
     ending = "-".join([*earlier, mark]) + suffix
     stem = MARK.sub("", EXTENSION.sub("", old_name)).rstrip("-")

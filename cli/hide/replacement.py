@@ -1,6 +1,9 @@
-"""Puts a redacted copy in an image's place. Refusals are RequestFailed.
+"""Puts a redacted copy in an image's place.
 
-The copy's file name records the image and the edit, so a later run recognizes it on any machine. Tags and metadata may be full.
+Refusals are RequestFailed.
+
+The copy's file name records the image and the edit, so a later run recognizes it on any machine. Tags and metadata may
+be full.
 """
 
 import hashlib
@@ -18,7 +21,9 @@ MAX_UPLOAD_RENDITIONS = 20
 
 class Replacement:
     def __init__(self, client: AsyncClient, old: Image, edit: Edit) -> None:
-        self._client, self._old, self._edit = client, old, edit
+        self._client = client
+        self._old = old
+        self._edit = edit
         # Only an image with a key can be replaced. It must not get one for that, because a source could then show it.
         self._had_key = bool(old["key"] or old["former_key"] or old["trashed_key"])
 
@@ -37,7 +42,9 @@ class Replacement:
         """Returns the copy that the same command has uploaded, or None if the image is current and has no copy yet."""
         old = self._old
         named = self._client.images(owner=old["owner"], name=f"{MARK_START}{old['id']}-")
-        copies = [each async for each in named if hidden_ids(each["filename"])[-1:] == [old["id"]] and self._can_succeed(each)]
+        copies = [
+            each async for each in named if hidden_ids(each["filename"])[-1:] == [old["id"]] and self._can_succeed(each)
+        ]
         for each in copies:
             if self._mark(each["sha256"]) in each["filename"]:
                 return each
@@ -54,15 +61,21 @@ class Replacement:
         return None
 
     def _can_succeed(self, copy: Image) -> bool:
-        """Whether the copy can have the image's place. An image that was restored under another key needs a new copy."""
+        """Whether the copy can have the image's place.
+
+        An image that was restored under another key needs a new copy.
+        """
         is_elsewhere = copy["status"] == "completed" and self._old["key"] not in (None, copy["key"])
         return copy["status"] != "failed" and not copy["former_key"] and not is_elsewhere
 
     async def upload(self, copy: Copy) -> Image:
-        client, old = self._client, self._old
+        client = self._client
+        old = self._old
         sha256 = hashlib.sha256(copy.content).hexdigest()
         if sha256 == old["sha256"]:
-            raise RequestFailed("The copy is the same file as the original, so it hides nothing more. Check STEPS or --file.")
+            raise RequestFailed(
+                "The copy is the same file as the original, so it hides nothing more. Check STEPS or --file."
+            )
         renditions = kept_renditions(old, self._edit)
         now = await client.get(old["id"])
         is_in_place = (now["key"], now["former_key"], now["trashed"]) == (old["key"], old["former_key"], False)
@@ -82,7 +95,8 @@ class Replacement:
 
     async def complete(self, new: Image) -> Image:
         """Returns the copy once it has taken the image's key, if there is one, and has all renditions."""
-        client, old = self._client, self._old
+        client = self._client
+        old = self._old
         if self._had_key and new["replaces"] != old["id"]:
             raise RequestFailed(
                 f"Somebody has changed the image during the upload, so the copy {new['id']} replaces "
@@ -105,7 +119,10 @@ class Replacement:
         return [each async for each in self._client.images(owner=self._old["owner"], former_key=key, trashed=trashed)]
 
     async def trash(self, new: Image, chosen: set[str]) -> Image:
-        """Trashes the image and the chosen versions, but none that has become a current picture again. Returns the copy."""
+        """Trashes the image and the chosen versions, but none that has become a current picture again.
+
+        Returns the copy.
+        """
         old_id = self._old["id"]
         if not self._had_key:
             await self._client.trash(old_id)

@@ -17,7 +17,10 @@ from image_processor_client.resources import Image
 
 
 async def review(client: AsyncClient, old: Image, copy: Copy, versions: list[Image]) -> set[str]:
-    """Returns the ids of the earlier versions to trash. Raises RequestFailed if the person declines the copy."""
+    """Returns the ids of the earlier versions to trash.
+
+    Raises RequestFailed if the person declines the copy.
+    """
     with TemporaryDirectory(prefix="hide-") as folder:
         await asyncio.to_thread(Path(folder, f"copy{copy.suffix}").write_bytes, copy.content)
         names = {}

@@ -22,7 +22,10 @@ _AS_JSON = {"\\'": "'", '"': '\\"', "\\x": "\\u00"}
 
 
 def urls_in(cell: str) -> list[str]:
-    """Returns the URLs of a cell, or whatever stands in their place. Commas that no URL follows are part of the URL."""
+    """Returns the URLs of a cell, or whatever stands in their place.
+
+    Commas that no URL follows are part of the URL.
+    """
     try:
         if (items := _items(cell)) is not None:
             return [url for item in items for url in _split_urls(item)]
@@ -65,7 +68,11 @@ def _split_urls(text: str) -> list[str]:
     for separator, url in zip(rest[::2], rest[1::2], strict=True):
         # A proxy's query may list the URLs of other sites. Its beginning is enough to tell.
         head = urls[-1][0][:2000]
-        if len(separator.strip()) == len(separator) == 1 and "://" in head.partition("?")[2] and _site(head) != _site(url):
+        if (
+            len(separator.strip()) == len(separator) == 1
+            and "://" in head.partition("?")[2]
+            and _site(head) != _site(url)
+        ):
             urls[-1] += separator, url
         else:
             urls.append([url])
@@ -78,16 +85,20 @@ def _site(url: str) -> list[str]:
 
 
 def _items(cell: str) -> list[str] | None:
-    """Reads a list as Python, JSON or PostgreSQL write it. Returns None for other text, such as `[draft]` or `[a], [b]`.
+    """Reads a list as Python, JSON or PostgreSQL write it.
 
-    Raises ValueError."""
+    Returns None for other text, such as `[draft]` or `[a], [b]`.
+
+    Raises ValueError.
+    """
     if not cell.startswith(("[", "{", "('", '("')):
         return None
     inside = cell[1:-1].strip()
     is_closed = cell[0] + cell[-1] in ("[]", "{}", "()")
     if not re.match(r"""[\s\[{]*u?["']""", inside) and not (is_closed and _is_bare_list(inside)):
         return None
-    items, at = [], 0
+    items = []
+    at = 0
     while is_closed and (item := _ITEM.match(inside, at)) and not inside.startswith(":", item.end()):
         items.append(trimmed(_unescaped(item[1]) if item[1] else item[2]))
         at = item.end()

@@ -22,8 +22,12 @@ FIELDS = ("public_id", "secure_url", "resource_type", "type")
 LONGEST_JSON = 200_000_000
 LONGEST_PARSED_CELL = 100_000
 _SPACE = re.compile(r"[\s\ufeff]*")
-_ADVICE = "this looks like Cloudinary's export; with --cloudinary, public ids become keys, and private pictures are skipped"
-_MORE_PAGES = "the export's last page has a next_cursor, so pictures are missing; export all pages, as `cld` does with -A"
+_ADVICE = (
+    "this looks like Cloudinary's export; with --cloudinary, public ids become keys, and private pictures are skipped"
+)
+_MORE_PAGES = (
+    "the export's last page has a next_cursor, so pictures are missing; export all pages, as `cld` does with -A"
+)
 
 
 def is_json_export(head: str) -> bool:
@@ -32,42 +36,61 @@ def is_json_export(head: str) -> bool:
 
 
 def json_pictures(file: TextIO, max_tags: int) -> Iterator[ListItem]:
-    """Yields a picture for each asset, and an error if the last page isn't the account's last. Raises csv.Error."""
+    """Yields a picture for each asset, and an error if the last page isn't the account's last.
+
+    Raises csv.Error.
+    """
     text = file.read(LONGEST_JSON + 1)
     if len(text) > LONGEST_JSON:
         raise csv.Error(f"JSON may have {LONGEST_JSON:,} characters; export it in parts, or with `cld search --csv`")
-    number, has_more = 0, False
+    number = 0
+    has_more = False
     for value in _values(text):
         page = value if isinstance(value, dict) and isinstance(value.get("resources"), list) else {"resources": [value]}
         has_more = bool(page.get("next_cursor"))
         for asset in page["resources"]:
             number += 1
             if not isinstance(asset, dict) or "error" in asset:
-                raise csv.Error(f"asset {number} is an error or something else that Cloudinary doesn't list; export again")
+                raise csv.Error(
+                    f"asset {number} is an error or something else that Cloudinary doesn't list; export again"
+                )
             yield _picture(number, asset, max_tags)
     if has_more:
         yield ListItem(number, Entry("next_cursor", "", error=_MORE_PAGES))
 
 
 def row_pictures(line: int, cells: dict[str, str], error: str, *, max_tags: int) -> Iterator[ListItem]:
-    """Yields the picture of a table's row. `error`: what is already known to be wrong with the row."""
+    """Yields the picture of a table's row.
+
+    `error`: what is already known to be wrong with the row.
+    """
     if error:
         yield ListItem(line, Entry(cells.get("public_id", ""), "", error=error))
         return
-    parsed = {name: _parsed(cells[name]) for name in ("context", "access_control", "moderation", "placeholder") if name in cells}
+    parsed = {
+        name: _parsed(cells[name])
+        for name in ("context", "access_control", "moderation", "placeholder")
+        if name in cells
+    }
     yield _picture(line, cells | parsed, max_tags)
 
 
 def with_advice(pictures: Iterator[ListItem]) -> Iterator[ListItem]:
     """Adds a warning to the first picture of an export that is read as an ordinary list."""
     for first in islice(pictures, 1):
-        yield replace(first, entry=replace(first.entry, warning=". ".join(filter(None, (_ADVICE, first.entry.warning)))))
+        yield replace(
+            first, entry=replace(first.entry, warning=". ".join(filter(None, (_ADVICE, first.entry.warning))))
+        )
     yield from pictures
 
 
 def _values(text: str) -> Iterator[object]:
-    """Yields JSON values that follow one another, as in files that were joined. Of an array, it yields the items."""
-    decoder, at = json.JSONDecoder(), 0
+    """Yields JSON values that follow one another, as in files that were joined.
+
+    Of an array, it yields the items.
+    """
+    decoder = json.JSONDecoder()
+    at = 0
     while (space := _SPACE.match(text, at)) and space.end() < len(text):
         try:
             value, at = decoder.raw_decode(text, space.end())
@@ -77,7 +100,10 @@ def _values(text: str) -> Iterator[object]:
 
 
 def _parsed(cell: str) -> object:
-    """Reads a value as Python prints it, which is what `cld` puts into a cell. Returns the text if that fails."""
+    """Reads a value as Python prints it, which is what `cld` puts into a cell.
+
+    Returns the text if that fails.
+    """
     try:
         with warnings.catch_warnings(action="ignore"):
             return ast.literal_eval(cell) if len(cell) <= LONGEST_PARSED_CELL else cell
@@ -88,19 +114,27 @@ def _parsed(cell: str) -> object:
 def _picture(line: int, asset: Mapping[str, Any], max_tags: int) -> ListItem:
     key = _text(asset.get("public_id") or f"asset {line}")
     if missing := [name for name in FIELDS if not asset.get(name)]:
-        return ListItem(line, Entry(key, "", error=f"the export has no {missing[0]} for it; export again with all fields"))
+        return ListItem(
+            line, Entry(key, "", error=f"the export has no {missing[0]} for it; export again with all fields")
+        )
     if reason := _reason_to_skip(asset):
         return ListItem(line, Entry(key, "", error=f"skipped: {reason}", is_skipped=True))
     address = _text(asset["secure_url"])
     if not (url := URL.match(address)):
-        return ListItem(line, Entry(key, "", error=f"secure_url must begin with http:// or https://, and is {address[:80]!r}"))
-    tags, metadata = _tags(asset.get("tags")), _metadata(asset.get("context"))
+        return ListItem(
+            line, Entry(key, "", error=f"secure_url must begin with http:// or https://, and is {address[:80]!r}")
+        )
+    tags = _tags(asset.get("tags"))
+    metadata = _metadata(asset.get("context"))
     entry = Entry(key, address, unquote(url[3].rpartition("/")[2]) or "picture", tags, metadata)
     return ListItem(line, fitted(entry, max_tags, "context"), [key], may_repeat=True)
 
 
 def _reason_to_skip(asset: Mapping[str, Any]) -> str:
-    """Returns nothing for a picture that anybody may see. A value that we don't know counts as a restriction."""
+    """Returns nothing for a picture that anybody may see.
+
+    A value that we don't know counts as a restriction.
+    """
     usual = {"resource_type": "image", "type": "upload", "access_mode": "public", "moderation_status": "approved"}
     for name, value in (usual | {"status": "active"}).items():
         if asset.get(name) and asset[name] != value:
@@ -108,7 +142,9 @@ def _reason_to_skip(asset: Mapping[str, Any]) -> str:
     if asset.get("access_control"):
         return "it has access_control"
     checks = asset.get("moderation") or []
-    if not isinstance(checks, list) or not all(isinstance(each, dict) and each.get("status") == "approved" for each in checks):
+    if not isinstance(checks, list) or not all(
+        isinstance(each, dict) and each.get("status") == "approved" for each in checks
+    ):
         return "moderation hasn't approved it"
     return "it was deleted, and only its backup is left" if asset.get("placeholder") else ""
 
@@ -131,6 +167,9 @@ def _metadata(context: object) -> dict[str, str]:
 
 
 def _text(value: object) -> str:
-    """Writes other values than texts as JSON does. Replaces half a surrogate pair, which JSON can spell and UTF-8 can't."""
+    """Writes other values than texts as JSON does.
+
+    Replaces half a surrogate pair, which JSON can spell and UTF-8 can't.
+    """
     text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False, skipkeys=True, default=str)
     return text.encode(errors="replace").decode()

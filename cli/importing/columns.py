@@ -11,7 +11,8 @@ from common.domain.labels import MAX_TAGS
 
 USUAL_URLS = re.compile(r"((additional|main|product|variant) ?)?(image|picture|photo)s? ?\d* ?((src|url|link)s?)? ?\d*")
 USUAL_PRODUCTS = ("handle", "url handle", "sku")
-# Shopify has two sets of names. Other columns stay out of the metadata: descriptions are too long, and costs are private.
+# Shopify has two sets of names. Other columns stay out of the metadata: descriptions are too long, and costs are
+# private.
 SHOPIFY_GALLERY = ("image src", "product image url")
 SHOPIFY_VARIANT = ("variant image", "variant image url")
 SHOPIFY_METADATA = {
@@ -26,9 +27,13 @@ WOOCOMMERCE_METADATA = {"id": "id", "sku": "sku", "name": "name", "parent": "par
 
 @dataclass(frozen=True, slots=True)
 class ListOptions:
-    """The user's options for a list. `max_tags`: how many a row may add to those of --tag.
+    """The user's options for a list.
 
-    `cloudinary`: the table is Cloudinary's export. Its columns don't decide that, because it also works as an ordinary list."""
+    `max_tags`: how many a row may add to those of --tag.
+
+    `cloudinary`: the table is Cloudinary's export. Its columns don't decide that, because it also works as an ordinary
+    list.
+    """
 
     encoding: str | None = None
     url_columns: Sequence[str] = ()
@@ -45,10 +50,15 @@ class ListOptions:
 
 @dataclass(frozen=True, slots=True)
 class Columns:
-    """`keys`: a row's first one that isn't empty counts. `names_products`: it names a product, not a picture.
+    """`keys`: a row's first one that isn't empty counts.
 
-    `is_strict`: the list is written for this command, so each row has its own key, and labels that don't fit are an error.
-    `metadata`: a shop's columns that are kept, with their new names. `others_matter`: a URL in another column is a mistake."""
+    `names_products`: it names a product, not a picture.
+
+    `is_strict`: the list is written for this command, so each row has its own key, and labels that don't fit are an
+    error.
+    `metadata`: a shop's columns that are kept, with their new names. `others_matter`: a URL in another column is a
+    mistake.
+    """
 
     urls: Mapping[str, None] = field(default_factory=lambda: {"url": None})
     keys: Sequence[str] = ("key",)
@@ -67,12 +77,15 @@ def columns_of(names: Sequence[str], options: ListOptions) -> Columns:
     urls = ["url"] if "url" in names and not options.url_columns else options.holding_urls(names)
     kept = shop_metadata(names) if urls != ["url"] else None
     if options.key_column:
-        keys, names_products = [column_name(options.key_column)], kept is not None
+        keys = [column_name(options.key_column)]
+        names_products = kept is not None
     elif urls == ["url"] or "key" in names:
-        keys, names_products = ["key"], False
+        keys = ["key"]
+        names_products = False
     else:
         # A variation in WooCommerce names its product in `parent`, by the SKU or else as id:123.
-        keys, names_products = list(("parent", "sku", "id") if kept is WOOCOMMERCE_METADATA else USUAL_PRODUCTS), True
+        keys = list(("parent", "sku", "id") if kept is WOOCOMMERCE_METADATA else USUAL_PRODUCTS)
+        names_products = True
     if kept and not options.url_columns:
         urls = [name for name in urls if name in (*SHOPIFY_GALLERY, *SHOPIFY_VARIANT, "images")]
     used = {*urls, *keys, "tags", *(kept or names)}

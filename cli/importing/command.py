@@ -67,7 +67,10 @@ async def _count(source: ImportSource, stop: asyncio.Event) -> int:
         async for entry in entries:
             if not entry.sha256 and entry.address.endswith(f"/{MANIFEST}"):
                 folder = printable(entry.address.removesuffix(f"/{MANIFEST}"))
-                typer.echo(f"Warning: {folder} is an export. To restore its keys and labels, import that folder itself.", err=True)
+                typer.echo(
+                    f"Warning: {folder} is an export. To restore its keys and labels, import that folder itself.",
+                    err=True,
+                )
             total += 1
             await asyncio.sleep(0)
             if stop.is_set():

@@ -1,6 +1,7 @@
 """Reads the responses to a list's URLs in little memory.
 
-httpx would keep the whole body of a redirect, and unpack each compressed piece at once, however large it becomes."""
+httpx would keep the whole body of a redirect, and unpack each compressed piece at once, however large it becomes.
+"""
 
 import zlib
 from collections.abc import AsyncIterator
@@ -20,7 +21,10 @@ COMPRESSED = (*READABLE, "br", "zstd", "compress")
 
 @asynccontextmanager
 async def get(http: httpx.AsyncClient, url: str) -> AsyncIterator[httpx.Response]:
-    """Follows redirects without reading their bodies. Raises BadFile and httpx's errors."""
+    """Follows redirects without reading their bodies.
+
+    Raises BadFile and httpx's errors.
+    """
     request = http.build_request("GET", url)
     for _ in range(1 + http.max_redirects):
         async with aclosing(await http.send(request, stream=True, follow_redirects=False)) as response:
@@ -32,12 +36,17 @@ async def get(http: httpx.AsyncClient, url: str) -> AsyncIterator[httpx.Response
 
 
 def content(response: httpx.Response, max_bytes: int) -> AsyncIterator[bytes]:
-    """Returns the body without its Content-Encoding, in small pieces. The caller limits their sum. Raises BadFile."""
+    """Returns the body without its Content-Encoding, in small pieces.
+
+    The caller limits their sum. Raises BadFile.
+    """
     names = [name.strip().lower() for name in response.headers.get_list("Content-Encoding", split_commas=True)]
     encodings = [name for name in names if name in COMPRESSED]
     if len(encodings) > MAX_ENCODINGS or not set(encodings) <= set(READABLE):
         named = ", ".join(encodings[: MAX_ENCODINGS + 1])
-        raise BadFile(f"The response can't be unpacked (Content-Encoding: {named}). Download the file, and import its folder.")
+        raise BadFile(
+            f"The response can't be unpacked (Content-Encoding: {named}). Download the file, and import its folder."
+        )
     chunks = response.aiter_raw()
     for _ in encodings:
         chunks = _unpacked(chunks, max_bytes)
@@ -46,13 +55,18 @@ def content(response: httpx.Response, max_bytes: int) -> AsyncIterator[bytes]:
 
 def check_size(size_bytes: int, max_bytes: int) -> None:
     if size_bytes > max_bytes:
-        raise BadFile(f"The file is over {readable_size(max_bytes)}. If the service takes more, set MAX_FILE_BYTES here too.")
+        raise BadFile(
+            f"The file is over {readable_size(max_bytes)}. If the service takes more, set MAX_FILE_BYTES here too."
+        )
 
 
 async def _unpacked(chunks: AsyncIterator[bytes], max_bytes: int) -> AsyncIterator[bytes]:
-    unpacker, pending, size_bytes = None, b"", 0
+    unpacker = None
+    pending = b""
+    size_bytes = 0
     async for chunk in chunks:
-        # Any amount of input can unpack to nothing, so it has a limit too. Packing makes a picture only a little larger.
+        # Any amount of input can unpack to nothing, so it has a limit too. Packing makes a picture only a little
+        # larger.
         size_bytes += len(chunk)
         check_size(size_bytes // 2, max_bytes)
         pending += chunk
@@ -72,6 +86,9 @@ async def _unpacked(chunks: AsyncIterator[bytes], max_bytes: int) -> AsyncIterat
 
 
 def _window_bits(head: bytes) -> int:
-    """Tells zlib whether a header of gzip or zlib comes first. Some servers send `deflate` without one (RFC 9110, 8.4.1.2)."""
+    """Tells zlib whether a header of gzip or zlib comes first.
+
+    Some servers send `deflate` without one (RFC 9110, 8.4.1.2).
+    """
     has_header = head.startswith(b"\x1f\x8b") or (head[0] & 15 == zlib.DEFLATED and int.from_bytes(head[:2]) % 31 == 0)
     return 32 + zlib.MAX_WBITS if has_header else -zlib.MAX_WBITS

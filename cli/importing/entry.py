@@ -10,12 +10,16 @@ from common.formats import Format
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One file. `address`: where its source finds it; empty for a row without a picture.
+    """One file.
+
+    `address`: where its source finds it; empty for a row without a picture.
 
     `error`: why it can't be imported, if that is known already. `warning`: what to say when it is imported.
     `is_skipped`: it is left out on purpose, so its `error` isn't a failure.
     `image_id`, `sha256`, `focus`: known for an export's files.
-    `twins`: if the image gets no key, how many such files have its bytes, including itself. `key` is then only for reports."""
+    `twins`: if the image gets no key, how many such files have its bytes, including itself. `key` is then only for
+    reports.
+    """
 
     key: str
     address: str
@@ -32,7 +36,10 @@ class Entry:
 
 
 class BadFile(Exception):
-    """This file can't be imported. The text says why."""
+    """This file can't be imported.
+
+    The text says why.
+    """
 
 
 class NoPicture(Exception):
@@ -47,10 +54,16 @@ class ImportSource(Protocol):
     """The methods that take an entry raise BadFile, NoPicture and OSError."""
 
     def entries(self) -> AsyncGenerator[Entry]:
-        """Yields all files, from the beginning each time. Raises WrongUsage and RequestFailed."""
+        """Yields all files, from the beginning each time.
+
+        Raises WrongUsage and RequestFailed.
+        """
 
     async def fetch(self, entry: Entry, scratch: Path) -> Path:
-        """Returns a file with the entry's bytes. It may write to `scratch`, which the caller removes."""
+        """Returns a file with the entry's bytes.
+
+        It may write to `scratch`, which the caller removes.
+        """
 
     async def may_differ(self, entry: Entry, size_bytes: int) -> bool:
         """Returns whether the file should be fetched, although an image of this size has its key."""

@@ -1,4 +1,7 @@
-"""Keeps an import from showing an area again that `hide` has removed. Refusals are BadFile."""
+"""Keeps an import from showing an area again that `hide` has removed.
+
+Refusals are BadFile.
+"""
 
 import asyncio
 
@@ -15,14 +18,19 @@ class HiddenCopies:
         self._copy_ids: dict[str, str] | None = None
 
     async def check_keyless(self, entry: Entry, twin: Image | None) -> None:
-        """Refuses an export's file without a key if its image was hidden. `twin`: a stored image with its bytes."""
+        """Refuses an export's file without a key if its image was hidden.
+
+        `twin`: a stored image with its bytes.
+        """
         if twin and twin["id"] == entry.image_id:
             return
         copy_ids = await self._by_hidden_id()
         ids = [entry.image_id]
         if copy_ids and not twin:
             # An earlier import has given the image another id than the export's.
-            ids += [each["id"] async for each in self._client.images(owner=self._owner, sha256=entry.sha256, trashed=True)]
+            ids += [
+                each["id"] async for each in self._client.images(owner=self._owner, sha256=entry.sha256, trashed=True)
+            ]
         for each in ids:
             if each in copy_ids:
                 raise _refusal(copy_ids[each], "import again")
@@ -31,7 +39,9 @@ class HiddenCopies:
         """Refuses a file that `hide` has put into the trash, even if its copy has lost the key or is in the trash too."""
         async for original in self._client.images(owner=self._owner, sha256=sha256, trashed=True):
             for is_trashed in (False, True):
-                async for copy in self._client.images(owner=self._owner, name=MARK_START + original["id"], trashed=is_trashed):
+                async for copy in self._client.images(
+                    owner=self._owner, name=MARK_START + original["id"], trashed=is_trashed
+                ):
                     if copy["status"] != "failed":
                         raise _refusal(copy["id"], "import again")
 

@@ -1,4 +1,7 @@
-"""Gives each picture of a list its own key. A key never depends on the order of rows or URLs, which changes between exports."""
+"""Gives each picture of a list its own key.
+
+A key never depends on the order of rows or URLs, which changes between exports.
+"""
 
 import hashlib
 import re
@@ -21,9 +24,12 @@ WORDPRESS_FILES = "/wp-content/uploads/"
 
 @dataclass(frozen=True, slots=True)
 class ListItem:
-    """`keys`: it gets the first one that no other URL wants, or else the last. `may_repeat`: it counts once if rows share it.
+    """`keys`: it gets the first one that no other URL wants, or else the last.
 
-    `is_reference`: it counts only if no other cell has this picture, because that cell's row describes it."""
+    `may_repeat`: it counts once if rows share it.
+
+    `is_reference`: it counts only if no other cell has this picture, because that cell's row describes it.
+    """
 
     line: int
     entry: Entry
@@ -38,7 +44,10 @@ def key_of_url(url: re.Match[str]) -> str:
 
 
 def keys_within(product: str, url: re.Match[str]) -> list[str]:
-    """Returns the keys for one of a product's pictures. Only the last depends on the host and the query, which often change."""
+    """Returns the keys for one of a product's pictures.
+
+    Only the last depends on the host and the query, which often change.
+    """
     path = url[3]
     name = path.partition(WORDPRESS_FILES)[2] or path.rpartition("/")[2] or "picture"
     key = f"{product}/{escaped(composed(unquote(name)))}"
@@ -48,7 +57,8 @@ def keys_within(product: str, url: re.Match[str]) -> list[str]:
 def with_keys(pictures: Callable[[], Iterator[ListItem]]) -> Iterator[Entry]:
     """Goes through the pictures twice, and keeps their keys on disk.
 
-    Fails a row whose key belongs to a different row, which would otherwise pass as imported."""
+    Fails a row whose key belongs to a different row, which would otherwise pass as imported.
+    """
     # Python finds a temporary folder even when SQLite can't, as in a read-only container with a data folder.
     with tempfile.NamedTemporaryFile() as file, closing(sqlite3.connect(file.name)) as notes:
         notes.executescript("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF")

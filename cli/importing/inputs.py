@@ -40,9 +40,12 @@ _USUAL = opt_ins_of()
 async def open_source(
     settings: Settings, given: str, exclude: Sequence[str], options: ListOptions, opt_ins: frozenset[str] = _USUAL
 ) -> AsyncIterator[ImportSource]:
-    """Opens the folder, bucket or list to import from. Raises WrongUsage.
+    """Opens the folder, bucket or list to import from.
 
-    `opt_ins`: for the formats in a folder or a bucket that need an option."""
+    Raises WrongUsage.
+
+    `opt_ins`: for the formats in a folder or a bucket that need an option.
+    """
     if (options.url_columns or options.key_column or options.cloudinary) and (
         given.lower().startswith("s3://") or _is_folder(given)
     ):
@@ -77,7 +80,10 @@ def _open_folder(path: Path, exclude: Sequence[str], opt_ins: frozenset[str]) ->
 
 
 def _is_folder(given: str) -> bool:
-    """Returns False for a file that may be a list. Raises WrongUsage for anything else."""
+    """Returns False for a file that may be a list.
+
+    Raises WrongUsage for anything else.
+    """
     path = Path(given)
     try:
         if given and path.is_dir():
@@ -98,7 +104,9 @@ class LocalFolder:
     async def entries(self) -> AsyncGenerator[Entry]:
         for found in find([self.path], None, self.exclude):
             # The same key on every system. Names that aren't text stay different from each other.
-            key = unicodedata.normalize("NFC", os.fsencode(found.relative_path.as_posix()).decode("utf-8", "backslashreplace"))
+            key = unicodedata.normalize(
+                "NFC", os.fsencode(found.relative_path.as_posix()).decode("utf-8", "backslashreplace")
+            )
             yield Entry(key, str(found.path), error=str(found.error.strerror) if found.error else "")
 
     async def fetch(self, entry: Entry, scratch: Path) -> Path:
@@ -132,7 +140,10 @@ class S3Folder:
         return self.folder and f"{self.folder}/"
 
     async def manifest(self, scratch: Path, name: str = MANIFEST) -> Path | None:
-        """Downloads one of an export's own files into the folder `scratch`, if it exists. Raises RequestFailed."""
+        """Downloads one of an export's own files into the folder `scratch`, if it exists.
+
+        Raises RequestFailed.
+        """
         try:
             await self.blobs.fetch(Bucket.RAW, self.prefix + name, scratch / name)
         except BlobNotFound:
@@ -156,14 +167,20 @@ class S3Folder:
         except Unavailable as error:
             # The adapter's advice names the settings of the service's own store.
             reason = error.reason.replace("MINIO_REGION", "AWS_REGION")
-            reason = reason.replace("MINIO_ACCESS_KEY", "AWS_ACCESS_KEY_ID").replace("MINIO_SECRET_KEY", "AWS_SECRET_ACCESS_KEY")
+            reason = reason.replace("MINIO_ACCESS_KEY", "AWS_ACCESS_KEY_ID").replace(
+                "MINIO_SECRET_KEY", "AWS_SECRET_ACCESS_KEY"
+            )
             raise RequestFailed(f"cannot list s3://{self.bucket}/{self.folder}: {reason}") from None
 
     async def fetch(self, entry: Entry, scratch: Path) -> Path:
         async with self._open(entry) as blob:
             head = await anext(blob.chunks, b"")
             kind = recognize(head)
-            if not entry.sha256 and not is_taken(kind, self.opt_ins) and not is_named_like_a_picture(entry.filename, self.opt_ins):
+            if (
+                not entry.sha256
+                and not is_taken(kind, self.opt_ins)
+                and not is_named_like_a_picture(entry.filename, self.opt_ins)
+            ):
                 raise NoPicture(kind)
             check_size(blob.size_bytes, self.max_bytes)
             return await _write(blob.chunks, scratch, self.max_bytes, head)
@@ -237,7 +254,10 @@ class UrlList:
                 async with asyncio.timeout(DOWNLOAD_SECONDS), get(self.http, entry.address) as response:
                     if response.status_code == 200:
                         return await _write(content(response, self.max_bytes), scratch, self.max_bytes)
-                    reason, asked = f"{response.status_code} {response.reason_phrase}", response.headers.get("Retry-After", "")
+                    reason, asked = (
+                        f"{response.status_code} {response.reason_phrase}",
+                        response.headers.get("Retry-After", ""),
+                    )
                     if response.status_code not in REPEATED_STATUSES:
                         break
             except httpx.TransportError as error:

@@ -27,7 +27,10 @@ MAX_LINE_BYTES = 1024 * 1024
 
 
 class Line(BaseModel):
-    """One exported file. `rendition`: None for an original. `fingerprint`: lets the next export skip the file unread."""
+    """One exported file.
+
+    `rendition`: None for an original. `fingerprint`: lets the next export skip the file unread.
+    """
 
     path: str
     id: str
@@ -49,7 +52,10 @@ class Line(BaseModel):
 
 
 async def read_manifest(path: Path) -> AsyncGenerator[Line]:
-    """Yields the lines of an export's manifest. Raises WrongUsage and OSError."""
+    """Yields the lines of an export's manifest.
+
+    Raises WrongUsage and OSError.
+    """
     with path.open("rb") as file:
         for number, text in enumerate(iter(lambda: file.readline(MAX_LINE_BYTES), b""), 1):
             await asyncio.sleep(0)
@@ -66,7 +72,10 @@ def stays_inside(path: str) -> bool:
 
 
 def follows_link(folder: Path, path: str) -> bool:
-    """Whether the path leads through a symbolic link. `folder` must be resolved."""
+    """Whether the path leads through a symbolic link.
+
+    `folder` must be resolved.
+    """
     return os.path.realpath(folder / path) != str(folder / path)
 
 
@@ -81,7 +90,8 @@ class Exported:
 
     `files`: the folder or bucket. `root`: the resolved folder, or the prefix in the bucket.
 
-    PENDING and UNFINISHED are beside `manifest`, if the export has them."""
+    PENDING and UNFINISHED are beside `manifest`, if the export has them.
+    """
 
     manifest: Path
     files: ImportSource
@@ -105,7 +115,9 @@ class Exported:
                         yield _entry(line, 0)
                     else:
                         keyless.execute("INSERT INTO lines VALUES (?, ?)", (line.sha256, line.model_dump_json()))
-                for text, twins in keyless.execute("SELECT line, count(*) OVER (PARTITION BY sha256) FROM lines ORDER BY rowid"):
+                for text, twins in keyless.execute(
+                    "SELECT line, count(*) OVER (PARTITION BY sha256) FROM lines ORDER BY rowid"
+                ):
                     yield _entry(Line.model_validate_json(text), twins)
         except (OSError, sqlite3.Error) as error:
             raise RequestFailed(f"cannot read {MANIFEST}: {error}") from None
@@ -125,7 +137,10 @@ class Exported:
         return file
 
     async def _is_pending(self, entry: Entry, sha256: str) -> bool:
-        """Returns whether a stopped run has written these bytes. It overwrites a rendition before it saves the manifest."""
+        """Returns whether a stopped run has written these bytes.
+
+        It overwrites a rendition before it saves the manifest.
+        """
         if (pending := self.manifest.with_name(PENDING)).is_file():
             async with aclosing(read_manifest(pending)) as lines:
                 async for line in lines:

@@ -20,7 +20,8 @@ from common.formats import Format
 HEADER = "key,id,link,error"
 # How often a log gets a line of progress.
 PROGRESS_SECONDS = 10
-# Also after a semicolon, where a spreadsheet of another language begins a new cell. Tabs and line breaks are escaped before.
+# Also after a semicolon, where a spreadsheet of another language begins a new cell. Tabs and line breaks are escaped
+# before.
 FORMULA = re.compile(r"""(?:^|(?<=;))(?=[\s"]*[=+\-@'\uff1d\uff0b\uff0d\uff20])""")
 
 
@@ -35,7 +36,10 @@ class FileOutcome(NamedTuple):
 
 
 class Tally:
-    """Counts files by their status, and shows the progress. `usual`: the status that is always named."""
+    """Counts files by their status, and shows the progress.
+
+    `usual`: the status that is always named.
+    """
 
     def __init__(self, usual: str, total: int = 0) -> None:
         self.total = total
@@ -90,7 +94,10 @@ class ImportReport(Tally):
 
 @contextmanager
 def open_report(path: Path, total: int) -> Iterator[ImportReport]:
-    """Replaces nothing but an earlier report. Raises WrongUsage."""
+    """Replaces nothing but an earlier report.
+
+    Raises WrongUsage.
+    """
     with ExitStack() as stack:
         try:
             if path.is_file():

@@ -43,11 +43,15 @@ class Rows:
                 keys = [key or key_of_url(parts)]
             else:
                 keys = keys_within(key, parts) if self.columns.names_products else [key, *keys_within(key, parts)]
-            entry = replace(labels, key=keys[0], address=url, filename=unquote(parts[3].rpartition("/")[2]) or "picture")
+            entry = replace(
+                labels, key=keys[0], address=url, filename=unquote(parts[3].rpartition("/")[2]) or "picture"
+            )
             entry = _with_doubts(entry, line, parts)
             if is_variant := column in SHOPIFY_VARIANT and self.columns.metadata is SHOPIFY_METADATA:
                 # These describe the row's other picture.
-                entry = replace(entry, metadata={n: v for n, v in entry.metadata.items() if n not in ("alt", "position")})
+                entry = replace(
+                    entry, metadata={n: v for n, v in entry.metadata.items() if n not in ("alt", "position")}
+                )
             yield ListItem(line, entry, keys, may_repeat=not is_strict, is_reference=is_variant)
 
     def _key(self, cells: dict[str, str]) -> str:
@@ -65,7 +69,8 @@ class Rows:
                 self._product = {name: cells[name] for name in shared if name in cells}
             return self._product | cells
         if self.columns.metadata is WOOCOMMERCE_METADATA:
-            # It writes an apostrophe before what a spreadsheet would take for a formula, and a backslash before a comma in a URL.
+            # It writes an apostrophe before what a spreadsheet would take for a formula, and a backslash before a comma
+            # in a URL.
             cells = {name: re.sub(r"^'(?=[=+\-@])", "", cell) for name, cell in cells.items()}
             return cells | {name: cells[name].replace("\\,", ",") for name in self.columns.urls if name in cells}
         return cells
@@ -79,7 +84,8 @@ class Rows:
 
     def _labels(self, line: int, cells: dict[str, str], is_strict: bool) -> Entry:
         """Returns an entry with what the row's pictures share."""
-        kept, listed = self.columns.metadata, cells.get("tags", "")
+        kept = self.columns.metadata
+        listed = cells.get("tags", "")
         try:
             tags = tuple(tag.replace("\\,", ",") for tag in tags_in(listed, r"(?<!\\),")) if kept else tags_in(listed)
         except ValueError:
@@ -90,7 +96,11 @@ class Rows:
             metadata = {kept[name]: composed(cell) for name, cell in cells.items() if name in kept}
         else:
             taken = ("", "tags", "key") if "key" in self.columns.keys else ("", "tags")
-            metadata = {name: composed(cell) for name, cell in cells.items() if name not in taken and name not in self.columns.urls}
+            metadata = {
+                name: composed(cell)
+                for name, cell in cells.items()
+                if name not in taken and name not in self.columns.urls
+            }
         entry = Entry("", "", tags=tags, metadata=metadata)
         return entry if is_strict else fitted(entry, self.max_tags)
 
@@ -104,7 +114,9 @@ def _with_doubts(entry: Entry, line: int, url: re.Match[str]) -> Entry:
     if hides_a_picture(url):
         return replace(entry, error=f"line {line} has several pictures in a cell; begin each with http:// or https://")
     if NEXT_URL.search(url.string):
-        doubt = f"line {line}: the URLs in the query count as part of it; put a space before those that are other pictures"
+        doubt = (
+            f"line {line}: the URLs in the query count as part of it; put a space before those that are other pictures"
+        )
         return replace(entry, warning=". ".join(filter(None, (doubt, entry.warning))))
     return entry
 
@@ -112,7 +124,8 @@ def _with_doubts(entry: Entry, line: int, url: re.Match[str]) -> Entry:
 def fitted(entry: Entry, max_tags: int, part: str = "column") -> Entry:
     """Leaves out the tags and metadata that the service would refuse, so that they don't cost the picture.
 
-    `part`: what the warning calls a member of the metadata."""
+    `part`: what the warning calls a member of the metadata.
+    """
     tags: dict[tuple[str, ...], str] = {}
     left_out = []
     for tag in entry.tags:
@@ -121,7 +134,8 @@ def fitted(entry: Entry, max_tags: int, part: str = "column") -> Entry:
                 tags.setdefault(checked, tag)
                 continue
         left_out.append(f"the tag {tag[:40]!r}")
-    metadata, free_bytes = dict(entry.metadata), MAX_METADATA_BYTES - 1
+    metadata = dict(entry.metadata)
+    free_bytes = MAX_METADATA_BYTES - 1
     sizes = {name: len(compact({name: text}).encode()) - 1 for name, text in metadata.items()}
     for name in sorted(sizes, key=sizes.__getitem__):
         free_bytes -= sizes[name]

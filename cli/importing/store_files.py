@@ -29,9 +29,12 @@ Done = Literal["imported", "replaced", "restored", "there already"]
 
 @dataclass(frozen=True, slots=True)
 class ImportOptions:
-    """`renditions`: steps by name. `link`: the steps of the report's links. `verify`: fetch and compare what is there already,
-    and restore lost originals. `replace`: compare too, and give the key to a file that differs.
-    `opt_ins`: for the formats that need an option."""
+    """`renditions`: steps by name.
+
+    `link`: the steps of the report's links. `verify`: fetch and compare what is there already, and restore lost
+    originals. `replace`: compare too, and give the key to a file that differs.
+    `opt_ins`: for the formats that need an option.
+    """
 
     renditions: Mapping[str, str]
     link: str
@@ -43,10 +46,19 @@ class ImportOptions:
 
 
 class Storing:
-    """`owner`: the caller, if their lists would otherwise show everybody's images. `scratch`: a folder for downloads."""
+    """`owner`: the caller, if their lists would otherwise show everybody's images.
 
-    def __init__(self, client: AsyncClient, owner: str | None, source: ImportSource, options: ImportOptions, scratch: Path) -> None:
-        self._client, self._owner, self._source, self._options, self._scratch = client, owner, source, options, scratch
+    `scratch`: a folder for downloads.
+    """
+
+    def __init__(
+        self, client: AsyncClient, owner: str | None, source: ImportSource, options: ImportOptions, scratch: Path
+    ) -> None:
+        self._client = client
+        self._owner = owner
+        self._source = source
+        self._options = options
+        self._scratch = scratch
         self._free = asyncio.Semaphore(UPLOADS_AT_ONCE)
         self._twin_locks = WeakValueDictionary[str, asyncio.Lock]()
         self._matched_twins: set[str] = set()
@@ -69,7 +81,8 @@ class Storing:
                     report.note(task.result())
 
     async def _import(self, entry: Entry) -> FileOutcome:
-        key, image_id = self._options.key_prefix + entry.key, ""
+        key = self._options.key_prefix + entry.key
+        image_id = ""
         if entry.error:
             return FileOutcome("skipped" if entry.is_skipped else "failed", key, error=entry.error)
         if not entry.address:
@@ -97,15 +110,22 @@ class Storing:
                 raise
             reason = (error.strerror if isinstance(error, OSError) else None) or str(error)
             if old and self._options.replace and not image_id:
-                state = "Not replaced yet." if isinstance(error, NotFinished) else "Not replaced; the old picture is kept."
+                state = (
+                    "Not replaced yet." if isinstance(error, NotFinished) else "Not replaced; the old picture is kept."
+                )
                 return FileOutcome("failed", key, old["id"], error=f"{state} {reason}")
             return FileOutcome("failed", key, image_id, error=reason)
         if old and done == "replaced":
-            return FileOutcome(done, key, image_id, link, warning=f"replaced; the old image {old['id']} stays, without a key")
+            return FileOutcome(
+                done, key, image_id, link, warning=f"replaced; the old image {old['id']} stays, without a key"
+            )
         return FileOutcome(done, key, image_id, link, warning=entry.warning if done == "imported" else remark)
 
     async def _restore_labels(self, entry: Entry, image: Image, *, is_new: bool) -> str:
-        """Gives an image the export's labels, if it may. Returns what to tell the user."""
+        """Gives an image the export's labels, if it may.
+
+        Returns what to tell the user.
+        """
         tags = list(dict.fromkeys([*(tag for tag in self._options.tags if tag in image["tags"]), *entry.tags]))
         is_same = {
             "file name": image["filename"] == entry.filename,
@@ -116,14 +136,16 @@ class Storing:
         differing = ", ".join(name for name, same in is_same.items() if not same)
         if not differing:
             return ""
-        # An upload's form has no focus, and escapes some characters of a file name. A run may have stopped before the focus.
+        # An upload's form has no focus, and escapes some characters of a file name. A run may have stopped before the
+        # focus.
         if is_new or (differing == "focus" and not image["focus"]):
             await self._client.update(image["id"], filename=entry.filename, focus=entry.focus)
             return ""
         if entry.twins or not self._options.replace:
             advice = "It has no key, so it keeps its own." if entry.twins else "Add --replace to restore them."
             return f"The labels of the image {image['id']} differ from the export's: {differing}. {advice}"
-        tags, metadata = list(checked_tags(tags)), None if is_same["metadata"] else checked_metadata(entry.metadata)
+        tags = list(checked_tags(tags))
+        metadata = None if is_same["metadata"] else checked_metadata(entry.metadata)
         # The service merges metadata, so the fields that differ are removed first.
         if stale := {name: None for name, value in image["metadata"].items() if entry.metadata.get(name, ...) != value}:
             await self._client.update(image["id"], metadata=stale)
@@ -137,7 +159,9 @@ class Storing:
             # The upload reports this. A file without a picture is skipped before then, whatever its name.
             return None
         # A source's copy goes when its origin's file does, so it doesn't count.
-        found = [image async for image in self._client.images(owner=self._owner, key=key or None) if not image.get("is_copy")]
+        found = [
+            image async for image in self._client.images(owner=self._owner, key=key or None) if not image.get("is_copy")
+        ]
         return found[0] if found else None
 
     async def _stored_twin(self, entry: Entry) -> Image | None:
@@ -173,7 +197,9 @@ class Storing:
             if sha256 == old["sha256"]:
                 if self._options.verify and await self._is_lost(old):
                     if entry.twins:
-                        raise BadFile(f"The image {old['id']} has lost its original, and has no key. Delete it, and import again.")
+                        raise BadFile(
+                            f"The image {old['id']} has lost its original, and has no key. Delete it, and import again."
+                        )
                     return await self._upload(entry, key, file), "restored"
                 return old, "there already"
             # `hide` may have run while the file was fetched.
@@ -216,7 +242,10 @@ class Storing:
         )
 
     async def _begun(self, old: Image, sha256: str) -> Image | None:
-        """Returns the replacement that an interrupted run has left waiting. Deletes those that have failed since."""
+        """Returns the replacement that an interrupted run has left waiting.
+
+        Deletes those that have failed since.
+        """
         begun = None
         for image in [each async for each in self._client.images(owner=self._owner, sha256=sha256)]:
             if image["replaces"] != old["id"] or image["status"] == "completed":
@@ -228,7 +257,10 @@ class Storing:
         return begun
 
     async def _taken_over(self, new: Image, key: str) -> Image:
-        """Waits until a worker has read the new picture, and returns it with its key. Deletes it if it fails."""
+        """Waits until a worker has read the new picture, and returns it with its key.
+
+        Deletes it if it fails.
+        """
         try:
             new = await self._client.wait(new["id"], WAIT_SECONDS)
         except ProcessingFailed:
@@ -236,5 +268,7 @@ class Storing:
             raise
         holder = new if new["key"] == key else await self._holder(key)
         if not holder or holder["sha256"] != new["sha256"]:
-            raise BadFile("Somebody else is replacing this picture too. Run the same command again if this file should win.")
+            raise BadFile(
+                "Somebody else is replacing this picture too. Run the same command again if this file should win."
+            )
         return holder

@@ -1,6 +1,9 @@
-"""Reads a list of URLs: one on each line, or a table as spreadsheets and shops save it. One row is in memory at a time.
+"""Reads a list of URLs: one on each line, or a table as spreadsheets and shops save it.
 
-Cloudinary's exports go to their own module."""
+One row is in memory at a time.
+
+Cloudinary's exports go to their own module.
+"""
 
 import codecs
 import csv
@@ -37,7 +40,10 @@ class TableHeader(NamedTuple):
 
 
 def read_list(path: Path, options: ListOptions) -> Iterator[Entry]:
-    """Yields an entry for each picture, and for each row that is bad or has none. Raises WrongUsage if the file isn't a list."""
+    """Yields an entry for each picture, and for each row that is bad or has none.
+
+    Raises WrongUsage if the file isn't a list.
+    """
     encoding = options.encoding
     csv.field_size_limit(LONGEST_CELL)
 
@@ -68,7 +74,9 @@ def _encoding_of(path: Path) -> str:
     with path.open("rb") as file:
         head = file.read(1024)
     if head.startswith((b"PK\x03\x04", b"\xd0\xcf\x11\xe0")):
-        raise csv.Error("this is a workbook or an archive; save the sheet as CSV, or unpack the archive and import its folder")
+        raise csv.Error(
+            "this is a workbook or an archive; save the sheet as CSV, or unpack the archive and import its folder"
+        )
     if head.startswith((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)):
         return "utf-32"
     if head.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
@@ -93,13 +101,20 @@ def _pictures(file: TextIO, options: ListOptions) -> Iterator[ListItem]:
         raise csv.Error("the file is empty")
     header = _header(head, options)
     if not header.names and options.url_columns:
-        raise csv.Error(f"--url-column: no column is named {options.url_columns[0]!r}; the list begins with {head[0][:200]!r}")
+        raise csv.Error(
+            f"--url-column: no column is named {options.url_columns[0]!r}; the list begins with {head[0][:200]!r}"
+        )
     is_export = set(cloudinary.FIELDS) <= set(header.names)
     if options.cloudinary and not is_export:
-        raise csv.Error(f"--cloudinary needs the columns {', '.join(cloudinary.FIELDS)} and url; export the list with `cld`")
+        raise csv.Error(
+            f"--cloudinary needs the columns {', '.join(cloudinary.FIELDS)} and url; export the list with `cld`"
+        )
     if not header.names and not _has_only_urls(head):
-        raise csv.Error("no column is named url; name the column of the pictures with --url-column, or write one URL on each line")
-    columns, rest = columns_of(header.names, options), chain(head[header.line :], lines)
+        raise csv.Error(
+            "no column is named url; name the column of the pictures with --url-column, or write one URL on each line"
+        )
+    columns = columns_of(header.names, options)
+    rest = chain(head[header.line :], lines)
     if options.cloudinary:
         yield from _table(rest, header, partial(cloudinary.row_pictures, max_tags=options.max_tags))
         return
@@ -134,8 +149,12 @@ def _header(lines: list[str], options: ListOptions) -> TableHeader:
 
 
 def _best_header(lines: list[str], options: ListOptions | None) -> TableHeader:
-    """Looks for a column named url, or for those of `options`. The best line has the most known names: a title may be "URLs"."""
-    best, found = (0, 0), TableHeader()
+    """Looks for a column named url, or for those of `options`.
+
+    The best line has the most known names: a title may be "URLs".
+    """
+    best = (0, 0)
+    found = TableHeader()
     for number, line in enumerate(lines, 1):
         if (found.line or options) and URL.search(line):
             if found.line or URL.match(line):
@@ -152,7 +171,8 @@ def _best_header(lines: list[str], options: ListOptions | None) -> TableHeader:
                 rank = len({"url", "key", "tags"} & set(names)), 0
                 is_better = "url" in names and rank >= best
             if is_better:
-                best, found = rank, TableHeader(number - 1 + reader.line_num, delimiter, names)
+                best = rank
+                found = TableHeader(number - 1 + reader.line_num, delimiter, names)
         if not found.line and URL.match(line):
             break
     return found
@@ -162,17 +182,21 @@ def _table(
     lines: Iterator[str], header: TableHeader, pictures: Callable[[int, dict[str, str], str], Iterator[ListItem]]
 ) -> Iterator[ListItem]:
     # Strict, because a quote that is never closed would swallow the rows after it.
-    reader = csv.reader((line.rstrip() + "\n" for line in lines), delimiter=header.delimiter, skipinitialspace=True, strict=True)
+    reader = csv.reader(
+        (line.rstrip() + "\n" for line in lines), delimiter=header.delimiter, skipinitialspace=True, strict=True
+    )
     number = header.line + 1
     try:
         for row in reader:
-            cells = [(name, text) for name, text in zip(chain(header.names, repeat("")), map(trimmed, row), strict=False) if text]
+            cells = [
+                (name, text)
+                for name, text in zip(chain(header.names, repeat("")), map(trimmed, row), strict=False)
+                if text
+            ]
             if any(column_name(cell) != name for name, cell in cells):
                 error = ""
                 if any(map(trimmed, row[len(header.names) :])):
-                    error = (
-                        f"line {number} has more cells than the header; put quotes around cells that contain {header.delimiter!r}"
-                    )
+                    error = f"line {number} has more cells than the header; put quotes around cells that contain {header.delimiter!r}"
                 yield from pictures(number, dict(cells), error)
             number = header.line + reader.line_num + 1
     except csv.Error as error:

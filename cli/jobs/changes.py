@@ -31,7 +31,9 @@ class State(StrEnum):
 
 def parse_account(text: str) -> str:
     if not is_subject(text):
-        raise typer.BadParameter("must name an account. `image-processor status` shows those with the most waiting jobs.")
+        raise typer.BadParameter(
+            "must name an account. `image-processor status` shows those with the most waiting jobs."
+        )
     return text
 
 
@@ -52,14 +54,18 @@ def retry(
     code: Annotated[
         FailureCode | None, typer.Option("--code", metavar="CODE", help="only this error; default: any but cancelled")
     ] = None,
-    failed_since: Annotated[datetime | None, time_option(help="only failures since then, such as 2027-01-31T14:00Z")] = None,
+    failed_since: Annotated[
+        datetime | None, time_option(help="only failures since then, such as 2027-01-31T14:00Z")
+    ] = None,
     failed_until: Annotated[datetime | None, time_option(help="only failures up to then")] = None,
     data: DATA = None,
 ) -> None:
     """Retry failed or delayed jobs now."""
     from common.usecases.retry_jobs import retry_page
 
-    selection = JobSelection(state=state.value, owner=owner, code=code, failed_since=failed_since, failed_until=failed_until)
+    selection = JobSelection(
+        state=state.value, owner=owner, code=code, failed_since=failed_since, failed_until=failed_until
+    )
     jobs = run_with_ports(quiet_settings(data), partial(_all_pages, retry_page, selection))
     typer.echo(f"{counted(jobs, f'{state.value} job')} queued again.")
 
@@ -84,7 +90,14 @@ def cancel(
     jobs = run_with_ports(settings, partial(_all_pages, partial(page, dry_run=True), selection))
     typer.echo(f"{counted(jobs, 'job')} to cancel.")
     if jobs and not dry_run and (yes or typer.confirm("Cancel them?")):
-        undo = ["image-processor", "jobs", "retry", *([f"--data={data}"] if data else []), "--code=cancelled", f"--owner={owner}"]
+        undo = [
+            "image-processor",
+            "jobs",
+            "retry",
+            *([f"--data={data}"] if data else []),
+            "--code=cancelled",
+            f"--owner={owner}",
+        ]
         # Read again, because somebody else may have cancelled jobs while the question was open.
         undo.append(f"--failed-since={run_with_ports(settings, _database_time).isoformat()}")
         typer.echo(f"If this run is interrupted, undo it with: {shlex.join(undo)}")

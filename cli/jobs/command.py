@@ -1,4 +1,7 @@
-"""`image-processor jobs`: lists, retries and cancels jobs. It needs only the database."""
+"""`image-processor jobs`: lists, retries and cancels jobs.
+
+It needs only the database.
+"""
 
 import json
 import sys

@@ -29,7 +29,9 @@ KEY_NAME = Annotated[str, typer.Argument(metavar="NAME", help="the key's name, a
 @app.command()
 def add(
     name: KEY_NAME,
-    account: Annotated[str | None, typer.Option(metavar="OWNER", help="whose images it works with; default: NAME")] = None,
+    account: Annotated[
+        str | None, typer.Option(metavar="OWNER", help="whose images it works with; default: NAME")
+    ] = None,
     role: Annotated[Role, typer.Option(help="user, reader (changes nothing) or admin (all accounts)")] = Role.USER,
     expires: Annotated[str | None, typer.Option(metavar="TIME", help="as in 90d, 12h or 30m; default: never")] = None,
     data: DATA = None,

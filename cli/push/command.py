@@ -19,7 +19,10 @@ from image_processor_client import AsyncClient, ImageProcessorError
 
 
 def requested_renditions(processing: str | None, given: Sequence[str]) -> dict[str, str]:
-    """Returns steps by name. Raises WrongUsage."""
+    """Returns steps by name.
+
+    Raises WrongUsage.
+    """
     texts = [f"{DEFAULT_NAME}={processing or ''}"] if processing is not None or not given else []
     renditions: dict[str, str] = {}
     for text in [*texts, *given]:
@@ -37,7 +40,10 @@ def requested_renditions(processing: str | None, given: Sequence[str]) -> dict[s
 
 
 def requested_tags(given: Sequence[str]) -> tuple[str, ...]:
-    """Returns the tags as the service keeps them. Raises WrongUsage."""
+    """Returns the tags as the service keeps them.
+
+    Raises WrongUsage.
+    """
     try:
         return checked_tags(given, "tag")
     except InvalidParameter as error:
@@ -45,7 +51,10 @@ def requested_tags(given: Sequence[str]) -> tuple[str, ...]:
 
 
 async def with_default(client: AsyncClient, options: PushOptions) -> PushOptions:
-    """Adds the service's DEFAULT_PROCESSING if the user named no steps. Raises WrongUsage and RequestFailed."""
+    """Adds the service's DEFAULT_PROCESSING if the user named no steps.
+
+    Raises WrongUsage and RequestFailed.
+    """
     if options.renditions != {DEFAULT_NAME: ""}:
         return options
     try:
@@ -53,7 +62,9 @@ async def with_default(client: AsyncClient, options: PushOptions) -> PushOptions
     except ImageProcessorError as error:
         raise RequestFailed(str(error)) from None
     if default == NO_PROCESSING:
-        raise WrongUsage("--processing: name the steps, as in resize:1600:down; this service makes no result by default")
+        raise WrongUsage(
+            "--processing: name the steps, as in resize:1600:down; this service makes no result by default"
+        )
     # Earlier notes have no steps for DEFAULT, and must stay valid.
     return options if default == DEFAULT else replace(options, default=default)
 

@@ -23,7 +23,8 @@ SYSTEM_FOLDERS = (
     "~snapshot",  # NetApp
     *("$recycle.bin", "system volume information"),  # Windows
 )
-# The libraries of Apple's Photos, iPhoto and Aperture. Photos has used "originals" since macOS 10.15, and "Masters" before.
+# The libraries of Apple's Photos, iPhoto and Aperture. Photos has used "originals" since macOS 10.15, and "Masters"
+# before.
 _LIBRARIES = (".photoslibrary", ".photolibrary", ".migratedphotolibrary", ".aplibrary")
 _ORIGINALS = ("originals", "masters")
 # Cameras name a HEIC "hif".
@@ -33,8 +34,11 @@ _CONVERTED = "|".join(each for each, kind in _FORMATS.items() if kind.traits.def
 
 @dataclass(frozen=True, slots=True)
 class FoundFile:
-    """A file to send. `relative_path`: its name in the results folder. `is_named`: the user gave the file, not only its folder.
-    `error`: why it can't be read, if that is known."""
+    """A file to send.
+
+    `relative_path`: its name in the results folder. `is_named`: the user gave the file, not only its folder.
+    `error`: why it can't be read, if that is known.
+    """
 
     path: Path
     relative_path: Path
@@ -43,7 +47,10 @@ class FoundFile:
 
 
 def format_of(path: Path) -> Format | None:
-    """Returns the format that the file's first bytes name. Raises OSError."""
+    """Returns the format that the file's first bytes name.
+
+    Raises OSError.
+    """
     # Opening a pipe would wait for a writer.
     if not stat.S_ISREG(path.stat().st_mode):
         return None
@@ -52,12 +59,18 @@ def format_of(path: Path) -> Format | None:
 
 
 def is_taken(kind: Format | None, opt_ins: Collection[str]) -> bool:
-    """Whether to send a file that was found among others. Some need an option, because picture folders often hold documents."""
+    """Whether to send a file that was found among others.
+
+    Some need an option, because picture folders often hold documents.
+    """
     return kind is not None and kind.is_taken(opt_ins)
 
 
 def is_named_like_a_picture(name: str, opt_ins: Collection[str]) -> bool:
-    """Returns whether the extension promises a picture. Such a file is sent whatever it holds, so that its failure is reported."""
+    """Returns whether the extension promises a picture.
+
+    Such a file is sent whatever it holds, so that its failure is reported.
+    """
     extension = extension_of(name)
     if kind := _FORMATS.get(extension):
         return kind.is_taken(opt_ins)
@@ -77,21 +90,30 @@ def missing_option(kind: Format | None, opt_ins: Collection[str]) -> str | None:
 
 
 def options_hint(skipped: Iterable[Format]) -> str:
-    """Says which options would send the skipped files, in brackets. It is empty if none would."""
+    """Says which options would send the skipped files, in brackets.
+
+    It is empty if none would.
+    """
     counts = Counter((kind.traits.opt_in, kind.noun) for kind in skipped if kind.traits.is_measured)
     hints = ", ".join(f"--{option} would send {counted(count, noun)}" for (option, noun), count in counts.items())
     return hints and f" ({hints})"
 
 
 def is_picture(path: Path) -> bool:
-    """Returns whether the file is a picture. Raises OSError."""
+    """Returns whether the file is a picture.
+
+    Raises OSError.
+    """
     return is_taken(format_of(path), opt_ins_of())
 
 
 def find(given: Sequence[Path], out: Path | None, exclude: Sequence[str] = ()) -> Iterator[FoundFile]:
-    """Yields the given files, and all files in the given folders, in the order of `_rank`. Follows links to folders.
+    """Yields the given files, and all files in the given folders, in the order of `_rank`.
 
-    Leaves out `out`, and what `is_left_out` says. With several folders, each keeps its own name."""
+    Follows links to folders.
+
+    Leaves out `out`, and what `is_left_out` says. With several folders, each keeps its own name.
+    """
     folders = {path for path in given if path.is_dir()}
     files = iter(sorted((path for path in given if path not in folders), key=lambda path: _rank(path.name)))
     for each in given:
@@ -111,8 +133,10 @@ def find(given: Sequence[Path], out: Path | None, exclude: Sequence[str] = ()) -
 def is_left_out(relative_path: PurePath, exclude: Sequence[str], *, also_hidden: bool = True, folder: str = "") -> bool:
     """Returns whether a pattern matches the end of this path, or of one of its folders, in any letter case.
 
-    `also_hidden`: also leave out names that begin with a dot, SYSTEM_FOLDERS, and all of a photo library but its originals.
-    `folder`: the name of the folder in which the path begins."""
+    `also_hidden`: also leave out names that begin with a dot, SYSTEM_FOLDERS, and all of a photo library but its
+    originals.
+    `folder`: the name of the folder in which the path begins.
+    """
     names = pairwise((folder, *relative_path.parts))
     if also_hidden and any(name.startswith(".") or _is_internal(parent, name) for parent, name in names):
         return True
@@ -134,11 +158,16 @@ def _is_named_by(path: PurePath, patterns: Sequence[str]) -> bool:
 
 
 def _rank(name: str) -> str:
-    """Sorts by name, but HEIC, SVG and ICO after their namesakes. Their results rarely keep the name, so IMG_1.JPG should."""
+    """Sorts by name, but HEIC, SVG and ICO after their namesakes.
+
+    Their results rarely keep the name, so IMG_1.JPG should.
+    """
     return re.sub(rf"\.(?=(?:{_CONVERTED})$)", ".~", folded(name)) + "\0" + name
 
 
-def _below(folder: Path, relative_path: Path, passed: set[tuple[int, int] | None], exclude: Sequence[str]) -> Iterator[FoundFile]:
+def _below(
+    folder: Path, relative_path: Path, passed: set[tuple[int, int] | None], exclude: Sequence[str]
+) -> Iterator[FoundFile]:
     """`passed`: folders that aren't entered, because a link may lead back to them."""
     try:
         names = sorted((path.name for path in folder.iterdir()), key=_rank)

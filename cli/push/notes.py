@@ -1,7 +1,7 @@
 """What `push` remembers in the folder of the results, so that it can go on after any interruption.
 
-Before a picture is sent, its idempotency key is noted. If the response is lost, the next run repeats the upload with the same key,
-and gets the same image. A result is noted when its file is complete.
+Before a picture is sent, its idempotency key is noted. If the response is lost, the next run repeats the upload with
+the same key, and gets the same image. A result is noted when its file is complete.
 """
 
 import filecmp
@@ -44,7 +44,10 @@ class BegunUpload(NamedTuple):
 
 
 class Made(NamedTuple):
-    """A result. Notes of version 0.1 have no id and link."""
+    """A result.
+
+    Notes of version 0.1 have no id and link.
+    """
 
     path: Path
     image_id: str | None = None
@@ -63,17 +66,25 @@ class Owner(NamedTuple):
 
 
 class Notes:
-    """`version` is a text that changes with the picture and with what is made from it. `name` is that of a rendition."""
+    """`version` is a text that changes with the picture and with what is made from it.
+
+    `name` is that of a rendition.
+    """
 
     def __init__(self, database: sqlite3.Connection, folder: Path) -> None:
         self._database = database
         self._folder = folder
         self.parts = folder / FOLDER / "parts"
         database.execute("INSERT OR IGNORE INTO locations VALUES (?)", (_text(folder),))
-        self._earlier = [_path(text) for (text,) in database.execute("SELECT folder FROM locations") if text != _text(folder)]
+        self._earlier = [
+            _path(text) for (text,) in database.execute("SELECT folder FROM locations") if text != _text(folder)
+        ]
 
     def follow(self, source: Path, fingerprint: str) -> None:
-        """Gives a moved file the notes that it had under its old path. `fingerprint`: the prefix that all its versions share."""
+        """Gives a moved file the notes that it had under its old path.
+
+        `fingerprint`: the prefix that all its versions share.
+        """
         if self._knows(source):
             return
         if earlier := self._earlier_path(source, fingerprint):
@@ -98,7 +109,9 @@ class Notes:
 
     def upload(self, source: Path, version: str) -> BegunUpload:
         """Returns the upload that was begun, or notes a new one."""
-        row = self._database.execute("SELECT key, image_id FROM uploads WHERE source = ? AND version = ?", (_text(source), version))
+        row = self._database.execute(
+            "SELECT key, image_id FROM uploads WHERE source = ? AND version = ?", (_text(source), version)
+        )
         if found := row.fetchone():
             return BegunUpload(*found)
         begun = BegunUpload(str(uuid4()), None)
@@ -137,14 +150,21 @@ class Notes:
         return row is not None and target.is_file() and row[0] != _digest(target)
 
     def reserve(self, target: Path, source: Path, name: str) -> None:
-        """Notes whose result a file will be. Without this, the run after a kill could take it for a file of the user."""
+        """Notes whose result a file will be.
+
+        Without this, the run after a kill could take it for a file of the user.
+        """
         self.note_result(target, source, name, version="")
 
     def note_result(self, target: Path, source: Path, name: str, version: str) -> None:
-        self._database.execute("REPLACE INTO results VALUES (?, ?, ?, ?)", (self._below(target), _text(source), name, version))
+        self._database.execute(
+            "REPLACE INTO results VALUES (?, ?, ?, ?)", (self._below(target), _text(source), name, version)
+        )
 
     def owner_of(self, target: Path) -> Owner | None:
-        row = self._database.execute("SELECT source, name FROM results WHERE target = ?", (self._below(target),)).fetchone()
+        row = self._database.execute(
+            "SELECT source, name FROM results WHERE target = ?", (self._below(target),)
+        ).fetchone()
         return Owner(*row) if row else None
 
     def _below(self, target: Path) -> str:

@@ -37,14 +37,29 @@ class PushReport:
     @contextmanager
     def bar(self, total: int) -> Iterator[None]:
         """Shows a progress bar in place of the lines."""
-        from rich.progress import BarColumn, MofNCompleteColumn, Progress, ProgressColumn, Task, TextColumn, TimeRemainingColumn
+        from rich.progress import (
+            BarColumn,
+            MofNCompleteColumn,
+            Progress,
+            ProgressColumn,
+            Task,
+            TextColumn,
+            TimeRemainingColumn,
+        )
         from rich.text import Text
 
         class Rate(ProgressColumn):
             def render(self, task: Task) -> Text:
                 return Text(f"{task.speed:.1f}/s" if task.speed else "")
 
-        columns = (BarColumn(None), MofNCompleteColumn(), TextColumn("pictures"), Rate(), TimeRemainingColumn(), TextColumn("left"))
+        columns = (
+            BarColumn(None),
+            MofNCompleteColumn(),
+            TextColumn("pictures"),
+            Rate(),
+            TimeRemainingColumn(),
+            TextColumn("left"),
+        )
         with Progress(*columns, speed_estimate_period=60) as self._progress:
             self._progress.add_task("", total=total)
             yield
@@ -52,7 +67,8 @@ class PushReport:
 
     def note_done(self, source: Path, results: Mapping[str, Made], seconds: float) -> None:
         self.done += 1
-        before, after = source.stat().st_size, sum(result.path.stat().st_size for result in results.values())
+        before = source.stat().st_size
+        after = sum(result.path.stat().st_size for result in results.values())
         self._bytes_before += before
         self._bytes_after += after
         self._tell(
@@ -67,7 +83,9 @@ class PushReport:
     def note_done_before(self, source: Path, results: Mapping[str, Made]) -> None:
         self.done_before += 1
         names = ", ".join(str(made.path) for made in results.values())
-        self._tell(f"{source} → {names}, which is there already", file=str(source), status="done-before", **_described(results))
+        self._tell(
+            f"{source} → {names}, which is there already", file=str(source), status="done-before", **_described(results)
+        )
 
     def note_no_picture(self, source: Path, kind: Format | None = None) -> None:
         """Counts and reports a file that was skipped because it isn't a picture."""
@@ -88,7 +106,12 @@ class PushReport:
         files = self.done + self.done_before + self.no_pictures + self.failed
         seconds = time.monotonic() - self._started
         if self._as_json:
-            counts = {"done": self.done, "done_before": self.done_before, "no_pictures": self.no_pictures, "failed": self.failed}
+            counts = {
+                "done": self.done,
+                "done_before": self.done_before,
+                "no_pictures": self.no_pictures,
+                "failed": self.failed,
+            }
             sizes = {"bytes_before": self._bytes_before, "bytes_after": self._bytes_after}
             typer.echo(json.dumps({"status": "summary", **counts, **sizes, "seconds": round(seconds, 1)}))
             return
@@ -112,7 +135,10 @@ class PushReport:
                 typer.echo(f"  and {self.failed - len(self._failures):,} more", err=True)
 
     def _tell(self, line: str | None, *, is_error: bool = False, **content: Any) -> None:
-        """`line` is for people, and `content` for programs. With a progress bar, only errors are shown."""
+        """`line` is for people, and `content` for programs.
+
+        With a progress bar, only errors are shown.
+        """
         if self._as_json:
             typer.echo(json.dumps(content))
         elif self._progress is not None:
@@ -129,7 +155,10 @@ class PushReport:
 
 
 def _described(results: Mapping[str, Made]) -> dict[str, Any]:
-    """Results of several runs belong to several images. Then `id` is that of the first name in the alphabet that has one."""
+    """Results of several runs belong to several images.
+
+    Then `id` is that of the first name in the alphabet that has one.
+    """
     return {
         "id": next((made.image_id for _, made in sorted(results.items()) if made.image_id), None),
         "results": {name: str(made.path) for name, made in results.items()},

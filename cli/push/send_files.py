@@ -23,7 +23,15 @@ from common.domain.labels import folded
 from common.domain.rendition import FailureCode
 from common.errors import StalledBody, Unreadable
 from common.formats import Format, opt_ins_of
-from image_processor_client import AsyncClient, Image, ImageProcessorError, NotFinished, ProcessingFailed, Refused, Result
+from image_processor_client import (
+    AsyncClient,
+    Image,
+    ImageProcessorError,
+    NotFinished,
+    ProcessingFailed,
+    Refused,
+    Result,
+)
 from image_processor_client.proxies import BUSY
 
 # Enough to keep a dozen workers busy. The HTTP library takes longer for each request if there are more connections.
@@ -42,8 +50,11 @@ class PushOptions:
 
     `given`: files and folders. `out`: the folder of the results. `renditions`: what to make from each picture, by name.
     `again`: also make what is there already. `opt_ins`: the options that are on, for the formats that need one.
-    `default`: the service's DEFAULT_PROCESSING, if the uploads leave the steps to it. It is in the notes like steps of the user.
-    `stored`: the ids of images that the service has already, by file. Their renditions are made again, without an upload."""
+    `default`: the service's DEFAULT_PROCESSING, if the uploads leave the steps to it. It is in the notes like steps of
+    the user.
+    `stored`: the ids of images that the service has already, by file. Their renditions are made again, without an
+    upload.
+    """
 
     given: Sequence[Path]
     out: Path
@@ -57,9 +68,13 @@ class PushOptions:
 
 
 async def push(client: AsyncClient, options: PushOptions, report: PushReport, stop: asyncio.Event) -> bool:
-    """Sends the files, writes the results, and reports on each file. Returns False if `stop` ended it early.
+    """Sends the files, writes the results, and reports on each file.
 
-    Raises RequestFailed if the service doesn't let this go on, and WrongUsage if `out` or a rendition's name can't be used."""
+    Returns False if `stop` ended it early.
+
+    Raises RequestFailed if the service doesn't let this go on, and WrongUsage if `out` or a rendition's name can't be
+    used.
+    """
     files = partial(find, options.given, options.out, options.exclude)
     with open_notes(options.out) as notes:
         is_counted = report.may_have_bar and any(path.is_dir() for path in options.given)
@@ -78,12 +93,18 @@ async def push(client: AsyncClient, options: PushOptions, report: PushReport, st
 
 class _Pushing:
     def __init__(self, client: AsyncClient, options: PushOptions, notes: Notes, report: PushReport) -> None:
-        self._client, self._options, self._notes, self._report = client, options, notes, report
+        self._client = client
+        self._options = options
+        self._notes = notes
+        self._report = report
         self._uploads = asyncio.Semaphore(UPLOADS_AT_ONCE)
         self._latest: dict[str, asyncio.Event] = {}
 
     async def run(self, sources: Iterator[FoundFile]) -> None:
-        """Raises the client's errors that don't concern a single picture, in a group. What was done until then is noted."""
+        """Raises the client's errors that don't concern a single picture, in a group.
+
+        What was done until then is noted.
+        """
 
         async def take_next() -> None:
             for source in sources:
@@ -124,7 +145,9 @@ class _Pushing:
                 return
             fingerprint = _fingerprint(source)
             self._notes.follow(source.path, fingerprint)
-            versions = {name: fingerprint + (self._options.default or steps) for name, steps in self._options.renditions.items()}
+            versions = {
+                name: fingerprint + (self._options.default or steps) for name, steps in self._options.renditions.items()
+            }
             there = {} if self._options.again else await self._there(source, versions)
             missing = {name: version for name, version in versions.items() if name not in there}
             if not missing:
@@ -135,27 +158,44 @@ class _Pushing:
         except OSError as error:
             self._report.note_failed(source.path, error.strerror or str(error))
         except (Refused, ProcessingFailed) as error:
-            is_hopeless = isinstance(error, Refused) and (error.status in HOPELESS_STATUSES or error.slug in HOPELESS_SLUGS)
+            is_hopeless = isinstance(error, Refused) and (
+                error.status in HOPELESS_STATUSES or error.slug in HOPELESS_SLUGS
+            )
             if is_hopeless and error.code != Unreadable.code:
                 raise
-            # The next attempt needs a new image. But a damaged file would only fail again, and leave another failed image.
+            # The next attempt needs a new image. But a damaged file would only fail again, and leave another failed
+            # image.
             # A stalled upload keeps its Idempotency-Key, because an earlier attempt may have arrived.
             if error.code not in (FailureCode.CORRUPT_IMAGE, StalledBody.code):
                 self._notes.forget_upload(source.path)
-            self._report.note_failed(source.path, error.detail, str(error.status) if isinstance(error, Refused) else error.code)
+            self._report.note_failed(
+                source.path, error.detail, str(error.status) if isinstance(error, Refused) else error.code
+            )
         except NotFinished as error:
             self._report.note_failed(source.path, f"{error} Run the same command again to fetch it.")
 
     async def _there(self, source: FoundFile, versions: Mapping[str, str]) -> dict[str, Made]:
-        """Returns the results of earlier runs. With tags, only those whose image could be given them."""
-        there = {name: made for name, version in versions.items() if (made := self._notes.result(source.path, name, version))}
+        """Returns the results of earlier runs.
+
+        With tags, only those whose image could be given them.
+        """
+        there = {
+            name: made for name, version in versions.items() if (made := self._notes.result(source.path, name, version))
+        }
         if not self._options.tags:
             return there
-        tagged = {image_id for image_id in {made.image_id for made in there.values()} if image_id and await self._tag(image_id)}
+        tagged = {
+            image_id
+            for image_id in {made.image_id for made in there.values()}
+            if image_id and await self._tag(image_id)
+        }
         return {name: made for name, made in there.items() if made.image_id in tagged}
 
     async def _tag(self, image_id: str) -> bool:
-        """Adds the tags that an image lacks. Returns False if it is gone."""
+        """Adds the tags that an image lacks.
+
+        Returns False if it is gone.
+        """
         try:
             tags = (await self._client.get(image_id))["tags"]
         except Refused as error:
@@ -166,7 +206,9 @@ class _Pushing:
             await self._client.update(image_id, tags=tags + missing)
         return True
 
-    async def _make(self, source: FoundFile, versions: Mapping[str, str], earlier: asyncio.Event | None) -> dict[str, Made]:
+    async def _make(
+        self, source: FoundFile, versions: Mapping[str, str], earlier: asyncio.Event | None
+    ) -> dict[str, Made]:
         """Asks the service for these renditions, and writes them after `earlier` is set."""
         image = await self._image(source, versions)
         parts = {name: await self._client.save(image["id"], self._notes.parts / uuid4().hex, name) for name in versions}
@@ -191,7 +233,9 @@ class _Pushing:
         """Uploads the picture, if that wasn't done before, and waits until it is processed."""
         if stored_id := self._options.stored.get(source.path):
             for name in versions:
-                await self._client.remake(stored_id, name, self._options.default or self._options.renditions[name], WAIT_SECONDS)
+                await self._client.remake(
+                    stored_id, name, self._options.default or self._options.renditions[name], WAIT_SECONDS
+                )
             return await self._client.get(stored_id)
         version = "\n\n".join([*(f"{name}\n{version}" for name, version in versions.items()), *self._options.tags])
         if self._options.again:
@@ -206,12 +250,17 @@ class _Pushing:
                     raise
         renditions = None if self._options.default else {name: self._options.renditions[name] for name in versions}
         async with self._uploads:
-            image = await self._client.upload(source.path, renditions=renditions, idempotency_key=key, tags=self._options.tags)
+            image = await self._client.upload(
+                source.path, renditions=renditions, idempotency_key=key, tags=self._options.tags
+            )
         self._notes.note_image(source.path, image["id"])
         return await self._client.wait(image["id"], WAIT_SECONDS)
 
     def _target(self, source: FoundFile, name: str, content_type: str) -> Path:
-        """Returns the file for a result. Adds a number to its name if that would replace any file but its own unedited result."""
+        """Returns the file for a result.
+
+        Adds a number to its name if that would replace any file but its own unedited result.
+        """
         folder = self._options.out if list(self._options.renditions) == [DEFAULT_NAME] else self._options.out / name
         preferred = folder / source.relative_path
         if content_type == Format.ICO:
@@ -219,7 +268,8 @@ class _Pushing:
             preferred = preferred if preferred.suffix.lower() == ".ico" else preferred.with_suffix(".ico")
         elif mimetypes.guess_type(preferred.name, strict=False)[0] != content_type:
             preferred = preferred.with_suffix(mimetypes.guess_extension(content_type, strict=False) or preferred.suffix)
-        target, number = preferred, 1
+        target = preferred
+        number = 1
         while not self._may_write(target, source, name):
             number += 1
             target = preferred.with_stem(f"{preferred.stem}-{number}")
@@ -233,6 +283,9 @@ class _Pushing:
 
 
 def _fingerprint(source: FoundFile) -> str:
-    """Returns a text that changes with the file and its relative path. With the steps after it, it is a version in the notes."""
+    """Returns a text that changes with the file and its relative path.
+
+    With the steps after it, it is a version in the notes.
+    """
     file = source.path.stat()
     return f"{file.st_size}\n{file.st_mtime_ns}\n{str(source.relative_path)!a}\n"

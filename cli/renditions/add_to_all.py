@@ -12,19 +12,32 @@ from common.domain.image_keys import is_failed_replacement
 from common.domain.job import jobs_of
 from common.domain.processing import Processing
 from common.domain.step_losses import REDACTED, is_redacted
-from common.errors import FileLost, ImageNotFound, InvalidProcessing, OriginFailed, QuotaExceeded, SourceUnknown, TooManyRenditions
+from common.errors import (
+    FileLost,
+    ImageNotFound,
+    InvalidProcessing,
+    OriginFailed,
+    QuotaExceeded,
+    SourceUnknown,
+    TooManyRenditions,
+)
 from common.observability.telemetry import about, log
 from common.ports import Ports
 from gateway.images.add_rendition import RenditionPolicy, add_named_rendition
 
 # How many renditions are added at once.
 AT_ONCE = 8
-OUT_OF_REACH = "This copy's file is only at its origin. Run the command again where the source's settings and its origin are."
+OUT_OF_REACH = (
+    "This copy's file is only at its origin. Run the command again where the source's settings and its origin are."
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Totals:
-    """`reached`: when the latest image was uploaded. `refused`: images that can't have the rendition; the log says why."""
+    """`reached`: when the latest image was uploaded.
+
+    `refused`: images that can't have the rendition; the log says why.
+    """
 
     reached: datetime
     added: int
@@ -43,11 +56,14 @@ async def add_to_all(
     force: bool = False,
     on_skip: Callable[[Image, str], None] = lambda *_: None,
 ) -> AsyncGenerator[Totals, None]:
-    """Adds the rendition to each image, the oldest first, at low priority. Yields the progress after each page of images.
+    """Adds the rendition to each image, the oldest first, at low priority.
+
+    Yields the progress after each page of images.
 
     Safe to repeat: an image that has the rendition already is left alone, and so is the trash.
     It skips failed replacements, and a redacted picture of that name unless `force` is set.
-    Raises Unavailable if the database is down, or the object store for a source's copy."""
+    Raises Unavailable if the database is down, or the object store for a source's copy.
+    """
     counts = {"added": 0, "had_it": 0, "refused": 0, "skipped": 0}
     at_once = asyncio.Semaphore(AT_ONCE)
 
@@ -57,15 +73,19 @@ async def add_to_all(
         with about(jobs_of(image)[0]):
             try:
                 async with at_once:
-                    image = await ports.images.get(image.id) or image  # its owner may have redacted it since the page was read
-                    old, has_failed = image.named().get(name), is_failed_replacement(image)
+                    # its owner may have redacted it since the page was read
+                    image = await ports.images.get(image.id) or image
+                    old = image.named().get(name)
+                    has_failed = is_failed_replacement(image)
                     if has_failed or (old and is_redacted(old) and not force):
                         reason = FAILED_REPLACEMENT if has_failed else f"{REDACTED}; --force includes it"
                         on_skip(image, f"{name} is skipped, because {reason}")
                         return "skipped"
                     await add_named_rendition(ports, image, name, steps, Priority.LOW, policy)
             except (FileLost, InvalidProcessing, TooManyRenditions, QuotaExceeded) as error:
-                log.error("rendition refused", detail=OUT_OF_REACH if isinstance(error, SourceUnknown) else error.detail)
+                log.error(
+                    "rendition refused", detail=OUT_OF_REACH if isinstance(error, SourceUnknown) else error.detail
+                )
                 return "refused"
             except OriginFailed as error:
                 log.error("rendition refused", detail=OUT_OF_REACH, reason=error.reason)

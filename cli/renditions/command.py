@@ -1,4 +1,7 @@
-"""`image-processor renditions` and `verify`. Each imports its code late, so that other commands don't load the gateway."""
+"""`image-processor renditions` and `verify`.
+
+Each imports its code late, so that other commands don't load the gateway.
+"""
 
 from contextlib import aclosing
 from datetime import UTC, datetime
@@ -30,7 +33,9 @@ DRY_RUN = Annotated[bool, typer.Option("--dry-run", help="only count images and 
 @app.command()
 def add(
     name: NAME,
-    processing: Annotated[str, typer.Argument(help="its steps, as in 'resize:200x200:fill|format:webp', or a preset as @NAME")],
+    processing: Annotated[
+        str, typer.Argument(help="its steps, as in 'resize:200x200:fill|format:webp', or a preset as @NAME")
+    ],
     force: Annotated[bool, typer.Option("--force", help="also take the name from a picture with a redaction")] = False,
     owner: OWNER = None,
     tag: TAGS = None,
@@ -52,8 +57,11 @@ def add(
 
     async def run(ports: "Ports") -> None:
         nonlocal done
-        started, first = datetime.now(UTC), session.selection.since
-        adding = add_to_all(ports, name, steps, session.policy, session.selection, force=force, on_skip=printed_report().name)
+        started = datetime.now(UTC)
+        first = session.selection.since
+        adding = add_to_all(
+            ports, name, steps, session.policy, session.selection, force=force, on_skip=printed_report().name
+        )
         with typer.progressbar(length=1000, label=f"Adding {name}") as bar:
             async with aclosing(adding) as steps_done:
                 async for done in steps_done:
@@ -77,9 +85,13 @@ def add(
 @app.command()
 def update(
     name: NAME,
-    steps: Annotated[str | None, typer.Argument(metavar="[STEPS]", help="its new steps; default: the preset NAME")] = None,
+    steps: Annotated[
+        str | None, typer.Argument(metavar="[STEPS]", help="its new steps; default: the preset NAME")
+    ] = None,
     existing: Annotated[bool, typer.Option("--existing", help="skip images that don't have this name")] = False,
-    force: Annotated[bool, typer.Option("--force", help="also replace a redaction, a watermark or a picture's own crop")] = False,
+    force: Annotated[
+        bool, typer.Option("--force", help="also replace a redaction, a watermark or a picture's own crop")
+    ] = False,
     dry_run: DRY_RUN = False,
     owner: OWNER = None,
     tag: TAGS = None,
@@ -106,9 +118,12 @@ def update(
 
 @app.command()
 def remake(
-    name: Annotated[str | None, typer.Argument(metavar="[NAME]", help="the rendition's name; default: all names")] = None,
+    name: Annotated[
+        str | None, typer.Argument(metavar="[NAME]", help="the rendition's name; default: all names")
+    ] = None,
     made_before: Annotated[
-        datetime | None, typer.Option(formats=TIMES, metavar="TIME", help="only pictures made before then (UTC); default: now")
+        datetime | None,
+        typer.Option(formats=TIMES, metavar="TIME", help="only pictures made before then (UTC); default: now"),
     ] = None,
     force: Annotated[bool, typer.Option("--force", help="also remake pictures with redact:faces")] = False,
     dry_run: DRY_RUN = False,
@@ -126,7 +141,8 @@ def remake(
     from cli.renditions.session import Session
 
     session = Session(data, name, owner, tag, key_prefix, since, until)
-    given, now = made_before and made_before.replace(tzinfo=UTC), datetime.now(UTC)
+    given = made_before and made_before.replace(tzinfo=UTC)
+    now = datetime.now(UTC)
     before = min(given or now, now)  # with a later time, a second run would begin anew
     plan = RemakeAll(name, before, session.policy, force)
     if dry_run:
@@ -164,7 +180,9 @@ def remove(
 
 
 def verify(
-    read_data: Annotated[bool, typer.Option("--read-data", help="read every file, and compare its checksum too")] = False,
+    read_data: Annotated[
+        bool, typer.Option("--read-data", help="read every file, and compare its checksum too")
+    ] = False,
     repair: Annotated[bool, typer.Option("--repair", help="make damaged results again, and wait")] = False,
     owner: OWNER = None,
     tag: TAGS = None,

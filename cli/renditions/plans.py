@@ -30,24 +30,35 @@ class Update:
     force: bool = False
 
     def __call__(self, ports: Ports, image: Image, report: Report) -> Iterator[Task]:
-        old, wanted = image.named().get(self.name), self.steps.canonical
+        old = image.named().get(self.name)
+        wanted = self.steps.canonical
         if old is None and self.only_existing:
             report.skipped.add("the image doesn't have this name")
         elif (
-            old and old.result and old.processing == next_steps(old, self.name) == wanted and not content_left_by(image, self.name)
+            old
+            and old.result
+            and old.processing == next_steps(old, self.name) == wanted
+            and not content_left_by(image, self.name)
         ):
             report.unchanged += 1
         elif not self.force and (risk := loss_from(image, self.name, self.steps)):
             _skip(report, image, self.name, risk)
         else:
-            yield Task(image=image, old=old, name=self.name, processing=wanted, start=partial(self._start, ports, image))
+            yield Task(
+                image=image, old=old, name=self.name, processing=wanted, start=partial(self._start, ports, image)
+            )
 
     async def _start(self, ports: Ports, planned: Image) -> None:
         if (image := await ports.images.get(planned.id)) is None:
             raise Overtaken
         self._check(image)
         old = image.named().get(self.name)
-        if old is None or old.failure or next_steps(old, self.name) != self.steps.canonical or content_left_by(image, self.name):
+        if (
+            old is None
+            or old.failure
+            or next_steps(old, self.name) != self.steps.canonical
+            or content_left_by(image, self.name)
+        ):
             await remake_rendition(ports, image, self.name, self.steps, Priority.LOW, self.policy, self._check)
 
     def _check(self, image: Image) -> None:
@@ -67,7 +78,9 @@ class RemakeAll:
 
     def __call__(self, ports: Ports, image: Image, report: Report) -> Iterator[Task]:
         # A picture with several names is made once.
-        for name, old in {old.id: (name, old) for name, old in image.named().items() if self.name in (None, name)}.values():
+        for name, old in {
+            old.id: (name, old) for name, old in image.named().items() if self.name in (None, name)
+        }.values():
             if old.result is None:
                 report.skipped.add("it has no picture yet, or has failed")
             elif old.made_at and old.made_at >= self.made_before:
@@ -112,7 +125,10 @@ async def count_tasks(ports: Ports, plan: Plan, selection: Selection, report: Re
 
 
 async def carry_out(ports: Ports, plan: Plan, selection: Selection, report: Report) -> None:
-    """Runs the plan's tasks. It counts them meanwhile, so that the workers needn't wait for that."""
+    """Runs the plan's tasks.
+
+    It counts them meanwhile, so that the workers needn't wait for that.
+    """
 
     async def count() -> None:
         report.total = len(await count_tasks(ports, plan, selection, Report(lambda _: None, lambda _: None)))

@@ -19,7 +19,10 @@ FAILED_REPLACEMENT = "the image is a failed replacement"
 
 
 class Groups:
-    """Counts pictures and their bytes by a text. Each image may have its own text, so the later ones share a group."""
+    """Counts pictures and their bytes by a text.
+
+    Each image may have its own text, so the later ones share a group.
+    """
 
     def __init__(self) -> None:
         self.pictures: Counter[str] = Counter()
@@ -35,16 +38,22 @@ class Groups:
 
 
 class Report:
-    """`say` prints findings, and `note` progress. `total`: how many pictures there are to do, once that is known.
+    """`say` prints findings, and `note` progress.
 
-    `selected` counts the images that the filters have matched."""
+    `total`: how many pictures there are to do, once that is known.
+
+    `selected` counts the images that the filters have matched.
+    """
 
     def __init__(self, say: Callable[[str], None], note: Callable[[str], None]) -> None:
-        self.say, self.note = say, note
+        self.say = say
+        self.note = note
         self.selected = self.done = self.unchanged = self.bytes_before = self.bytes_after = 0
-        self.skipped, self.failed = Groups(), Groups()
+        self.skipped = Groups()
+        self.failed = Groups()
         self.total: int | None = None
-        self._began, self._quiet_until = time.monotonic(), 0.0
+        self._began = time.monotonic()
+        self._quiet_until = 0.0
 
     def name(self, image: Upload, text: str) -> None:
         self.say(f"{image.id} (owner {image.owner}, key {own_key(image) or '-'}): {text}")
@@ -59,7 +68,10 @@ class Report:
         self.name(image, f"failed: {detail}")
 
     async def retry(self, call: Callable[[], Awaitable[T]]) -> T:
-        """Repeats the call until its service is back. Raises Unreadable and Archived, which concern only one file."""
+        """Repeats the call until its service is back.
+
+        Raises Unreadable and Archived, which concern only one file.
+        """
         while True:
             try:
                 return await call()

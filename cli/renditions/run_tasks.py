@@ -35,10 +35,15 @@ from common.usecases.fetch_file import stored_sha256
 from common.usecases.read_object import read_object
 from gateway.overview.summarize import running_workers
 
-AT_ONCE, IDS_IN_QUERY = 16, 200
-POLL_SECONDS, PROGRESS_SECONDS = 0.5, 5.0
+AT_ONCE = 16
+IDS_IN_QUERY = 200
+POLL_SECONDS = 0.5
+PROGRESS_SECONDS = 5.0
 # As many jobs are queued as have ended in the last AHEAD_SECONDS, within these bounds.
-AHEAD_SECONDS, MIN_QUEUED, QUEUED_PER_PROCESS, MAX_QUEUED = 5, 100, 4, 5000
+AHEAD_SECONDS = 5
+MIN_QUEUED = 100
+QUEUED_PER_PROCESS = 4
+MAX_QUEUED = 5000
 MAX_FIRST_FAILURES = 100
 OVERTAKEN = "it was changed or deleted meanwhile"
 
@@ -49,9 +54,12 @@ class Overtaken(Exception):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Task:
-    """The work on one picture. After `start`, a worker makes it with `processing`. Without that, `start` returns the freed bytes.
+    """The work on one picture.
 
-    A remake can move a picture to another job, so the picture is found by its `name`, or else by its processing."""
+    After `start`, a worker makes it with `processing`. Without that, `start` returns the freed bytes.
+
+    A remake can move a picture to another job, so the picture is found by its `name`, or else by its processing.
+    """
 
     image: Upload
     old: Rendition | None
@@ -65,7 +73,10 @@ class Task:
 
 
 async def jobs_by_image(ports: Ports, image_ids: Sequence[UUID], report: Report) -> dict[UUID, list[Job]]:
-    """Returns all jobs of the images. One that is gone has none."""
+    """Returns all jobs of the images.
+
+    One that is gone has none.
+    """
     found = defaultdict(list)
     parts = [image_ids[at : at + IDS_IN_QUERY] for at in range(0, len(image_ids), IDS_IN_QUERY)]
     for jobs in await overlap(report.retry, [partial(ports.catalog.all_jobs, part) for part in parts], 2):
@@ -88,10 +99,13 @@ class TaskRunner:
     """Keeps only enough jobs queued for the workers to stay busy, so that the work ends soon after the command does."""
 
     def __init__(self, ports: Ports, report: Report) -> None:
-        self._ports, self._report = ports, report
+        self._ports = ports
+        self._report = report
         self._pending: list[Task] = []
         self._ended_at: deque[float] = deque(maxlen=MAX_QUEUED)
-        self._processes, self._next_poll, self._began = 0, 0.0, time.monotonic()
+        self._processes = 0
+        self._next_poll = 0.0
+        self._began = time.monotonic()
         self._readable: set[UUID] = set()
         self._errors: list[AttemptError] = []  # of the jobs that still waited at the last poll
 
@@ -112,7 +126,8 @@ class TaskRunner:
 
     def _room(self) -> int:
         """Returns how many tasks may start now."""
-        report, since = self._report, time.monotonic() - AHEAD_SECONDS
+        report = self._report
+        since = time.monotonic() - AHEAD_SECONDS
         wanted = max(MIN_QUEUED, QUEUED_PER_PROCESS * self._processes, sum(at > since for at in self._ended_at))
         # An earlier run's pictures count as successes. Otherwise its failures would stop each later run.
         if not (report.done or report.unchanged):
@@ -159,7 +174,10 @@ class TaskRunner:
             self._readable = {task.image.id for task in self._pending}
 
     async def _fail_if_unreadable(self, task: Task, jobs: Sequence[Job]) -> None:
-        """A job with new steps waits until its original or watermark is back. The command doesn't."""
+        """A job with new steps waits until its original or watermark is back.
+
+        The command doesn't.
+        """
         try:
             await self._report.retry(partial(self._read_files, task, jobs))
         except (Unreadable, Archived) as error:
@@ -196,7 +214,9 @@ class TaskRunner:
         elif job and (failure := job.failure or job.remake_failure):
             self._report.fail(task.image, failure.code, failure.detail)
         elif job and task.name is None:
-            self._report.fail(task.image, "overtaken", "Another request has replaced the repair. Run the command again.")
+            self._report.fail(
+                task.image, "overtaken", "Another request has replaced the repair. Run the command again."
+            )
         else:
             self._report.skipped.add(OVERTAKEN)
         return True

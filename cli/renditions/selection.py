@@ -17,7 +17,10 @@ Retry = Callable[[Callable[[], Awaitable[Any]]], Awaitable[Any]]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Selection:
-    """An image must match every field that is set. It was uploaded at `since` or later, and before `until`."""
+    """An image must match every field that is set.
+
+    It was uploaded at `since` or later, and before `until`.
+    """
 
     owner: str | None = None
     tags: tuple[str, ...] = ()
@@ -25,10 +28,18 @@ class Selection:
     since: datetime | None = None
     until: datetime | None = None
 
-    async def pages(self, ports: Ports, retry: Retry = lambda call: call(), *, trashed: bool = False) -> AsyncIterator[list[Image]]:
-        """Yields the images outside the trash, or those in it, the oldest first. `retry` runs each query."""
-        wanted = ListFilter(owner=self.owner, tags=self.tags, key_prefix=self.key_prefix, trashed=trashed, oldest_first=True)
-        after, end = _first_id(self.since), _first_id(self.until) or UUID("f" * 32)
+    async def pages(
+        self, ports: Ports, retry: Retry = lambda call: call(), *, trashed: bool = False
+    ) -> AsyncIterator[list[Image]]:
+        """Yields the images outside the trash, or those in it, the oldest first.
+
+        `retry` runs each query.
+        """
+        wanted = ListFilter(
+            owner=self.owner, tags=self.tags, key_prefix=self.key_prefix, trashed=trashed, oldest_first=True
+        )
+        after = _first_id(self.since)
+        end = _first_id(self.until) or UUID("f" * 32)
         while (page := await retry(partial(ports.catalog.page, wanted, before=after, limit=PAGE))) and page[0].id < end:
             if images := [image for image in page if image.id < end and not image.deleted]:
                 yield images

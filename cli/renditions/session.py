@@ -58,11 +58,14 @@ class Session:
             if name is not None:
                 check_name(name)
             key_prefix = checked_key(key_prefix, "--key-prefix")
-            self.selection = Selection(owner=owner, tags=checked_tags(tags or ()), key_prefix=key_prefix, since=since, until=until)
+            self.selection = Selection(
+                owner=owner, tags=checked_tags(tags or ()), key_prefix=key_prefix, since=since, until=until
+            )
         self._settings = quiet_settings(data)
         self.policy = rendition_policy(self._settings)
         if self._settings.is_one_process:
-            # The server's queue is out of reach. A job that is due at once gets its message from the server's dispatcher.
+            # The server's queue is out of reach. A job that is due at once gets its message from the server's
+            # dispatcher.
             self.policy = replace(self.policy, stale_after=timedelta(0))
 
     def steps(self, text: str) -> Processing:
@@ -89,7 +92,9 @@ class Session:
         report = printed_report()
         groups = self.run(lambda ports: count_tasks(ports, plan, self.selection, report), only_reads=True)
         self.warn_if_empty(report.selected)
-        _say(f"{counted(len(groups), 'picture')} would be {verb}, {report.unchanged:,} unchanged, {len(report.skipped):,} skipped.")
+        _say(
+            f"{counted(len(groups), 'picture')} would be {verb}, {report.unchanged:,} unchanged, {len(report.skipped):,} skipped."
+        )
         for steps, count in groups.pictures.most_common():
             _say(f"  {counted(count, 'image')}, {readable_size(groups.bytes[steps])}: {steps}")
         _say(*report.causes())
@@ -113,16 +118,23 @@ class Session:
             raw_folder = f"{self._settings.storage_path.absolute() / Bucket.RAW}/"
 
         async def work(ports: Ports) -> Verification:
-            verification = Verification(ports, report, self.policy.stale_after, reads_data=reads_data, raw_folder=raw_folder)
+            verification = Verification(
+                ports, report, self.policy.stale_after, reads_data=reads_data, raw_folder=raw_folder
+            )
             await verification.run(self.selection, repairs=repairs)
             return verification
 
         found = self.run(work, only_reads=not repairs)
         self.warn_if_empty(report.selected)
-        originals, results = found.damaged[Bucket.RAW], found.damaged[Bucket.PROCESSED]
-        _say(f"{counted(found.checked, 'file')} checked. Damaged: {counted(originals, 'original')}, {counted(results, 'result')}.")
+        originals = found.damaged[Bucket.RAW]
+        results = found.damaged[Bucket.PROCESSED]
+        _say(
+            f"{counted(found.checked, 'file')} checked. Damaged: {counted(originals, 'original')}, {counted(results, 'result')}."
+        )
         if (originals or results) and self._settings.storage_type == "s3":
-            _say("A degraded cluster may deny good files. Before you restore any, check that all its nodes are up and healed.")
+            _say(
+                "A degraded cluster may deny good files. Before you restore any, check that all its nodes are up and healed."
+            )
         if results:
             _say(*report.totals("repaired") if repairs else ["Add --repair to make the results again."])
         if originals:

@@ -36,11 +36,17 @@ class File(NamedTuple):
 class Verification:
     """Names each damaged file in the report, and counts the files that are `checked` and `damaged`.
 
-    `raw_folder`: where the operator finds the originals."""
+    `raw_folder`: where the operator finds the originals.
+    """
 
-    def __init__(self, ports: Ports, report: Report, stale_after: timedelta, *, reads_data: bool, raw_folder: str) -> None:
+    def __init__(
+        self, ports: Ports, report: Report, stale_after: timedelta, *, reads_data: bool, raw_folder: str
+    ) -> None:
         self._raw_folder = raw_folder
-        self._ports, self._report, self._stale_after, self._reads_data = ports, report, stale_after, reads_data
+        self._ports = ports
+        self._report = report
+        self._stale_after = stale_after
+        self._reads_data = reads_data
         self.checked = self._image_count = 0
         self.damaged: Counter[Bucket] = Counter()
 
@@ -65,7 +71,8 @@ class Verification:
         self._image_count = count
 
     async def _repairs(self, selection: Selection) -> AsyncIterator[list[Task]]:
-        repairs, noted_at = 0, time.monotonic()
+        repairs = 0
+        noted_at = time.monotonic()
         async for page in self._pages(selection):
             tasks = await self._check(page)
             self._report.selected += len(page)
@@ -79,7 +86,8 @@ class Verification:
 
     async def _check(self, page: list[Image]) -> list[Task]:
         """Returns a repair for each damaged result whose original is whole."""
-        images, files = {image.id: image for image in page}, await self._files(page)
+        images = {image.id: image for image in page}
+        files = await self._files(page)
         faults = await overlap(self._report.retry, [partial(self._fault, file) for file in files], AT_ONCE)
         self.checked += len(files)
         suspects = {file.recorded: fault for file, fault in zip(files, faults, strict=True) if fault}
@@ -89,7 +97,9 @@ class Verification:
             if fault := suspects.get(recorded):
                 image = images[job.image_id]
                 self.damaged[bucket] += 1
-                self._report.name(image, f"the original {fault.text}" if bucket is Bucket.RAW else f"{job.processing} {fault.text}")
+                self._report.name(
+                    image, f"the original {fault.text}" if bucket is Bucket.RAW else f"{job.processing} {fault.text}"
+                )
                 if fault.is_archived:
                     continue
                 if bucket is Bucket.RAW:
@@ -100,9 +110,14 @@ class Verification:
         return tasks
 
     def _advice(self, image: Image) -> str:
-        """An upload restores only the image that holds its key. Otherwise it would add an image, or replace another."""
+        """An upload restores only the image that holds its key.
+
+        Otherwise it would add an image, or replace another.
+        """
         upload = "upload it again under its key, as its owner, or " if image.key and not image.is_copy else ""
-        return f"{upload}copy {image.filename} from a backup (SHA-256 {image.sha256}) to {self._raw_folder}{image.raw_key}"
+        return (
+            f"{upload}copy {image.filename} from a backup (SHA-256 {image.sha256}) to {self._raw_folder}{image.raw_key}"
+        )
 
     async def _files(self, page: list[Image]) -> list[File]:
         found = await jobs_by_image(self._ports, [image.id for image in page], self._report)
@@ -121,7 +136,8 @@ class Verification:
             return Fault("is archived; restore it with the object store's own tools", is_archived=True)
 
     async def _compare(self, file: File) -> Fault | None:
-        recorded, digest = file.recorded, hashlib.sha256()
+        recorded = file.recorded
+        digest = hashlib.sha256()
         if self._reads_data:
             async with self._ports.blobs.open(file.bucket, recorded.key) as blob:
                 size_bytes = blob.size_bytes

@@ -1,4 +1,7 @@
-"""A client of the image processor. `Client` is for usual programs, and `AsyncClient` for asyncio; both have the same methods."""
+"""A client of the image processor.
+
+`Client` is for usual programs, and `AsyncClient` for asyncio; both have the same methods.
+"""
 
 from image_processor_client.clients import AsyncClient, Client
 from image_processor_client.errors import (

@@ -1,4 +1,7 @@
-"""Lists and erases accounts, sets their quotas, and reads the audit trail. These calls need the role admin."""
+"""Lists and erases accounts, sets their quotas, and reads the audit trail.
+
+These calls need the role admin.
+"""
 
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
@@ -22,16 +25,25 @@ class Accounts:
                 yield account
 
     async def get_account(self, account: str) -> Account:
-        """Returns an account. Raises Refused (`not-found`) if nothing belongs to it, as after its erasure."""
+        """Returns an account.
+
+        Raises Refused (`not-found`) if nothing belongs to it, as after its erasure.
+        """
         return cast(Account, (await self._service.request("GET", _address(account))).json())
 
     async def set_quota(self, account: str, max_stored_bytes: int | None) -> Account:
-        """Gives an account its own quota, and returns the account. None returns to the service's MAX_STORED_BYTES."""
+        """Gives an account its own quota, and returns the account.
+
+        None returns to the service's MAX_STORED_BYTES.
+        """
         response = await self._service.request("PATCH", _address(account), json={"max_stored_bytes": max_stored_bytes})
         return cast(Account, response.json())
 
     async def erase_account(self, account: str) -> int:
-        """Begins to erase all that belongs to an account, and returns its number of images. `get_account` shows the progress."""
+        """Begins to erase all that belongs to an account, and returns its number of images.
+
+        `get_account` shows the progress.
+        """
         return int((await self._service.request("DELETE", _address(account))).json()["images"])
 
     async def audit(
@@ -44,9 +56,12 @@ class Accounts:
         since: datetime | None = None,
         until: datetime | None = None,
     ) -> AsyncGenerator[AuditEntry]:
-        """Iterates over the audit trail, newest first. A time without a zone is local time.
+        """Iterates over the audit trail, newest first.
 
-        `picture`: a whole image key, or a whole file name in any letter case."""
+        A time without a zone is local time.
+
+        `picture`: a whole image key, or a whole file name in any letter case.
+        """
         times = {name: time.astimezone(UTC).isoformat() for name, time in (("since", since), ("until", until)) if time}
         filters = {"account": account, "actor": actor, "target": target, "picture": picture, **times}
         query = {name: value for name, value in filters.items() if value is not None}

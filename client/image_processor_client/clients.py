@@ -1,4 +1,7 @@
-"""The two clients. `AsyncClient` has the operations as they are; `Client` runs each to its end."""
+"""The two clients.
+
+`AsyncClient` has the operations as they are; `Client` runs each to its end.
+"""
 
 from collections.abc import AsyncGenerator, Callable, Coroutine, Iterator
 from contextlib import suppress
@@ -17,9 +20,13 @@ TIMEOUT_SECONDS = 2 * LONGEST_WAIT_SECONDS
 
 
 class AsyncClient(Operations):
-    """A client for asyncio. Use it in an `async with` statement, or `close` it at the end.
+    """A client for asyncio.
 
-    The arguments are those of `Client`. `http` is an httpx.AsyncClient, and a function that returns a token may be asynchronous."""
+    Use it in an `async with` statement, or `close` it at the end.
+
+    The arguments are those of `Client`. `http` is an httpx.AsyncClient, and a function that returns a token may be
+    asynchronous.
+    """
 
     def __init__(
         self,
@@ -40,7 +47,9 @@ class AsyncClient(Operations):
         await self.close()
 
 
-def _blocking(method: Callable[Concatenate[Operations, P], Coroutine[Any, Any, T]]) -> "Callable[Concatenate[Client, P], T]":
+def _blocking(
+    method: Callable[Concatenate[Operations, P], Coroutine[Any, Any, T]],
+) -> "Callable[Concatenate[Client, P], T]":
     @wraps(method)
     def call(client: "Client", /, *args: P.args, **kwargs: P.kwargs) -> T:
         return run(method(client._operations, *args, **kwargs))
@@ -48,7 +57,9 @@ def _blocking(method: Callable[Concatenate[Operations, P], Coroutine[Any, Any, T
     return call
 
 
-def _iterating(method: Callable[Concatenate[Operations, P], AsyncGenerator[T]]) -> "Callable[Concatenate[Client, P], Iterator[T]]":
+def _iterating(
+    method: Callable[Concatenate[Operations, P], AsyncGenerator[T]],
+) -> "Callable[Concatenate[Client, P], Iterator[T]]":
     @wraps(method)
     def iterate(client: "Client", /, *args: P.args, **kwargs: P.kwargs) -> Iterator[T]:
         items = method(client._operations, *args, **kwargs)
@@ -63,15 +74,19 @@ def _iterating(method: Callable[Concatenate[Operations, P], AsyncGenerator[T]]) 
 
 
 class Client:
-    """A client for programs without asyncio. Threads may share it. Use it in a `with` statement, or `close` it.
+    """A client for programs without asyncio.
+
+    Threads may share it. Use it in a `with` statement, or `close` it.
 
     All its methods raise Refused if the service responds with an error, and Unreachable if it doesn't respond.
 
     `url`: where the service is, as in `http://localhost:3000`.
-    `login`: an ApiKey or its text, a Password, ClientCredentials, or a function that returns a valid access token, which is called
-    before each request. None means the API key in IMAGE_PROCESSOR_KEY.
+    `login`: an ApiKey or its text, a Password, ClientCredentials, or a function that returns a valid access token,
+    which is called before each request. None means the API key in IMAGE_PROCESSOR_KEY.
     `http`: an httpx.Client of your own, for proxies, certificates or time limits. It is closed with this one.
-    `max_attempts`, `max_seconds`: how often, and for how long, a request is sent while the service is busy or doesn't respond."""
+    `max_attempts`, `max_seconds`: how often, and for how long, a request is sent while the service is busy or doesn't
+    respond.
+    """
 
     def __init__(
         self,

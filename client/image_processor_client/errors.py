@@ -1,4 +1,7 @@
-"""What can go wrong. The text of each error says it in a sentence."""
+"""What can go wrong.
+
+The text of each error says it in a sentence.
+"""
 
 import json
 from typing import Any
@@ -21,7 +24,10 @@ class Unreachable(ImageProcessorError):
 
 
 class WrongServer(Unreachable, json.JSONDecodeError):
-    """A success isn't the service's. It is a JSONDecodeError too, which callers of releases up to 1.39 catch."""
+    """A success isn't the service's.
+
+    It is a JSONDecodeError too, which callers of releases up to 1.39 catch.
+    """
 
     def __init__(self, message: str) -> None:
         json.JSONDecodeError.__init__(self, message, "", 0)
@@ -32,11 +38,16 @@ class WrongServer(Unreachable, json.JSONDecodeError):
 
 
 class Refused(ImageProcessorError):
-    """The service responded with an error, or a proxy did. Then `slug` is empty.
+    """The service responded with an error, or a proxy did.
 
-    `slug` names it, as in `not-found`; the service's page on errors lists all. `detail` says what to do. `request_id` finds the
-    request in the service's log. `send_to`: for a file that is too large, another route that takes larger ones, or None.
-    `code` tells some errors from others with the same slug, as in `unreadable-file`. From an issuer, it is OAuth's `error`."""
+    Then `slug` is empty.
+
+    `slug` names it, as in `not-found`; the service's page on errors lists all. `detail` says what to do. `request_id`
+    finds the request in the service's log. `send_to`: for a file that is too large, another route that takes larger
+    ones, or None.
+    `code` tells some errors from others with the same slug, as in `unreadable-file`. From an issuer, it is OAuth's
+    `error`.
+    """
 
     def __init__(self, answer: httpx.Response) -> None:
         problem = proxies.problem_of(answer)
@@ -44,7 +55,10 @@ class Refused(ImageProcessorError):
         self.slug = str(problem.get("type", "")).rpartition(":")[2]
         self.code: str | None = problem.get("code") or (None if self.slug else problem.get("error"))
         self.detail = str(
-            problem.get("detail") or problem.get("error_description") or problem.get("error") or proxies.describe(answer)
+            problem.get("detail")
+            or problem.get("error_description")
+            or problem.get("error")
+            or proxies.describe(answer)
         )
         self.request_id: str | None = answer.headers.get("X-Request-ID")
         self.send_to: str | None = problem.get("send_to")
@@ -54,8 +68,10 @@ class Refused(ImageProcessorError):
 
 
 class ProcessingFailed(ImageProcessorError):
-    """A picture can't be made. `code` says why, as in `corrupt-image`, and `detail` what to do. `resource` is the image, or the
-    rendition."""
+    """A picture can't be made.
+
+    `code` says why, as in `corrupt-image`, and `detail` what to do. `resource` is the image, or the rendition.
+    """
 
     def __init__(self, resource: Rendition) -> None:
         failure = resource["error"] or resource.get("remake_error")
@@ -65,7 +81,10 @@ class ProcessingFailed(ImageProcessorError):
 
 
 class NotFinished(ImageProcessorError):
-    """The picture wasn't ready in the time that you gave it. It will still be made."""
+    """The picture wasn't ready in the time that you gave it.
+
+    It will still be made.
+    """
 
 
 class InvalidWebhook(ImageProcessorError):

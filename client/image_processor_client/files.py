@@ -32,7 +32,10 @@ def opened(picture: Picture) -> Iterator[tuple[str, BinaryIO]]:
             is_small = spool.tell() <= IN_MEMORY_BYTES
             spool.seek(0)
             # httpx would move a small spool to the disk too, which may be read-only.
-            yield _name(getattr(picture, "name", "picture")), io.BytesIO(spool.read()) if is_small else cast(BinaryIO, spool)
+            yield (
+                _name(getattr(picture, "name", "picture")),
+                io.BytesIO(spool.read()) if is_small else cast(BinaryIO, spool),
+            )
 
 
 def size_of(file: BinaryIO) -> int:
@@ -48,10 +51,14 @@ def sha256_of(file: BinaryIO, size_bytes: int) -> str:
 
 
 class Body:
-    """A file as the body of a request. Each attempt reads it from its beginning, in small pieces."""
+    """A file as the body of a request.
+
+    Each attempt reads it from its beginning, in small pieces.
+    """
 
     def __init__(self, file: BinaryIO, size_bytes: int) -> None:
-        self._file, self.size_bytes = file, size_bytes
+        self._file = file
+        self.size_bytes = size_bytes
 
     def __iter__(self) -> Iterator[bytes]:
         self._file.seek(0)
@@ -75,7 +82,10 @@ class AsyncBody:
 
 
 def _name(path: Any) -> str:
-    """Returns a name that can be sent. On some systems, a file can have a name that isn't text."""
+    """Returns a name that can be sent.
+
+    On some systems, a file can have a name that isn't text.
+    """
     return os.fsencode(Path(str(path)).name).decode("utf-8", "replace")
 
 

@@ -1,4 +1,7 @@
-"""Translates the responses of old services, which have a sentence in place of a field. No other module reads one."""
+"""Translates the responses of old services, which have a sentence in place of a field.
+
+No other module reads one.
+"""
 
 
 def send_to(detail: str) -> str | None:

@@ -21,11 +21,14 @@ Moment = datetime | float
 
 
 class LinkSigner:
-    """`url`: what links begin with, the service's PUBLIC_URL. `key`: its LINK_KEYS, of which the first signs. Keep the key on
-    your servers. Raises ValueError if it isn't a key."""
+    """`url`: what links begin with, the service's PUBLIC_URL.
+
+    `key`: its LINK_KEYS, of which the first signs. Keep the key on your servers. Raises ValueError if it isn't a key.
+    """
 
     def __init__(self, url: str, key: str) -> None:
-        self._url, self._key = url.rstrip("/"), key_of(key)
+        self._url = url.rstrip("/")
+        self._key = key_of(key)
 
     def link(
         self,
@@ -38,11 +41,12 @@ class LinkSigner:
     ) -> str:
         """Returns a link to a picture made from the image, for `expires_in` seconds, until `expires_at`, or for ever.
 
-        The same `expires_at` gives the same link, which a browser then finds in its cache. A `private` link must expire, and no
-        CDN or proxy may cache it.
+        The same `expires_at` gives the same link, which a browser then finds in its cache. A `private` link must
+        expire, and no CDN or proxy may cache it.
 
-        `image_id` may be the whole image. Then a `fill` without a position keeps its focus. The service checks the steps when the
-        link is used. Raises ValueError for a wrong id, an empty step, a preset or a wrong expiry."""
+        `image_id` may be the whole image. Then a `fill` without a position keeps its focus. The service checks the
+        steps when the link is used. Raises ValueError for a wrong id, an empty step, a preset or a wrong expiry.
+        """
         focus = image_id.get("focus") if isinstance(image_id, Mapping) else None
         steps = [step.strip() for step in re.split(r"[|/]", with_focus(code_quoted(processing), focus))]
         if not all(steps) or steps[0].startswith("@"):
@@ -52,7 +56,9 @@ class LinkSigner:
         elif private:
             raise ValueError("A private link must expire. Give expires_in or expires_at.")
         try:
-            path = "/".join(["", str(UUID(str(image_id.get("id") if isinstance(image_id, Mapping) else image_id))), *steps])
+            path = "/".join(
+                ["", str(UUID(str(image_id.get("id") if isinstance(image_id, Mapping) else image_id))), *steps]
+            )
         except ValueError:
             raise ValueError('Pass the id of the image, as in image["id"].') from None
         return f"{self._url}/i/{signature_of(self._key, path)}{quote(path, safe='/:+')}"
@@ -70,13 +76,16 @@ class LinkSigner:
         expires_at: Moment | None = None,
         private: bool = False,
     ) -> str:
-        """Returns the `srcset` of an `<img>`: a link for each width in pixels. `processing`: the steps after the resizing.
+        """Returns the `srcset` of an `<img>`: a link for each width in pixels.
 
-        `ratio` (width / height, or text such as `16:9`) crops, and `position` says what stays: by default the image's focus,
-        and with `auto` the subject.
+        `processing`: the steps after the resizing.
 
-        Given the whole image in place of its id, it offers nothing wider than that. Given an id, it enlarges a small picture,
-        unless `down` is true. The expiry and `private` are those of `link`."""
+        `ratio` (width / height, or text such as `16:9`) crops, and `position` says what stays: by default the image's
+        focus, and with `auto` the subject.
+
+        Given the whole image in place of its id, it offers nothing wider than that. Given an id, it enlarges a small
+        picture, unless `down` is true. The expiry and `private` are those of `link`.
+        """
         shape = read_ratio(ratio) if position or ratio is not None else None
         if isinstance(image_id, Mapping) and image_id.get("width"):
             widest = min(image_id["width"], math.ceil(image_id["height"] * shape)) if shape else image_id["width"]
@@ -89,7 +98,10 @@ class LinkSigner:
 
 
 def expiry(expires_in: float | None, expires_at: Moment | None) -> int | None:
-    """Returns the seconds since 1970 at which a URL expires, or None for never. Raises ValueError."""
+    """Returns the seconds since 1970 at which a URL expires, or None for never.
+
+    Raises ValueError.
+    """
     if expires_at is None:
         return None if expires_in is None else int(time.time() + expires_in)
     if expires_in is not None:
@@ -101,7 +113,10 @@ def expiry(expires_in: float | None, expires_at: Moment | None) -> int | None:
 
 
 def key_of(keys: str) -> bytes:
-    """Returns the first of the service's LINK_KEYS. Raises ValueError if it isn't a key."""
+    """Returns the first of the service's LINK_KEYS.
+
+    Raises ValueError if it isn't a key.
+    """
     first = keys.split(",", maxsplit=1)[0].strip()
     if not re.fullmatch(r"([0-9a-fA-F]{2}){16,}", first):
         raise ValueError("The key must be an even number of hex digits, 32 or more, as in the service's LINK_KEYS.")

@@ -1,4 +1,7 @@
-"""The ways to log in. An API key is sent as it is. The others get an access token from the service's issuer, and renew it."""
+"""The ways to log in.
+
+An API key is sent as it is. The others get an access token from the service's issuer, and renew it.
+"""
 
 import os
 import re
@@ -10,7 +13,10 @@ KEY_PREFIX = "ipk_"
 
 @dataclass(frozen=True, slots=True)
 class ApiKey:
-    """A key that `image-processor keys add` printed. Raises ValueError for any other text."""
+    """A key that `image-processor keys add` printed.
+
+    Raises ValueError for any other text.
+    """
 
     secret: str = field(repr=False)
 
@@ -19,11 +25,16 @@ class ApiKey:
         object.__setattr__(self, "secret", str(self.secret).strip())
         # httpx would quote an invalid header in its error.
         if not re.fullmatch(f"{KEY_PREFIX}[!-~]+", self.secret):
-            raise ValueError(f"An API key is one word that begins with {KEY_PREFIX}. `image-processor keys add` makes one.")
+            raise ValueError(
+                f"An API key is one word that begins with {KEY_PREFIX}. `image-processor keys add` makes one."
+            )
 
 
 def key_from_environment() -> ApiKey | None:
-    """Returns the key in IMAGE_PROCESSOR_KEY, or None if that is unset or empty. Raises ValueError."""
+    """Returns the key in IMAGE_PROCESSOR_KEY, or None if that is unset or empty.
+
+    Raises ValueError.
+    """
     secret = os.environ.get(KEY_VARIABLE)
     try:
         return ApiKey(secret) if secret else None
@@ -35,8 +46,9 @@ def key_from_environment() -> ApiKey | None:
 class Password:
     """A user's name and password.
 
-    `token_url`: where tokens are. `scope` and `audience`: what to ask for there. Without `token_url`, the service supplies the
-    defaults of all three."""
+    `token_url`: where tokens are. `scope` and `audience`: what to ask for there. Without `token_url`, the service
+    supplies the defaults of all three.
+    """
 
     username: str
     password: str = field(repr=False)
@@ -55,10 +67,13 @@ class Password:
 
 @dataclass(frozen=True, slots=True)
 class ClientCredentials:
-    """A backend's own client and secret. The service's documentation says how an operator creates them.
+    """A backend's own client and secret.
 
-    `token_url`: where tokens are. `scope` and `audience`: what to ask for there. Without `token_url`, the service supplies the
-    defaults of all three."""
+    The service's documentation says how an operator creates them.
+
+    `token_url`: where tokens are. `scope` and `audience`: what to ask for there. Without `token_url`, the service
+    supplies the defaults of all three.
+    """
 
     client_id: str
     client_secret: str = field(repr=False)

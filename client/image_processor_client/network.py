@@ -1,7 +1,9 @@
-"""What the client needs from the outside: connections, time, and a lock. `Awaiting` is for asyncio.
+"""What the client needs from the outside: connections, time, and a lock.
 
-`Blocking` has the same methods, but they never wait for an event loop. So this package is written once, as asynchronous code, and
-`run` carries it out for the blocking client.
+`Awaiting` is for asyncio.
+
+`Blocking` has the same methods, but they never wait for an event loop. So this package is written once, as asynchronous
+code, and `run` carries it out for the blocking client.
 """
 
 import asyncio

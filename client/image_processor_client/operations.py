@@ -51,8 +51,10 @@ class Operations(Uploads, Subscriptions, Accounts):
         return cast(Image, (await self._service.request("GET", _address(image_id), headers=JSON)).json())
 
     async def wait(self, image_id: str, max_seconds: float = 300) -> Image:
-        """Waits until all pictures that the upload asked for are ready, and returns the image. Also raises ProcessingFailed if one
-        can't be made, and NotFinished after `max_seconds`."""
+        """Waits until all pictures that the upload asked for are ready, and returns the image.
+
+        Also raises ProcessingFailed if one can't be made, and NotFinished after `max_seconds`.
+        """
         return cast(Image, await self._wait(_address(image_id), max_seconds))
 
     async def images(
@@ -71,13 +73,16 @@ class Operations(Uploads, Subscriptions, Accounts):
         earlier: bool | None = None,
         former_key: str | None = None,
     ) -> AsyncGenerator[Image]:
-        """Iterates over your images, by default the newest first. An admin gets everybody's, or those of one `owner`.
+        """Iterates over your images, by default the newest first.
+
+        An admin gets everybody's, or those of one `owner`.
 
         `tags`: only images that have all of them. `key`: only the one with this key. `name`: a part of the file name.
         `key_prefix`: what the key begins with. `sha256`: that of the original, in hex. `order`: `newest` or `oldest`.
         `q`: words, each of which is a part of the file name, the key, a tag or `metadata["alt"]`.
         `former_key`: only images that have lost this key to a replacement.
-        `trashed=True` lists only the trash. `earlier=False` leaves out the earlier versions of replaced images."""
+        `trashed=True` lists only the trash. `earlier=False` leaves out the earlier versions of replaced images.
+        """
         parameters = given(
             status=status or None, owner=owner or None, tag=tag_list(tags), key=key, former_key=former_key, name=name
         )
@@ -87,8 +92,13 @@ class Operations(Uploads, Subscriptions, Accounts):
                 yield image
 
     async def folders(self, key_prefix: str | None = None, *, owner: str | None = None) -> AsyncGenerator[Folder]:
-        """Iterates over the next level of keys below `key_prefix`, split at `/`. An admin may name another `owner`."""
-        async with aclosing(self._service.items("/api/v1/folders", given(key_prefix=key_prefix, owner=owner or None))) as folders:
+        """Iterates over the next level of keys below `key_prefix`, split at `/`.
+
+        An admin may name another `owner`.
+        """
+        async with aclosing(
+            self._service.items("/api/v1/folders", given(key_prefix=key_prefix, owner=owner or None))
+        ) as folders:
             async for folder in folders:
                 yield folder
 
@@ -97,27 +107,39 @@ class Operations(Uploads, Subscriptions, Accounts):
     ) -> Archive:
         """Returns an address at which originals download as one ZIP, without a token, for five minutes.
 
-        Give either `image_ids`, or filters of `images`, as in `create_archive(key_prefix="shoes/")`."""
+        Give either `image_ids`, or filters of `images`, as in `create_archive(key_prefix="shoes/")`.
+        """
         body = given(ids=None if image_ids is None else list(image_ids), tag=tag_list(tags)) | filters
         return cast(Archive, (await self._service.request("POST", "/api/v1/archives", json=body)).json())
 
     async def sources(self) -> list[Source]:
-        """Returns the sources whose owner you are. `SourceUrls` takes the `url` of one."""
+        """Returns the sources whose owner you are.
+
+        `SourceUrls` takes the `url` of one.
+        """
         return cast(list[Source], (await self._service.request("GET", "/api/v1/sources")).json()["items"])
 
     async def purge(self, url: str | None = None, *, key: str | None = None) -> list[str]:
         """Makes the next request for a source's picture ask the origin, and returns the tags by which a CDN drops it.
 
-        Give either any `url` of the picture, or its `key`."""
-        return cast(list[str], (await self._service.request("POST", "/api/v1/purges", json=given(url=url, key=key))).json()["tags"])
+        Give either any `url` of the picture, or its `key`.
+        """
+        return cast(
+            list[str],
+            (await self._service.request("POST", "/api/v1/purges", json=given(url=url, key=key))).json()["tags"],
+        )
 
     async def retry(self, image_id: str) -> Image:
         """Queues an image's failed renditions again, and returns the image."""
         return cast(Image, (await self._service.request("POST", f"{_address(image_id)}/retry")).json())
 
     async def retry_all(self, code: str | None = None) -> int:
-        """Queues all accounts' failed renditions again, or those with this error code, and returns their number. For admins."""
-        jobs, cursor = 0, None
+        """Queues all accounts' failed renditions again, or those with this error code, and returns their number.
+
+        For admins.
+        """
+        jobs = 0
+        cursor = None
         while True:
             page = (await self._service.request("POST", "/api/v1/retries", json=given(code=code, cursor=cursor))).json()
             jobs += int(page["jobs"])
@@ -125,7 +147,10 @@ class Operations(Uploads, Subscriptions, Accounts):
                 return jobs
 
     async def overview(self) -> Overview:
-        """Returns the workers, the backlog, the failures and the last hour's figures. For admins."""
+        """Returns the workers, the backlog, the failures and the last hour's figures.
+
+        For admins.
+        """
         return cast(Overview, (await self._service.request("GET", "/api/v1/overview")).json())
 
     async def usage(self) -> Usage:
@@ -139,7 +164,10 @@ class Operations(Uploads, Subscriptions, Accounts):
         return named or str(json.loads(urlsafe_b64decode((await self.token()).split(".")[1] + "=="))["sub"])
 
     async def tags(self, *, earlier: bool | None = None) -> AsyncGenerator[TagCount]:
-        """Iterates over the tags of your images, each with its count. `earlier=False` doesn't count earlier versions."""
+        """Iterates over the tags of your images, each with its count.
+
+        `earlier=False` doesn't count earlier versions.
+        """
         async with aclosing(self._service.items("/api/v1/tags", given(earlier=earlier))) as tags:
             async for tag in tags:
                 yield tag
@@ -158,24 +186,38 @@ class Operations(Uploads, Subscriptions, Accounts):
     ) -> Image:
         """Replaces an image's `tags` and `filename`, and merges `metadata` into its own: a value of None removes that field.
 
-        `focus`: the point that crops keep, as fractions from the left and the top, such as `(0.3, 0.7)`. None removes it.
+        `focus`: the point that crops keep, as fractions from the left and the top, such as `(0.3, 0.7)`. None removes
+        it.
         `key`, `trashed`: see `move`, `trash` and `restore`.
-        `if_match`: an ETag from `get_with_etag`. If the image has changed since, this raises Refused (`precondition-failed`)."""
+        `if_match`: an ETag from `get_with_etag`. If the image has changed since, this raises Refused
+        (`precondition-failed`).
+        """
         changes = given(tags=tags, metadata=metadata, filename=filename, key=key, trashed=trashed)
         changes |= {} if focus is ... else {"focus": focus}
         headers = {} if if_match is None else {"If-Match": if_match}
-        return cast(Image, (await self._service.request("PATCH", _address(image_id), json=changes, headers=headers)).json())
+        return cast(
+            Image, (await self._service.request("PATCH", _address(image_id), json=changes, headers=headers)).json()
+        )
 
     async def move(self, image_id: str, key: str) -> Image:
-        """Gives an image another key. Its id and its links stay. Raises Refused (`key-taken`) if another image has that key."""
+        """Gives an image another key.
+
+        Its id and its links stay. Raises Refused (`key-taken`) if another image has that key.
+        """
         return await self.update(image_id, key=key)
 
     async def trash(self, image_id: str) -> Image:
-        """Puts an image into the trash. Its links stop working and its key is free. It is deleted at its `purge_at`."""
+        """Puts an image into the trash.
+
+        Its links stop working and its key is free. It is deleted at its `purge_at`.
+        """
         return await self.update(image_id, trashed=True)
 
     async def restore(self, image_id: str, key: str | None = None) -> Image:
-        """Takes an image out of the trash, with the key that it had or with `key`. Raises Refused (`key-taken`) as `move` does."""
+        """Takes an image out of the trash, with the key that it had or with `key`.
+
+        Raises Refused (`key-taken`) as `move` does.
+        """
         return await self.update(image_id, trashed=False, key=key)
 
     async def get_with_etag(self, image_id: str) -> tuple[Image, str]:
@@ -192,32 +234,43 @@ class Operations(Uploads, Subscriptions, Accounts):
     ) -> Path:
         """Downloads a picture as `download` does, writes it to a file, and returns the path.
 
-        Replaces an earlier file when the new one is complete. Also raises OSError if it can't be written."""
+        Replaces an earlier file when the new one is complete. Also raises OSError if it can't be written.
+        """
         target = Path(path)
         with replacing(target) as file:
             await self._service.request("GET", _content(image_id, rendition, original), to=file)
         return target
 
     async def add_rendition(self, image_id: str, name: str, processing: str, max_seconds: float = 300) -> Rendition:
-        """Makes one more picture from an image, and returns it when it is ready. Nothing is made twice.
+        """Makes one more picture from an image, and returns it when it is ready.
 
-        Also raises ProcessingFailed if it can't be made, and NotFinished after `max_seconds`."""
+        Nothing is made twice.
+
+        Also raises ProcessingFailed if it can't be made, and NotFinished after `max_seconds`.
+        """
         address = _address(image_id, "renditions", name)
         await self._service.request("PUT", address, json={"processing": processing})
         return await self._wait(address, max_seconds)
 
-    async def remake(self, image_id: str, name: str, processing: str | None = None, max_seconds: float = math.inf) -> Rendition:
+    async def remake(
+        self, image_id: str, name: str, processing: str | None = None, max_seconds: float = math.inf
+    ) -> Rendition:
         """Makes a rendition again, with its own steps or with `processing`, and returns it when the new picture is ready.
 
-        The old picture stays until then, and also if this raises ProcessingFailed. Raises NotFinished after `max_seconds`."""
+        The old picture stays until then, and also if this raises ProcessingFailed. Raises NotFinished after
+        `max_seconds`.
+        """
         address = _address(image_id, "renditions", name)
         await self._service.request("PUT", address, json=given(remake=True, processing=processing))
         return await self._wait(address, max_seconds, for_remake=True)
 
     async def delete_rendition(self, image_id: str, name: str) -> None:
-        """Deletes a rendition that was added after the upload. Does nothing if there is none. Its links keep working.
+        """Deletes a rendition that was added after the upload.
 
-        Raises Refused (`rendition-of-upload`) for one that the upload asked for."""
+        Does nothing if there is none. Its links keep working.
+
+        Raises Refused (`rendition-of-upload`) for one that the upload asked for.
+        """
         try:
             await self._service.request("DELETE", _address(image_id, "renditions", name))
         except Refused as error:
@@ -226,13 +279,19 @@ class Operations(Uploads, Subscriptions, Accounts):
                 raise
 
     async def preview(self, image_id: str | Mapping[str, Any], processing: str) -> bytes:
-        """Returns the picture that `link` would show. It isn't kept, so it costs no rendition and no quota."""
+        """Returns the picture that `link` would show.
+
+        It isn't kept, so it costs no rendition and no quota.
+        """
         image_id, processing = _focused(image_id, processing)
         address = _address(image_id, "preview")
         return (await self._service.request("GET", address, params={"processing": processing}, is_picture=True)).content
 
     async def steps(self) -> list[dict[str, Any]]:
-        """Returns the steps that the service knows, with those of plugins. Each has its description, examples and arguments."""
+        """Returns the steps that the service knows, with those of plugins.
+
+        Each has its description, examples and arguments.
+        """
         return list((await self._service.request("GET", PROCESSING)).json()["steps"])
 
     async def read_url(self, url: str) -> tuple[str, str]:
@@ -243,17 +302,26 @@ class Operations(Uploads, Subscriptions, Accounts):
     async def source_url(self, image_id: str | Mapping[str, Any], processing: str) -> str | None:
         """Returns the URL by which a source shows what `link` would, or None if no source shows the image."""
         image_id, processing = _focused(image_id, processing)
-        response = await self._service.request("GET", PROCESSING, params={"image": str(image_id), "processing": processing})
+        response = await self._service.request(
+            "GET", PROCESSING, params={"image": str(image_id), "processing": processing}
+        )
         url: str | None = response.json()["source_url"]
         return url
 
     async def link(
-        self, image_id: str | Mapping[str, Any], processing: str, expires_in: int | None = None, *, private: bool = False
+        self,
+        image_id: str | Mapping[str, Any],
+        processing: str,
+        expires_in: int | None = None,
+        *,
+        private: bool = False,
     ) -> str:
         """Returns a link by which anybody can see a picture made from the image, for `expires_in` seconds or for ever.
 
-        The picture is made when the link is first used. Given the whole image, a `fill` without a position keeps its focus.
-        A `private` link needs `expires_in`, and no CDN or proxy may cache it."""
+        The picture is made when the link is first used. Given the whole image, a `fill` without a position keeps its
+        focus.
+        A `private` link needs `expires_in`, and no CDN or proxy may cache it.
+        """
         image_id, processing = _focused(image_id, processing)
         body = {"processing": processing, **({"expires_in": expires_in} if expires_in is not None else {})}
         body |= {"private": True} if private else {}
@@ -270,7 +338,10 @@ class Operations(Uploads, Subscriptions, Accounts):
         return str(found.get("default_processing", found["processing"]))
 
     async def delete(self, image_id: str) -> None:
-        """Deletes an image with all its pictures, for good. Does nothing if there is no such image."""
+        """Deletes an image with all its pictures, for good.
+
+        Does nothing if there is no such image.
+        """
         try:
             await self._service.request("DELETE", _address(image_id))
         except Refused as error:
@@ -280,14 +351,18 @@ class Operations(Uploads, Subscriptions, Accounts):
 
     async def events(self, after: str | None = None, *, types: Sequence[str] | None = None) -> AsyncGenerator[Event]:
         """Iterates over what becomes final or is deleted: each event once, in order, from now on or after the event with this id.
+
         Doesn't end, and connects again when the connection breaks.
 
-        `types`: which events; by default, all but `image.invalidated`."""
+        `types`: which events; by default, all but `image.invalidated`.
+        """
         # Without a position, the events between two connections would be missed.
         position = after or (await self.events_page(types=types))["next"]
         while True:
             headers = {"Accept": "text/event-stream", "Last-Event-ID": position}
-            response = await self._service.request("GET", EVENTS, params=_event_filter(types), headers=headers, is_stream=True)
+            response = await self._service.request(
+                "GET", EVENTS, params=_event_filter(types), headers=headers, is_stream=True
+            )
             text = b""
             try:
                 async for chunk in self._service.network.chunks(response):
@@ -304,8 +379,10 @@ class Operations(Uploads, Subscriptions, Accounts):
             await self._service.network.sleep(RECONNECT_SECONDS)
 
     async def events_page(self, after: str | None = None, *, types: Sequence[str] | None = None) -> EventPage:
-        """Returns up to 100 events after a position, and the position to go on from. Without a position, there are no events, and
-        `next` is where new ones begin. `types`: as in `events`."""
+        """Returns up to 100 events after a position, and the position to go on from.
+
+        Without a position, there are no events, and `next` is where new ones begin. `types`: as in `events`.
+        """
         response = await self._service.request(
             "GET", EVENTS, params=_event_filter(types) | ({"after": after} if after else {}), headers=JSON
         )
@@ -320,7 +397,10 @@ class Operations(Uploads, Subscriptions, Accounts):
         await self._service.network.close()
 
     async def _wait(self, address: str, max_seconds: float, *, for_remake: bool = False) -> Rendition:
-        """Returns an image or a rendition. An image has all required fields of a rendition."""
+        """Returns an image or a rendition.
+
+        An image has all required fields of a rendition.
+        """
         ends_at = time.monotonic() + max_seconds
         while True:
             seconds = max(0, math.ceil(min(LONGEST_WAIT_SECONDS, ends_at - time.monotonic())))
@@ -345,8 +425,15 @@ def _address(image_id: object, *parts: str) -> str:
 
 
 def _focused(image: str | Mapping[str, Any], processing: str) -> tuple[str, str]:
-    """Returns the image's id and the processing. Given the whole image, a `fill` without a position gets its focus."""
-    return (str(image["id"]), with_focus(processing, image.get("focus"))) if isinstance(image, Mapping) else (image, processing)
+    """Returns the image's id and the processing.
+
+    Given the whole image, a `fill` without a position gets its focus.
+    """
+    return (
+        (str(image["id"]), with_focus(processing, image.get("focus")))
+        if isinstance(image, Mapping)
+        else (image, processing)
+    )
 
 
 def _content(image_id: str, rendition: str | None, original: bool) -> str:

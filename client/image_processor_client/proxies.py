@@ -1,4 +1,7 @@
-"""Recognizes and describes the responses of proxies and other servers. The JavaScript client has the same rules."""
+"""Recognizes and describes the responses of proxies and other servers.
+
+The JavaScript client has the same rules.
+"""
 
 import re
 from contextlib import suppress
@@ -13,7 +16,10 @@ MAX_SEARCHED_CHARACTERS = 2000
 
 
 def problem_of(response: httpx.Response) -> dict[str, Any]:
-    """Returns the service's problem or an issuer's OAuth error. For anybody else's response, the result is empty."""
+    """Returns the service's problem or an issuer's OAuth error.
+
+    For anybody else's response, the result is empty.
+    """
     body = _fields(response)
     # The types of the service's problems are URNs.
     is_foreign = str(body.get("type")).startswith(("http", "about:"))
@@ -33,10 +39,16 @@ def describe(response: httpx.Response) -> str:
         found = "a web page" if is_web_page(response) else "something that isn't JSON"
         return f"This address responds with {found}, so it is not the service. Check the address, and any proxy in front of it."
     if response.status_code == 413:
-        return "A proxy refused the file as too large. Its operator must raise its limit (client_max_body_size in nginx)."
+        return (
+            "A proxy refused the file as too large. Its operator must raise its limit (client_max_body_size in nginx)."
+        )
     reason = f' ("{words}")' if (words := _reason(response)) else ""
     is_busy = response.status_code in BUSY
-    advice = "The service may be busy or restarting. Try again." if is_busy else "Check the address, and that server's settings."
+    advice = (
+        "The service may be busy or restarting. Try again."
+        if is_busy
+        else "Check the address, and that server's settings."
+    )
     return f"A proxy or another server responded with {response.status_code}{reason}. {advice}"
 
 
@@ -52,7 +64,9 @@ def _redirect_target(response: httpx.Response) -> str:
     if response.has_redirect_location or response.history:
         # A response without a request raises RuntimeError.
         with suppress(httpx.InvalidURL, ValueError, RuntimeError):
-            url = response.url.join(response.headers.get("Location", "")).copy_with(userinfo=b"", query=None, fragment=None)
+            url = response.url.join(response.headers.get("Location", "")).copy_with(
+                userinfo=b"", query=None, fragment=None
+            )
             return re.sub(r"/t/[^/]+", "/t/...", str(url))[:MAX_QUOTED_CHARACTERS]
     return ""
 

@@ -1,4 +1,7 @@
-"""The service's responses. They are dictionaries, whose fields the service's documentation describes."""
+"""The service's responses.
+
+They are dictionaries, whose fields the service's documentation describes.
+"""
 
 from typing import Any, Literal, NotRequired, TypedDict
 
@@ -15,7 +18,10 @@ class Failure(TypedDict):
 
 
 class Delay(TypedDict):
-    """Why an image pauses before a retry, and until when. Older services don't send it."""
+    """Why an image pauses before a retry, and until when.
+
+    Older services don't send it.
+    """
 
     code: NotRequired[str]
     reason: str
@@ -23,7 +29,10 @@ class Delay(TypedDict):
 
 
 class Result(TypedDict):
-    """`url` shows the picture to everybody, for ever. Sizes are in pixels and bytes."""
+    """`url` shows the picture to everybody, for ever.
+
+    Sizes are in pixels and bytes.
+    """
 
     content_type: str
     size_bytes: int
@@ -38,7 +47,8 @@ class Rendition(TypedDict):
     """A picture that is made from an image.
 
     While it is `remaking`, `result` is the old picture. `remake_error` says why the last remake failed.
-    Older services send neither."""
+    Older services send neither.
+    """
 
     status: Status
     processing: str
@@ -58,7 +68,10 @@ class Placeholder(TypedDict):
 
 
 class Image(TypedDict):
-    """An upload. `status` and `error` are those of all pictures that it asked for, and `result` is the first one."""
+    """An upload.
+
+    `status` and `error` are those of all pictures that it asked for, and `result` is the first one.
+    """
 
     id: str
     status: Status
@@ -99,7 +112,10 @@ class Image(TypedDict):
 
 
 class Event(TypedDict):
-    """`type` says what happened, as in `image.completed`. `data` is the image or rendition as it was when this was sent."""
+    """`type` says what happened, as in `image.completed`.
+
+    `data` is the image or rendition as it was when this was sent.
+    """
 
     id: str
     type: str
@@ -140,7 +156,10 @@ class AuditEntry(TypedDict):
 
 
 class Account(TypedDict):
-    """`images` includes the trash. A source's own account has `source` and `cached_bytes`. `erasing` is absent unless true."""
+    """`images` includes the trash.
+
+    A source's own account has `source` and `cached_bytes`. `erasing` is absent unless true.
+    """
 
     account: str
     images: int
@@ -155,7 +174,9 @@ class Account(TypedDict):
 class Usage(TypedDict):
     """What an account stores, and its limit.
 
-    `owner`: whose figures these are. `role` is `user`, `reader` or `admin`. `max_stored_bytes` is None if there is no limit."""
+    `owner`: whose figures these are. `role` is `user`, `reader` or `admin`. `max_stored_bytes` is None if there is no
+    limit.
+    """
 
     owner: str
     account: str
@@ -166,7 +187,10 @@ class Usage(TypedDict):
 
 
 class Source(TypedDict):
-    """`url`, a slash and a path show the image whose key is `key_prefix` and that path. Unless it is `public`, URLs are signed."""
+    """`url`, a slash and a path show the image whose key is `key_prefix` and that path.
+
+    Unless it is `public`, URLs are signed.
+    """
 
     name: str
     url: str
@@ -178,7 +202,10 @@ class Source(TypedDict):
 
 
 class Archive(TypedDict):
-    """Anybody can download the ZIP from `url` until `expires_at`. It has `count` files and `size_bytes`."""
+    """Anybody can download the ZIP from `url` until `expires_at`.
+
+    It has `count` files and `size_bytes`.
+    """
 
     url: str
     expires_at: str
@@ -194,7 +221,10 @@ class Ticket(TypedDict):
 
 
 class UploadRequest(TypedDict):
-    """The request whose body is the file. It needs no token."""
+    """The request whose body is the file.
+
+    It needs no token.
+    """
 
     method: str
     url: str
@@ -211,7 +241,10 @@ class DirectUpload(TypedDict):
 
 
 class Webhook(TypedDict):
-    """An address to which events are sent. `disabled_reason` says why the service has disabled it."""
+    """An address to which events are sent.
+
+    `disabled_reason` says why the service has disabled it.
+    """
 
     id: str
     owner: str
@@ -230,7 +263,10 @@ class NewWebhook(Webhook):
 
 
 class Delivery(TypedDict):
-    """An event on its way to a webhook. `last_status` is that of the receiver's last response."""
+    """An event on its way to a webhook.
+
+    `last_status` is that of the receiver's last response.
+    """
 
     event_id: str
     type: str
@@ -243,7 +279,10 @@ class Delivery(TypedDict):
 
 
 class Overview(TypedDict):
-    """Whether the workers keep up. A job is one rendition. docs/reference/api.md lists the fields of each part."""
+    """Whether the workers keep up.
+
+    A job is one rendition. docs/reference/api.md lists the fields of each part.
+    """
 
     summary: dict[str, Any]
     workers: list[dict[str, Any]]

@@ -13,7 +13,14 @@ import httpx
 
 from image_processor_client.errors import STALLED_BODY, ImageProcessorError, Refused, Unreachable, WrongServer
 from image_processor_client.files import Body
-from image_processor_client.login import KEY_PREFIX, KEY_VARIABLE, ApiKey, ClientCredentials, Password, key_from_environment
+from image_processor_client.login import (
+    KEY_PREFIX,
+    KEY_VARIABLE,
+    ApiKey,
+    ClientCredentials,
+    Password,
+    key_from_environment,
+)
 from image_processor_client.network import Awaiting, Blocking
 from image_processor_client.proxies import BUSY, describe, is_web_page
 
@@ -21,7 +28,8 @@ TokenFunction = Callable[[], str | Awaitable[str]]
 Login = ApiKey | str | Password | ClientCredentials | TokenFunction
 
 # After these, the service hasn't carried out the request.
-NOT_ACCEPTED, NOT_SENT = (429, 503), (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout)
+NOT_ACCEPTED = (429, 503)
+NOT_SENT = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout)
 LONGEST_PAUSE_SECONDS = 5.0
 # An httpx event hook may set this extension of a response. Then `max_seconds` count from that response.
 RESTARTS_TIME_LIMIT = "restarts_time_limit"
@@ -32,7 +40,9 @@ EARLY_SECONDS = 30
 class Service:
     """The service as one client sees it."""
 
-    def __init__(self, network: Awaiting | Blocking, url: str, login: Login | None, max_attempts: int, max_seconds: float) -> None:
+    def __init__(
+        self, network: Awaiting | Blocking, url: str, login: Login | None, max_attempts: int, max_seconds: float
+    ) -> None:
         self.network = network
         self._url = url.rstrip("/")
         self._login = _checked(login)
@@ -55,9 +65,11 @@ class Service:
     ) -> httpx.Response:
         """Sends a request with a token, and returns the response if it is a success.
 
-        `to`: a file for the response's body. `is_stream`: leave the body to the caller, who has to close it. `is_repeatable`:
-        whether it may be sent again if it may have been carried out. `is_picture`: the body isn't JSON.
-        `content`: as in httpx. Raises Refused and Unreachable."""
+        `to`: a file for the response's body. `is_stream`: leave the body to the caller, who has to close it.
+        `is_repeatable`: whether it may be sent again if it may have been carried out. `is_picture`: the body isn't
+        JSON.
+        `content`: as in httpx. Raises Refused and Unreachable.
+        """
         headers = content.pop("headers", {})
         for is_last in (False, True):
             token = await self.token()
@@ -88,7 +100,10 @@ class Service:
             parameters["cursor"] = page["next_cursor"]
 
     async def request_signed(self, method: str, url: str, headers: dict[str, str], body: Body) -> None:
-        """Sends a request to an address that the service has signed. That server gets no token. Raises Refused and Unreachable."""
+        """Sends a request to an address that the service has signed.
+
+        That server gets no token. Raises Refused and Unreachable.
+        """
         # The gateway calls itself PUBLIC_URL, and this client may know it by another name.
         path = own[0] if (own := re.search(r"/t/[^/?]+/file$", url)) else url
         address = self._url + path if path.startswith("/") else url
@@ -101,7 +116,10 @@ class Service:
             raise Refused(response)
 
     async def token(self) -> str:
-        """Returns a token that is valid for a while. Many callers at once cause one renewal. Raises Refused and Unreachable."""
+        """Returns a token that is valid for a while.
+
+        Many callers at once cause one renewal. Raises Refused and Unreachable.
+        """
         if isinstance(self._login, ApiKey):
             return self._login.secret
         async with self.network.exclusive():
@@ -119,7 +137,10 @@ class Service:
 
     async def _log_in(self, login: Password | ClientCredentials) -> httpx.Response:
         flow: dict[str, Any] = {"tokenUrl": login.token_url} if login.token_url else await self._find_flow()
-        options = {"scope": login.scope or " ".join(flow.get("scopes", ())), "audience": login.audience or flow.get("x-audience")}
+        options = {
+            "scope": login.scope or " ".join(flow.get("scopes", ())),
+            "audience": login.audience or flow.get("x-audience"),
+        }
         form = login.form | {name: value for name, value in options.items() if value}
         response = await self._send(self.network.http.build_request("POST", flow["tokenUrl"], data=form))
         if response.is_client_error and "client_secret" in form and "invalid_client" in response.text:
@@ -130,7 +151,10 @@ class Service:
         return response
 
     async def _find_flow(self) -> dict[str, Any]:
-        """The service's description says where tokens are, and what to ask for. Older services describe only the password."""
+        """The service's description says where tokens are, and what to ask for.
+
+        Older services describe only the password.
+        """
         if self._flow is None:
             response = await self._send(self.network.http.build_request("GET", f"{self._url}/openapi.json"))
             if response.status_code in (*BUSY, 401, 403) or response.has_redirect_location:
@@ -149,13 +173,18 @@ class Service:
                 flow = flows["clientCredentials" if is_backend else "password"]
                 self._flow = {**flow, "tokenUrl": str(flow["tokenUrl"])}
             except (ValueError, KeyError, TypeError):
-                raise Unreachable(f"The server at {self._url} is not an image processor. Check the address and its port.") from None
+                raise Unreachable(
+                    f"The server at {self._url} is not an image processor. Check the address and its port."
+                ) from None
         return self._flow
 
     async def _send(
         self, request: httpx.Request, to: BinaryIO | None = None, is_stream: bool = False, is_repeatable: bool = True
     ) -> httpx.Response:
-        """Sends a request until it gets a response other than "busy" or "stalled", or reaches a limit. Raises Unreachable."""
+        """Sends a request until it gets a response other than "busy" or "stalled", or reaches a limit.
+
+        Raises Unreachable.
+        """
         gives_up_at = time.monotonic() + self._max_seconds
         for attempt in itertools.count(1):
             response = await self._send_once(request, to, is_stream)
@@ -163,11 +192,13 @@ class Service:
                 return response
             if isinstance(response, httpx.Response) and response.extensions.get(RESTARTS_TIME_LIMIT):
                 gives_up_at = time.monotonic() + self._max_seconds
-            pause, seconds_left = _shortest_pause(response, attempt), gives_up_at - time.monotonic()
+            pause = _shortest_pause(response, attempt)
+            seconds_left = gives_up_at - time.monotonic()
             if not (is_repeatable or _is_undone(response)) or attempt >= self._max_attempts or pause > seconds_left:
                 break
             # Clients that failed together don't come back together.
-            jitter = random.uniform(0, min(pause, LONGEST_PAUSE_SECONDS, seconds_left - pause))  # noqa: S311 - not for security
+            # not for security
+            jitter = random.uniform(0, min(pause, LONGEST_PAUSE_SECONDS, seconds_left - pause))  # noqa: S311
             await self.network.sleep(pause + jitter)
         if isinstance(response, httpx.Response):
             return response
@@ -235,7 +266,10 @@ def _is_undone(response: httpx.Response | httpx.TransportError) -> bool:
 
 
 def _shortest_pause(response: httpx.Response | httpx.TransportError, attempt: int) -> float:
-    """Returns how many seconds to wait. A server may say it in `Retry-After` (RFC 9110, section 10.2.3)."""
+    """Returns how many seconds to wait.
+
+    A server may say it in `Retry-After` (RFC 9110, section 10.2.3).
+    """
     asked = str(response.headers.get("Retry-After")) if isinstance(response, httpx.Response) else ""
     if asked.isdecimal():
         return float(asked)

@@ -1,4 +1,7 @@
-"""Writes the steps for a watermark and a text, and an image's focus. The other steps are written by hand."""
+"""Writes the steps for a watermark and a text, and an image's focus.
+
+The other steps are written by hand.
+"""
 
 import re
 from base64 import urlsafe_b64encode
@@ -18,8 +21,9 @@ MAX_CHARACTERS = 200
 def watermark(image_id: str | UUID, position: Position = "bottom-right", scale: float = 0.2, opacity: float = 1) -> str:
     """Returns the step that lays one of your images over a picture.
 
-    `position`: a name such as `top-left` or `center`, or a point such as `(0.3, 0.7)`. `scale`: the mark's width, as a fraction of
-    the picture's. Raises ValueError for a wrong id or number."""
+    `position`: a name such as `top-left` or `center`, or a point such as `(0.3, 0.7)`. `scale`: the mark's width, as a
+    fraction of the picture's. Raises ValueError for a wrong id or number.
+    """
     try:
         mark = UUID(str(image_id))
     except ValueError:
@@ -43,13 +47,26 @@ def text(
     font: str | None = None,
     weight: str | None = None,
 ) -> str:
-    """Returns the step that draws a text on a picture. Whatever the text contains, it is never read as a step.
+    """Returns the step that draws a text on a picture.
 
-    Lengths are pixels, or percent of the picture's width, as in `size="6p"`. Colours are RRGGBB or RRGGBBAA. `at`: a position as
-    for `watermark`. Raises ValueError for an empty text, one of more than 200 characters, or an option that isn't one word."""
+    Whatever the text contains, it is never read as a step.
+
+    Lengths are pixels, or percent of the picture's width, as in `size="6p"`. Colours are RRGGBB or RRGGBBAA. `at`: a
+    position as for `watermark`. Raises ValueError for an empty text, one of more than 200 characters, or an option that
+    isn't one word.
+    """
     if not content.strip() or len(content) > MAX_CHARACTERS:
-        raise ValueError(f"A text has 1 to {MAX_CHARACTERS} characters. Shorten it, or leave the step out if it is empty.")
-    given = {"size": size, "color": color, "background": background, "at": at and position_text(at), "pad": pad, "width": width}
+        raise ValueError(
+            f"A text has 1 to {MAX_CHARACTERS} characters. Shorten it, or leave the step out if it is empty."
+        )
+    given = {
+        "size": size,
+        "color": color,
+        "background": background,
+        "at": at and position_text(at),
+        "pad": pad,
+        "width": width,
+    }
     given |= {"align": align, "font": _coded(font) if font else None, "weight": weight}
     words = ["text", _coded(content)]
     for name, value in given.items():

@@ -1,4 +1,7 @@
-"""Manages webhooks. webhooks.py verifies what they send."""
+"""Manages webhooks.
+
+webhooks.py verifies what they send.
+"""
 
 from collections.abc import AsyncGenerator, Iterable, Mapping
 from contextlib import aclosing
@@ -16,12 +19,18 @@ WEBHOOKS = "/api/v1/webhooks"
 class Subscriptions:
     _service: Service
 
-    async def create_webhook(self, url: str, types: Iterable[str] | None = None, *, owner: str | None = None) -> NewWebhook:
-        """Creates a webhook that gets your events. Keep the result's `secret` for `verify_webhook`: nothing returns it again.
+    async def create_webhook(
+        self, url: str, types: Iterable[str] | None = None, *, owner: str | None = None
+    ) -> NewWebhook:
+        """Creates a webhook that gets your events.
+
+        Keep the result's `secret` for `verify_webhook`: nothing returns it again.
 
         `types`: which events, as in `image.completed`; by default, all but `image.invalidated`.
         With `owner="*"`, an admin gets everybody's.
-        If the response is lost, the request isn't repeated, because the webhook may exist. Then look for it in `webhooks()`."""
+        If the response is lost, the request isn't repeated, because the webhook may exist. Then look for it in
+        `webhooks()`.
+        """
         body = given(url=url, types=tag_list(types), owner=owner)
         return cast(NewWebhook, (await self._service.request("POST", WEBHOOKS, json=body, is_repeatable=False)).json())
 
@@ -35,14 +44,25 @@ class Subscriptions:
         return cast(Webhook, (await self._service.request("GET", _address(webhook_id))).json())
 
     async def update_webhook(
-        self, webhook_id: str, *, url: str | None = None, types: Iterable[str] | None = None, enabled: bool | None = None
+        self,
+        webhook_id: str,
+        *,
+        url: str | None = None,
+        types: Iterable[str] | None = None,
+        enabled: bool | None = None,
     ) -> Webhook:
-        """Changes a webhook's address or events, disables it, or enables it again. What you leave out stays."""
+        """Changes a webhook's address or events, disables it, or enables it again.
+
+        What you leave out stays.
+        """
         changes = given(url=url, types=tag_list(types), enabled=enabled)
         return cast(Webhook, (await self._service.request("PATCH", _address(webhook_id), json=changes)).json())
 
     async def delete_webhook(self, webhook_id: str) -> None:
-        """Deletes a webhook. Does nothing if there is no such webhook."""
+        """Deletes a webhook.
+
+        Does nothing if there is no such webhook.
+        """
         try:
             await self._service.request("DELETE", _address(webhook_id))
         except Refused as error:
@@ -51,7 +71,10 @@ class Subscriptions:
                 raise
 
     async def test_webhook(self, webhook_id: str) -> Delivery:
-        """Sends an event of the type `test`, and returns at once. `deliveries` says how it went."""
+        """Sends an event of the type `test`, and returns at once.
+
+        `deliveries` says how it went.
+        """
         return cast(Delivery, (await self._service.request("POST", _address(webhook_id, "test"))).json())
 
     async def deliveries(self, webhook_id: str) -> AsyncGenerator[Delivery]:
@@ -62,7 +85,10 @@ class Subscriptions:
 
     async def retry_delivery(self, webhook_id: str, event_id: str) -> Delivery:
         """Sends an event again, whether the receiver has it or not."""
-        return cast(Delivery, (await self._service.request("POST", _address(webhook_id, "deliveries", event_id, "retry"))).json())
+        return cast(
+            Delivery,
+            (await self._service.request("POST", _address(webhook_id, "deliveries", event_id, "retry"))).json(),
+        )
 
 
 def _address(webhook_id: object, *parts: str) -> str:

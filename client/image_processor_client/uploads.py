@@ -22,7 +22,10 @@ FORM_BYTES = 10 * 1024 * 1024
 
 
 class Terms(TypedDict, total=False):
-    """What becomes of a picture. `upload` describes each field."""
+    """What becomes of a picture.
+
+    `upload` describes each field.
+    """
 
     processing: str | None
     renditions: Mapping[str, str] | None
@@ -66,23 +69,30 @@ class Uploads:
         key: str | None = None,
         replace: bool = False,
     ) -> Image:
-        """Uploads a picture: a path, an open file or its bytes. When this returns, the service has it safely, and will process it.
+        """Uploads a picture: a path, an open file or its bytes.
+
+        When this returns, the service has it safely, and will process it.
 
         A file that is too large for a form goes as a direct upload.
 
-        `processing`: the steps, as in `resize:400|grayscale`, or one of the operator's presets, as in `@thumb`. With `none`, only
-        the original is kept, and links make sizes later.
+        `processing`: the steps, as in `resize:400|grayscale`, or one of the operator's presets, as in `@thumb`. With
+        `none`, only the original is kept, and links make sizes later.
         `renditions`: several pictures to make, as names with their steps.
         `filename`: what the service calls the picture; by default, the file's name.
-        `idempotency_key`: a text of your choice. If you repeat an upload with the same key within 24 hours, you get the first one's
-        image. Without it, this still never makes two images, however often the connection breaks.
-        `tags`: up to 20 texts by which `images` finds it. `metadata`: up to 4 KiB of your own, which the service only keeps.
-        `key`: your own name for the image. The same key and bytes again return the image that is there; other bytes are refused.
-        `replace`: accept other bytes. The new image takes the key when it is completed, so `wait` for it. If it fails, nothing
-        changes. It gets the old tags and metadata unless you give some, and the old image stays without a key.
+        `idempotency_key`: a text of your choice. If you repeat an upload with the same key within 24 hours, you get the
+        first one's image. Without it, this still never makes two images, however often the connection breaks.
+        `tags`: up to 20 texts by which `images` finds it. `metadata`: up to 4 KiB of your own, which the service only
+        keeps.
+        `key`: your own name for the image. The same key and bytes again return the image that is there; other bytes are
+        refused.
+        `replace`: accept other bytes. The new image takes the key when it is completed, so `wait` for it. If it fails,
+        nothing changes. It gets the old tags and metadata unless you give some, and the old image stays without a key.
 
-        Also raises OSError if the file can't be read."""
-        terms = given(processing=processing, renditions=renditions, priority=priority, tags=tags, metadata=metadata, key=key)
+        Also raises OSError if the file can't be read.
+        """
+        terms = given(
+            processing=processing, renditions=renditions, priority=priority, tags=tags, metadata=metadata, key=key
+        )
         terms |= given(replace=replace)
         once = idempotency_key or str(uuid4())
         with opened(picture) as (name, file):
@@ -100,9 +110,14 @@ class Uploads:
         idempotency_key: str | None = None,
         **terms: Unpack[ImageTerms],
     ) -> Image:
-        """Asks the service to fetch a picture from a host in its IMPORT_HOSTS. The other arguments are those of `upload`."""
+        """Asks the service to fetch a picture from a host in its IMPORT_HOSTS.
+
+        The other arguments are those of `upload`.
+        """
         body = given(url=url, filename=filename, key=key, **terms)
-        return cast(Image, (await self._service.request("POST", IMAGES, json=body, headers=_once(idempotency_key))).json())
+        return cast(
+            Image, (await self._service.request("POST", IMAGES, json=body, headers=_once(idempotency_key))).json()
+        )
 
     async def create_ticket(
         self,
@@ -112,10 +127,14 @@ class Uploads:
         max_bytes: int | None = None,
         **terms: Unpack[TicketTerms],
     ) -> Ticket:
-        """Returns a ticket. Anybody can post pictures to its `url` without a token, and they belong to you.
+        """Returns a ticket.
 
-        By default it lasts for 900 seconds and one upload, and some formats need `svg`, `pdf`, `video` or `raw` set to True.
-        The other arguments are those of `upload`."""
+        Anybody can post pictures to its `url` without a token, and they belong to you.
+
+        By default it lasts for 900 seconds and one upload, and some formats need `svg`, `pdf`, `video` or `raw` set to
+        True.
+        The other arguments are those of `upload`.
+        """
         body = given(expires_in=expires_in, max_uploads=max_uploads, max_bytes=max_bytes, **terms)
         return cast(Ticket, (await self._service.request("POST", "/api/v1/tickets", json=body)).json())
 
@@ -137,22 +156,32 @@ class Uploads:
         key: str | None = None,
         **terms: Unpack[ImageTerms],
     ) -> DirectUpload:
-        """Announces a file that somebody else will send, such as a phone. The response's `upload` says where and how.
+        """Announces a file that somebody else will send, such as a phone.
 
-        `sha256` is in hex. `content_type` follows from the name by default. The other arguments are those of `upload`."""
+        The response's `upload` says where and how.
+
+        `sha256` is in hex. `content_type` follows from the name by default. The other arguments are those of `upload`.
+        """
         content_type = content_type or mimetypes.guess_type(filename, strict=False)[0] or "application/octet-stream"
-        body = given(filename=filename, size_bytes=size_bytes, sha256=sha256, content_type=content_type, key=key, **terms)
+        body = given(
+            filename=filename, size_bytes=size_bytes, sha256=sha256, content_type=content_type, key=key, **terms
+        )
         return cast(DirectUpload, (await self._service.request("POST", UPLOADS, json=body)).json())
 
     async def complete_upload(self, upload_id: str, *, idempotency_key: str | None = None) -> Image:
-        """Makes an image of the file that `begin_upload` announced. Call it within an hour, after the file was sent.
+        """Makes an image of the file that `begin_upload` announced.
 
-        `idempotency_key` is that of `upload`."""
+        Call it within an hour, after the file was sent.
+
+        `idempotency_key` is that of `upload`.
+        """
         address = f"{UPLOADS}/{quote(str(upload_id), safe='')}/complete"
         headers = _once(idempotency_key) if idempotency_key else {}
         return cast(Image, (await self._service.request("POST", address, headers=headers)).json())
 
-    async def _upload_small(self, file: BinaryIO, name: str, size_bytes: int, terms: dict[str, Any], once: str) -> Image:
+    async def _upload_small(
+        self, file: BinaryIO, name: str, size_bytes: int, terms: dict[str, Any], once: str
+    ) -> Image:
         try:
             return await self._send_form(file, name, terms, once)
         except Refused as error:
@@ -163,7 +192,9 @@ class Uploads:
                 self._too_large_for_form = min(self._too_large_for_form, size_bytes)
         return await self.complete_upload(await self._send_direct(file, name, terms), idempotency_key=once)
 
-    async def _upload_large(self, file: BinaryIO, name: str, size_bytes: int, terms: dict[str, Any], once: str) -> Image:
+    async def _upload_large(
+        self, file: BinaryIO, name: str, size_bytes: int, terms: dict[str, Any], once: str
+    ) -> Image:
         try:
             upload_id = await self._send_direct(file, name, terms)
         except Refused as error:
@@ -183,7 +214,9 @@ class Uploads:
         return await self.complete_upload(upload_id, idempotency_key=once)
 
     async def _send_form(self, file: BinaryIO, name: str, terms: dict[str, Any], once: str) -> Image:
-        fields = given(tag=terms.get("tags"), **{each: terms.get(each) for each in ("processing", "priority", "key", "replace")})
+        fields = given(
+            tag=terms.get("tags"), **{each: terms.get(each) for each in ("processing", "priority", "key", "replace")}
+        )
         if any(str(tag).lstrip().startswith("[") for tag in fields.get("tag", ())):
             fields["tag[]"] = fields.pop("tag")  # so that a tag which looks like a list stays one tag
         fields["rendition"] = [f"{each}={steps}" for each, steps in terms.get("renditions", {}).items()]
@@ -194,13 +227,18 @@ class Uploads:
         return cast(Image, response.json())
 
     async def _send_direct(self, file: BinaryIO, name: str, terms: dict[str, Any]) -> str:
-        """Announces and sends a file, and returns the id to complete. The service refuses its size before any of it is sent."""
+        """Announces and sends a file, and returns the id to complete.
+
+        The service refuses its size before any of it is sent.
+        """
         size_bytes = size_of(file)
         sha256 = await self._service.network.compute(lambda: sha256_of(file, size_bytes))
         begun = await self.begin_upload(name, size_bytes, sha256, **terms)
         target = begun["upload"]
         try:
-            await self._service.request_signed(target["method"], target["url"], target["headers"], Body(file, size_bytes))
+            await self._service.request_signed(
+                target["method"], target["url"], target["headers"], Body(file, size_bytes)
+            )
         except Unreachable as error:
             raise _StoreUnreachable(f"The file of a direct upload can't be sent: {error}") from error
         return begun["id"]
@@ -215,7 +253,11 @@ def given(**fields: Any) -> dict[str, Any]:
     fields["tags"] = tag_list(fields.get("tags"))
     # Earlier releases of the service refuse this field, even if it is false.
     fields["replace"] = fields.get("replace") or None
-    return {name: dict(value) if isinstance(value, Mapping) else value for name, value in fields.items() if value is not None}
+    return {
+        name: dict(value) if isinstance(value, Mapping) else value
+        for name, value in fields.items()
+        if value is not None
+    }
 
 
 def tag_list(tags: Iterable[str] | None) -> list[str] | None:
@@ -228,7 +270,8 @@ def tag_list(tags: Iterable[str] | None) -> list[str] | None:
 def _name_in_form(name: str) -> str:
     """Wraps a name that looks percent-encoded in an encoded word (RFC 2047), so that the service keeps it as it is.
 
-    Escaping the percent sign wouldn't do, because a service up to 1.13 would keep the escape."""
+    Escaping the percent sign wouldn't do, because a service up to 1.13 would keep the escape.
+    """
     return f"=?utf-8?B?{b64encode(name.encode()).decode()}?=" if re.search("%[0-9a-fA-F]{2}", name) else name
 
 

@@ -17,9 +17,11 @@ TOLERANCE_SECONDS = 300
 def verify_webhook(body: bytes, headers: Mapping[str, str], secret: str) -> Event:
     """Returns the event, if the service sent it in the last five minutes.
 
-    `body` and `headers` are those of the request, as they came. `secret` begins with `whsec_`. Raises InvalidWebhook."""
+    `body` and `headers` are those of the request, as they came. `secret` begins with `whsec_`. Raises InvalidWebhook.
+    """
     given = {name.lower(): value for name, value in headers.items()}
-    event_id, timestamp = given.get("webhook-id", ""), given.get("webhook-timestamp", "")
+    event_id = given.get("webhook-id", "")
+    timestamp = given.get("webhook-timestamp", "")
     key = base64.b64decode(secret.removeprefix("whsec_"))
     digest = hmac.digest(key, f"{event_id}.{timestamp}.".encode() + body, hashlib.sha256)
     expected = b"v1," + base64.b64encode(digest)

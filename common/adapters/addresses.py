@@ -1,7 +1,7 @@
 """Connects to a service that has several hosts, or a name with several addresses, of which any may be silent.
 
-Attempts start one after another and then overlap, as in RFC 8305. So a silent address costs a moment, and a slow one isn't given
-up. asyncio can do that for one name, but uvloop can't, and neither remembers which address worked.
+Attempts start one after another and then overlap, as in RFC 8305. So a silent address costs a moment, and a slow one
+isn't given up. asyncio can do that for one name, but uvloop can't, and neither remembers which address worked.
 """
 
 import asyncio
@@ -26,7 +26,9 @@ class Address(NamedTuple):
 
     async def open_socket(self) -> socket.socket:
         """Returns a connected, non-blocking socket."""
-        opened = socket.socket(socket.AF_INET6 if ":" in self.ip else socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP)
+        opened = socket.socket(
+            socket.AF_INET6 if ":" in self.ip else socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP
+        )
         try:
             opened.setblocking(False)
             await asyncio.get_running_loop().sock_connect(opened, (self.ip, self.port))
@@ -40,7 +42,8 @@ class AddressOrder:
     """Sorts the IP address that worked last to the front, and those that timed out to the end."""
 
     def __init__(self) -> None:
-        self.first, self._demoted = "", list[str]()
+        self.first = ""
+        self._demoted = list[str]()
 
     def rank(self, ip: str) -> tuple[bool, list[bool]]:
         return ip != self.first, [ip == each for each in self._demoted]
@@ -52,14 +55,22 @@ class AddressOrder:
 
 
 class Addresses:
-    """The hosts and ports of one service. Keep the instance, because it begins with the address that worked last."""
+    """The hosts and ports of one service.
+
+    Keep the instance, because it begins with the address that worked last.
+    """
 
     def __init__(self, hosts: Sequence[tuple[str, int]], head_start_seconds: float = HEAD_START_SECONDS) -> None:
-        self._hosts, self._seconds = hosts, head_start_seconds
-        self._last, self.order = Address("", 0, ""), AddressOrder()
+        self._hosts = hosts
+        self._seconds = head_start_seconds
+        self._last = Address("", 0, "")
+        self.order = AddressOrder()
 
     async def connect(self, attempt: Callable[[Address], Coroutine[Any, Any, T]], discard: Callable[[T], object]) -> T:
-        """Looks the names up, and returns the first connection that `attempt` makes. See `race`."""
+        """Looks the names up, and returns the first connection that `attempt` makes.
+
+        See `race`.
+        """
 
         async def try_address(address: Address) -> tuple[Address, T]:
             return address, await attempt(address)
@@ -77,7 +88,9 @@ class Addresses:
 async def look_up(host: str, port: int) -> list[str]:
     found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
     # Unlike an address's first member, this keeps the zone of an IPv6 address.
-    return list(dict.fromkeys(socket.getnameinfo(each[4], socket.NI_NUMERICHOST | socket.NI_NUMERICSERV)[0] for each in found))
+    return list(
+        dict.fromkeys(socket.getnameinfo(each[4], socket.NI_NUMERICHOST | socket.NI_NUMERICSERV)[0] for each in found)
+    )
 
 
 async def race(
@@ -88,13 +101,18 @@ async def race(
     *,
     ends_at_failure: bool = False,
 ) -> T:
-    """Returns the first result, and cancels the other attempts. `discard` closes a result that came too late.
+    """Returns the first result, and cancels the other attempts.
 
-    The caller limits the time. If all attempts fail, this raises a server's refusal rather than an error of the network.
-    With `ends_at_failure`, it raises the first failure at once."""
+    `discard` closes a result that came too late.
+
+    The caller limits the time. If all attempts fail, this raises a server's refusal rather than an error of the
+    network.
+    With `ends_at_failure`, it raises the first failure at once.
+    """
     if len(candidates) == 1:
         return await attempt(candidates[0])
-    waiting, winner = list(candidates), None
+    waiting = list(candidates)
+    winner = None
     calls: list[asyncio.Task[T]] = []
     pending: set[asyncio.Task[T]] = set()
     try:

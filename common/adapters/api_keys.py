@@ -1,8 +1,8 @@
 """Verifies API keys against a copy of their table, and passes other tokens on to the issuer's verifier.
 
-The whole table is read, at most twice a second, so neither right keys nor wrong ones cause a query each. A key is refused only by a
-read that began after its request, so a new key works at once. A key is accepted only by a recent read, so a revocation holds even
-for a gateway that can't reach the database: it raises Unavailable instead.
+The whole table is read, at most twice a second, so neither right keys nor wrong ones cause a query each. A key is
+refused only by a read that began after its request, so a new key works at once. A key is accepted only by a recent
+read, so a revocation holds even for a gateway that can't reach the database: it raises Unavailable instead.
 """
 
 import asyncio
@@ -29,10 +29,17 @@ _DATABASE_ERRORS = (Unavailable, NotMigrated, WrongConfiguration)
 
 
 class ApiKeyVerifier:
-    """`issuer` verifies whatever isn't a key; without one, only keys work. `clock` returns seconds since 1970."""
+    """`issuer` verifies whatever isn't a key; without one, only keys work.
 
-    def __init__(self, store: ApiKeyStore, issuer: TokenVerifier | None, clock: Callable[[], float] = time.time) -> None:
-        self._store, self._issuer, self._clock = store, issuer, clock
+    `clock` returns seconds since 1970.
+    """
+
+    def __init__(
+        self, store: ApiKeyStore, issuer: TokenVerifier | None, clock: Callable[[], float] = time.time
+    ) -> None:
+        self._store = store
+        self._issuer = issuer
+        self._clock = clock
         self._keys: dict[str, tuple[ApiKey, Principal]] = {}  # by hash
         self._reads_begun = self._read_number = 0
         self._read_at = self._tried_at = -math.inf  # when the last successful read began, and the last read

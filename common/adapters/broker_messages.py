@@ -17,19 +17,26 @@ DEAD = "dead"
 
 @contextmanager
 def counted(*results: tuple[type[Exception], str]) -> Iterator[None]:
-    """Times a publish, and counts it by the broker's response. `results`: the label for each kind of the library's errors."""
+    """Times a publish, and counts it by the broker's response.
+
+    `results`: the label for each kind of the library's errors.
+    """
     try:
         with PUBLISH_SECONDS.time():
             yield
     except Unavailable as error:
-        known = (result for kind, result in ((TimeoutError, "timed-out"), *results) if isinstance(error.__cause__, kind))
+        known = (
+            result for kind, result in ((TimeoutError, "timed-out"), *results) if isinstance(error.__cause__, kind)
+        )
         PUBLISHES.labels("blocked" if isinstance(error, Full) else next(known, "unavailable")).inc()
         raise
     PUBLISHES.labels("confirmed").inc()
 
 
 def headers_of(job: JobMessage) -> dict[str, bytes]:
-    return {name: value.encode() for name, value in ((REQUEST_ID, job.request_id), (TRACEPARENT, job.traceparent)) if value}
+    return {
+        name: value.encode() for name, value in ((REQUEST_ID, job.request_id), (TRACEPARENT, job.traceparent)) if value
+    }
 
 
 def text_of(headers: Mapping[str, bytes | None], name: str) -> str | None:
@@ -41,9 +48,12 @@ T = TypeVar("T")
 
 
 class PriorityBuffer(Generic[T]):
-    """A first-in, first-out queue for each priority. In memory, for one event loop.
+    """A first-in, first-out queue for each priority.
 
-    No message waits behind a backlog of another priority. The jobs' turns then decide which one is next."""
+    In memory, for one event loop.
+
+    No message waits behind a backlog of another priority. The jobs' turns then decide which one is next.
+    """
 
     def __init__(self) -> None:
         # The queue that is next comes first.

@@ -1,4 +1,6 @@
-"""The embedded mode's token issuer. It makes tokens like Keycloak's for demo users and a demo backend, whose secrets are public.
+"""The embedded mode's token issuer.
+
+It makes tokens like Keycloak's for demo users and a demo backend, whose secrets are public.
 
 Users and lifetimes are the same as in the realm in keycloak/. The settings don't allow this issuer in production.
 """
@@ -33,9 +35,14 @@ KEY_ID = "dev"
 
 
 class DevIssuer:
-    """Makes tokens. Also gives the verifier in the same process its keys, as a KeySource. `clock` returns seconds since 1970."""
+    """Makes tokens.
 
-    def __init__(self, base_url: str, realm: str, client_id: str, key_path: Path, clock: Callable[[], float] = time.time) -> None:
+    Also gives the verifier in the same process its keys, as a KeySource. `clock` returns seconds since 1970.
+    """
+
+    def __init__(
+        self, base_url: str, realm: str, client_id: str, key_path: Path, clock: Callable[[], float] = time.time
+    ) -> None:
         self.realm = realm
         self.client_id = client_id
         self.url = f"{base_url}/realms/{realm}"
@@ -71,7 +78,10 @@ class DevIssuer:
         return client_id == self.client_id or (client_id, secret) == (BACKEND, BACKEND_SECRET)
 
     def issue_for_backend(self) -> dict[str, Any]:
-        """Returns a token response without a refresh token (RFC 6749, section 4.4.3). The backend is a user of its own."""
+        """Returns a token response without a refresh token (RFC 6749, section 4.4.3).
+
+        The backend is a user of its own.
+        """
         name = f"service-account-{BACKEND}"
         token = self._sign(name, "Bearer", ACCESS_SECONDS, preferred_username=name, azp=BACKEND, aud=self.client_id)
         return {"access_token": token, "expires_in": ACCESS_SECONDS, "refresh_expires_in": 0, "token_type": "Bearer"}
@@ -82,7 +92,10 @@ class DevIssuer:
         return self.issue(claims["user"]) if claims and claims.get("user") in ROLES else None
 
     def new_code(self, user: str, redirect_uri: str, challenge: str) -> str:
-        """Returns an authorization code. `challenge` is PKCE's S256 of the verifier (RFC 7636)."""
+        """Returns an authorization code.
+
+        `challenge` is PKCE's S256 of the verifier (RFC 7636).
+        """
         return self._sign(user, "Code", CODE_SECONDS, redirect_uri=redirect_uri, challenge=challenge)
 
     def redeem(self, code: str, redirect_uri: str, verifier: str) -> dict[str, Any] | None:
@@ -120,7 +133,10 @@ class DevIssuer:
 
 
 def _stored_key(path: Path) -> Key:
-    """Returns the signing key, and creates it at the first start. Tokens stay valid when the service is started again."""
+    """Returns the signing key, and creates it at the first start.
+
+    Tokens stay valid when the service is started again.
+    """
     with suppress(FileNotFoundError, JWKError):  # a power cut may leave an empty file
         return CryptographyRSAKey(path.read_bytes(), ALGORITHM)
     pem = rsa.generate_private_key(public_exponent=65537, key_size=MIN_RSA_BITS).private_bytes(

@@ -1,4 +1,7 @@
-"""Keeps free space on the disk of an SQLite database. Without it, even a deletion or a revocation can't be written."""
+"""Keeps free space on the disk of an SQLite database.
+
+Without it, even a deletion or a revocation can't be written.
+"""
 
 import shutil
 from collections.abc import Iterator
@@ -13,21 +16,28 @@ from common.ports.blob_store import BlobStore, Bucket
 RESERVE_BYTES = 32 * 1024 * 1024
 # For the renditions of uploads that were accepted.
 RESULTS_BYTES = 32 * 1024 * 1024
-_DETAIL = "The server's disk is nearly full, so it stores no new pictures. Delete images, or ask the operator to make room."
+_DETAIL = (
+    "The server's disk is nearly full, so it stores no new pictures. Delete images, or ask the operator to make room."
+)
 
 
 class ReservingBlobStore:
     """Wraps a BlobStore, and raises Full for an object that would use the disk's reserve.
 
-    Uploads and a source's copies and variants are refused first. They also leave space for a copy of the database, which a
-    migration or a backup on this disk needs.
-    `is_on_disk`: if False, the objects are in a bucket, and only their rows take space."""
+    Uploads and a source's copies and variants are refused first. They also leave space for a copy of the database,
+    which a migration or a backup on this disk needs.
+    `is_on_disk`: if False, the objects are in a bucket, and only their rows take space.
+    """
 
     def __init__(self, blobs: BlobStore, database: Path, *, is_on_disk: bool) -> None:
-        self._blobs, self._database, self._is_on_disk = blobs, database, is_on_disk
+        self._blobs = blobs
+        self._database = database
+        self._is_on_disk = is_on_disk
         self._writing_bytes = 0
 
-    async def put(self, bucket: Bucket, key: str, source: Path | bytes, content_type: str, *, durable: bool = True) -> None:
+    async def put(
+        self, bucket: Bucket, key: str, source: Path | bytes, content_type: str, *, durable: bool = True
+    ) -> None:
         size_bytes = len(source) if isinstance(source, bytes) else _size_of(source)
         with self._space_for(size_bytes, is_accepted=bucket is Bucket.PROCESSED and durable):
             await self._blobs.put(bucket, key, source, content_type, durable=durable)
@@ -42,7 +52,10 @@ class ReservingBlobStore:
         self.check_free_space()
 
     def check_free_space(self) -> None:
-        """Checks the disk's free space. Raises Full if even the smallest upload would be refused."""
+        """Checks the disk's free space.
+
+        Raises Full if even the smallest upload would be refused.
+        """
         self._require(0, is_accepted=False)
 
     def __getattr__(self, name: str) -> Any:

@@ -1,4 +1,7 @@
-"""Sends a read twice if it takes long. A silent connection looks like a slow server, so the first request goes on."""
+"""Sends a read twice if it takes long.
+
+A silent connection looks like a slow server, so the first request goes on.
+"""
 
 import asyncio
 from collections.abc import Callable, Coroutine
@@ -16,7 +19,10 @@ async def hedge(
     is_good: Callable[[T], bool] = lambda _: True,
     discard: Callable[[T], object] = lambda _: None,
 ) -> T:
-    """Returns the first call's result, or the second's if it is good and the first has none. The caller limits the time."""
+    """Returns the first call's result, or the second's if it is good and the first has none.
+
+    The caller limits the time.
+    """
     calls, winner = [first := asyncio.create_task(send())], None
     try:
         await asyncio.wait(calls, timeout=min(time_limit_seconds / 4, MAX_DELAY_SECONDS))

@@ -119,7 +119,10 @@ class MemoryStatusCache:
 
 
 class MemoryStatusNotifier(Waiters[UUID | None]):
-    """Wakes the readers of this process. False if nobody waits."""
+    """Wakes the readers of this process.
+
+    False if nobody waits.
+    """
 
     def subscribe(self, image_id: UUID | None) -> AbstractContextManager[asyncio.Event]:
         return self.waiting_for(image_id)
@@ -131,7 +134,10 @@ class MemoryStatusNotifier(Waiters[UUID | None]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeadMessage:
-    """A message in the dead-letter queue. `headers` are empty if a worker rejected it."""
+    """A message in the dead-letter queue.
+
+    `headers` are empty if a worker rejected it.
+    """
 
     body: bytes
     request_id: str
@@ -139,7 +145,10 @@ class DeadMessage:
 
 
 class MemoryQueue:
-    """A JobQueue and a JobSource. A requeued message goes to the end of its queue. Keeps the latest 1,000 dead messages."""
+    """A JobQueue and a JobSource.
+
+    A requeued message goes to the end of its queue. Keeps the latest 1,000 dead messages.
+    """
 
     advice = "The queue is in this process: start it again."
 
@@ -162,7 +171,9 @@ class MemoryQueue:
 
     async def publish_dead(self, failed: Job) -> None:
         job = JobMessage(job_id=failed.id, request_id=failed.request_id)
-        self.dead_letters.append(DeadMessage(body=encode(job), request_id=job.request_id, headers=dead_letter_headers(failed)))
+        self.dead_letters.append(
+            DeadMessage(body=encode(job), request_id=job.request_id, headers=dead_letter_headers(failed))
+        )
 
     async def depths(self) -> dict[str, int]:
         return self._waiting.lengths() | {"dead": len(self.dead_letters)}
@@ -219,7 +230,10 @@ class _Entry:
 
 
 class SelectionBudget:
-    """The entries that one process has put into any selection store. A timer removes each, so an idle process holds none."""
+    """The entries that one process has put into any selection store.
+
+    A timer removes each, so an idle process holds none.
+    """
 
     def __init__(self, max_bytes: int) -> None:
         self._free_bytes = max_bytes
@@ -227,12 +241,15 @@ class SelectionBudget:
 
     def reserve(self, key: str, size_bytes: int, seconds: float, content: bytes | None = None) -> bool:
         """Returns False, and changes nothing, if the budget doesn't allow it."""
-        size_bytes, replaced = max(size_bytes, MIN_ENTRY_BYTES), self._entries.get(key)
+        size_bytes = max(size_bytes, MIN_ENTRY_BYTES)
+        replaced = self._entries.get(key)
         if size_bytes > self._free_bytes + (replaced.size_bytes if replaced else 0):
             return False
         self.release(key)
         self._free_bytes -= size_bytes
-        self._entries[key] = _Entry(size_bytes, asyncio.get_running_loop().call_later(seconds, self.release, key), content)
+        self._entries[key] = _Entry(
+            size_bytes, asyncio.get_running_loop().call_later(seconds, self.release, key), content
+        )
         return True
 
     def content(self, key: str) -> bytes | None:

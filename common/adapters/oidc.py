@@ -31,7 +31,8 @@ _AUTHENTIK_ACR = "goauthentik.io/providers/oauth2/default"
 def read_discovery(document: bytes, issuer: str) -> Endpoints:
     """Raises ValueError unless the document is this issuer's (OpenID Connect Discovery, section 4.3).
 
-    `issuer` has no slash at its end. The document may add one, as Auth0's does."""
+    `issuer` has no slash at its end. The document may add one, as Auth0's does.
+    """
     found = json.loads(document)
     if not isinstance(found, dict) or not isinstance(found.get("issuer"), str) or not found.get("jwks_uri"):
         raise ValueError("this is not a discovery document: it needs issuer and jwks_uri")
@@ -75,7 +76,10 @@ class DiscoveredJwks(RemoteJwks):
 
 
 class OidcTokenVerifier(KeycloakTokenVerifier):
-    """Checks signatures and times as for Keycloak. Issuers differ in how a token says what it is, and whom it is for."""
+    """Checks signatures and times as for Keycloak.
+
+    Issuers differ in how a token says what it is, and whom it is for.
+    """
 
     def __init__(
         self,
@@ -94,19 +98,26 @@ class OidcTokenVerifier(KeycloakTokenVerifier):
         return self._discovered.known is not None and claims.get("iss") == self._discovered.known.issuer
 
     def _is_access_token(self, kind: str, claims: dict[str, Any]) -> bool:
-        """Cognito names the type in `token_use`. Auth0 and Entra ID don't name it, so a token needs a claim that ID tokens lack."""
+        """Cognito names the type in `token_use`.
+
+        Auth0 and Entra ID don't name it, so a token needs a claim that ID tokens lack.
+        """
         if "typ" in claims or kind != "jwt":
             return super()._is_access_token(kind, claims)
         if "token_use" in claims:
             return bool(claims["token_use"] == "access")  # noqa: S105 - a type of token
         # Until August 2025, Authentik's access token was its ID token with `azp` and `uid` added, and no `scope`.
         is_authentiks = claims.get("acr") == _AUTHENTIK_ACR and "azp" in claims and "uid" in claims
-        return (is_authentiks or not _OF_ACCESS_TOKENS.isdisjoint(claims)) and OF_ID_AND_LOGOUT_TOKENS.isdisjoint(claims)
+        return (is_authentiks or not _OF_ACCESS_TOKENS.isdisjoint(claims)) and OF_ID_AND_LOGOUT_TOKENS.isdisjoint(
+            claims
+        )
 
     def _is_for_us(self, claims: dict[str, Any]) -> bool:
         """Cognito's access tokens have no `aud`, and name their client instead.
 
-        `azp` counts only in Keycloak's tokens. Elsewhere it would admit a token that the same client got for another API."""
+        `azp` counts only in Keycloak's tokens. Elsewhere it would admit a token that the same client got for another
+        API.
+        """
         named = claims.get("aud", claims.get("client_id"))
         audiences = named if isinstance(named, list) else [named]
         return any(ours in audiences or ("typ" in claims and ours == claims.get("azp")) for ours in self._audiences)

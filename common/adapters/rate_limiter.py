@@ -1,4 +1,7 @@
-"""Callers' request rates, counted by the library `limits`. `redis/rate_limiter.py` describes the method."""
+"""Callers' request rates, counted by the library `limits`.
+
+`redis/rate_limiter.py` describes the method.
+"""
 
 import asyncio
 import time
@@ -28,10 +31,14 @@ class WindowRateLimiter:
             raise await self._refusal(caller)
 
     async def charge(self, caller: str, cost: int) -> None:
-        rate, storage, part = self._rate, cast(SlidingWindowCounterSupport, self._strategy.storage), cost
+        rate = self._rate
+        storage = cast(SlidingWindowCounterSupport, self._strategy.storage)
+        part = cost
         # The library counts all of an amount or nothing, so ever smaller parts fill what room is left.
         while (part := min(part, cost)) > 0:
-            if await storage.acquire_sliding_window_entry(rate.key_for(caller), 2 * rate.amount, rate.get_expiry(), part):
+            if await storage.acquire_sliding_window_entry(
+                rate.key_for(caller), 2 * rate.amount, rate.get_expiry(), part
+            ):
                 cost -= part
             else:
                 part //= 2

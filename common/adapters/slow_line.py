@@ -16,7 +16,8 @@ POLL_SECONDS = 0.25
 @asynccontextmanager
 async def silence_timeout(seconds: float, progress: Callable[[], object]) -> AsyncIterator[None]:
     """Raises TimeoutError when `progress` has returned the same value for so many seconds."""
-    loop, step = asyncio.get_running_loop(), min(seconds / 8, POLL_SECONDS)
+    loop = asyncio.get_running_loop()
+    step = min(seconds / 8, POLL_SECONDS)
     timer: asyncio.TimerHandle
 
     def poll(before: object, since: float) -> None:
@@ -24,7 +25,8 @@ async def silence_timeout(seconds: float, progress: Callable[[], object]) -> Asy
         if (current := progress()) != before:
             since = loop.time()
         if loop.time() - since < seconds:
-            timer = loop.call_later(step, poll, current, since)  # noqa: F821 - deleted only after the timer is cancelled
+            # deleted only after the timer is cancelled
+            timer = loop.call_later(step, poll, current, since)  # noqa: F821
         else:
             deadline.reschedule(0)
 
@@ -34,18 +36,26 @@ async def silence_timeout(seconds: float, progress: Callable[[], object]) -> Asy
             yield
         finally:
             timer.cancel()
-            # `poll` refers to itself. That cycle would keep `progress`, and so a whole upload, until a garbage collection.
+            # `poll` refers to itself. That cycle would keep `progress`, and so a whole upload, until a garbage
+            # collection.
             del poll
 
 
 class Line:
-    """One direction of the network to a server. Too many transfers at once lose so many packets that some go silent.
+    """One direction of the network to a server.
 
-    MIN_TRANSFERS may run, and one more for each quick one that has just ended. So on a fast line, each round doubles the number.
-    The others wait only while slow bodies are moving. Otherwise the server is slow or stalled, and waiting wouldn't help."""
+    Too many transfers at once lose so many packets that some go silent.
+
+    MIN_TRANSFERS may run, and one more for each quick one that has just ended. So on a fast line, each round doubles
+    the number. The others wait only while slow bodies are moving. Otherwise the server is slow or stalled, and waiting
+    wouldn't help.
+    """
 
     def __init__(self, timeout_seconds: float) -> None:
-        """`timeout_seconds`: the limit of a transfer. Waiting for a stalled server adds at most a quarter to it."""
+        """`timeout_seconds`: the limit of a transfer.
+
+        Waiting for a stalled server adds at most a quarter to it.
+        """
         self.slow_moves = 0
         self._wait_seconds = min(RECENT_SECONDS, timeout_seconds / 4)
         self._free = MIN_TRANSFERS
@@ -55,7 +65,8 @@ class Line:
     async def slot(self) -> AsyncIterator[None]:
         await self._acquire()
         loop = asyncio.get_running_loop()
-        began, slow_moves = loop.time(), self.slow_moves
+        began = loop.time()
+        slow_moves = self.slow_moves
         try:
             yield
         finally:

@@ -1,4 +1,7 @@
-"""Notices that one server can't write to its store. It stays ready then, because no other server could show its pictures."""
+"""Notices that one server can't write to its store.
+
+It stays ready then, because no other server could show its pictures.
+"""
 
 import asyncio
 from collections.abc import Iterator
@@ -16,15 +19,21 @@ TRIAL_WAIT_SECONDS = 0.5
 
 
 class WatchedBlobStore:
-    """Wraps a BlobStore, and remembers the buckets whose last write failed. `check` passes while reads work."""
+    """Wraps a BlobStore, and remembers the buckets whose last write failed.
+
+    `check` passes while reads work.
+    """
 
     def __init__(self, blobs: BlobStore) -> None:
-        self._blobs, self._failing = blobs, set[Bucket]()
+        self._blobs = blobs
+        self._failing = set[Bucket]()
         self._trial: asyncio.Task[None] | None = None
         # Like the keys of real objects, so the sweep removes a leftover.
         self._trial_keys = {Bucket.RAW: str(uuid7()), Bucket.PROCESSED: f"{uuid7()}/1"}
 
-    async def put(self, bucket: Bucket, key: str, source: Path | bytes, content_type: str, *, durable: bool = True) -> None:
+    async def put(
+        self, bucket: Bucket, key: str, source: Path | bytes, content_type: str, *, durable: bool = True
+    ) -> None:
         with self._watching(bucket):
             await self._blobs.put(bucket, key, source, content_type, durable=durable)
 

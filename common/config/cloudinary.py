@@ -20,11 +20,16 @@ _MASK = re.compile(r"[*•●]{3}")
 
 
 def credentials(url: str) -> tuple[str, str, str]:
-    """Returns the API key, the secret and the cloud's name. Raises ValueError, which doesn't show them."""
+    """Returns the API key, the secret and the cloud's name.
+
+    Raises ValueError, which doesn't show them.
+    """
     # Quotes may be around the whole line, or around its value.
     value = _NAME.sub("", str(understood("cloudinary_url", str, url)))
     if (found := _URL.fullmatch(str(understood("cloudinary_url", str, value)))) is None:
-        raise ValueError("must be cloudinary://API_KEY:API_SECRET@CLOUD_NAME, with the values that your application has")
+        raise ValueError(
+            "must be cloudinary://API_KEY:API_SECRET@CLOUD_NAME, with the values that your application has"
+        )
     if _MASK.search(unquote(found[2])):
         raise ValueError("its secret is masked. Reveal it in Cloudinary's console, or copy your application's value")
     if found[3] == API_VERSION:

@@ -10,10 +10,14 @@ _HOST = re.compile(r"[A-Za-z0-9._-]+")
 class EventSettings(BaseModel, title="Events", defer_build=True):
     event_days: float = Field(7, gt=0, le=36_500, description="days for which events are kept")
     audit_days: float = Field(
-        90, ge=0, le=36_500, description="days for which the audit trail is kept; 0 records nothing, and removes all entries"
+        90,
+        ge=0,
+        le=36_500,
+        description="days for which the audit trail is kept; 0 records nothing, and removes all entries",
     )
     remember_names: bool = Field(
-        True, description="store users' names, and hashes of pictures' names in the audit trail; false also removes users' names"
+        True,
+        description="store users' names, and hashes of pictures' names in the audit trail; false also removes users' names",
     )
     webhook_hosts: list[str] = Field(
         [],

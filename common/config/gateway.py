@@ -60,7 +60,8 @@ class GatewaySettings(BaseModel, title="Gateway", defer_build=True):
         "all private networks; default: none",
     )
     hide_metrics: bool = Field(
-        default=False, description="refuse /metrics and /health/ready to requests that a proxy forwards, as `serve` always does"
+        default=False,
+        description="refuse /metrics and /health/ready to requests that a proxy forwards, as `serve` always does",
     )
     cors_origins: list[str] = Field([], description="web origins whose pages may call the API; * allows all")
     import_hosts: list[str] = Field(
@@ -68,7 +69,9 @@ class GatewaySettings(BaseModel, title="Gateway", defer_build=True):
         description="hosts from which pictures may be imported by URL. * allows all public hosts, but a host in a private network"
         " must be named; default: none",
     )
-    import_seconds: float = Field(30, gt=0, le=3600, description="timeout for fetching a picture for an import or a source")
+    import_seconds: float = Field(
+        30, gt=0, le=3600, description="timeout for fetching a picture for an import or a source"
+    )
 
     @property
     def base_url(self) -> str:
@@ -97,7 +100,9 @@ class GatewaySettings(BaseModel, title="Gateway", defer_build=True):
     @classmethod
     def _import_hosts(cls, value: list[str]) -> list[str]:
         if not all(_HOST_OR_ANY.fullmatch(host) for host in value):
-            raise ValueError("must be names of hosts without scheme and port, or *, as in cdn.example.com,files.internal")
+            raise ValueError(
+                "must be names of hosts without scheme and port, or *, as in cdn.example.com,files.internal"
+            )
         return [host.lower() for host in value]
 
     @field_validator("rate_limit")
@@ -122,4 +127,6 @@ class GatewaySettings(BaseModel, title="Gateway", defer_build=True):
 
 
 def _networks(names: list[str]) -> tuple[IPv4Network | IPv6Network, ...]:
-    return tuple(ip_network(each, strict=False) for name in names for each in _NAMED_NETWORKS.get(name.lower(), (name,)))
+    return tuple(
+        ip_network(each, strict=False) for name in names for each in _NAMED_NETWORKS.get(name.lower(), (name,))
+    )

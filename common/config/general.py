@@ -15,14 +15,18 @@ class GeneralSettings(BaseModel, title="General", defer_build=True):
         "development",
         description="development or production; in production, the programs refuse to start with a development password",
     )
-    mode: Literal["distributed", "embedded", "server"] = Field("distributed", description="set by `standalone` and `serve`")
+    mode: Literal["distributed", "embedded", "server"] = Field(
+        "distributed", description="set by `standalone` and `serve`"
+    )
     data_dir: Path = Field(
         Path("data"), description="folder of `standalone` and `serve`, for the database, objects and signing key"
     )
     tls_ca_file: Path | None = Field(
         None, description="PEM file with the CAs of the services' certificates; default: the system's CAs"
     )
-    shutdown_seconds: float = Field(40, gt=0, description="how long running requests and jobs may take to finish after SIGTERM")
+    shutdown_seconds: float = Field(
+        40, gt=0, description="how long running requests and jobs may take to finish after SIGTERM"
+    )
     service_timeout_seconds: float = Field(10, gt=0, description="timeout for one call to a service")
     otel_exporter_otlp_endpoint: WebAddress | None = Field(
         None, description="OpenTelemetry collector for traces, as in http://collector:4318; default: no traces"
@@ -40,7 +44,10 @@ class GeneralSettings(BaseModel, title="General", defer_build=True):
     @field_validator("tls_ca_file")
     @classmethod
     def _certificates(cls, value: Path | None) -> Path | None:
-        """Reads the file now. Later, a wrong file would look as if every service were unavailable."""
+        """Reads the file now.
+
+        Later, a wrong file would look as if every service were unavailable.
+        """
         if value is None:
             return None
         try:

@@ -19,7 +19,10 @@ class LinkSettings(BaseModel, title="Links", defer_build=True):
         " add a new key without breaking old links",
     )
     link_max_age: int = Field(
-        2_592_000, ge=0, le=YEAR_SECONDS, description="how many seconds browsers and CDNs may keep a picture that a link shows"
+        2_592_000,
+        ge=0,
+        le=YEAR_SECONDS,
+        description="how many seconds browsers and CDNs may keep a picture that a link shows",
     )
     auto_jxl: bool = Field(
         False,
@@ -31,12 +34,17 @@ class LinkSettings(BaseModel, title="Links", defer_build=True):
     @classmethod
     def _keys(cls, value: SecretStr) -> SecretStr:
         if not _LINK_KEYS.fullmatch(value.get_secret_value()):
-            raise ValueError("must be hex numbers of 32 digits or more, separated by commas, as `openssl rand -hex 32` makes them")
+            raise ValueError(
+                "must be hex numbers of 32 digits or more, separated by commas, as `openssl rand -hex 32` makes them"
+            )
         return value
 
     @property
     def has_development_link_key(self) -> bool:
-        """Whether any of the link keys is the development key, in upper or lower case. If so, anybody can sign links."""
+        """Whether any of the link keys is the development key, in upper or lower case.
+
+        If so, anybody can sign links.
+        """
         return DEVELOPMENT_LINK_KEY in self.link_keys.get_secret_value().lower()
 
     @cached_property

@@ -10,7 +10,8 @@ from common.errors import WrongConfiguration
 
 class LoginSettings(BaseModel, title="Login", defer_build=True):
     api_keys_only: bool = Field(
-        False, description="accept only API keys, so that the service needs neither Keycloak nor another issuer of tokens"
+        False,
+        description="accept only API keys, so that the service needs neither Keycloak nor another issuer of tokens",
     )
     keycloak_url: WebAddress = Field(
         "http://localhost:8080", description="Keycloak's address for the gateway, which fetches the realm's keys there"
@@ -19,17 +20,22 @@ class LoginSettings(BaseModel, title="Login", defer_build=True):
         None, description="Keycloak's address for clients, which is the issuer in their tokens; default: KEYCLOAK_URL"
     )
     keycloak_realm: str = Field("ImageProcessor", description="Keycloak realm of the users")
-    keycloak_client_id: str = Field("api-gateway-client", description="Keycloak client that a token must name in its aud or azp")
+    keycloak_client_id: str = Field(
+        "api-gateway-client", description="Keycloak client that a token must name in its aud or azp"
+    )
     oidc_issuer: WebAddress | None = Field(
         None, description="an OpenID Connect issuer to use instead of Keycloak, as in https://example.auth0.com/"
     )
     oidc_audience: list[str] = Field(
         [], description="accepted audiences of OIDC_ISSUER's tokens; a token's aud must name one of them"
     )
-    oidc_roles_claim: str = Field("realm_access.roles", description="claim that has the roles: its name, or a path with dots")
+    oidc_roles_claim: str = Field(
+        "realm_access.roles", description="claim that has the roles: its name, or a path with dots"
+    )
     oidc_admin_role: str = Field("admin", description="exact name of the role that makes a token an admin's")
     oidc_required_role: str | None = Field(
-        None, description="if this is set, a token needs this role or OIDC_ADMIN_ROLE; default: every valid token is accepted"
+        None,
+        description="if this is set, a token needs this role or OIDC_ADMIN_ROLE; default: every valid token is accepted",
     )
     oidc_owner_claim: str = Field(
         "sub",
@@ -42,14 +48,17 @@ class LoginSettings(BaseModel, title="Login", defer_build=True):
         description="public client with which the web page and /docs log people in at OIDC_ISSUER; default: the first of "
         "OIDC_AUDIENCE",
     )
-    oidc_scopes: list[str] = Field(["openid", "profile"], description="scopes to request from OIDC_ISSUER when a person logs in")
+    oidc_scopes: list[str] = Field(
+        ["openid", "profile"], description="scopes to request from OIDC_ISSUER when a person logs in"
+    )
     oidc_backend_scopes: list[str] = Field(
         [], description="scopes to request from OIDC_ISSUER when a backend logs in with a client id and secret"
     )
     jwks_refresh_seconds: float = Field(300, gt=0, description="how often the gateway fetches the issuer's keys")
     jwks_cooldown_seconds: float = Field(10, gt=0, description="shortest time between two fetches of the keys")
     high_priority_role: str | None = Field(
-        None, description="if this is set, only admins and users with this role may ask for priority=high; default: everybody may"
+        None,
+        description="if this is set, only admins and users with this role may ask for priority=high; default: everybody may",
     )
 
     @field_validator("oidc_issuer")
@@ -61,9 +70,13 @@ class LoginSettings(BaseModel, title="Login", defer_build=True):
     @model_validator(mode="after")
     def _has_audience(self) -> Self:
         if self.oidc_issuer and self.api_keys_only:
-            raise WrongConfiguration("API_KEYS_ONLY", "OIDC_ISSUER names an issuer; unset one of them. API keys work either way")
+            raise WrongConfiguration(
+                "API_KEYS_ONLY", "OIDC_ISSUER names an issuer; unset one of them. API keys work either way"
+            )
         if self.oidc_issuer and not self.oidc_audience:
-            raise WrongConfiguration("OIDC_AUDIENCE", "set it with OIDC_ISSUER, to this API's name there; see docs/guides/login.md")
+            raise WrongConfiguration(
+                "OIDC_AUDIENCE", "set it with OIDC_ISSUER, to this API's name there; see docs/guides/login.md"
+            )
         return self
 
     @property

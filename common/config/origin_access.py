@@ -11,15 +11,24 @@ _KEYS = ("minio_access_key", "minio_secret_key", "s3_credentials")
 
 
 def store_of(source: SourceFields, own: StorageSettings) -> StorageSettings:
-    """Returns the endpoint, keys, region and addressing style for a source's bucket. The defaults are the object store's."""
-    values = {name: getattr(own, name) for name in ("minio_endpoint", "minio_region", *_KEYS) if name in own.model_fields_set}
+    """Returns the endpoint, keys, region and addressing style for a source's bucket.
+
+    The defaults are the object store's.
+    """
+    values = {
+        name: getattr(own, name) for name in ("minio_endpoint", "minio_region", *_KEYS) if name in own.model_fields_set
+    }
     if source.endpoint:
         # AWS doesn't know the keys of another store, and finds its own.
         is_other_kind = StorageSettings(minio_endpoint=source.endpoint).is_aws and not own.is_aws
         values = {name: values[name] for name in _KEYS if name in values and not is_other_kind}
         values["minio_endpoint"] = source.endpoint
     if source.access_key:
-        values |= {"minio_access_key": source.access_key, "minio_secret_key": source.secret_key, "s3_credentials": "keys"}
+        values |= {
+            "minio_access_key": source.access_key,
+            "minio_secret_key": source.secret_key,
+            "s3_credentials": "keys",
+        }
     values["s3_addressing_style"] = source.addressing_style or own.s3_addressing_style
     return StorageSettings(**values | ({"minio_region": source.region} if source.region else {}))
 
@@ -27,7 +36,9 @@ def store_of(source: SourceFields, own: StorageSettings) -> StorageSettings:
 def own_prefixes(source: SourceFields, own: StorageSettings) -> list[str]:
     """Returns the prefixes under which this service stores pictures in a source's bucket.
 
-    A store has many addresses. So a bucket of the same name counts as another only with another endpoint and another account."""
+    A store has many addresses. So a bucket of the same name counts as another only with another endpoint and another
+    account.
+    """
     if not source.bucket:
         return []
     store = store_of(source, own)
@@ -40,7 +51,10 @@ def own_prefixes(source: SourceFields, own: StorageSettings) -> list[str]:
 
 
 def own_folders(source: SourceFields, own: StorageSettings, data_dir: Path | None) -> list[Path]:
-    """Returns the folders with this service's files. `data_dir`: the embedded mode's, in which a source may have a folder."""
+    """Returns the folders with this service's files.
+
+    `data_dir`: the embedded mode's, in which a source may have a folder.
+    """
     if not source.folder:
         return []
     folders = [own.storage_path] if own.storage_type == "local" else []
@@ -51,7 +65,11 @@ def private_folders(source: SourceFields, sources: Iterable[SourceFields]) -> li
     """Returns the folders of the private sources that a public folder must not show, wherever links lead."""
     if not (source.public and source.folder):
         return []
-    return [each.folder for each in sources if each.folder and not each.public and _real(each.folder) != _real(source.folder)]
+    return [
+        each.folder
+        for each in sources
+        if each.folder and not each.public and _real(each.folder) != _real(source.folder)
+    ]
 
 
 def has_only_own_files(source: SourceFields, own: StorageSettings, data_dir: Path | None) -> bool:

@@ -24,17 +24,26 @@ class PictureSettings(BaseModel, title="Pictures", defer_build=True):
         description="largest file of direct uploads, tickets, imports and sources; if you set only MAX_UPLOAD_BYTES, that value "
         "applies here too",
     )
-    max_pixels: int = Field(Limits().pixels, ge=1, description="maximum pixels (width × height) of an upload or a result")
+    max_pixels: int = Field(
+        Limits().pixels, ge=1, description="maximum pixels (width × height) of an upload or a result"
+    )
     max_frames: int = Field(300, ge=1, description="maximum frames of an animation")
-    max_total_pixels: int = Field(200_000_000, ge=1, description="maximum pixels of all frames of an animation together")
+    max_total_pixels: int = Field(
+        200_000_000, ge=1, description="maximum pixels of all frames of an animation together"
+    )
     max_result_bytes: int = Field(104_857_600, ge=1, description="largest file of a result")
     max_stored_bytes: int | None = Field(
-        None, ge=1, description="maximum bytes that an account may have stored, originals and results together; default: no limit"
+        None,
+        ge=1,
+        description="maximum bytes that an account may have stored, originals and results together; default: no limit",
     )
     max_renditions: int = Field(100, ge=1, le=1000, description="maximum pictures that are made from one upload")
-    presets: dict[str, str] = Field({}, description="names for processings, as in thumb=resize:200x200; clients write @name")
+    presets: dict[str, str] = Field(
+        {}, description="names for processings, as in thumb=resize:200x200; clients write @name"
+    )
     presets_only: bool = Field(
-        False, description="refuse every processing that is not a preset; an upload that names no processing is still accepted"
+        False,
+        description="refuse every processing that is not a preset; an upload that names no processing is still accepted",
     )
     default_processing: str = Field(
         DEFAULT,
@@ -67,7 +76,8 @@ class PictureSettings(BaseModel, title="Pictures", defer_build=True):
     @field_validator("default_processing")
     @classmethod
     def _default_processing(cls, value: str, info: ValidationInfo) -> str:
-        text, presets = value.strip() or DEFAULT, info.data.get("presets", {})
+        text = value.strip() or DEFAULT
+        presets = info.data.get("presets", {})
         if text.lower() == NO_PROCESSING:
             return NO_PROCESSING
         try:
@@ -91,7 +101,10 @@ class PictureSettings(BaseModel, title="Pictures", defer_build=True):
 
     @cached_property
     def default_renditions(self) -> dict[str, Processing]:
-        """The renditions of an upload that names none. PRESETS_ONLY doesn't apply, because the operator chose the steps."""
+        """The renditions of an upload that names none.
+
+        PRESETS_ONLY doesn't apply, because the operator chose the steps.
+        """
         if self.default_processing == NO_PROCESSING:
             return {}
         return {DEFAULT_NAME: resolve(self.default_processing, self.named_processings, presets_only=False)}

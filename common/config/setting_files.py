@@ -52,12 +52,16 @@ logger = logging.getLogger(__name__)
 
 
 def check_authority(variable: str, url: str) -> None:
-    """Raises WrongConfiguration if the URL's host or port is malformed. Libraries would show the wrong part, which may belong to a
-    password."""
+    """Raises WrongConfiguration if the URL's host or port is malformed.
+
+    Libraries would show the wrong part, which may belong to a password.
+    """
     if not _AUTHORITY.fullmatch(re.split("[/?#]", url.partition("://")[2])[0]):
         raise WrongConfiguration(variable, "has a malformed host or port; in a password write %2F for / and %23 for #")
     if _SECOND_LOGIN.match(url):
-        raise WrongConfiguration(variable, "name several hosts after one login, as in USER:PASSWORD@HOST:PORT,HOST:PORT/NAME")
+        raise WrongConfiguration(
+            variable, "name several hosts after one login, as in USER:PASSWORD@HOST:PORT,HOST:PORT/NAME"
+        )
 
 
 def is_secret(annotation: object) -> bool:
@@ -65,7 +69,10 @@ def is_secret(annotation: object) -> bool:
 
 
 def secret_files(settings_cls: type[BaseSettings], variables: PydanticBaseSettingsSource) -> InitSettingsSource:
-    """Reads secrets from the files that `NAME_FILE` names, as containers mount them. Ignores a newline at the end."""
+    """Reads secrets from the files that `NAME_FILE` names, as containers mount them.
+
+    Ignores a newline at the end.
+    """
     given: Mapping[str, str | None] = variables.env_vars if isinstance(variables, EnvSettingsSource) else {}
     secrets = {}
     for name, field in settings_cls.model_fields.items():
@@ -78,7 +85,9 @@ def secret_files(settings_cls: type[BaseSettings], variables: PydanticBaseSettin
         text = _read(variable, path)
         file = Path(path).expanduser().absolute()
         # A pipe can be read only once.
-        secrets[name] = FileSecret.of(text, variable, partial(_read, variable, file)) if name in LOGINS and file.is_file() else text
+        secrets[name] = (
+            FileSecret.of(text, variable, partial(_read, variable, file)) if name in LOGINS and file.is_file() else text
+        )
     return InitSettingsSource(settings_cls, init_kwargs=secrets)
 
 
@@ -90,7 +99,10 @@ def _read(variable: str, path: str | Path) -> str:
 
 
 def encoding_of(path: str | Path | None) -> str:
-    """Returns the encoding of a text file. Programs on Windows write UTF-16, a byte order mark, or their own code page."""
+    """Returns the encoding of a text file.
+
+    Programs on Windows write UTF-16, a byte order mark, or their own code page.
+    """
     if path is None:
         return "utf-8"
     file = Path(path).expanduser()
@@ -111,20 +123,28 @@ def encoding_of(path: str | Path | None) -> str:
 def warn_of_misspellings(
     settings_cls: type[BaseSettings], environment: PydanticBaseSettingsSource, dotenv: PydanticBaseSettingsSource
 ) -> None:
-    """Warns of variables that resemble a setting. Most of the environment belongs to others, so it needs a closer likeness."""
+    """Warns of variables that resemble a setting.
+
+    Most of the environment belongs to others, so it needs a closer likeness.
+    """
     known = frozenset(settings_cls.model_fields)
     # The production stack sets this. There, the environment is little more than `.env`.
     overridden = os.environ.get("STACK_OVERRIDES")
     for name in (overridden or "").split():
         warn_once(f"{name} in .env or the shell has no effect, because docker-compose.prod.yml sets it. Remove it.")
-    for source, where, likeness in ((environment, "the environment", 0.9 if overridden is None else 0.75), (dotenv, ".env", 0.75)):
+    for source, where, likeness in (
+        (environment, "the environment", 0.9 if overridden is None else 0.75),
+        (dotenv, ".env", 0.75),
+    ):
         for name in source.env_vars if isinstance(source, EnvSettingsSource) else ():
             if {name, name.removesuffix("_file")} & known or _OF_OTHERS.fullmatch(name):
                 continue
             if _OF_PEERS.fullmatch(name):
                 _warn_of_peers_setting(name, known, where)
             elif name == "cloudinary_url":
-                warn_once(f"CLOUDINARY_URL in {where} is only for your application. A source takes it as its field cloudinary_url.")
+                warn_once(
+                    f"CLOUDINARY_URL in {where} is only for your application. A source takes it as its field cloudinary_url."
+                )
             else:
                 _name_nearest(name, known, where, likeness)
 
@@ -132,7 +152,9 @@ def warn_of_misspellings(
 def _warn_of_peers_setting(name: str, known: frozenset[str], where: str) -> None:
     if not _OF_SERVICES.fullmatch(name):
         nearest = get_close_matches(_RENAMED.get(name, name), known, 1, 0.92)
-        advice = _INSTEAD.get(name) or (f"Did you mean {nearest[0].upper()}?" if nearest else "See docs/guides/move.md.")
+        advice = _INSTEAD.get(name) or (
+            f"Did you mean {nearest[0].upper()}?" if nearest else "See docs/guides/move.md."
+        )
         warn_once(f"{name.upper()} in {where} is not a setting of this service and has no effect. {advice}")
 
 
@@ -150,9 +172,12 @@ def warn_once(message: str) -> None:
 
 def config_file(settings_cls: type[BaseSettings], dotenv: PydanticBaseSettingsSource) -> InitSettingsSource:
     """Reads `config.yaml` or else `config.yml` if it exists, or the file that `CONFIG_FILE` names, which has to exist."""
-    named = os.environ.get("CONFIG_FILE") or (dotenv.env_vars.get("config_file") if isinstance(dotenv, EnvSettingsSource) else None)
+    named = os.environ.get("CONFIG_FILE") or (
+        dotenv.env_vars.get("config_file") if isinstance(dotenv, EnvSettingsSource) else None
+    )
     candidates = [Path(named).expanduser()] if named else [Path("config.yaml"), Path("config.yml")]
-    found = [path for path in candidates if os.path.isfile(path)]  # noqa: PTH113 - Path.is_file raises in a closed folder
+    # Path.is_file raises in a closed folder
+    found = [path for path in candidates if os.path.isfile(path)]  # noqa: PTH113
     if named and not found:
         raise WrongConfiguration("CONFIG_FILE", f"there is no file {named}")
     if len(found) > 1:

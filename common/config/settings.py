@@ -1,7 +1,7 @@
 """The settings: from environment variables, then `.env`, then `config.yaml`, then defaults.
 
-A secret can also be in a file: `NAME_FILE=/run/secrets/name`. A wrong value raises WrongConfiguration, which names the variable and
-never shows the value. With `ENVIRONMENT=production`, development passwords are refused.
+A secret can also be in a file: `NAME_FILE=/run/secrets/name`. A wrong value raises WrongConfiguration, which names the
+variable and never shows the value. With `ENVIRONMENT=production`, development passwords are refused.
 """
 
 import os
@@ -15,7 +15,14 @@ from pathlib import Path
 from typing import Any, Self
 from uuid import UUID
 
-from pydantic import SecretStr, ValidationError, ValidationInfo, ValidatorFunctionWrapHandler, field_validator, model_validator
+from pydantic import (
+    SecretStr,
+    ValidationError,
+    ValidationInfo,
+    ValidatorFunctionWrapHandler,
+    field_validator,
+    model_validator,
+)
 from pydantic_settings import BaseSettings, PydanticBaseSettingsSource, SettingsConfigDict
 
 from common.config.events import EventSettings
@@ -78,9 +85,12 @@ class Settings(
 ):
     """All subjects in one flat object, with the rules that span several of them.
 
-    The variables have the same names in capitals. Times are in seconds and sizes in bytes, unless the name says otherwise."""
+    The variables have the same names in capitals. Times are in seconds and sizes in bytes, unless the name says
+    otherwise.
+    """
 
-    # .env.example has empty values for settings that have no other default. `understood` decodes lists, for all sources alike.
+    # .env.example has empty values for settings that have no other default. `understood` decodes lists, for all sources
+    # alike.
     model_config = SettingsConfigDict(
         title="Settings", env_ignore_empty=True, enable_decoding=False, extra="ignore", frozen=True, defer_build=False
     )
@@ -119,8 +129,12 @@ class Settings(
     @field_validator(*LOGINS, mode="wrap")
     @classmethod
     def _keep_file(cls, value: object, validate: ValidatorFunctionWrapHandler) -> object:
-        """Lets a secret remember its file. The other validators return plain text."""
-        given, secret = value.get_secret_value() if isinstance(value, SecretStr) else value, validate(value)
+        """Lets a secret remember its file.
+
+        The other validators return plain text.
+        """
+        given = value.get_secret_value() if isinstance(value, SecretStr) else value
+        secret = validate(value)
         if secret and isinstance(given, FileSecret):
             return SecretStr(FileSecret.of(secret.get_secret_value(), given.variable, given.read))
         return secret
@@ -130,7 +144,9 @@ class Settings(
         unused: tuple[str, ...] = () if self.broker == "rabbitmq" else ("rabbitmq_url",)
         if self.mode == "server":
             # `serve` refuses the development link key in every environment.
-            unused = tuple(name for name in SECRETS if name not in self.model_fields_set and not name.startswith("minio"))
+            unused = tuple(
+                name for name in SECRETS if name not in self.model_fields_set and not name.startswith("minio")
+            )
             unused += ("postgres_url", "redis_url", "rabbitmq_url")
         for name, schemes in (
             ("postgres_url", ("postgresql://", "postgres://")),
@@ -148,11 +164,17 @@ class Settings(
             if self.mode == "embedded":
                 raise WrongConfiguration("ENVIRONMENT", "`standalone` is for development; in production, run `serve`")
             for name in SECRETS:
-                if name in unused or getattr(self, name) is None or (name.startswith("minio") and not self.uses_minio_keys):
+                if (
+                    name in unused
+                    or getattr(self, name) is None
+                    or (name.startswith("minio") and not self.uses_minio_keys)
+                ):
                     continue
                 secret = getattr(self, name).get_secret_value()
                 # Hex digits are case-insensitive.
-                if any(default in (secret.lower() if name == "link_keys" else secret) for default in DEVELOPMENT_PASSWORDS):
+                if any(
+                    default in (secret.lower() if name == "link_keys" else secret) for default in DEVELOPMENT_PASSWORDS
+                ):
                     raise WrongConfiguration(name.upper(), "production refuses the development password; set another")
         return self
 
@@ -163,7 +185,9 @@ class Settings(
         self._check_hosts(self.base_url)
         for name, source in self.sources.items():
             if has_only_own_files(source, self, self.embedded_dir):
-                raise WrongConfiguration("SOURCES", f"{name}: origin: this service keeps its own files there; choose another place")
+                raise WrongConfiguration(
+                    "SOURCES", f"{name}: origin: this service keeps its own files there; choose another place"
+                )
         return self
 
     @model_validator(mode="after")
@@ -186,7 +210,10 @@ class Settings(
 
     @property
     def has_issuer(self) -> bool:
-        """Whether there is an issuer of tokens. `serve` has one only if the settings name it. `standalone` always has its own."""
+        """Whether there is an issuer of tokens.
+
+        `serve` has one only if the settings name it. `standalone` always has its own.
+        """
         if self.api_keys_only:
             return self.mode == "embedded"
         return self.mode != "server" or bool(self.oidc_issuer) or "keycloak_url" in self.model_fields_set
@@ -211,8 +238,13 @@ class Settings(
             cloudinary_host=self.cloudinary_host,
         )
 
-    def link(self, image_id: UUID, processing: str, expires_at: datetime | None = None, *, private: bool = False) -> str:
-        """Returns a link to a picture, by which anybody can see it. `processing`: its canonical text."""
+    def link(
+        self, image_id: UUID, processing: str, expires_at: datetime | None = None, *, private: bool = False
+    ) -> str:
+        """Returns a link to a picture, by which anybody can see it.
+
+        `processing`: its canonical text.
+        """
         return self.base_url + link_path(self.signing_keys[0], image_id, processing, expires_at, private=private)
 
     @property
@@ -229,7 +261,10 @@ SECRETS = tuple(name for name, field in Settings.model_fields.items() if is_secr
 
 @contextmanager
 def as_draft() -> Iterator[None]:
-    """Settings that are loaded in the block won't run a service. They skip its rules, and the warnings of unused settings."""
+    """Settings that are loaded in the block won't run a service.
+
+    They skip its rules, and the warnings of unused settings.
+    """
     before = _is_draft.set(True)
     try:
         yield
@@ -260,8 +295,10 @@ def load(**overrides: Any) -> Settings:
 
 def warn_of_unused(settings: Settings) -> None:
     """Warns of settings that were changed, and that the mode or another setting turns off."""
-    is_demo, is_server = settings.mode == "embedded", settings.mode == "server"
-    is_local, has_bucket = settings.storage_type != "s3", any(source.bucket for source in settings.sources.values())
+    is_demo = settings.mode == "embedded"
+    is_server = settings.mode == "server"
+    is_local = settings.storage_type != "s3"
+    has_bucket = any(source.bucket for source in settings.sources.values())
     rules = (
         ("oidc_.*|jwks_.*|api_keys_only", is_demo, "with `standalone`"),
         ("oidc_.*|keycloak_.*|jwks_.*", settings.api_keys_only and not is_demo, "with API_KEYS_ONLY"),
@@ -276,7 +313,11 @@ def warn_of_unused(settings: Settings) -> None:
         ("kafka_.*", settings.broker != "kafka", "without BROKER=kafka"),
         ("s3_(?!credentials).*" if has_bucket or is_server else "s3_.*", is_local, "with local storage"),
         ("minio_(public|upload)_endpoint", settings.is_one_process and is_local, "with local storage"),
-        ("imgproxy_(use_s3|s3_.*)", not is_server, "outside `serve`; set MINIO_ENDPOINT and MINIO_REGION, or the source's fields"),
+        (
+            "imgproxy_(use_s3|s3_.*)",
+            not is_server,
+            "outside `serve`; set MINIO_ENDPOINT and MINIO_REGION, or the source's fields",
+        ),
     )
     for name in _changed(settings):
         if when := next((when for names, is_unused, when in rules if is_unused and re.fullmatch(names, name)), None):
@@ -292,7 +333,10 @@ def warn_of_overridden(configured: Settings, used: Settings, when: str) -> None:
             warn_once(f"{name.upper()} has no effect {when}.")
         elif not has_bucket and re.fullmatch(f"{_OF_BUCKETS}|imgproxy_(use_s3|s3_.*)", name):
             warn_once(f"{name.upper()} has no effect with local storage and no source in a bucket.")
-        elif name.startswith("imgproxy_s3_") and (own := name.replace("imgproxy_s3", "minio")) in configured.model_fields_set:
+        elif (
+            name.startswith("imgproxy_s3_")
+            and (own := name.replace("imgproxy_s3", "minio")) in configured.model_fields_set
+        ):
             warn_once(f"{name.upper()} has no effect with {own.upper()}.")
     if configured.storage_type != used.storage_type and "storage_type" in configured.model_fields_set:
         warn_once(f"STORAGE_TYPE has no effect {when}.")

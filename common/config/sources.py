@@ -32,18 +32,32 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
         description="folders, buckets and web servers whose pictures are shown at /s/NAME/PATH. Write NAME=ORIGIN, or give each "
         "name its fields in JSON or YAML. SOURCES_FILE can name a file with the JSON",
     )
-    imgproxy_host: HostName | None = Field(None, description="host at whose root imgproxy's URLs are served, beside /imgproxy/")
+    imgproxy_host: HostName | None = Field(
+        None, description="host at whose root imgproxy's URLs are served, beside /imgproxy/"
+    )
     imgproxy_key: SecretList | None = Field(None, description="keys that sign imgproxy's URLs, in hex")
     imgproxy_salt: SecretList | None = Field(None, description="a salt for each key in IMGPROXY_KEY, in hex")
     imgproxy_source_url_encryption_key: SecretStr | None = Field(
         None, description="key for the addresses after /enc/ in imgproxy's URLs, in hex; those URLs must be signed"
     )
-    imgproxy_signature_size: int = Field(32, ge=1, le=32, description="how many bytes of the signature imgproxy's URLs have")
-    imgproxy_base_url: str | None = Field(None, description="prefix that is put before the picture's address in imgproxy's URLs")
-    imgproxy_presets: list[str] = Field([], description="imgproxy's presets, as in thumb=rs:fill:200:200/q:70,sharp=sh:0.7")
-    imgproxy_auto_webp: bool = Field(False, description="imgproxy's URLs without a format give WebP to browsers that accept it")
-    imgproxy_auto_avif: bool = Field(False, description="imgproxy's URLs without a format give AVIF to browsers that accept it")
-    imgproxy_auto_jxl: bool = Field(False, description="imgproxy's URLs without a format give JPEG XL to browsers that accept it")
+    imgproxy_signature_size: int = Field(
+        32, ge=1, le=32, description="how many bytes of the signature imgproxy's URLs have"
+    )
+    imgproxy_base_url: str | None = Field(
+        None, description="prefix that is put before the picture's address in imgproxy's URLs"
+    )
+    imgproxy_presets: list[str] = Field(
+        [], description="imgproxy's presets, as in thumb=rs:fill:200:200/q:70,sharp=sh:0.7"
+    )
+    imgproxy_auto_webp: bool = Field(
+        False, description="imgproxy's URLs without a format give WebP to browsers that accept it"
+    )
+    imgproxy_auto_avif: bool = Field(
+        False, description="imgproxy's URLs without a format give AVIF to browsers that accept it"
+    )
+    imgproxy_auto_jxl: bool = Field(
+        False, description="imgproxy's URLs without a format give JPEG XL to browsers that accept it"
+    )
     imgproxy_quality: int = Field(80, ge=1, le=100, description="quality for imgproxy's URLs that name none")
     imgproxy_max_animation_frames: int = Field(
         1, ge=1, description="above 1, imgproxy's URLs keep all frames of an animation; with 1, only the first"
@@ -51,14 +65,18 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
     imgproxy_enforce_webp: bool = Field(
         False, description="imgproxy's URLs give WebP to browsers that accept it, even if they ask for JPEG, PNG or GIF"
     )
-    imgproxy_only_presets: bool = Field(False, description="imgproxy's URLs have presets in place of options, as in /thumb:sharp/")
+    imgproxy_only_presets: bool = Field(
+        False, description="imgproxy's URLs have presets in place of options, as in /thumb:sharp/"
+    )
     imgproxy_ttl: int | None = Field(
         None,
         ge=0,
         le=2**31,
         description="seconds for which caches keep the pictures of imgproxy's URLs; default: the source's max_age",
     )
-    imgproxy_path_prefix: str | None = Field(None, description="path that may come before the signature in imgproxy's URLs")
+    imgproxy_path_prefix: str | None = Field(
+        None, description="path that may come before the signature in imgproxy's URLs"
+    )
     imgproxy_watermark_path: str | None = Field(
         None, description="file that imgproxy's `wm` draws; it must be in a source's folder"
     )
@@ -67,9 +85,13 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
         description="address of the picture that imgproxy's `wm` draws, in place of a file; it must be under a source's origin",
     )
     imgproxy_watermark_opacity: float = Field(1, gt=0, le=1, description="factor for the opacity of imgproxy's `wm`")
-    thumbor_host: HostName | None = Field(None, description="host at whose root thumbor's URLs are served, beside /thumbor/")
+    thumbor_host: HostName | None = Field(
+        None, description="host at whose root thumbor's URLs are served, beside /thumbor/"
+    )
     thumbor_security_key: SecretStr | None = Field(None, description="key that signs thumbor's URLs")
-    thumbor_auto_webp: bool = Field(False, description="thumbor's URLs without a format give WebP to browsers that accept it")
+    thumbor_auto_webp: bool = Field(
+        False, description="thumbor's URLs without a format give WebP to browsers that accept it"
+    )
     cloudinary_host: HostName | None = Field(
         None, description="host at whose root Cloudinary's API and URLs are served, beside /cloudinary/"
     )
@@ -118,7 +140,9 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
     @model_validator(mode="after")
     def _a_salt_for_each_key(self) -> Self:
         if len(keys := _from_hex(self.imgproxy_key)) != len(salts := _from_hex(self.imgproxy_salt)):
-            raise WrongConfiguration("IMGPROXY_SALT", f"give one for each of IMGPROXY_KEY: {len(keys)}, not {len(salts)}")
+            raise WrongConfiguration(
+                "IMGPROXY_SALT", f"give one for each of IMGPROXY_KEY: {len(keys)}, not {len(salts)}"
+            )
         return self
 
     @model_validator(mode="after")
@@ -128,14 +152,18 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
         for outer, inner in permutations(owned, 2):
             is_within = outer.owner == inner.owner and inner.key_prefix.startswith(outer.key_prefix)
             if is_within and inner.origin != f"{outer.origin}{inner.key_prefix.removeprefix(outer.key_prefix)}":
-                raise WrongConfiguration("SOURCES", f"{inner.name}: key_prefix: overlaps with that of {outer.name}; choose another")
+                raise WrongConfiguration(
+                    "SOURCES", f"{inner.name}: key_prefix: overlaps with that of {outer.name}; choose another"
+                )
         return self
 
     @model_validator(mode="after")
     def _aliases_apart(self) -> Self:
         for (name, given), (other_name, other) in permutations(self.sources.items(), 2):
             if {*given.aliases} & {*other.aliases, other.address}:
-                raise WrongConfiguration("SOURCES", f"{name}: aliases: one of them already means {other_name}; remove it")
+                raise WrongConfiguration(
+                    "SOURCES", f"{name}: aliases: one of them already means {other_name}; remove it"
+                )
         return self
 
     @model_validator(mode="after")
@@ -143,7 +171,9 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
         clouds = {name: cloud.name.lower() for name in self.sources if (cloud := self._cloud(name))}
         for name, other_name in permutations(clouds, 2):
             if clouds[name] == clouds[other_name]:
-                raise WrongConfiguration("SOURCES", f"{name}: cloudinary_url: {other_name} has the same cloud; keep one")
+                raise WrongConfiguration(
+                    "SOURCES", f"{name}: cloudinary_url: {other_name} has the same cloud; keep one"
+                )
         for name in self.sources:
             if (cloud := self._cloud(name)) and len(cloud.api_secret) < 16:
                 warn_once(
@@ -154,14 +184,20 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
         return self
 
     def warn_of_unusable_watermark(self) -> None:
-        """Logs why imgproxy's `wm` wouldn't work. A deployment that never uses it may have these variables, so they can't stop it.
+        """Logs why imgproxy's `wm` wouldn't work.
 
-        The gateway calls this, because commands add sources after they have loaded their settings."""
-        path, address = self.imgproxy_watermark_path, self._watermark_address()
+        A deployment that never uses it may have these variables, so they can't stop it.
+
+        The gateway calls this, because commands add sources after they have loaded their settings.
+        """
+        path = self.imgproxy_watermark_path
+        address = self._watermark_address()
         if path and self.imgproxy_watermark_url:
             warn_once("IMGPROXY_WATERMARK_URL has no effect with IMGPROXY_WATERMARK_PATH.")
         if not address and self.imgproxy_watermark_opacity != 1:
-            warn_once("IMGPROXY_WATERMARK_OPACITY has no effect without IMGPROXY_WATERMARK_PATH or IMGPROXY_WATERMARK_URL.")
+            warn_once(
+                "IMGPROXY_WATERMARK_OPACITY has no effect without IMGPROXY_WATERMARK_PATH or IMGPROXY_WATERMARK_URL."
+            )
         if address and not self._is_in_a_source(address):
             warn_once(
                 f"IMGPROXY_WATERMARK_{'PATH' if path else 'URL'} isn't under any source's origin, so URLs with `wm` are refused. "
@@ -220,7 +256,8 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
         return ThumborConfig(key=key.get_secret_value().encode() if key else None, auto_webp=self.thumbor_auto_webp)
 
     def _source(self, name: str) -> Source:
-        given, (owner, key_prefix) = self.sources[name], self._keys_of(name)
+        given = self.sources[name]
+        (owner, key_prefix) = self._keys_of(name)
         return Source(
             name=name,
             owner=owner,
@@ -276,9 +313,14 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
         return owner
 
     def _check_hosts(self, own_url: str) -> None:
-        """Raises WrongConfiguration unless each host has one use. `own_url`: the gateway's address."""
+        """Raises WrongConfiguration unless each host has one use.
+
+        `own_url`: the gateway's address.
+        """
         own = urlsplit(own_url).hostname
-        uses = dict.fromkeys(("localhost", "127.0.0.1") if own in ("localhost", "127.0.0.1") else (own,), "the API (PUBLIC_URL)")
+        uses = dict.fromkeys(
+            ("localhost", "127.0.0.1") if own in ("localhost", "127.0.0.1") else (own,), "the API (PUBLIC_URL)"
+        )
         for variable, field, user, host in (
             ("IMGPROXY_HOST", "", "imgproxy's URLs", self.imgproxy_host),
             ("THUMBOR_HOST", "", "thumbor's URLs", self.thumbor_host),
@@ -295,7 +337,9 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
 
 
 def _without_links(source: Source) -> Source:
-    return replace(source, origin=os.path.realpath(source.origin or "").rstrip("/") + "/") if source.is_folder else source
+    return (
+        replace(source, origin=os.path.realpath(source.origin or "").rstrip("/") + "/") if source.is_folder else source
+    )
 
 
 def _from_hex(value: SecretStr | None) -> list[bytes]:

@@ -13,12 +13,14 @@ from common.domain.image import TRASH_DAYS, Retention
 
 DEVELOPMENT_KEY = "minioadmin"
 DEFAULT_REGION = "us-east-1"
-RAW, PROCESSED = "raw-images", "processed-images"
+RAW = "raw-images"
+PROCESSED = "processed-images"
 # While a data folder has this file, its server deletes nothing in its bucket.
 SHARED_BUCKET = "bucket-is-shared"
 _AWS = re.compile(r"(?:https?://)?(?:[\w.-]+\.)?s3[\w.-]*\.amazonaws\.com(?:\.cn)?(?::443)?/?")
 _AWS_REGION = re.compile(r"[.-]([a-z]{2}(?:-[a-z]+)+-[0-9])\.(?:vpce\.)?amazonaws")
-# Other providers of S3, whose endpoints people copy without a scheme. A port means that somebody has chosen the protocol.
+# Other providers of S3, whose endpoints people copy without a scheme. A port means that somebody has chosen the
+# protocol.
 _PROVIDER = re.compile(
     r"(?:[\w-]+\.)*(?:storage\.googleapis\.com|r2\.cloudflarestorage\.com|digitaloceanspaces\.com|backblazeb2\.com|wasabisys\.com"
     r"|linodeobjects\.com|scw\.cloud|your-objectstorage\.com|cloud\.ovh\.(?:net|us)|vultrobjects\.com|exo\.io|aliyuncs\.com"
@@ -51,7 +53,9 @@ class StorageSettings(BaseModel, title="Storage", defer_build=True):
     )
     minio_access_key: SecretStr = Field(SecretStr(DEVELOPMENT_KEY), description="MinIO access key")
     minio_secret_key: SecretStr = Field(SecretStr(DEVELOPMENT_KEY), description="MinIO secret key")
-    minio_region: str = Field(DEFAULT_REGION, description="the buckets' region; on AWS, the endpoint or AWS_REGION can name it")
+    minio_region: str = Field(
+        DEFAULT_REGION, description="the buckets' region; on AWS, the endpoint or AWS_REGION can name it"
+    )
     s3_credentials: Literal["auto", "keys", "aws"] = Field(
         "auto",
         description="how to log in to the store: keys uses MINIO_ACCESS_KEY and MINIO_SECRET_KEY, and aws uses AWS's chain of "
@@ -63,9 +67,15 @@ class StorageSettings(BaseModel, title="Storage", defer_build=True):
         "chooses virtual for AWS, Alibaba, Tigris and Tencent COS",
     )
     s3_bucket_name: str | None = Field(None, description="one bucket for originals and results; default: two buckets")
-    s3_raw_bucket: str | None = Field(None, description="bucket of the originals; default: S3_BUCKET_NAME, or raw-images")
-    s3_processed_bucket: str | None = Field(None, description="bucket of the results; default: S3_BUCKET_NAME, or processed-images")
-    s3_prefix: str | None = Field(None, description="folder in the buckets that holds all of this installation; default: none")
+    s3_raw_bucket: str | None = Field(
+        None, description="bucket of the originals; default: S3_BUCKET_NAME, or raw-images"
+    )
+    s3_processed_bucket: str | None = Field(
+        None, description="bucket of the results; default: S3_BUCKET_NAME, or processed-images"
+    )
+    s3_prefix: str | None = Field(
+        None, description="folder in the buckets that holds all of this installation; default: none"
+    )
     imgproxy_use_s3: bool = Field(
         False,
         description="imgproxy's setting, which `serve` reads too: buckets are at AWS, unless another setting names an endpoint",
@@ -73,7 +83,9 @@ class StorageSettings(BaseModel, title="Storage", defer_build=True):
     imgproxy_s3_endpoint: str | None = Field(
         None, description="imgproxy's setting, which `serve` uses with AWS's credentials if MINIO_ENDPOINT isn't set"
     )
-    imgproxy_s3_region: str | None = Field(None, description="imgproxy's setting, which `serve` uses if MINIO_REGION isn't set")
+    imgproxy_s3_region: str | None = Field(
+        None, description="imgproxy's setting, which `serve` uses if MINIO_REGION isn't set"
+    )
     sweep_interval_seconds: float = Field(
         3600,
         gt=0,
@@ -91,7 +103,10 @@ class StorageSettings(BaseModel, title="Storage", defer_build=True):
         None, gt=0, le=36_500, description="days after the upload when an image is deleted; default: never"
     )
     trash_days: float = Field(
-        TRASH_DAYS, gt=0, le=36_500, description="days until a trashed image is deleted; give gateways and workers the same value"
+        TRASH_DAYS,
+        gt=0,
+        le=36_500,
+        description="days until a trashed image is deleted; give gateways and workers the same value",
     )
 
     @property
@@ -136,12 +151,16 @@ class StorageSettings(BaseModel, title="Storage", defer_build=True):
     def s3_locations(self) -> dict[str, tuple[str, str]]:
         """Returns the bucket and the prefix of the originals and of the results.
 
-        A bucket that somebody has named may hold other data, with keys that look like this service's. The sweep would remove it.
-        So in such a bucket the service keeps to a folder."""
+        A bucket that somebody has named may hold other data, with keys that look like this service's. The sweep would
+        remove it. So in such a bucket the service keeps to a folder.
+        """
         named = {RAW: self.s3_raw_bucket, PROCESSED: self.s3_processed_bucket}
         buckets = {role: name or self.s3_bucket_name or role for role, name in named.items()}
-        is_one, prefix = buckets[RAW] == buckets[PROCESSED], self.s3_prefix or ""
-        return {role: (name, f"{prefix}{role}/" if is_one or name != role else prefix) for role, name in buckets.items()}
+        is_one = buckets[RAW] == buckets[PROCESSED]
+        prefix = self.s3_prefix or ""
+        return {
+            role: (name, f"{prefix}{role}/" if is_one or name != role else prefix) for role, name in buckets.items()
+        }
 
     @property
     def is_aws(self) -> bool:

@@ -1,4 +1,7 @@
-"""Reads values as people write them. A setting's type and the unit in its name choose the rule, whatever the source."""
+"""Reads values as people write them.
+
+A setting's type and the unit in its name choose the rule, whatever the source.
+"""
 
 import json
 import re
@@ -32,7 +35,10 @@ _SYNONYMS = {"warn": "warning", "prod": "production", "dev": "development", "min
 
 
 def understood(name: str, annotation: object, value: object) -> object:
-    """Returns the value in the form that pydantic expects for the type. Raises ValueError, which never shows the value."""
+    """Returns the value in the form that pydantic expects for the type.
+
+    Raises ValueError, which never shows the value.
+    """
     kind = get_args(annotation)[0] if get_origin(annotation) in (Union, UnionType) else annotation
     container = get_origin(kind)
     if kind is Path and isinstance(value, str | Path):
@@ -82,7 +88,9 @@ def _pairs(text: str) -> object:
         pairs = (pair.split("=", 1) for pair in _PAIR.findall(text) if pair)
         return {name.strip(): _bare(value) for name, value in pairs}
     except ValueError:
-        raise ValueError('must be NAME=VALUE, separated by commas, or JSON, as in {"thumb": "resize:200x200"}') from None
+        raise ValueError(
+            'must be NAME=VALUE, separated by commas, or JSON, as in {"thumb": "resize:200x200"}'
+        ) from None
 
 
 def _number(name: str, text: str) -> Decimal | float:

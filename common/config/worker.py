@@ -57,7 +57,9 @@ class WorkerSettings(BaseModel, title="Worker", defer_build=True):
         description="folder of the face models, which `image-processor models install` fills; default: "
         "share/image-processor/models in the Python environment",
     )
-    lease_seconds: float = Field(30, gt=0, description="a worker that hasn't renewed its lease for this long is presumed dead")
+    lease_seconds: float = Field(
+        30, gt=0, description="a worker that hasn't renewed its lease for this long is presumed dead"
+    )
     stale_seconds: float = Field(
         600,
         gt=0,
@@ -72,6 +74,10 @@ class WorkerSettings(BaseModel, title="Worker", defer_build=True):
         description="how often a picture is tried before it fails, if the picture may be at fault, as when its render crashes",
     )
     max_outages: int = Field(
-        2000, ge=1, description="how often a picture is tried before it fails, if the picture isn't at fault, as during an outage"
+        2000,
+        ge=1,
+        description="how often a picture is tried before it fails, if the picture isn't at fault, as during an outage",
     )
-    measure_interval_seconds: float = Field(15, gt=0, description="how often a worker measures the backlog, for its metrics")
+    measure_interval_seconds: float = Field(
+        15, gt=0, description="how often a worker measures the backlog, for its metrics"
+    )

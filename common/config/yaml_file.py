@@ -1,4 +1,7 @@
-"""Parses `config.yaml`. Only installations that have one import this, and the library."""
+"""Parses `config.yaml`.
+
+Only installations that have one import this, and the library.
+"""
 
 import re
 from pathlib import Path
@@ -9,10 +12,14 @@ from common.errors import WrongConfiguration
 
 
 class _TextLoader(yaml.SafeLoader):
-    """Leaves values as text, like those of variables. YAML would read `off` as false and the password `0123` as 83."""
+    """Leaves values as text, like those of variables.
+
+    YAML would read `off` as false and the password `0123` as 83.
+    """
 
     yaml_constructors = yaml.SafeLoader.yaml_constructors | {
-        f"tag:yaml.org,2002:{kind}": yaml.SafeLoader.construct_yaml_str for kind in ("bool", "int", "float", "timestamp")
+        f"tag:yaml.org,2002:{kind}": yaml.SafeLoader.construct_yaml_str
+        for kind in ("bool", "int", "float", "timestamp")
     }
 
 

@@ -25,11 +25,14 @@ _NO_THUMBNAIL = Thumbnail([], b"")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Facts:
-    """The facts that a description may contain. Anybody with the URL can read them, so there is no name, tag or metadata.
+    """The facts that a description may contain.
+
+    Anybody with the URL can read them, so there is no name, tag or metadata.
 
     `size` is upright. `result_size` returns the size of the picture that the URL would show otherwise.
     `placeholder`: the mean colour and the ThumbHash, if the description needs them.
-    `orientation`: EXIF's, from 1 to 8, if the description needs it. `thumbnail`: likewise, and else empty."""
+    `orientation`: EXIF's, from 1 to 8, if the description needs it. `thumbnail`: likewise, and else empty.
+    """
 
     kind: Format
     size: Size
@@ -56,9 +59,12 @@ class Description(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Original:
-    """What a dialect knows of a picture. `size` is upright. `focus`: the point that a crop without a position keeps.
+    """What a dialect knows of a picture.
 
-    `is_photo`: it is a WebP or AVIF that a JPEG can substitute for. `orientation`: EXIF's, if the URL wants it undone."""
+    `size` is upright. `focus`: the point that a crop without a position keeps.
+
+    `is_photo`: it is a WebP or AVIF that a JPEG can substitute for. `orientation`: EXIF's, if the URL wants it undone.
+    """
 
     kind: Format
     size: Size
@@ -80,7 +86,10 @@ class Original:
 
 
 class Rights(NamedTuple):
-    """What a URL may do without a signature. By default, it may resize, crop and pad, within the original's size."""
+    """What a URL may do without a signature.
+
+    By default, it may resize, crop and pad, within the original's size.
+    """
 
     is_preset: bool = False  # only the operator's presets say what is made, so it may have any step and any size
     any_step: bool = False  # its further steps come from the source's `defaults`
@@ -94,8 +103,10 @@ class UrlOptions:
 
     `processing` returns the steps for a picture, in any form. It may raise InvalidProcessing or InvalidParameter.
     `address`: of the picture, as a percent-encoded URL. It is empty for imgix's parameters, which come beside a path.
-    `auto_formats`: those of JPEG XL, AVIF and WebP that a client gets if it names them. Other clients get the format of the steps.
-    `look`: a quality on JPEG's scale. The quality that looks the same in the picture's format replaces that of the steps.
+    `auto_formats`: those of JPEG XL, AVIF and WebP that a client gets if it names them. Other clients get the format of
+    the steps.
+    `look`: a quality on JPEG's scale. The quality that looks the same in the picture's format replaces that of the
+    steps.
     `leeway`: what the URL leaves to the worker, as far as it applies to the picture and the client.
     `lossless_webp`: a result in WebP loses nothing, if the URL may ask for `quality:lossless`.
     `max_age_seconds`: how long caches may keep the picture; None for the source's `max_age`.
@@ -107,11 +118,13 @@ class UrlOptions:
     `is_file`: the URL asks for one of the source's `files`, unchanged. Only its expiry and the file's name apply.
     `may_send_svg`: an SVG that is only scaled is sent as a cleaned file.
     `description`: the URL asks for this JSON in place of the picture.
-    `fallback`: a picture that is shown if there is none at the URL's path. It is a path in the same source, or imgproxy's address.
+    `fallback`: a picture that is shown if there is none at the URL's path. It is a path in the same source, or
+    imgproxy's address.
     `has_default_steps`: the processing ends with the `steps` of the source's `defaults`.
     `has_extras`: the URL has options that earlier releases ignored, and that may not fit its picture.
     `ignored`: options that the other service acts on and this one doesn't, for `check-urls`.
-    `slips`: the names of parameters that do nothing at either service, although they look as if they did."""
+    `slips`: the names of parameters that do nothing at either service, although they look as if they did.
+    """
 
     processing: Callable[[Original], Processing]
     address: str = ""

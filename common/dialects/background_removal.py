@@ -12,7 +12,10 @@ def background_remover() -> Step | None:
 
 
 def refusal_of(names: list[str]) -> UnsupportedOptions:
-    """Returns the error for a URL's unsupported options. It names the guide if a plugin would help."""
+    """Returns the error for a URL's unsupported options.
+
+    It names the guide if a plugin would help.
+    """
     if background_remover() is None and any(name in _OPTIONS for name in names):
         return UnsupportedOptions(names, advice="A plugin can remove backgrounds: see docs/guides/plugins.md")
     return UnsupportedOptions(names)

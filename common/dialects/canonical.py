@@ -38,9 +38,12 @@ _WITH_GAMUT = (Format.JPEG, Format.PNG, Format.WEBP, Format.AVIF, Format.JXL)
 
 
 def canonical(processing: Processing, original: Original, *, picks_format: bool = False) -> Processing:
-    """Returns the canonical form of what the processing makes of this picture. Raises InvalidProcessing if a step doesn't fit it.
+    """Returns the canonical form of what the processing makes of this picture.
 
-    `picks_format`: the format is chosen afterwards, so all stays that matters in any format."""
+    Raises InvalidProcessing if a step doesn't fit it.
+
+    `picks_format`: the format is chosen afterwards, so all stays that matters in any format.
+    """
     steps = _steps(processing.with_faces_first(), original.size)
     output = processing.output_format(original.kind)
     shows_background = original.kind is not Format.JPEG or any(step.adds_alpha for step in steps)
@@ -58,14 +61,18 @@ def canonical(processing: Processing, original: Original, *, picks_format: bool 
 
 
 def second_in(original: Original, second: Decimal | None) -> Decimal | None:
-    """Returns None unless the original is a video. All times beyond its end show the same frame, so they become one."""
+    """Returns None unless the original is a video.
+
+    All times beyond its end show the same frame, so they become one.
+    """
     if second is None or not original.kind.is_video:
         return None
     return min(second, Decimal(math.ceil(original.duration))) if original.duration else second
 
 
 def _for_format(processing: Processing, output: Format, given: Format) -> Processing:
-    is_lossy, is_white_anyway = processing.is_lossy_in(output), not output.traits.has_alpha
+    is_lossy = processing.is_lossy_in(output)
+    is_white_anyway = not output.traits.has_alpha
     return replace(
         processing,
         background=None if is_white_anyway and processing.background == _WHITE else processing.background,
@@ -119,7 +126,8 @@ def _resize(step: Resize, before: Size, after: Size) -> Resize:
     width, height = after
     if step.zoom:
         return replace(step, width=width, height=height)
-    across, down = Fraction(width, before[0]), Fraction(height, before[1])
+    across = Fraction(width, before[0])
+    down = Fraction(height, before[1])
     if step.fit is Fit.FILL and across != down:
         kept = min(Fraction(1), across / down), min(Fraction(1), down / across)
         focus = step.focus and (_clamped_focus(step.focus[0], kept[0]), _clamped_focus(step.focus[1], kept[1]))
@@ -129,7 +137,10 @@ def _resize(step: Resize, before: Size, after: Size) -> Resize:
 
 
 def _clamped_focus(focus: Decimal, kept: Fraction) -> Decimal:
-    """Returns the focus on one axis, of which the fraction `kept` stays. Near an edge, the part that stays can't move further."""
+    """Returns the focus on one axis, of which the fraction `kept` stays.
+
+    Near an edge, the part that stays can't move further.
+    """
     if kept == 1:
         return _MIDDLE
     return Decimal(0) if 2 * Fraction(focus) < kept else Decimal(1) if 2 * (1 - Fraction(focus)) < kept else focus
@@ -161,13 +172,15 @@ def _append(kept: list[Step], step: Step) -> None:
 
 def _turned(turns: list[Step]) -> list[Step]:
     """Returns the fewest steps that turn and mirror a picture as these do."""
-    is_mirrored, degrees = False, 0
+    is_mirrored = False
+    degrees = 0
     for step in turns:
         if isinstance(step, Rotate):
             degrees = (degrees + step.degrees) % 360
         else:
             # A flip is a mirror and half a turn. A mirror reverses the turns before it.
-            is_mirrored, degrees = not is_mirrored, (180 * isinstance(step, Flip) - degrees) % 360
+            is_mirrored = not is_mirrored
+            degrees = (180 * isinstance(step, Flip) - degrees) % 360
     if is_mirrored and degrees == 180:
         return [Flip()]
     return [*([Mirror()] if is_mirrored else []), *([Rotate(degrees=degrees)] if degrees else [])]

@@ -16,10 +16,14 @@ from common.errors import InvalidParameter, InvalidPath
 
 
 def file_at(parser: UrlParser, url: str, base_url: str) -> SourcePath:
-    """Returns the file of a URL, or of a path alone. `base_url`: the service's, which may have a path.
+    """Returns the file of a URL, or of a path alone.
 
-    Raises ImageNotFound if the URL is no source's, and InvalidParameter or InvalidLink if it can't be read."""
-    path, sources = _gateway_path(parser, url, base_url), parser.sources
+    `base_url`: the service's, which may have a path.
+
+    Raises ImageNotFound if the URL is no source's, and InvalidParameter or InvalidLink if it can't be read.
+    """
+    path = _gateway_path(parser, url, base_url)
+    sources = parser.sources
     if path.startswith(PREFIX):
         name, _, within = path.removeprefix(PREFIX).partition("/")
         if not within.rpartition("/")[2]:
@@ -37,7 +41,9 @@ def file_at(parser: UrlParser, url: str, base_url: str) -> SourcePath:
         within = path.removeprefix(IMGPROXY).removeprefix(parser.imgproxy.path_prefix)
         read = imgproxy.parse_info if within.startswith(INFO) else partial(imgproxy.parse, is_listed=parser.lists)
         signature, _, rest = within.removeprefix(INFO).partition("/")
-        options = read(f"/{rest}", parser.imgproxy, may_decrypt=imgproxy.is_signed(parser.imgproxy, signature, f"/{rest}"))
+        options = read(
+            f"/{rest}", parser.imgproxy, may_decrypt=imgproxy.is_signed(parser.imgproxy, signature, f"/{rest}")
+        )
     elif path.startswith(THUMBOR):
         signature, _, rest = path.removeprefix(THUMBOR).partition("/")
         options = thumbor.parse(rest, parser.thumbor)
@@ -49,13 +55,18 @@ def file_at(parser: UrlParser, url: str, base_url: str) -> SourcePath:
 
 
 def _gateway_path(parser: UrlParser, url: str, base_url: str) -> str:
-    """Returns the path as it is on the gateway's own host. Any unknown host counts as that one, because it may be a CDN's."""
+    """Returns the path as it is on the gateway's own host.
+
+    Any unknown host counts as that one, because it may be a CDN's.
+    """
     try:
         parts = urlsplit(url)
     except ValueError:
         parts = None
     if parts is None or parts.scheme not in ("", "http", "https") or not parts.path.startswith("/"):
-        raise InvalidParameter("url", "must be a picture's whole URL, as in https://images.example.com/s/shop/shoes/red.jpg")
+        raise InvalidParameter(
+            "url", "must be a picture's whole URL, as in https://images.example.com/s/shop/shoes/red.jpg"
+        )
     if root := parser.hosts.get((parts.hostname or "").removesuffix(".")):
         return root + parts.path.removeprefix("/")
     below = urlsplit(base_url).path.rstrip("/")

@@ -1,4 +1,7 @@
-"""Names the parameters that a URL has in vain. The names come from fixed lists, so a header never holds a visitor's text."""
+"""Names the parameters that a URL has in vain.
+
+The names come from fixed lists, so a header never holds a visitor's text.
+"""
 
 from collections.abc import Collection
 
@@ -24,7 +27,9 @@ _IMGPROXY = (
 )
 _THUMBOR = "background_color convolution equalize format noise red_eye rgb round_corner"
 _CLOUDINARY = "a_ignore b_auto b_blurred b_gen_fill dpr_auto g_custom w_auto"
-_NAMES = frozenset({*OPT_IN, *FACE_SLIPS, *option_names.OPT_IN, *f"{_IMGIX} {_IMGPROXY} {_THUMBOR} {_CLOUDINARY}".split()})
+_NAMES = frozenset(
+    {*OPT_IN, *FACE_SLIPS, *option_names.OPT_IN, *f"{_IMGIX} {_IMGPROXY} {_THUMBOR} {_CLOUDINARY}".split()}
+)
 
 
 def ignored_names(options: UrlOptions) -> list[str]:
@@ -36,10 +41,13 @@ def ignored_names(options: UrlOptions) -> list[str]:
 def ignored_reasons(options: UrlOptions, fit: str, unsigned: Collection[str] | None) -> list[str]:
     """Returns a sentence for each of `ignored_names`, with code between backticks.
 
-    `fit`: that parameter's value. `unsigned`: the source's field, or None for a signed URL."""
+    `fit`: that parameter's value. `unsigned`: the source's field, or None for a signed URL.
+    """
     notes = {_name_of(note): note for note in options.ignored}
     return [
-        f"Ignored `{name}`: {SLIP_REASONS[name]}." if name in options.slips else _explain(name, notes[name], fit.lower(), unsigned)
+        f"Ignored `{name}`: {SLIP_REASONS[name]}."
+        if name in options.slips
+        else _explain(name, notes[name], fit.lower(), unsigned)
         for name in ignored_names(options)
     ]
 

@@ -11,8 +11,12 @@ from common.formats import Format
 
 
 def lighter_canonical(steps: Processing, original: Original, options: UrlOptions) -> Processing:
-    """Returns the canonical form, with the URL's look, and with a format that browsers show. Raises InvalidProcessing."""
-    lighter, picks_format = steps, bool(options.auto_formats)
+    """Returns the canonical form, with the URL's look, and with a format that browsers show.
+
+    Raises InvalidProcessing.
+    """
+    lighter = steps
+    picks_format = bool(options.auto_formats)
     if Leeway.PNG in options.leeway and steps.output_format(original.kind) is Format.TIFF:
         lighter = replace(lighter, format=Format.PNG if steps.lossless else Format.JPEG)
     if options.look and not steps.lossless:

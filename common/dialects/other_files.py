@@ -26,7 +26,10 @@ _TIME = re.compile(r"(?<![^&])t=[^&]*", re.IGNORECASE)
 
 
 def read_file_options(path: SourcePath, query: str) -> UrlOptions | None:
-    """Returns the options of a URL below `/s/` if it asks for the file itself. Raises InvalidParameter and UnsupportedMedia."""
+    """Returns the options of a URL below `/s/` if it asks for the file itself.
+
+    Raises InvalidParameter and UnsupportedMedia.
+    """
     if not path.source.lists(path.path):
         return None
     given = Query(_TIME.sub("", query))
@@ -52,5 +55,8 @@ def read_file_options(path: SourcePath, query: str) -> UrlOptions | None:
 
 
 def no_picture(_: Original) -> Processing:
-    """Stands in for the processing of a URL that asks for a file. Raises InvalidParameter."""
+    """Stands in for the processing of a URL that asks for a file.
+
+    Raises InvalidParameter.
+    """
     raise InvalidParameter("url", "sends the file unchanged, so it has no processing")

@@ -25,14 +25,17 @@ from common.formats import Format
 
 @dataclass(frozen=True, slots=True, eq=False)
 class ParsedRequest:
-    """A request that a source allows. `version`: the text of `v` or `cb`, or an address's query that the origin doesn't get.
+    """A request that a source allows.
+
+    `version`: the text of `v` or `cb`, or an address's query that the origin doesn't get.
 
     `mark_paths`: the file of each of the options' marks. `fallback`: the request for the options' `fallback`.
     `shows_faces`: a signed URL has turned off the face parameter of its source's `defaults`.
     `replaces_hiding`: a signed URL's `steps` take the place of the `redact` steps in those `defaults`.
     `has_old_key`: another signing key than the first signed the URL.
     `simpler`: returns the request with fewer of the parameters that follow an `&amp;`, or without extras, for a picture
-    that they don't fit."""
+    that they don't fit.
+    """
 
     source_path: SourcePath
     options: UrlOptions
@@ -62,23 +65,35 @@ class ParsedRequest:
 
     @property
     def literal(self) -> "ParsedRequest":
-        """This request without a look or leeway. Releases up to 1.0 stored its variant for the URL."""
+        """This request without a look or leeway.
+
+        Releases up to 1.0 stored its variant for the URL.
+        """
         return replace(self, options=replace(self.options, look=None, leeway=Leeway.NONE, lossless_webp=False))
 
     def processing(self, original: Original, mark_images: tuple[Upload, ...] = ()) -> Processing:
-        """Returns the canonical form of what is made of this picture. `mark_images`: those at `mark_paths`.
+        """Returns the canonical form of what is made of this picture.
 
-        Raises InvalidProcessing, InvalidParameter and SignatureNeeded."""
-        options, source, stored = self.options, self.source, as_stored(original)
+        `mark_images`: those at `mark_paths`.
+
+        Raises InvalidProcessing, InvalidParameter and SignatureNeeded.
+        """
+        options = self.options
+        source = self.source
+        stored = as_stored(original)
         asked = options.processing(stored)
         if (described := options.description) and described.page:
-            asked = replace(asked, page=described.page if original.kind is Format.PDF else None, second=described.second)
+            asked = replace(
+                asked, page=described.page if original.kind is Format.PDF else None, second=described.second
+            )
         asked.check_page(original.kind, None)
         if asked.format is Format.SVG and original.kind is not Format.SVG:
             raise InvalidParameter("format", "can be svg only if the original is an SVG; choose another, such as png")
         if original.kind.is_drawn:
             asked = drawn(asked)
-            may_send_file = options.may_send_svg and not (options.marks or self._faces_in(source) or self._hides_by_steps)
+            may_send_file = options.may_send_svg and not (
+                options.marks or self._faces_in(source) or self._hides_by_steps
+            )
             if original.kind is Format.SVG and may_send_file and only_scales(asked, stored):
                 return CLEANED
         if not (self.is_signed or options.rights.is_preset):
@@ -91,10 +106,14 @@ class ParsedRequest:
 
     def _protected(self, asked: Processing, original: Original, mark_images: tuple[Upload, ...]) -> Processing:
         """Adds the source's protections and the URL's watermarks."""
-        options, source, steps = self.options, self.source, [*asked.steps]
+        options = self.options
+        source = self.source
+        steps = [*asked.steps]
         protections = protections_of(source.defaults)
         if self._hides_by_steps:
-            steps = protections.hide(asked, original, source, has_them=options.has_default_steps, is_signed=self.is_signed)
+            steps = protections.hide(
+                asked, original, source, has_them=options.has_default_steps, is_signed=self.is_signed
+            )
         if not (self.is_signed or options.description):
             steps = protections.mark(steps, original.size)
         marks = [*zip_longest(options.marks, mark_images)]
@@ -102,7 +121,9 @@ class ParsedRequest:
             steps = with_marks(steps, marks, as_stored(original).size)
         else:  # neither the URL's dpr nor its canvas may move a watermark off the picture
             for mark, image in marks:
-                steps = with_visible_mark(steps, mark.step(image), (image.width, image.height) if image else None, original.size)
+                steps = with_visible_mark(
+                    steps, mark.step(image), (image.width, image.height) if image else None, original.size
+                )
         # A watermark that is named by its id counts as one of the picture's source.
         sources = {image.id: path.source for image, path in zip(mark_images, self.mark_paths, strict=False)}
         for at, step in enumerate(steps):

@@ -1,4 +1,7 @@
-"""A source's protections: the watermarks, hidden faces and hidden areas in its `defaults`. They apply after any dialect."""
+"""A source's protections: the watermarks, hidden faces and hidden areas in its `defaults`.
+
+They apply after any dialect.
+"""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -41,15 +44,20 @@ class Protections:
     def hides_by_steps(self) -> bool:
         return any(isinstance(step, Redact) for step in self.steps)
 
-    def hide(self, asked: Processing, original: Original, source: Source, *, has_them: bool, is_signed: bool) -> list[Step]:
+    def hide(
+        self, asked: Processing, original: Original, source: Source, *, has_them: bool, is_signed: bool
+    ) -> list[Step]:
         """Returns the steps, hiding what `steps` hides in the URL without parameters.
 
         `has_them`: they end with the default `steps`, whose areas the URL may have moved.
-        Raises SignatureNeeded, or InvalidProcessing for a signed URL."""
+        Raises SignatureNeeded, or InvalidProcessing for a signed URL.
+        """
         steps = [*asked.steps]
         if count := sum(map(is_area, self.steps)):
             unbounded = self.plain(original).applied_to(original.kind)
-            plain = canonical(within_sizes(unbounded, original, source.widths) if source.public else unbounded, original)
+            plain = canonical(
+                within_sizes(unbounded, original, source.widths) if source.public else unbounded, original
+            )
             if (areas := hidden_areas(plain, original.size)) is None and is_signed:
                 plain = canonical(unbounded, original)  # so that at least the signed URL without parameters works
             if not hide_the_same(plain, canonical(asked, original), original.size):
@@ -60,7 +68,10 @@ class Protections:
         return [*filter(hides_faces, self.steps), *steps]
 
     def mark(self, steps: Sequence[Step], size: Size) -> list[Step]:
-        """Returns the steps with each watermark of `steps` on the visible picture. Raises SignatureNeeded."""
+        """Returns the steps with each watermark of `steps` on the visible picture.
+
+        Raises SignatureNeeded.
+        """
         for mark in (step for step in self.steps if isinstance(step, Watermark)):
             at = max((at for at, step in enumerate(steps) if step == mark), default=None)
             steps = with_visible_mark([step for index, step in enumerate(steps) if index != at], mark, None, size, at)
@@ -69,16 +80,25 @@ class Protections:
 
 @cache
 def protections_of(defaults: str) -> Protections:
-    """Reads a source's `defaults`, once. Raises InvalidParameter."""
-    plain, given = imgix.parse(defaults, {}), Query(defaults)
-    steps = tuple(step for step in imgix.read_steps(given.text("steps"))[0].steps if isinstance(step, Redact | Watermark))
+    """Reads a source's `defaults`, once.
+
+    Raises InvalidParameter.
+    """
+    plain = imgix.parse(defaults, {})
+    given = Query(defaults)
+    steps = tuple(
+        step for step in imgix.read_steps(given.text("steps"))[0].steps if isinstance(step, Redact | Watermark)
+    )
     return Protections(read_redaction(given), plain.marks, steps, plain.processing)
 
 
 def replaces_hiding(query: str, *, is_description: bool) -> bool:
     """Whether a signed query's `steps` take the place of the default `redact` steps: they are empty, or have their own.
 
-    A description doesn't run the URL's steps, so their `redact` doesn't count there."""
+    A description doesn't run the URL's steps, so their `redact` doesn't count there.
+    """
     if (text := Query(query).rest.get("steps")) is None:
         return False
-    return not text or (not is_description and any(isinstance(step, Redact) for step in imgix.read_steps(text)[0].steps))
+    return not text or (
+        not is_description and any(isinstance(step, Redact) for step in imgix.read_steps(text)[0].steps)
+    )

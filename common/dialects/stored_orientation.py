@@ -1,4 +1,7 @@
-"""Undoes EXIF's orientation, for imgproxy's `auto_rotate:0` and Cloudinary's `a_ignore`. Workers begin with the upright picture."""
+"""Undoes EXIF's orientation, for imgproxy's `auto_rotate:0` and Cloudinary's `a_ignore`.
+
+Workers begin with the upright picture.
+"""
 
 from dataclasses import replace
 
@@ -8,7 +11,15 @@ from common.domain.steps import Mirror, Rotate
 from common.formats.header import upright
 
 # From upright to stored: whether to mirror, and then the degrees clockwise. Source: EXIF 2.32, 4.6.4 (orientation).
-_WAY_BACK = {2: (True, 0), 3: (False, 180), 4: (True, 180), 5: (True, 270), 6: (False, 270), 7: (True, 90), 8: (False, 90)}
+_WAY_BACK = {
+    2: (True, 0),
+    3: (False, 180),
+    4: (True, 180),
+    5: (True, 270),
+    6: (False, 270),
+    7: (True, 90),
+    8: (False, 90),
+}
 
 
 def as_stored(original: Original) -> Original:

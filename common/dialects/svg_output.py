@@ -12,7 +12,10 @@ CLEANED = Processing(format=Format.SVG)
 
 
 def only_scales(processing: Processing, original: Original) -> bool:
-    """Whether a browser shows the same with the file itself. Raises InvalidProcessing if a step doesn't fit the picture."""
+    """Whether a browser shows the same with the file itself.
+
+    Raises InvalidProcessing if a step doesn't fit the picture.
+    """
     if processing.format not in (None, Format.SVG) or processing.background:
         return False
     steps = canonical(Processing(steps=processing.steps), original).steps

@@ -1,7 +1,7 @@
 """What descriptions compute from a tiny copy of a picture: its colours, and a BlurHash.
 
-A worker makes the copy as a BMP, whose pixels a gateway can read without a picture library. BMP has no transparency, so a picture
-that may have some is made twice, on white and on black.
+A worker makes the copy as a BMP, whose pixels a gateway can read without a picture library. BMP has no transparency, so
+a picture that may have some is made twice, on white and on black.
 """
 
 import heapq
@@ -16,31 +16,39 @@ from random import Random
 from typing import NamedTuple, Self
 
 # In pixels. Main colours need the larger copy: in the small one, the letters of a logo only have mixed colours.
-SIDE, SIDE_FOR_COLOURS = 48, 256
+SIDE = 48
+SIDE_FOR_COLOURS = 256
 # The copy is divided into at most so many cells along each side, which bounds the work.
 _CELLS = 48
 
 Rgba = tuple[int, int, int, int]
 # Colours that differ by less than about three levels count as one.
 _LEAST_VARIANCE = 9
-# For each kind of dominant colour, the range and the ideal. These are the usual ones, as Android's Palette documents them.
+# For each kind of dominant colour, the range and the ideal. These are the usual ones, as Android's Palette documents
+# them.
 _LIGHTNESS = {"": (0.3, 0.7, 0.5), "light_": (0.55, 1, 0.74), "dark_": (0, 0.45, 0.26)}
 _SATURATION = {"vibrant": (0.35, 1, 1), "muted": (0, 0.4, 0.3)}
 _CANDIDATES = 32
 # With fewer groups, the largest could be one of several colours.
 _FEWEST_GROUPS = 8
 # A rare colour that is this near to a frequent one is taken for the halo that resizing leaves along edges.
-_HALO_DISTANCE, _HALO_SHARE = 32, 0.25
-_SAME_DISTANCE, _LEAST_SHARE = 8, 0.002
+_HALO_DISTANCE = 32
+_HALO_SHARE = 0.25
+_SAME_DISTANCE = 8
+_LEAST_SHARE = 0.002
 MAX_COMPONENTS = 9
 _DIGITS = f"{string.digits}{string.ascii_uppercase}{string.ascii_lowercase}#$%*+,-.:;=?@[]^_{{|}}~"
-_LINEAR = [level / 12.92 if level <= 0.04045 else ((level + 0.055) / 1.055) ** 2.4 for level in (each / 255 for each in range(256))]
+_LINEAR = [
+    level / 12.92 if level <= 0.04045 else ((level + 0.055) / 1.055) ** 2.4
+    for level in (each / 255 for each in range(256))
+]
 
 
 class Thumbnail(NamedTuple):
     """A tiny copy of a picture, from which its colours and its BlurHash are computed.
 
-    `means`: the rows of its cells as a page shows them, in RGB. `samples`: a pixel of each cell, in RGBA."""
+    `means`: the rows of its cells as a page shows them, in RGB. `samples`: a pixel of each cell, in RGBA.
+    """
 
     means: list[bytes]
     samples: bytes
@@ -51,9 +59,14 @@ class Thumbnail(NamedTuple):
 
     @classmethod
     def read(cls, on_white: bytes, on_black: bytes) -> Self:
-        """Takes the two BMP files. For an opaque picture, they are the same."""
-        white, black = _rows_of(on_white), _rows_of(on_black)
-        across, down = _cells(len(white[0]) // 3), _cells(len(white))
+        """Takes the two BMP files.
+
+        For an opaque picture, they are the same.
+        """
+        white = _rows_of(on_white)
+        black = _rows_of(on_black)
+        across = _cells(len(white[0]) // 3)
+        down = _cells(len(white))
         # The place within the cell varies, or regular stripes could be missed.
         choose = Random(0).choice  # noqa: S311
         places = [_off_edge(white, choose(xs), choose(ys)) for ys in down for xs in across]
@@ -62,7 +75,10 @@ class Thumbnail(NamedTuple):
 
 
 def _rows_of(bmp: bytes) -> list[bytes]:
-    """Reads a worker's own file: uncompressed, from the bottom up, and in colour or gray. A pixel is blue, green and red."""
+    """Reads a worker's own file: uncompressed, from the bottom up, and in colour or gray.
+
+    A pixel is blue, green and red.
+    """
     start, _, width, height, _, bits = struct.unpack_from("<IIiiHH", bmp, 10)
     stride = (width * bits + 31) // 32 * 4
     rows = [bmp[at : at + width * bits // 8] for at in reversed(range(start, start + height * stride, stride))]
@@ -85,8 +101,14 @@ def _mean_in(rows: list[bytes], xs: range, ys: range) -> tuple[int, ...]:
 
 def _off_edge(rows: list[bytes], x: int, y: int) -> tuple[int, int]:
     """Returns the place itself, or, if its colour lies between those of two neighbours, that of the more similar one."""
-    places = [(max(x - 1, 0), y), (min(x + 1, len(rows[0]) // 3 - 1), y), (x, max(y - 1, 0)), (x, min(y + 1, len(rows) - 1))]
-    own, around = _pixel(rows, x, y), [_pixel(rows, *place) for place in places]
+    places = [
+        (max(x - 1, 0), y),
+        (min(x + 1, len(rows[0]) // 3 - 1), y),
+        (x, max(y - 1, 0)),
+        (x, min(y + 1, len(rows) - 1)),
+    ]
+    own = _pixel(rows, x, y)
+    around = [_pixel(rows, *place) for place in places]
     contrast, first = max((math.dist(around[at], around[at + 1]), at) for at in (0, 2))
     near, far = sorted((math.dist(own, around[at]), places[at]) for at in (first, first + 1))
     return near[1] if far[0] < contrast else (x, y)
@@ -99,7 +121,10 @@ def _unblended(on_white: tuple[int, ...], on_black: tuple[int, ...]) -> Rgba:
 
 
 class MainColour(NamedTuple):
-    """A frequent colour of a picture. `share`: the fraction of the visible pixels that it stands for."""
+    """A frequent colour of a picture.
+
+    `share`: the fraction of the visible pixels that it stands for.
+    """
 
     rgba: Rgba
     share: float
@@ -117,7 +142,8 @@ def mean_of(pixels: Sequence[Rgba]) -> Rgba:
 def main_colours(pixels: Sequence[Rgba], count: int) -> list[MainColour]:
     """Returns up to `count` colours of the visible pixels, the most frequent first.
 
-    It splits the group that varies most, at the mean of the channel in which it does, until there are enough."""
+    It splits the group that varies most, at the mean of the channel in which it does, until there are enough.
+    """
     faint = max((pixel[3] for pixel in pixels), default=0) // 4
     if not (visible := [pixel for pixel in pixels if pixel[3] > faint]):
         return []
@@ -129,15 +155,22 @@ def main_colours(pixels: Sequence[Rgba], count: int) -> list[MainColour]:
     sizes: dict[Rgba, int] = {}
     for group in sorted((group for *_, group in groups), key=len, reverse=True):
         own = _typical(group)
-        reach = {each: _HALO_DISTANCE if len(group) < _HALO_SHARE * size else _SAME_DISTANCE for each, size in sizes.items()}
+        reach = {
+            each: _HALO_DISTANCE if len(group) < _HALO_SHARE * size else _SAME_DISTANCE for each, size in sizes.items()
+        }
         colour = next((each for each in sizes if math.dist(each[:3], own[:3]) < reach[each]), own)
         sizes[colour] = sizes.get(colour, 0) + len(group)
-    main = (MainColour(colour, size / len(visible)) for colour, size in sizes.items() if size >= _LEAST_SHARE * len(visible))
+    main = (
+        MainColour(colour, size / len(visible)) for colour, size in sizes.items() if size >= _LEAST_SHARE * len(visible)
+    )
     return sorted(main, key=lambda each: -each.share)[:count]
 
 
 def _typical(group: list[Rgba]) -> Rgba:
-    """Returns the pixel that is nearest to the median. The mean may be a colour that no pixel has."""
+    """Returns the pixel that is nearest to the median.
+
+    The mean may be a colour that no pixel has.
+    """
     median = [sorted(levels)[len(group) // 2] for levels in zip(*group, strict=True)]
     return min(group, key=lambda pixel: math.dist(pixel, median))
 
@@ -154,9 +187,13 @@ def _measured(group: list[Rgba]) -> tuple[float, int, float, list[Rgba]]:
 def dominant_colours(pixels: Sequence[Rgba], *, builds_missing: bool) -> dict[str, tuple[int, ...]]:
     """Returns a vibrant and a muted colour, each also light and dark, by names such as `dark_muted`.
 
-    A kind that the picture lacks is left out, or with `builds_missing` made in the hue of its most frequent colour."""
-    colours = {each: rgb_to_hls(*(level / 255 for level in each.rgba[:3])) for each in main_colours(pixels, _CANDIDATES)}
-    unused, found = dict(colours), {}
+    A kind that the picture lacks is left out, or with `builds_missing` made in the hue of its most frequent colour.
+    """
+    colours = {
+        each: rgb_to_hls(*(level / 255 for level in each.rgba[:3])) for each in main_colours(pixels, _CANDIDATES)
+    }
+    unused = dict(colours)
+    found = {}
     for kind, (palest, strongest, saturation) in _SATURATION.items():
         for shade, (darkest, lightest, lightness) in _LIGHTNESS.items():
             scores = {
@@ -175,11 +212,15 @@ def dominant_colours(pixels: Sequence[Rgba], *, builds_missing: bool) -> dict[st
 
 
 def blurhash_of(thumbnail: Thumbnail, across: int, down: int) -> str:
-    """Returns the BlurHash with so many components along each side. Transparent parts are white in it.
+    """Returns the BlurHash with so many components along each side.
 
-    Source: Algorithm.md of github.com/woltapp/blurhash."""
+    Transparent parts are white in it.
+
+    Source: Algorithm.md of github.com/woltapp/blurhash.
+    """
     rows = thumbnail.means
-    along_x, along_y = _cosines(across, len(rows[0]) // 3), _cosines(down, len(rows))
+    along_x = _cosines(across, len(rows[0]) // 3)
+    along_y = _cosines(down, len(rows))
     channels = []
     for channel in range(3):
         lines = [[_LINEAR[level] for level in row[channel::3]] for row in rows]
@@ -188,7 +229,11 @@ def blurhash_of(thumbnail: Thumbnail, across: int, down: int) -> str:
     mean, *waves = zip(*channels, strict=True)
     strongest = max((2 * abs(level) for wave in waves for level in wave), default=0)
     scale = max(0, min(82, math.floor(strongest * 166 - 0.5)))
-    words = [_base83(across - 1 + 9 * (down - 1), 1), _base83(scale, 1), _base83(int.from_bytes(bytes(map(_srgb, mean))), 4)]
+    words = [
+        _base83(across - 1 + 9 * (down - 1), 1),
+        _base83(scale, 1),
+        _base83(int.from_bytes(bytes(map(_srgb, mean))), 4),
+    ]
     for wave in waves:
         red, green, blue = (_quantized(2 * level * 166 / (scale + 1)) for level in wave)
         words.append(_base83((red * 19 + green) * 19 + blue, 2))
@@ -196,7 +241,10 @@ def blurhash_of(thumbnail: Thumbnail, across: int, down: int) -> str:
 
 
 def _cosines(count: int, length: int) -> list[list[float]]:
-    """They are taken at the pixels' middles. At their edges, a flat picture of so few pixels would get stripes."""
+    """They are taken at the pixels' middles.
+
+    At their edges, a flat picture of so few pixels would get stripes.
+    """
     return [[math.cos(math.pi * wave * (at + 0.5) / length) / length for at in range(length)] for wave in range(count)]
 
 

@@ -1,6 +1,7 @@
 """Bounds the sizes that a URL without a signature can ask for, in any dialect.
 
-A request within the bounds stays as it is. Any other gets the shape that it asks for, at the largest size that the original allows.
+A request within the bounds stays as it is. Any other gets the shape that it asks for, at the largest size that the
+original allows.
 """
 
 import math
@@ -32,10 +33,15 @@ Exact = tuple[Fraction, Fraction]
 """A size before it is rounded to pixels."""
 
 
-def bounded(processing: Processing, original: Original, widths: tuple[int, ...], allowed: Collection[str] = ()) -> Processing:
-    """Returns what an unsigned request gets. `widths`: those that a result may have, ascending; empty for any.
+def bounded(
+    processing: Processing, original: Original, widths: tuple[int, ...], allowed: Collection[str] = ()
+) -> Processing:
+    """Returns what an unsigned request gets.
 
-    Raises SignatureNeeded as `check_unsigned` does, and InvalidProcessing if a step doesn't fit the picture."""
+    `widths`: those that a result may have, ascending; empty for any.
+
+    Raises SignatureNeeded as `check_unsigned` does, and InvalidProcessing if a step doesn't fit the picture.
+    """
     if names := signed_only(processing, allowed):
         raise SignatureNeeded(names)
     return within_sizes(processing, original, widths)
@@ -50,7 +56,8 @@ def within_sizes(processing: Processing, original: Original, widths: tuple[int, 
         return replace(rest, steps=(*redactions, *rest.steps))
     # Plugins' steps at the end get the bounded picture. Their sizes can't be scaled, so they are only checked.
     last = len([*takewhile(lambda step: isinstance(step, PluginStep), reversed(processing.steps))])
-    first, plugins = processing.steps[: len(processing.steps) - last], processing.steps[len(processing.steps) - last :]
+    first = processing.steps[: len(processing.steps) - last]
+    plugins = processing.steps[len(processing.steps) - last :]
     result = _scaled_down(replace(processing, steps=first), original, widths)
     if any(isinstance(step, PluginStep) for step in processing.steps):
         result = replace(result, steps=(*result.steps, *plugins))
@@ -63,7 +70,11 @@ def _check_plugins(processing: Processing, original: Original) -> None:
     before = original.size
     for step, after in processing.sizes(before):
         if isinstance(step, PluginStep) and (after[0] > before[0] or after[1] > before[1]):
-            fits = max(after) <= MAX_DRAWN_SIDE if original.kind.is_drawn else _canvas_scale(_fractions(after), original.size) >= 1
+            fits = (
+                max(after) <= MAX_DRAWN_SIDE
+                if original.kind.is_drawn
+                else _canvas_scale(_fractions(after), original.size) >= 1
+            )
             if not fits:
                 raise SignatureNeeded([f"{step.name} with a result of {after[0]} × {after[1]} pixels"])
         before = after
@@ -85,10 +96,14 @@ def _scaled_down(processing: Processing, original: Original, widths: tuple[int, 
 def _drawn_steps(steps: tuple[Step, ...], original: Original, widths: tuple[int, ...]) -> tuple[Step, ...]:
     """Bounds the steps for an SVG, which may be enlarged up to MAX_DRAWN_SIDE."""
     trim = next((index for index, step in enumerate(steps) if isinstance(step, Trim)), len(steps))
-    before, rest = steps[:trim], steps[trim:]
+    before = steps[:trim]
+    rest = steps[trim:]
     is_sized_later = any(isinstance(step, Resize) for step in rest)
     if not any(isinstance(step, SIZING) for step in before):
-        known = [*[Resize(width=MAX_DRAWN_SIDE, height=MAX_DRAWN_SIDE)] * (max(original.size) > MAX_DRAWN_SIDE), *before]
+        known = [
+            *[Resize(width=MAX_DRAWN_SIDE, height=MAX_DRAWN_SIDE)] * (max(original.size) > MAX_DRAWN_SIDE),
+            *before,
+        ]
     else:
         known = _bounded_steps(before, original, () if is_sized_later else widths)
     size = _size_after(known, original.size)
@@ -125,7 +140,9 @@ def _bounded_steps(given: tuple[Step, ...], original: Original, widths: tuple[in
     stages = _stages([*given] if is_drawn else _tightened(Processing(steps=given), original.size), original.size)
     for stage in stages:
         exact = _exact_sizes(stage, asked)
-        limits = [_canvas_scale(size, original.size) for step, size in zip(stage, exact, strict=True) if step.adds_alpha]
+        limits = [
+            _canvas_scale(size, original.size) for step, size in zip(stage, exact, strict=True) if step.adds_alpha
+        ]
         if is_drawn:
             limits = [MAX_DRAWN_SIDE / max(size) for size in exact if isinstance(stage[0], Resize)]
         elif isinstance(stage[0], Resize):
@@ -133,12 +150,16 @@ def _bounded_steps(given: tuple[Step, ...], original: Original, widths: tuple[in
         after = _size_after(stage, asked)
         scale = min([_listed_scale(after[0], exact[-1][0], widths) if stage is stages[-1] else _WHOLE, *limits])
         steps += stage if scale == 1 and actual == asked else _scaled(stage, exact, actual, scale)
-        asked, actual = after, _size_after(steps, original.size)
+        asked = after
+        actual = _size_after(steps, original.size)
     return steps
 
 
 def _after_trim(steps: tuple[Step, ...], size: Size, original: Size, widths: tuple[int, ...]) -> list[Step]:
-    """Only the worker learns what a trim leaves of `size`. So no resize may enlarge, and all lengths shrink by one factor."""
+    """Only the worker learns what a trim leaves of `size`.
+
+    So no resize may enlarge, and all lengths shrink by one factor.
+    """
     asked = _size_after(steps, size)[0]
     pads = [step for step in steps if isinstance(step, Pad)]
     limits = [_canvas_scale(_fractions((pad.width, pad.height)), original) for pad in pads]
@@ -169,7 +190,9 @@ def _shrunk(steps: tuple[Step, ...], size: Size, scale: Fraction) -> list[Step]:
             case Pad():
                 shrunk.append(_canvas(step, size, (side(step.width), side(step.height))))
             case Margin():
-                top, right, bottom, left = (round(each * scale) for each in (step.top, step.right, step.bottom, step.left))
+                top, right, bottom, left = (
+                    round(each * scale) for each in (step.top, step.right, step.bottom, step.left)
+                )
                 shrunk.append(Margin(top=top, right=right, bottom=bottom, left=left))
             case Text() | Redact():
                 shrunk.append(step.scaled(scale))
@@ -213,7 +236,8 @@ def _tightened(processing: Processing, original: Size) -> list[Step]:
 def _stages(steps: list[Step], size: Size) -> list[list[Step]]:
     """Splits the steps before each resize, because a resize can scale all that follows it.
 
-    Unless a resize follows the first crops, one that keeps the size is added there."""
+    Unless a resize follows the first crops, one that keeps the size is added there.
+    """
     crops = next((index for index, step in enumerate(steps) if not isinstance(step, Crop)), len(steps))
     if steps and not any(isinstance(step, Resize) for step in steps[crops : crops + 1]):
         steps = [*steps[:crops], Resize(width=_size_after(steps[:crops], size)[0]), *steps[crops:]]
@@ -226,7 +250,10 @@ def _stages(steps: list[Step], size: Size) -> list[list[Step]]:
 
 
 def _exact_sizes(stage: list[Step], size: Size) -> list[Exact]:
-    """Returns the size after each step. Rounded sizes won't do: scaled up from 10 × 7, a picture of 3 : 2 would be distorted."""
+    """Returns the size after each step.
+
+    Rounded sizes won't do: scaled up from 10 × 7, a picture of 3 : 2 would be distorted.
+    """
     sizes: list[Exact] = []
     for step in stage:
         after = step.size_after(size)
@@ -262,7 +289,8 @@ def _scaled(stage: list[Step], exact: list[Exact], size: Size, scale: Fraction) 
     """Returns the steps with all their lengths scaled, for a picture that has this size before them."""
     steps: list[Step] = []
     for step, unscaled in zip(stage, exact, strict=True):
-        width, height = whole_pixels(unscaled[0] * scale), whole_pixels(unscaled[1] * scale)
+        width = whole_pixels(unscaled[0] * scale)
+        height = whole_pixels(unscaled[1] * scale)
         match step:
             case Resize():
                 fit = Fit.FILL if step.fit is Fit.FILL else Fit.STRETCH
@@ -279,8 +307,10 @@ def _scaled(stage: list[Step], exact: list[Exact], size: Size, scale: Fraction) 
 
 def _crop(step: Crop, picture: Size, part: Size, scale: Fraction) -> Crop:
     """Returns the crop for another size of the part, at its scaled position and within the picture."""
-    width, height = min(part[0], picture[0]), min(part[1], picture[1])
-    x, y = min(round(step.x * scale), picture[0] - width), min(round(step.y * scale), picture[1] - height)
+    width = min(part[0], picture[0])
+    height = min(part[1], picture[1])
+    x = min(round(step.x * scale), picture[0] - width)
+    y = min(round(step.y * scale), picture[1] - height)
     return Crop(width=width, height=height, x=x, y=y)
 
 
@@ -290,7 +320,11 @@ def _canvas(step: Step, picture: Size, canvas: Size) -> Step:
         left, right = _shared(canvas[0] - picture[0], step.left, step.right)
         top, bottom = _shared(canvas[1] - picture[1], step.top, step.bottom)
         return Margin(top=top, right=right, bottom=bottom, left=left)
-    return replace(step, width=max(canvas[0], picture[0]), height=max(canvas[1], picture[1])) if isinstance(step, Pad) else step
+    return (
+        replace(step, width=max(canvas[0], picture[0]), height=max(canvas[1], picture[1]))
+        if isinstance(step, Pad)
+        else step
+    )
 
 
 def _shared(free: int, first: int, second: int) -> tuple[int, int]:

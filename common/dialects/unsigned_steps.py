@@ -37,9 +37,12 @@ _SAMPLE = Original(Format.PNG, (1200, 800), frames=2)
 
 
 def check_unsigned(options: UrlOptions, allowed: Collection[str] = (), *, presets_only: bool = False) -> None:
-    """Raises SignatureNeeded, which names what needs a signature. It needs no picture, so a refused request fetches none.
+    """Raises SignatureNeeded, which names what needs a signature.
 
-    `allowed`: the source's `unsigned`."""
+    It needs no picture, so a refused request fetches none.
+
+    `allowed`: the source's `unsigned`.
+    """
     names = [name for name in options.rights.signed_only if not _is_allowed(name, allowed)]
     if not (names or options.rights.is_preset or options.rights.any_step):
         # The steps may fit the real picture, and are checked then.
@@ -49,22 +52,29 @@ def check_unsigned(options: UrlOptions, allowed: Collection[str] = (), *, preset
         raise SignatureNeeded(names)
     if presets_only and not options.rights.passes_presets_only:
         raise InvalidLink(
-            f"Without a signature, only presets are allowed here. Name a preset, or sign the URL. {HOW_TO_SIGN}", "presets-only"
+            f"Without a signature, only presets are allowed here. Name a preset, or sign the URL. {HOW_TO_SIGN}",
+            "presets-only",
         )
 
 
 def signed_only(processing: Processing, allowed: Collection[str]) -> list[str]:
-    """Returns the steps that need a signature. A further step may come once, or a URL could multiply its cost.
+    """Returns the steps that need a signature.
 
-    `redact` may come once for each area."""
+    A further step may come once, or a URL could multiply its cost.
+
+    `redact` may come once for each area.
+    """
     steps = dict(enumerate(processing.steps))
     free = [at for at, step in steps.items() if isinstance(step, Overlay) and step.is_background][:_MAX_BACKGROUNDS]
     names = [step.name for at, step in steps.items() if not (isinstance(step, SIZING) or at in free)]
     names += ["max-bytes"] * bool(processing.max_bytes) + ["effort"] * (processing.effort is not Effort.NORMAL)
     names += ["quality:lossless"] * processing.lossless
-    refused, counts = [name for name in names if not _is_allowed(name, allowed)], Counter(names)
+    refused = [name for name in names if not _is_allowed(name, allowed)]
+    counts = Counter(names)
     repeated = [f"{Recolor.name} more than {_MAX_RECOLORS} times"] * (counts.pop(Recolor.name, 0) > _MAX_RECOLORS)
-    return refused or repeated + [f"{name} more than once" for name, count in counts.items() if count > 1 and name != Redact.name]
+    return refused or repeated + [
+        f"{name} more than once" for name, count in counts.items() if count > 1 and name != Redact.name
+    ]
 
 
 def _is_allowed(name: str, allowed: Collection[str]) -> bool:

@@ -28,7 +28,9 @@ from common.errors import HOW_TO_SIGN, CloudUnknown, ImageNotFound, InvalidLink,
 
 __all__ = ["CLOUDINARY", "IMGPROXY", "PREFIXES", "THUMBOR", "UNSIGNED", "ParsedRequest", "UrlParser"]
 
-IMGPROXY, THUMBOR, CLOUDINARY = "/imgproxy/", "/thumbor/", CLOUD_PREFIX
+IMGPROXY = "/imgproxy/"
+THUMBOR = "/thumbor/"
+CLOUDINARY = CLOUD_PREFIX
 PREFIXES = PREFIX, IMGPROXY, THUMBOR, CLOUDINARY
 # What URLs of imgproxy and thumbor have in place of a signature.
 UNSIGNED = ("unsafe", "insecure", "_")
@@ -77,9 +79,12 @@ class UrlParser:
         return replace(self, sources={**self.sources, **strict})
 
     def parse(self, path: str, query: str) -> ParsedRequest:
-        """Takes the path, from one of PREFIXES on, and the query as they were sent. Checks a signature before it parses the rest.
+        """Takes the path, from one of PREFIXES on, and the query as they were sent.
 
-        Raises ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing and UnsupportedMedia."""
+        Checks a signature before it parses the rest.
+
+        Raises ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing and UnsupportedMedia.
+        """
         if not path.startswith(PREFIX):  # the query holds at most a version
             return self._parse(path, unescaped(query))
         if unescaped(query) == query or "&s=" in f"&{query}" or query.count("&") >= MAX_PARAMETERS:
@@ -89,7 +94,8 @@ class UrlParser:
     def _parse_escaped(self, path: str, query: str, *left_out: Collection[str] | None) -> ParsedRequest:
         """Parses a query that has `&amp;`, and adds the simpler requests to try if this one doesn't fit the picture.
 
-        `left_out`: what `read_escaped` leaves out of this request, and of each simpler one."""
+        `left_out`: what `read_escaped` leaves out of this request, and of each simpler one.
+        """
         request, names = read_escaped(query, partial(self._parse, path), left_out[0])
         ignored = *request.options.ignored, *(Escaped(printable(name)) for name in names)
         simpler = cache(partial(self._parse_escaped, path, query, *left_out[1:])) if left_out[1:] else None
@@ -100,21 +106,27 @@ class UrlParser:
         if path.startswith(CLOUDINARY):
             request = self._by_cloud(path, query)
         else:
-            request = self._by_parameters(path, query) if path.startswith(PREFIX) else self._by_address(path, query, left_out)
+            request = (
+                self._by_parameters(path, query) if path.startswith(PREFIX) else self._by_address(path, query, left_out)
+            )
         if request.options.has_extras:
             request = replace(request, simpler=cache(partial(self._parse, path, query, tuple(EXTRAS))))
         if not (address := request.options.fallback):
             return self._admitted(request)
         if path.startswith(CLOUDINARY):
             other = _in_cloud(request.source, address)
-            return replace(admitted := self._admitted(request), fallback=replace(admitted, source_path=other, version=""))
+            return replace(
+                admitted := self._admitted(request), fallback=replace(admitted, source_path=other, version="")
+            )
         # The fallback gets the rules of its own source.
         try:
             other = locate(self.sources.values(), address, is_signed=request.is_signed)
             other = self.protected(other, is_signed=request.is_signed)
             request = replace(request, fallback=self._admitted(replace(request, source_path=other, version="")))
         except (ImageNotFound, InvalidLink, InvalidParameter):
-            request = replace(request, options=replace(request.options, ignored=(*request.options.ignored, "fallback_image_url")))
+            request = replace(
+                request, options=replace(request.options, ignored=(*request.options.ignored, "fallback_image_url"))
+            )
         return self._admitted(request)
 
     def _admitted(self, request: ParsedRequest) -> ParsedRequest:
@@ -125,27 +137,41 @@ class UrlParser:
         if not (request.is_signed or options.is_file):
             check_unsigned(options, source.unsigned, presets_only=self.presets_only)
             protections = protections_of(source.defaults)
-            if protections or self.presets_only:  # an SVG's file has no protections, and would give a visitor every size
+            # an SVG's file has no protections, and would give a visitor every size
+            if protections or self.presets_only:
                 marks = () if options.description else protections.marks
                 options = replace(options, may_send_svg=False, marks=(*options.marks, *marks))
         if options.description:  # it draws no watermark, has one format, and isn't a file to save
-            return replace(request, options=replace(options, auto_formats=frozenset(), filename=None, is_attachment=False))
+            return replace(
+                request, options=replace(options, auto_formats=frozenset(), filename=None, is_attachment=False)
+            )
         paths = tuple(locate_mark(mark, source, self.sources.values()) for mark in options.marks)
         return replace(request, options=options, mark_paths=paths)
 
     def protected(self, found: SourcePath, *, is_signed: bool) -> SourcePath:
-        """Does what `as_protected` does. A signed address changes its source only for one that hides faces or an area."""
+        """Does what `as_protected` does.
+
+        A signed address changes its source only for one that hides faces or an area.
+        """
         twin = protections_of(self.sources[name].defaults if (name := found.source.protected_twin) else "")
         return as_protected(found, self.sources) if not is_signed or twin.faces or twin.hides_by_steps else found
 
     def cloud_source(self, url: cloudinary.Url) -> Source:
-        """Returns the source that has the URL's cloud. Raises ImageNotFound."""
+        """Returns the source that has the URL's cloud.
+
+        Raises ImageNotFound.
+        """
         if (source := self.clouds.get(url.cloud)) is None:
-            raise CloudUnknown("No source has this cloud name. Check the name in the URL, and the source's `cloudinary_url`.")
+            raise CloudUnknown(
+                "No source has this cloud name. Check the name in the URL, and the source's `cloudinary_url`."
+            )
         return source
 
     def cloud_file(self, url: cloudinary.Url) -> SourcePath:
-        """Returns the file of a Cloudinary URL. It checks no signature. Raises ImageNotFound."""
+        """Returns the file of a Cloudinary URL.
+
+        It checks no signature. Raises ImageNotFound.
+        """
         source = self.cloud_source(url)
         if not url.is_fetch:
             return _in_cloud(source, url.target)
@@ -155,7 +181,10 @@ class UrlParser:
         return found
 
     def read_parameters(self, source: Source, query: str, *, is_signed: bool) -> UrlOptions:
-        """Reads a query. The source's `defaults` need no signature, so an unsigned URL is checked without them."""
+        """Reads a query.
+
+        The source's `defaults` need no signature, so an unsigned URL is checked without them.
+        """
         defaults = source.defaults
         if is_signed:
             return imgix.parse(query, self.presets, defaults=defaults)
@@ -178,13 +207,17 @@ class UrlParser:
             source_path, is_signed = self._proxied(source, address, signing)
             versions.append("" if source_path.query else query_of(address))
         else:
-            source_path, is_signed = path_in(source, within), signing.is_signed
-        # A web proxy path has the defaults of the source that has its file. Another source's could weaken the watermark.
+            source_path = path_in(source, within)
+            is_signed = signing.is_signed
+        # A web proxy path has the defaults of the source that has its file. Another source's could weaken the
+        # watermark.
         read = _parameters_cached if len(signing.query) <= _CACHED_QUERY else UrlParser.read_parameters
         options = read_file_options(source_path, signing.query) or read(
             self, source_path.source, signing.query, is_signed=is_signed
         )
-        request = ParsedRequest(source_path, options, is_signed, "&".join(filter(None, versions)), has_old_key=signing.has_old_key)
+        request = ParsedRequest(
+            source_path, options, is_signed, "&".join(filter(None, versions)), has_old_key=signing.has_old_key
+        )
         if not (is_signed and source_path.source.is_protected) or options.is_file:
             return request
         faces = protections_of(source_path.source.defaults).faces
@@ -202,7 +235,8 @@ class UrlParser:
             return found, signing.is_signed
         if not found.source.public:
             raise InvalidLink(
-                "The address lies in another source, which isn't public. Give that source the same imgix_token.", "other-source"
+                "The address lies in another source, which isn't public. Give that source the same imgix_token.",
+                "other-source",
             )
         return locate(sources, address, is_signed=False), False
 
@@ -214,14 +248,17 @@ class UrlParser:
         elif not (source.cloud and cloudinary.is_signed(source.cloud, url)):
             raise InvalidLink(WRONG_SIGNATURE)
         file = self.cloud_file(url)
-        # The secret opens its own source only, so a fetched picture keeps the bounds and the watermark of the source that has it.
+        # The secret opens its own source only, so a fetched picture keeps the bounds and the watermark of the source
+        # that has it.
         is_signed = bool(url.signature) and not url.is_fetch
         options = cloudinary.parse(url, self.presets, None if is_signed else file.source)
         for mark in options.marks if is_signed else ():
             try:
                 _in_cloud(source, mark.address)
             except ImageNotFound:
-                raise InvalidParameter("l", "takes the public id of a picture in this source, as in l_logos:white") from None
+                raise InvalidParameter(
+                    "l", "takes the public id of a picture in this source, as in l_logos:white"
+                ) from None
         further = (query_of(url.target), *_VERSION.findall(query)) if url.is_fetch else ()
         return ParsedRequest(file, options, is_signed, "&".join(filter(None, (url.version, *further))))
 
@@ -237,7 +274,9 @@ class UrlParser:
         if path.startswith(IMGPROXY):
             within = path.removeprefix(IMGPROXY).removeprefix(self.imgproxy.path_prefix)
             read = (
-                imgproxy.parse_info if within.startswith(INFO) else partial(imgproxy.parse, is_listed=self.lists, left_out=left_out)
+                imgproxy.parse_info
+                if within.startswith(INFO)
+                else partial(imgproxy.parse, is_listed=self.lists, left_out=left_out)
             )
             signature, _, rest = within.removeprefix(INFO).partition("/")
             # Without a key, imgproxy takes any text in that place.
@@ -273,7 +312,10 @@ _parameters_cached = lru_cache(maxsize=256)(UrlParser.read_parameters)
 
 
 def _in_cloud(source: Source, public_id: str) -> SourcePath:
-    """Takes a percent-encoded public id. Raises ImageNotFound if it leads out of the source, or into another one."""
+    """Takes a percent-encoded public id.
+
+    Raises ImageNotFound if it leads out of the source, or into another one.
+    """
     found = path_in(source, public_id)
     if source.cloud and found.path.startswith(source.cloud.foreign_paths):
         raise InvalidPath(NO_PICTURE)

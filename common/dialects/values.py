@@ -21,16 +21,22 @@ def clamped(number: Fraction, minimum: int, maximum: int) -> Fraction:
 
 
 def tint(colour: str, strength: Fraction) -> Recolor:
-    """Returns the step for a monochrome picture. `colour`: RRGGBB. `strength`: from 0 to 1.
+    """Returns the step for a monochrome picture.
 
-    The colour is made as light as it can be, so that any gray gives a plain gray picture and not a dark one."""
+    `colour`: RRGGBB. `strength`: from 0 to 1.
+
+    The colour is made as light as it can be, so that any gray gives a plain gray picture and not a dark one.
+    """
     levels = bytes.fromhex(colour)
     light = bytes(round(255 * level / max(levels)) if any(levels) else 255 for level in levels)
     return Recolor(effect="duotone", colours=("000000", light.hex()), amount=thousandths(100 * strength))
 
 
 def on_white(rgba: str) -> str | None:
-    """Returns RRGGBB, or None for a transparent colour. A background is opaque, so a translucent colour is mixed with white."""
+    """Returns RRGGBB, or None for a transparent colour.
+
+    A background is opaque, so a translucent colour is mixed with white.
+    """
     *levels, alpha = bytes.fromhex(rgba)
     return bytes(255 - round((255 - level) * alpha / 255) for level in levels).hex() if alpha else None
 

@@ -20,7 +20,8 @@ class Mark:
 
     `own_size`: a width and a height as fractions of the mark's own, which replace those of the placement; 0 for none.
     `dpr`: returns the factor for the placement's pixels, given the size of the picture's original.
-    `is_operators`: the settings name it for all pictures, so it may belong to another owner than they do."""
+    `is_operators`: the settings name it for all pictures, so it may belong to another owner than they do.
+    """
 
     address: str
     placement: Placement
@@ -32,20 +33,33 @@ class Mark:
 
     @property
     def provisional_step(self) -> Watermark:
-        """The step until the mark's image is known. A dialect puts it among its steps if the mark doesn't come last."""
+        """The step until the mark's image is known.
+
+        A dialect puts it among its steps if the mark doesn't come last.
+        """
         mark_id = uuid5(NAMESPACE_URL, self.address)
         return Watermark(image_id=mark_id, placement=self.placement, opacity=Decimal(f"{self.opacity:.3f}"))
 
     def step(self, image: Upload | None, dpr: float = 1) -> Watermark:
-        """Returns the step that draws this image. Without one, the step can be checked but not rendered."""
+        """Returns the step that draws this image.
+
+        Without one, the step can be checked but not rendered.
+        """
         step = self.provisional_step
-        return replace(step, image_id=image.id, placement=_scaled(self, (image.width, image.height), dpr)) if image else step
+        return (
+            replace(step, image_id=image.id, placement=_scaled(self, (image.width, image.height), dpr))
+            if image
+            else step
+        )
 
 
 def locate_mark(mark: Mark, source: Source, sources: Collection[Source]) -> SourcePath:
-    """Returns the file of a mark for a picture of `source`. Raises InvalidParameter.
+    """Returns the file of a mark for a picture of `source`.
 
-    Only the operator or a signed URL names a mark, so it may lie in a private source."""
+    Raises InvalidParameter.
+
+    Only the operator or a signed URL names a mark, so it may lie in a private source.
+    """
     host, _, within = mark.address.partition("://")[2].partition("/")
     try:
         if mark.is_path:
@@ -77,4 +91,6 @@ def _scaled(mark: Mark, size: Size, dpr: float) -> Placement:
         return Extent.pixels(max(1, min(pixels * dpr, MAX_MARK_SIDE))) if pixels else given
 
     x, y, width, height, down = mark.placement
-    return Placement(place(x), place(y), side(width, mark.own_size[0] * size[0]), side(height, mark.own_size[1] * size[1]), down)
+    return Placement(
+        place(x), place(y), side(width, mark.own_size[0] * size[0]), side(height, mark.own_size[1] * size[1]), down
+    )

@@ -1,1 +1,4 @@
-"""Images, renditions, processings, links, events and webhooks. No I/O."""
+"""Images, renditions, processings, links, events and webhooks.
+
+No I/O.
+"""

@@ -1,4 +1,7 @@
-"""Names what one worker may have and another lack. Workers compare these names in their reports, so they can't change."""
+"""Names what one worker may have and another lack.
+
+Workers compare these names in their reports, so they can't change.
+"""
 
 FONTS = "fonts"
 FACE_MODELS = "the face models"

@@ -1,4 +1,7 @@
-"""An API key is a lasting credential that an operator makes. Only its hash is stored."""
+"""An API key is a lasting credential that an operator makes.
+
+Only its hash is stored.
+"""
 
 import hashlib
 import math
@@ -17,7 +20,10 @@ NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._@-]{0,63}")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ApiKey:
-    """`account`: the owner of the images that it works with. `last_used_on`: a day in UTC."""
+    """`account`: the owner of the images that it works with.
+
+    `last_used_on`: a day in UTC.
+    """
 
     name: str
     secret_hash: str

@@ -28,11 +28,14 @@ class Action(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AuditEntry:
-    """One change. `account` is the one that was affected. `action` is an Action, or one of a later version.
+    """One change.
+
+    `account` is the one that was affected. `action` is an Action, or one of a later version.
 
     `actor`: `user:SUB`, `key:NAME`, `source:NAME` or `command`.
     `actor_account`: the account that the actor spoke for, by which an erasure finds the entry. The API doesn't show it.
-    The hashes find an image's entries after it is gone, and aren't shown either. Only a move has `old_key_hash`."""
+    The hashes find an image's entries after it is gone, and aren't shown either. Only a move has `old_key_hash`.
+    """
 
     id: UUID
     at: datetime

@@ -1,6 +1,7 @@
 """The tags by which a CDN drops pictures: the id of an image, and a digest that stands for an owner's image key.
 
-A tag has only lower-case letters, digits and hyphens, and at most 36 of them. CDNs ignore case, and split at commas or spaces.
+A tag has only lower-case letters, digits and hyphens, and at most 36 of them. CDNs ignore case, and split at commas or
+spaces.
 """
 
 import hashlib
@@ -21,7 +22,10 @@ def key_stem(key: str) -> str:
 
 
 def key_tag(link_key: bytes, owner: str, key: str) -> str:
-    """Returns the tag of all responses for a path. It is keyed, so that visitors can't test guesses about owners and keys."""
+    """Returns the tag of all responses for a path.
+
+    It is keyed, so that visitors can't test guesses about owners and keys.
+    """
     return _keyed(link_key, key_digest(owner, key))
 
 
@@ -35,10 +39,14 @@ def _keyed(link_key: bytes, digest: str) -> str:
     return "k-" + hmac.digest(link_key, f"cache tag\0{digest}".encode(), "sha256")[:16].hex()
 
 
-def tags_to_purge(link_keys: Sequence[bytes], owner: str, image_ids: Sequence[UUID], keys: Sequence[str | None]) -> list[str]:
+def tags_to_purge(
+    link_keys: Sequence[bytes], owner: str, image_ids: Sequence[UUID], keys: Sequence[str | None]
+) -> list[str]:
     """Returns the tags that cached pictures of these images and image keys may have.
 
-    A response is tagged with the first of `link_keys`. A CDN may still have one from before a rotation, so each key gives a tag."""
+    A response is tagged with the first of `link_keys`. A CDN may still have one from before a rotation, so each key
+    gives a tag.
+    """
     return tags_of_digests(link_keys, image_ids, [key_digest(owner, key) for key in keys if key])
 
 

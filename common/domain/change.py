@@ -13,10 +13,14 @@ from common.errors import PreconditionFailed
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Change:
-    """`filename` and `tags` replace the image's, unless they are None. `metadata` is a merge patch, so None removes all of it.
-    `focus` counts only with `sets_focus`, because None removes it, and likewise `key`. `trashed`: None leaves that as it is.
+    """`filename` and `tags` replace the image's, unless they are None.
+
+    `metadata` is a merge patch, so None removes all of it.
+    `focus` counts only with `sets_focus`, because None removes it, and likewise `key`. `trashed`: None leaves that as
+    it is.
     `versions`: the image must have one of them; None means any. `is_readable`: a worker has read the image's file.
-    `overwrites`: an upload that has the new key loses it, and becomes an earlier version."""
+    `overwrites`: an upload that has the new key loses it, and becomes an earlier version.
+    """
 
     filename: str | None = None
     tags: tuple[str, ...] | None = None
@@ -41,10 +45,15 @@ class Change:
     def applied_to(self, image: Image, now: datetime) -> Image | None:
         """Returns the image with the new values, or None if it has them already.
 
-        Raises PreconditionFailed, and InvalidParameter if the merged metadata is over a limit, or a copy would be moved."""
+        Raises PreconditionFailed, and InvalidParameter if the merged metadata is over a limit, or a copy would be
+        moved.
+        """
         if self.versions is not None and image.version not in self.versions:
-            raise PreconditionFailed("The image has changed since you read it. Read it again, and send its new ETag in If-Match.")
-        filename, tags = self.filename or image.filename, image.tags if self.tags is None else self.tags
+            raise PreconditionFailed(
+                "The image has changed since you read it. Read it again, and send its new ETag in If-Match."
+            )
+        filename = self.filename or image.filename
+        tags = image.tags if self.tags is None else self.tags
         metadata = checked_metadata(merged(image.metadata, self.metadata))
         focus = self.focus if self.sets_focus else image.focus
         changed = replace(image, filename=filename, tags=tags, metadata=metadata, focus=focus)

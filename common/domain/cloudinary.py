@@ -19,7 +19,8 @@ API_PREFIX = f"{PREFIX}{API_VERSION}/"
 class UploadPreset:
     """A name under which pictures may be uploaded, and its limits.
 
-    `folder` has no slash at either end. `max_bytes` limits all pictures in it. `unsigned`: anybody may upload with it."""
+    `folder` has no slash at either end. `max_bytes` limits all pictures in it. `unsigned`: anybody may upload with it.
+    """
 
     name: str
     folder: str
@@ -32,7 +33,8 @@ class UploadPreset:
 class Cloud:
     """The values of an application's CLOUDINARY_URL, and its upload presets by name.
 
-    `foreign_paths`: the beginnings of public ids that belong to other sources, so that the API must leave them alone."""
+    `foreign_paths`: the beginnings of public ids that belong to other sources, so that the API must leave them alone.
+    """
 
     name: str
     api_key: str
@@ -54,8 +56,9 @@ def is_overwritten(image: Upload, version: str) -> bool:
 def is_free(cloud: Cloud, public_id: str, image: Upload, steps: Processing) -> bool:
     """Whether no budget limits this variant: the whole picture in its usual format, with any default watermark.
 
-    An application counts on an upload's own URL, and an image has only a few such variants. But anybody can fill the folder of
-    an unsigned preset, so its pictures aren't free."""
+    An application counts on an upload's own URL, and an image has only a few such variants. But anybody can fill the
+    folder of an unsigned preset, so its pictures aren't free.
+    """
     if any(preset.unsigned and public_id.startswith(f"{preset.folder}/") for preset in cloud.presets.values()):
         return False
     own = replace(steps, steps=tuple(each for each in steps.steps if not isinstance(each, Watermark)), format=None)
@@ -67,5 +70,8 @@ def is_free(cloud: Cloud, public_id: str, image: Upload, steps: Processing) -> b
 
 
 def budget_name(source_name: str, preset: UploadPreset) -> str:
-    """Returns the name of a preset's rate in `Ports.budgets`. No source's name has a slash."""
+    """Returns the name of a preset's rate in `Ports.budgets`.
+
+    No source's name has a slash.
+    """
     return f"{source_name}/{preset.name}"

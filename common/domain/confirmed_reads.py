@@ -1,7 +1,7 @@
 """Marks the work whose reads must be as durable as its writes.
 
-PostgreSQL shows a commit whose wait for the synchronous standby was cancelled, though a failover would undo it. So a success or the
-deletion of a file can't rest on a plain read, or on a write that found nothing to change.
+PostgreSQL shows a commit whose wait for the synchronous standby was cancelled, though a failover would undo it. So a
+success or the deletion of a file can't rest on a plain read, or on a write that found nothing to change.
 """
 
 from collections.abc import Iterator
@@ -20,7 +20,10 @@ _BLOCK: ContextVar[_Block | None] = ContextVar("confirmed_reads", default=None)
 
 @contextmanager
 def confirmed_reads(*, enabled: bool = True) -> Iterator[None]:
-    """Within the block, a store's call returns only when the standby has all that the call saw. Otherwise it raises Unavailable."""
+    """Within the block, a store's call returns only when the standby has all that the call saw.
+
+    Otherwise it raises Unavailable.
+    """
     token = _BLOCK.set(block := _Block(enabled))
     try:
         yield

@@ -1,7 +1,7 @@
 """Estimates how much computing a processing takes, and how large its result is, from sizes and steps alone.
 
-The figures are CPU milliseconds a megapixel, which `scripts/bench costs` measures. What a picture shows makes a difference too. So
-this refuses what can't be done in time, and leaves close calls to the time limit of the render.
+The figures are CPU milliseconds a megapixel, which `scripts/bench costs` measures. What a picture shows makes a
+difference too. So this refuses what can't be done in time, and leaves close calls to the time limit of the render.
 The scheduler charges a job's turn by the same estimates (see docs/architecture.md).
 """
 
@@ -39,8 +39,8 @@ HAS_SIMD = bool(find_spec("pillow_simd") and find_spec("pillow_simd._imaging"))
 _MAX_CLEANED_BYTES = 4_000_000
 # In formats that lose something: how much more each step of quality above 85 adds.
 BYTES_OF_QUALITY = 0.1
-# In a picture with this many megapixels, each costs twice as much as in a small picture: the pixels no longer fit into the CPU's
-# cache.
+# In a picture with this many megapixels, each costs twice as much as in a small picture: the pixels no longer fit into
+# the CPU's cache.
 TWICE_AT = 50
 # An image's further renditions are made in the same turn for this long. After that, they give way to other accounts.
 TURN_SECONDS = 1.0
@@ -79,8 +79,10 @@ def encoding_milliseconds(output: Format, effort: Effort, size: Size, frames: in
 def check_cost(
     processing: Processing, given: Format, size: Size, frames: int, limit_seconds: float, marks: MarkSizes | None = None
 ) -> None:
-    """Raises InvalidProcessing if rendering takes more CPU seconds than the limit, and names what takes most. Call
-    `check_size` first. A mark that isn't in `marks` counts as small."""
+    """Raises InvalidProcessing if rendering takes more CPU seconds than the limit, and names what takes most.
+
+    Call `check_size` first. A mark that isn't in `marks` counts as small.
+    """
     parts = _milliseconds(processing, given, size, frames)
     of_marks = _mark_milliseconds(processing.applied_to(given), size, marks or {})
     seconds = (sum(parts.values()) + sum(of_marks.values())) / 1000
@@ -119,7 +121,9 @@ def _milliseconds(processing: Processing, given: Format, size: Size, frames: int
         if step.cost.decodes:
             milliseconds[step.canonical] += decoding
         if hides_faces(step):  # a step that decodes the upload once more also draws this one again
-            milliseconds[step.canonical] += _search_milliseconds(size) * (1 + sum(each.cost.decodes for each in processing.steps))
+            milliseconds[step.canonical] += _search_milliseconds(size) * (
+                1 + sum(each.cost.decodes for each in processing.steps)
+            )
         between = step.size_between(size, size_after)
         milliseconds[step.canonical] += step_milliseconds(step.cost) * max(_weight(between), _weight(size_after))
         size = size_after
@@ -129,9 +133,12 @@ def _milliseconds(processing: Processing, given: Format, size: Size, frames: int
     if processing.lossless and output in LOSSLESS_MILLISECONDS:
         milliseconds["quality:lossless"] = max(0, LOSSLESS_MILLISECONDS[output] - usual) * _weight(size)
     if processing.effort is Effort.HIGH:
-        milliseconds["effort:high"] = (encoding_milliseconds(output, Effort.HIGH, size, output_frames) - usual) * _weight(size)
+        milliseconds["effort:high"] = (
+            encoding_milliseconds(output, Effort.HIGH, size, output_frames) - usual
+        ) * _weight(size)
     if processing.max_bytes and processing.is_lossy_in(output):
-        # A still picture is only encoded again. An animation's frames aren't kept, so they are decoded and drawn again too.
+        # A still picture is only encoded again. An animation's frames aren't kept, so they are decoded and drawn again
+        # too.
         retry = (
             sum(milliseconds.values())
             if output_frames > 1
@@ -146,8 +153,14 @@ def _milliseconds(processing: Processing, given: Format, size: Size, frames: int
 
 
 def result_bytes(processing: Processing, given: Format, size: Size, frames: int) -> int:
-    """Returns about how large the result's file may become. `size`, in pixels, and `frames` are the upload's."""
-    width, height = [size, *(after for _, after in _largest_sizes(_estimated(processing.applied_to(given), size), size))][-1]
+    """Returns about how large the result's file may become.
+
+    `size`, in pixels, and `frames` are the upload's.
+    """
+    width, height = [
+        size,
+        *(after for _, after in _largest_sizes(_estimated(processing.applied_to(given), size), size)),
+    ][-1]
     output = processing.output_format(given)
     if processing.lossless and output.traits.is_lossy:
         output = Format.PNG  # its file is at most about as large
@@ -166,7 +179,9 @@ def result_bytes(processing: Processing, given: Format, size: Size, frames: int)
 def _estimated(processing: Processing, size: Size) -> Processing:
     """Returns the processing whose cost is estimated.
 
-    The estimate assumes that a PDF's later page is as large as the first. It may not be, so steps that don't fit are left out."""
+    The estimate assumes that a PDF's later page is as large as the first. It may not be, so steps that don't fit are
+    left out.
+    """
     if (processing.page or 1) == 1:
         return processing
     steps: list[Step] = []
@@ -178,10 +193,17 @@ def _estimated(processing: Processing, size: Size) -> Processing:
 
 
 def _mark_milliseconds(processing: Processing, size: Size, marks: MarkSizes) -> dict[UUID, float]:
-    """Returns what it costs to decode each mark and fit it to its steps. That is done once for all frames."""
+    """Returns what it costs to decode each mark and fit it to its steps.
+
+    That is done once for all frames.
+    """
     resizing = step_milliseconds(Resize.cost)
-    milliseconds = {mark_id: (DECODING + resizing) * _weight(marks[mark_id]) for mark_id in processing.marks if mark_id in marks}
-    for mark_id in {step.image_id for step in processing.steps if isinstance(step, Watermark) and step.hides_faces} & {*marks}:
+    milliseconds = {
+        mark_id: (DECODING + resizing) * _weight(marks[mark_id]) for mark_id in processing.marks if mark_id in marks
+    }
+    for mark_id in {step.image_id for step in processing.steps if isinstance(step, Watermark) and step.hides_faces} & {
+        *marks
+    }:
         milliseconds[mark_id] += _search_milliseconds(marks[mark_id])
     boxes = shared_mark_boxes(processing, size) if milliseconds else {}
     for step in processing.steps:
@@ -210,7 +232,8 @@ def estimated_seconds(job: Job) -> float:
 
 def turn_costs(jobs: Sequence[Job]) -> list[int]:
     """Returns for each of an image's jobs the milliseconds of a turn that begins with it, and goes on with the later ones."""
-    costs, later = [], 0.0
+    costs = []
+    later = 0.0
     for job in reversed(jobs):
         own = estimated_seconds(job)
         costs.append(round(1000 * (own + min(later, TURN_SECONDS))))
@@ -229,13 +252,16 @@ def _render_seconds(processing: str, content_type: str, size: Size, frames: int)
 def _largest_sizes(processing: Processing, size: Size) -> Iterator[tuple[Step, Size]]:
     """Yields each step with the largest size after it, for a picture of that size.
 
-    A trim can leave any aspect ratio. A resize after it may then fill its box, and a side that it doesn't name has no limit."""
+    A trim can leave any aspect ratio. A resize after it may then fill its box, and a side that it doesn't name has no
+    limit.
+    """
     is_trimmed = False
     for step, untrimmed in processing.sizes(size):
         is_trimmed |= isinstance(step, Trim)
         if is_trimmed and isinstance(step, Resize):
             longest = max(MAX_SIDE, size[0]), max(MAX_SIDE, size[1])
-            width, height = min(step.width or longest[0], longest[0]), min(step.height or longest[1], longest[1])
+            width = min(step.width or longest[0], longest[0])
+            height = min(step.height or longest[1], longest[1])
             size = (min(width, size[0]), min(height, size[1])) if step.down else (width, height)
         else:
             size = untrimmed if isinstance(step, Pad) else step.size_after(size)

@@ -1,7 +1,10 @@
-"""Lists the kinds of variant that earlier releases rendered wrongly. They get new names, so that they are made again.
+"""Lists the kinds of variant that earlier releases rendered wrongly.
 
-Each row begins an *edition*, whose number is part of the names of the variants that it concerns. All other variants are of
-edition 0, and keep their names. During an upgrade, a worker that lacks a variant's edition renders a stand-in under another name.
+They get new names, so that they are made again.
+
+Each row begins an *edition*, whose number is part of the names of the variants that it concerns. All other variants are
+of edition 0, and keep their names. During an upgrade, a worker that lacks a variant's edition renders a stand-in under
+another name.
 """
 
 from collections.abc import Callable
@@ -13,7 +16,10 @@ from common.formats import Format
 
 
 class Edition(NamedTuple):
-    """Concerns the variants of these `originals`. With `leeway`, it concerns only those that have it, and stand-ins lack it."""
+    """Concerns the variants of these `originals`.
+
+    With `leeway`, it concerns only those that have it, and stand-ins lack it.
+    """
 
     originals: Callable[[Upload], bool]
     leeway: Leeway = Leeway.NONE
@@ -31,7 +37,8 @@ def _is_video_or_raw(upload: Upload) -> bool:
 EDITIONS = {
     1: Edition(_has_partial_jpeg_blocks, Leeway.ORIGINAL),  # reused with pixels beyond the edge
     2: Edition(_is_video_or_raw),  # wrong colours, brightness or transparency
-    3: Edition(lambda upload: upload.content_type == Format.PNG, Leeway.PALETTE),  # too few colours for the smaller picture
+    # too few colours for the smaller picture
+    3: Edition(lambda upload: upload.content_type == Format.PNG, Leeway.PALETTE),
 }
 LATEST_EDITION = max(EDITIONS)
 # A large stand-in has to pass through the store. With this in its name, no request finds it there.
@@ -40,7 +47,9 @@ STAND_IN_PREFIX = "stand-in for "
 
 def edition_of(upload: Upload, leeway: Leeway) -> int:
     """Returns the latest edition that concerns a variant."""
-    return max((number for number, each in EDITIONS.items() if each.leeway in leeway and each.originals(upload)), default=0)
+    return max(
+        (number for number, each in EDITIONS.items() if each.leeway in leeway and each.originals(upload)), default=0
+    )
 
 
 def stand_in_leeway(upload: Upload, leeway: Leeway) -> Leeway:

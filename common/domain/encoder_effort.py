@@ -1,4 +1,6 @@
-"""Says how hard the encoder of a lossy still picture works. Workers encode by this table, and gateways estimate by it.
+"""Says how hard the encoder of a lossy still picture works.
+
+Workers encode by this table, and gateways estimate by it.
 
 Larger pictures get faster levels, so that no effort takes a render over the default limits of time and memory.
 """
@@ -18,9 +20,12 @@ class Effort(StrEnum):
 
 
 class Level(NamedTuple):
-    """An encoder's level of effort, and its cost. `milliseconds`: the cost of a megapixel.
+    """An encoder's level of effort, and its cost.
 
-    `setting`: libwebp's method, libaom's speed, libjxl's effort, or whether a JPEG's codes are optimized."""
+    `milliseconds`: the cost of a megapixel.
+
+    `setting`: libwebp's method, libaom's speed, libjxl's effort, or whether a JPEG's codes are optimized.
+    """
 
     max_megapixels: float
     setting: int

@@ -1,4 +1,7 @@
-"""What a gateway knows about erasures, and for whom a request writes. worker/upkeep/erase_accounts.py explains their order."""
+"""What a gateway knows about erasures, and for whom a request writes.
+
+worker/upkeep/erase_accounts.py explains their order.
+"""
 
 import asyncio
 import math
@@ -12,16 +15,21 @@ from common.errors import BadRequest
 
 # How often a gateway reads which accounts are being erased.
 POLL_SECONDS = 1.0
-# An erasure lasts at least this long, so that every gateway has seen it and has finished the writes that it admitted before.
+# An erasure lasts at least this long, so that every gateway has seen it and has finished the writes that it admitted
+# before.
 MIN_DURATION = timedelta(seconds=5)
-# For this long after a gateway found no erasure, a write needs no check: an erasure that has begun since will remove it.
+# For this long after a gateway found no erasure, a write needs no check: an erasure that has begun since will remove
+# it.
 UNCHECKED_SECONDS = 2.0
 # How long the database remembers an erasure. An older request can't be checked, so it can't write.
 KEEP_ERASURES_FOR = timedelta(days=1)
 
 
 class ErasingAccounts:
-    """This process's copy of the accounts that are being erased, so that requests need no query. Times: `time.monotonic`."""
+    """This process's copy of the accounts that are being erased, so that requests need no query.
+
+    Times: `time.monotonic`.
+    """
 
     def __init__(self) -> None:
         self._read_at = self._updated_at = -math.inf
@@ -43,7 +51,10 @@ class ErasingAccounts:
 
 @dataclass(slots=True)
 class Writer:
-    """A request that may write. It has an `account` once it is admitted. Times: `time.monotonic`."""
+    """A request that may write.
+
+    It has an `account` once it is admitted. Times: `time.monotonic`.
+    """
 
     account: str | None = None
     unchecked_until: float = math.inf
@@ -55,7 +66,10 @@ WRITER: ContextVar[Writer | None] = ContextVar("writer", default=None)
 
 
 def writer_to_check() -> tuple[str, timedelta] | None:
-    """Returns the running request's account and age, or None if its write needs no check. Raises BadRequest if it is too old."""
+    """Returns the running request's account and age, or None if its write needs no check.
+
+    Raises BadRequest if it is too old.
+    """
     writer = WRITER.get()
     # A task that the request has started inherits the variable, but may write a batch for many accounts.
     if writer is None or writer.account is None or writer.task is not asyncio.current_task():

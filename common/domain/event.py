@@ -28,9 +28,12 @@ NO_IMAGE = UUID(int=0)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Event:
-    """Something that happened to an image. `row_id`: the row of the rendition that became final. `owner`: the image's.
+    """Something that happened to an image.
 
-    `key_digests`: the `key_digest` of each path whose cached responses are out of date."""
+    `row_id`: the row of the rendition that became final. `owner`: the image's.
+
+    `key_digests`: the `key_digest` of each path whose cached responses are out of date.
+    """
 
     id: UUID
     type: EventType

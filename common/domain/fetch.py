@@ -14,9 +14,12 @@ from common.domain.wrong_clock import is_far_ahead
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Finding:
-    """What one fetch found at the origin. `sha256` is that of the file, or empty if it is gone. `validator`: as a copy has it.
+    """What one fetch found at the origin.
 
-    `known_id`: the copy that had the key when the fetch began."""
+    `sha256` is that of the file, or empty if it is gone. `validator`: as a copy has it.
+
+    `known_id`: the copy that had the key when the fetch began.
+    """
 
     owner: str
     key: str
@@ -28,7 +31,8 @@ class Finding:
     @classmethod
     def of_copy(cls, copy: Upload) -> Self:
         """Returns the finding that a new copy was made from."""
-        checked, key = cast(OriginCopy, copy.copy), copy.key or copy.wanted_key or ""
+        checked = cast(OriginCopy, copy.copy)
+        key = copy.key or copy.wanted_key or ""
         return cls(owner=copy.owner, key=key, began=checked.checked_at, sha256=copy.sha256, validator=checked.validator)
 
     def applied_to(self, holder: Upload) -> OriginCopy:
@@ -40,7 +44,8 @@ class Finding:
         if copy.purged_at or copy.is_hidden or is_newer:
             return copy
         if holder.id == self.known_id:
-            # It stays until the new bytes prove readable. With its old validator, unreadable ones are fetched again later.
+            # It stays until the new bytes prove readable. With its old validator, unreadable ones are fetched again
+            # later.
             return replace(copy, checked_at=self.began)
         # An earlier fetch has brought other bytes meanwhile, so the origin must be asked again.
         return copy.purged(self.began)

@@ -1,8 +1,12 @@
-"""The kinds of files that a source may send unchanged. A browser runs none of them, and none is a picture."""
+"""The kinds of files that a source may send unchanged.
+
+A browser runs none of them, and none is a picture.
+"""
 
 import re
 
-_OFFICE, _OPEN = "application/vnd.openxmlformats-officedocument", "application/vnd.oasis.opendocument"
+_OFFICE = "application/vnd.openxmlformats-officedocument"
+_OPEN = "application/vnd.oasis.opendocument"
 _TEXT = "; charset=utf-8"
 # The usual names in https://encoding.spec.whatwg.org/#names-and-labels
 _KNOWN_CHARSET = re.compile(
@@ -66,11 +70,30 @@ FILE_TYPES = {
     "csv": f"text/csv{_TEXT}",
     "json": "application/json",
 }
-RUN_BY_BROWSERS = ("html", "htm", "xhtml", "shtml", "xml", "xsl", "xslt", "rss", "atom", "mpd", "svg", "svgz", "js", "mjs", "wasm")
+RUN_BY_BROWSERS = (
+    "html",
+    "htm",
+    "xhtml",
+    "shtml",
+    "xml",
+    "xsl",
+    "xslt",
+    "rss",
+    "atom",
+    "mpd",
+    "svg",
+    "svgz",
+    "js",
+    "mjs",
+    "wasm",
+)
 
 
 def content_type_of(extension: str, charset: str) -> str:
-    """Returns a file's Content-Type. A text is called UTF-8, unless its origin names another known `charset`."""
+    """Returns a file's Content-Type.
+
+    A text is called UTF-8, unless its origin names another known `charset`.
+    """
     content_type = FILE_TYPES[extension]
     return content_type.replace(_TEXT, f"; charset={charset}") if _KNOWN_CHARSET.fullmatch(charset) else content_type
 

@@ -29,7 +29,10 @@ def without_controls(text: str) -> str:
 
 
 def safe_name(sent: str | None, content_type: str) -> str:
-    """Returns the name without its path, which some clients send. If nothing is left, the name is made from the format."""
+    """Returns the name without its path, which some clients send.
+
+    If nothing is left, the name is made from the format.
+    """
     name = (sent or "").replace("\\", "/").rpartition("/")[2]
     name = without_controls(name).strip()[:LONGEST].rstrip()
     if not name.strip("."):

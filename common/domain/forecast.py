@@ -10,10 +10,14 @@ def pictures_per_process(fetch_seconds: float, render_seconds: float) -> float:
 
 
 def needs_job(processes: int, occupied: int, quick_seconds: Sequence[float], fetch_seconds: float) -> bool:
-    """Whether a process would soon be idle without another job. `quick_seconds`: the other jobs' render times, oldest first.
+    """Whether a process would soon be idle without another job.
 
-    Nothing is claimed ahead for the `occupied` processes. A slow job occupies one. So does an image with waiting links, because
-    a job that was claimed ahead would get the process between two of them. If no process is occupied, one job always waits."""
+    `quick_seconds`: the other jobs' render times, oldest first.
+
+    Nothing is claimed ahead for the `occupied` processes. A slow job occupies one. So does an image with waiting links,
+    because a job that was claimed ahead would get the process between two of them. If no process is occupied, one job
+    always waits.
+    """
     free = processes - occupied
     if len(quick_seconds) < (free if occupied else free + 1):
         return True

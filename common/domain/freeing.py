@@ -1,4 +1,7 @@
-"""Which pictures may be freed: only those that a link could have made again. In doubt, a picture stays."""
+"""Which pictures may be freed: only those that a link could have made again.
+
+In doubt, a picture stays.
+"""
 
 from typing import Protocol
 
@@ -20,11 +23,16 @@ class RenderLimits(Protocol):
 
 
 def may_be_freed(processing: str, successor: str | None, *, has_face_models: bool) -> bool:
-    """Whether a picture's steps allow freeing it. `successor`: the steps that its name gets, or None if the name is removed.
+    """Whether a picture's steps allow freeing it.
 
-    Hidden faces stay, because a person may have checked them. So does a dropped watermark: people delete the old logo next."""
+    `successor`: the steps that its name gets, or None if the name is removed.
+
+    Hidden faces stay, because a person may have checked them. So does a dropped watermark: people delete the old logo
+    next.
+    """
     try:
-        steps, marks_in_use = parse(processing), parse(successor).marks if successor else ()
+        steps = parse(processing)
+        marks_in_use = parse(successor).marks if successor else ()
     except InvalidProcessing:  # a plugin is gone
         return False
     # Only the bundled font is known to be on every worker.
@@ -34,8 +42,14 @@ def may_be_freed(processing: str, successor: str | None, *, has_face_models: boo
 
 
 def is_within_limits(upload: Upload, picture: Rendition, today: RenderLimits) -> bool:
-    """Whether a worker would still read this original and make this picture. The limits may have been lowered since."""
-    kind, size, frames, limits = Format(upload.content_type), (upload.width, upload.height), max(1, upload.frames), today.limits
+    """Whether a worker would still read this original and make this picture.
+
+    The limits may have been lowered since.
+    """
+    kind = Format(upload.content_type)
+    size = (upload.width, upload.height)
+    frames = max(1, upload.frames)
+    limits = today.limits
     try:
         check_size(parse(picture.processing), kind, size, frames, limits)
         check_cost(parse(picture.processing), kind, size, frames, today.render_seconds)

@@ -10,7 +10,8 @@ from common.formats import Size
 
 def hidden_areas(processing: Processing, size: Size) -> list[Redact] | None:
     """Returns steps that hide the same areas in the original, or None if only the worker learns where they lie."""
-    moves, found = _up_to_last_area(processing, size), []
+    moves = _up_to_last_area(processing, size)
+    found = []
     if not all(move.is_known and not isinstance(move.step, PluginStep) for move in moves):
         return None
     for at, (step, before, _) in enumerate(moves):
@@ -23,11 +24,16 @@ def hidden_areas(processing: Processing, size: Size) -> list[Redact] | None:
 
 def hide_the_same(one: Processing, other: Processing, size: Size) -> bool:
     """Whether both hide the same areas, after the same steps that could carry their pixels out of them."""
-    first, second = _up_to_last_area(one, size), _up_to_last_area(other, size)
+    first = _up_to_last_area(one, size)
+    second = _up_to_last_area(other, size)
     if first == second:
         return True
     areas = hidden_areas(one, size)
-    return areas is not None and areas == hidden_areas(other, size) and (not areas or _spreading(first) == _spreading(second))
+    return (
+        areas is not None
+        and areas == hidden_areas(other, size)
+        and (not areas or _spreading(first) == _spreading(second))
+    )
 
 
 def _spreading(moves: list[Move]) -> list[Move]:

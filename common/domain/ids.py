@@ -8,11 +8,13 @@ from uuid import UUID
 def uuid7() -> UUID:
     """Returns a new id that sorts by time, to a quarter of a microsecond, and has 62 random bits.
 
-    Source: RFC 9562, sections 5.7 and 6.2 (method 3). The package uuid6 adds a millisecond for each id instead, so a flood of
-    requests would move everybody's ids into the future."""
+    Source: RFC 9562, sections 5.7 and 6.2 (method 3). The package uuid6 adds a millisecond for each id instead, so a
+    flood of requests would move everybody's ids into the future.
+    """
     milliseconds, nanoseconds = divmod(time.time_ns(), 1_000_000)
     fraction = nanoseconds * 4096 // 1_000_000
-    version, variant = 7, 0b10
+    version = 7
+    variant = 0b10
     return UUID(int=milliseconds << 80 | version << 76 | fraction << 64 | variant << 62 | secrets.randbits(62))
 
 

@@ -1,4 +1,7 @@
-"""An image is an upload together with its renditions, as clients see it. Also an owner's usage, and how long images are kept."""
+"""An image is an upload together with its renditions, as clients see it.
+
+Also an owner's usage, and how long images are kept.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace
@@ -18,9 +21,22 @@ NO_PROCESSING = "none"
 # The validator of a copy that its path doesn't show. It has no fingerprint, so it belongs to no origin. Rows store it.
 HIDDEN_VALIDATOR = "hidden"
 # Only the first job of an image has these fields of its upload.
-ONLY_IN_FIRST = ("names", "tags", "metadata", "key", "focus", "copy", "wanted_key", "former_key", "trashed_at", "trashed_key")
-# A rendition takes about this much in the database, however small its picture is. An owner's first ones don't count for that.
-RENDITION_BYTES, FREE_RENDITIONS = 8192, 1000
+ONLY_IN_FIRST = (
+    "names",
+    "tags",
+    "metadata",
+    "key",
+    "focus",
+    "copy",
+    "wanted_key",
+    "former_key",
+    "trashed_at",
+    "trashed_key",
+)
+# A rendition takes about this much in the database, however small its picture is. An owner's first ones don't count for
+# that.
+RENDITION_BYTES = 8192
+FREE_RENDITIONS = 1000
 TRASH_DAYS = 30
 
 
@@ -34,8 +50,11 @@ class RawObject(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OriginCopy:
-    """Says that a source has fetched an image. `validator` is what the origin called these bytes, such as an ETag, and `checked_at`
-    is when it was last asked. `purged_at`: when the copy was purged, if the origin hasn't responded since. Times are UTC."""
+    """Says that a source has fetched an image.
+
+    `validator` is what the origin called these bytes, such as an ETag, and `checked_at` is when it was last asked.
+    `purged_at`: when the copy was purged, if the origin hasn't responded since. Times are UTC.
+    """
 
     validator: str
     checked_at: datetime
@@ -49,25 +68,33 @@ class OriginCopy:
     def purged(self, now: datetime) -> "OriginCopy":
         """Returns the copy after a purge.
 
-        Its validator keeps only the fingerprint, so the next fetch has no condition: an origin may give new bytes an old ETag."""
+        Its validator keeps only the fingerprint, so the next fetch has no condition: an origin may give new bytes an
+        old ETag.
+        """
         fingerprint, space, _ = self.validator.partition(" ")
         return OriginCopy(validator=fingerprint + space, checked_at=now, purged_at=now)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Upload:
-    """What a client has sent: a file, and what the client says about it. Processing changes none of this.
+    """What a client has sent: a file, and what the client says about it.
 
-    `width` and `height` are those of the upright picture, in pixels. `frames`: how many the file has; 0 if that isn't known.
+    Processing changes none of this.
+
+    `width` and `height` are those of the upright picture, in pixels. `frames`: how many the file has; 0 if that isn't
+    known.
     `pages`: how many a PDF has, and None for a picture. A PDF has one frame, and the size of its first page.
-    `duration`: a video's, in seconds, and else None. A video has one frame too, because that is all that is shown of it.
+    `duration`: a video's, in seconds, and else None. A video has one frame too, because that is all that is shown of
+    it.
     `traceparent` identifies the trace of the upload (W3C Trace Context).
-    `names` say which name means which processing, in the order in which they were given. Without any, `default` means the first
-    rendition. `tags`, `metadata` and `key` are as the checks in labels.py return them.
+    `names` say which name means which processing, in the order in which they were given. Without any, `default` means
+    the first rendition. `tags`, `metadata` and `key` are as the checks in labels.py return them.
     `focus`: the point that crops keep, as fractions from the left and the top.
-    `replaces`: the image that had the key when this one was accepted. Until this one is completed, the key is its `wanted_key`.
-    `former_key`: the key that it has lost to a replacement. `trashed_key`: the key that it gets back when it leaves the trash.
-    For an image that isn't stored yet, see `ImageStore.add`."""
+    `replaces`: the image that had the key when this one was accepted. Until this one is completed, the key is its
+    `wanted_key`.
+    `former_key`: the key that it has lost to a replacement. `trashed_key`: the key that it gets back when it leaves the
+    trash. For an image that isn't stored yet, see `ImageStore.add`.
+    """
 
     id: UUID
     owner: str
@@ -96,7 +123,10 @@ class Upload:
 
     @property
     def known_frames(self) -> int | None:
-        """None if the frames weren't counted. A video's never are."""
+        """None if the frames weren't counted.
+
+        A video's never are.
+        """
         return self.frames if self.frames and not self.content_type.startswith("video/") else None
 
     @property
@@ -121,10 +151,13 @@ UPLOAD_FIELDS = tuple(each.name for each in fields(Upload))
 
 
 def original_only_rendition(upload: Upload, now: datetime) -> Rendition:
-    """Returns what takes the first rendition's place if the upload asks for none. It never has a result.
+    """Returns what takes the first rendition's place if the upload asks for none.
 
-    It gives the image a row, with a status and a version. Readers never see it. It is completed at once, except in a replacement,
-    which a worker has to read first."""
+    It never has a result.
+
+    It gives the image a row, with a status and a version. Readers never see it. It is completed at once, except in a
+    replacement, which a worker has to read first.
+    """
     waits = upload.wanted_key is not None
     return Rendition(
         id=upload.id,
@@ -140,12 +173,15 @@ def original_only_rendition(upload: Upload, now: datetime) -> Rendition:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Image(Upload):
-    """An upload, and what has become of it. Times are UTC.
+    """An upload, and what has become of it.
+
+    Times are UTC.
 
     `renditions` begin with the first one, and leave out those that only links have asked for.
     `status`, `failure` and `completed_at` are those of all renditions that the upload asked for, taken together.
     `version` grows with each change that readers can see. Readers don't find an image that is `deleted`.
-    `kept_placeholder`: the mean colour and the ThumbHash of an image whose upload asked for no rendition."""
+    `kept_placeholder`: the mean colour and the ThumbHash of an image whose upload asked for no rendition.
+    """
 
     priority: Priority
     created_at: datetime
@@ -162,7 +198,10 @@ class Image(Upload):
 
     @classmethod
     def new(cls, upload: Upload, expected_bytes: Mapping[str, int], priority: Priority, now: datetime) -> Self:
-        """Returns an image that isn't stored yet. `expected_bytes`: of each rendition to make, by its canonical processing."""
+        """Returns an image that isn't stored yet.
+
+        `expected_bytes`: of each rendition to make, by its canonical processing.
+        """
         renditions = [
             Rendition(
                 id=uuid7() if number else upload.id,
@@ -188,7 +227,10 @@ class Image(Upload):
         deleted: bool = False,
         kept_placeholder: tuple[str, str] | None = None,
     ) -> Self:
-        """Returns the image in the state that follows from these renditions. They begin with the first or the original-only one."""
+        """Returns the image in the state that follows from these renditions.
+
+        They begin with the first or the original-only one.
+        """
         asked = [each for each in renditions if each.asked_by is AskedBy.UPLOAD]
         status = ImageStatus.of_all(each.status for each in asked)
         failures = (each.failure for each in asked if each.failure)
@@ -211,7 +253,10 @@ class Image(Upload):
 
     @property
     def first(self) -> Rendition | None:
-        """The first rendition that the upload asked for, if any. The image's `processing`, `attempts` and `result` are its."""
+        """The first rendition that the upload asked for, if any.
+
+        The image's `processing`, `attempts` and `result` are its.
+        """
         return self.renditions[0] if self.renditions and self.renditions[0].is_first else None
 
     @property
@@ -239,7 +284,8 @@ class Image(Upload):
     def upload_asked_for(self, name: str) -> bool:
         """Whether the upload gave this name, or it is the first name of a rendition that the upload asked for.
 
-        The upload's names come first, and keep their places when they are given to other pictures."""
+        The upload's names come first, and keep their places when they are given to other pictures.
+        """
         named = self.named()
         asked = [each for each in self.renditions if each.asked_by is AskedBy.UPLOAD]
         first_names = {rendition.id: each for each, rendition in reversed(named.items())}
@@ -253,7 +299,10 @@ class Image(Upload):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IdempotencyKey:
-    """`text` is the key that the caller chose. `fingerprint` identifies the upload that it was used for."""
+    """`text` is the key that the caller chose.
+
+    `fingerprint` identifies the upload that it was used for.
+    """
 
     text: str
     fingerprint: str
@@ -263,7 +312,8 @@ class IdempotencyKey:
 class Usage:
     """What an owner has stored: how many images, and the bytes of their originals and results together.
 
-    The bytes leave out sources' copies, and renditions that only a source asked for."""
+    The bytes leave out sources' copies, and renditions that only a source asked for.
+    """
 
     images: int
     stored_bytes: int
@@ -281,13 +331,19 @@ class Usage:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Retention:
-    """`trash_for` counts from when an image was trashed. `keep_for` counts from its upload, also in the trash; None is for ever."""
+    """`trash_for` counts from when an image was trashed.
+
+    `keep_for` counts from its upload, also in the trash; None is for ever.
+    """
 
     trash_for: timedelta = timedelta(days=TRASH_DAYS)
     keep_for: timedelta | None = None
 
     def purge_at(self, image: Image) -> datetime | None:
-        """Returns from when on a trashed image may be deleted. Returns None for any other."""
+        """Returns from when on a trashed image may be deleted.
+
+        Returns None for any other.
+        """
         if image.trashed_at is None:
             return None
         end = image.trashed_at + self.trash_for

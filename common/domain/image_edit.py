@@ -1,4 +1,7 @@
-"""Every change of an image's names is made on an `ImageEdit`, without I/O. remake.py has the changes that need a render."""
+"""Every change of an image's names is made on an `ImageEdit`, without I/O.
+
+remake.py has the changes that need a render.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -14,15 +17,20 @@ from common.errors import NoSuchRendition, RenditionOfUpload, ResultNotReady, To
 
 
 class ImageEdit:
-    """All jobs of an image, by their ids, `before` and after a change. `queued`: the job that is to wait for a worker.
+    """All jobs of an image, by their ids, `before` and after a change.
+
+    `queued`: the job that is to wait for a worker.
 
     `more_bytes`: the room that the change needs in the owner's quota.
     `deleted`: dropped jobs whose files go within seconds, instead of being retired.
-    `copies`: pictures to copy before the edit is stored, by their new keys, because a key begins with its job's id."""
+    `copies`: pictures to copy before the edit is stored, by their new keys, because a key begins with its job's id.
+    """
 
     def __init__(self, jobs: Sequence[Job], now: datetime) -> None:
         self.before = {job.id: job for job in jobs}
-        self.jobs, self.image_id, self.now = dict(self.before), jobs[0].image_id, now
+        self.jobs = dict(self.before)
+        self.image_id = jobs[0].image_id
+        self.now = now
         self.queued: Job | None = None
         self.events: list[tuple[EventType, UUID]] = []
         self.more_bytes = 0
@@ -56,7 +64,9 @@ class ImageEdit:
     def retired(self) -> list[Result]:
         named = self.result_keys
         return [
-            job.result for job in self.before.values() if job.result and job.result.key not in named and job.id not in self.deleted
+            job.result
+            for job in self.before.values()
+            if job.result and job.result.key not in named and job.id not in self.deleted
         ]
 
     def with_processing(self, processing: str | None) -> Job | None:
@@ -78,12 +88,18 @@ class ImageEdit:
         self.change(self.first, upload=replace(self.first.upload, names=names), **changes)
 
     def queue(self, job: Job, **changes: Any) -> None:
-        """The new fence stops a worker that has the job. It also tells a deletion that the job may have several objects."""
+        """The new fence stops a worker that has the job.
+
+        It also tells a deletion that the job may have several objects.
+        """
         fresh = {"attempts": 0, "outages": 0, "crashes": 0, "remake_failure": None, "delay": None}
         self.queued = self.change(job, fence=max(job.fence, REMADE_ABOVE_FENCE) + 1, **fresh, **changes)
 
     def drop(self, job: Job, *, may_free: bool = True) -> None:
-        """Removes a further job, or leaves it to links. An image's version is the sum of its jobs', and must not go back."""
+        """Removes a further job, or leaves it to links.
+
+        An image's version is the sum of its jobs', and must not go back.
+        """
         self.change(self.first, version=self.first.version + self.change(job, asked_by=AskedBy.LINK).version)
         if may_free:
             del self.jobs[job.id]
@@ -100,7 +116,10 @@ def check_room(count: int, max_renditions: int) -> None:
 
 
 def give_name(edit: ImageEdit, name: str, job: Job, max_renditions: int) -> None:
-    """A plain PUT: the name means this job at once. Its former picture stays."""
+    """A plain PUT: the name means this job at once.
+
+    Its former picture stays.
+    """
     if name not in edit.first.given_names:
         check_room(len(edit.first.given_names), max_renditions)
     cancel_remake_of(edit, name, unless=job.processing if edit.is_content(name) else None)
@@ -111,12 +130,18 @@ def give_name(edit: ImageEdit, name: str, job: Job, max_renditions: int) -> None
             edit.more_bytes = job.result.size_bytes  # that remake can't free this picture any more
             edit.change(job, remake=replace(job.remake, reserved_bytes=job.remake.reserved_bytes + edit.more_bytes))
         edit.set_name(
-            name, job.processing, has_others=len(edit.jobs) > 1 or edit.first.has_others, updated_at=edit.first.updated_at
+            name,
+            job.processing,
+            has_others=len(edit.jobs) > 1 or edit.first.has_others,
+            updated_at=edit.first.updated_at,
         )
 
 
 def delete_name(edit: ImageEdit, name: str, freeable: str | None) -> None:
-    """A DELETE: removes a name that was added after the upload. `freeable`: as for `remove_name`."""
+    """A DELETE: removes a name that was added after the upload.
+
+    `freeable`: as for `remove_name`.
+    """
     if edit.image.upload_asked_for(name):
         raise RenditionOfUpload
     remove_name(edit, name, freeable)
@@ -124,7 +149,10 @@ def delete_name(edit: ImageEdit, name: str, freeable: str | None) -> None:
 
 
 def remove_name(edit: ImageEdit, name: str, freeable: str | None) -> None:
-    """Removes any name but the first rendition's. Frees the picture if no other name has it, and its processing is `freeable`."""
+    """Removes any name but the first rendition's.
+
+    Frees the picture if no other name has it, and its processing is `freeable`.
+    """
     if edit.first.upload.is_trashed or (job := edit.named(name)) is None:
         raise NoSuchRendition
     if edit.is_content(name):
@@ -142,7 +170,8 @@ def remove_name(edit: ImageEdit, name: str, freeable: str | None) -> None:
 def cancel_remake_of(edit: ImageEdit, name: str, unless: str | None = None) -> None:
     """The last request wins, also if the name has left the job of an earlier one, and later comes back to it.
 
-    A remake to the steps `unless` goes on, because only it brings them to the image's own result."""
+    A remake to the steps `unless` goes on, because only it brings them to the image's own result.
+    """
     for job in list(edit.jobs.values()):
         if job.remake and job.remake.name == name and job.work not in (job.processing, unless):
             edit.change(job, remake=None, updated_at=job.updated_at)

@@ -32,7 +32,10 @@ def admitted(image: Image, holder: Image | None) -> Image:
         return holder
     waiting = replace(image, key=None, wanted_key=image.key, replaces=holder.id if holder else image.replaces)
     return Image.of(
-        waiting, image.renditions or [original_only_rendition(waiting, image.created_at)], image.priority, image.created_at
+        waiting,
+        image.renditions or [original_only_rendition(waiting, image.created_at)],
+        image.priority,
+        image.created_at,
     )
 
 
@@ -53,14 +56,20 @@ def _displaces(image: Upload, holder: Upload) -> bool:
 
 
 def confirms(image: Upload, holder: Upload) -> bool:
-    """Whether an image that may replace the holder has the same bytes. The holder then counts as accepted when that image was."""
+    """Whether an image that may replace the holder has the same bytes.
+
+    The holder then counts as accepted when that image was.
+    """
     return asks_to_replace(image) and image.sha256 == holder.sha256 and (image.copy is None) == (holder.copy is None)
 
 
 def takes_key(image: Upload, holder: Upload, *, is_later: bool) -> bool:
-    """Whether a replacement that has completed gets the key. `is_later`: it was accepted after the holder.
+    """Whether a replacement that has completed gets the key.
 
-    Copies go by the order of their fetches instead, so the caller has checked that this one's finding counts."""
+    `is_later`: it was accepted after the holder.
+
+    Copies go by the order of their fetches instead, so the caller has checked that this one's finding counts.
+    """
     if (image.copy is None) != (holder.copy is None):
         return _displaces(image, holder)
     # Each gateway may fetch the same new bytes. The first copy stays, with the sizes that were made from it.
@@ -71,7 +80,8 @@ def has_lost_target(image: Upload, holder: Upload | None, accepted: Sequence[UUI
     """Whether the picture that an upload was to replace has left the key, other than to an earlier replacement.
 
     A retry then gives the upload no key, so that it can't publish a picture where the owner has removed one.
-    `accepted`: those of `rival_ids` that still have a row, in the order in which they were accepted."""
+    `accepted`: those of `rival_ids` that still have a row, in the order in which they were accepted.
+    """
     if image.is_copy:
         return False
     return holder is None or image.replaces is None or not _is_or_succeeds(holder, image.replaces, accepted)
@@ -90,12 +100,16 @@ def _is_or_succeeds(holder: Upload, target_id: UUID, accepted: Sequence[UUID]) -
         return False
     chain = [holder.replaces, target_id, holder.id]
     positions = [accepted.index(each) for each in chain if each in accepted]
-    # Ids sort by the gateways' clocks, which may differ. But they still tell the order after a version is deleted or moved.
+    # Ids sort by the gateways' clocks, which may differ. But they still tell the order after a version is deleted or
+    # moved.
     return chain == sorted(chain) or (target_id in accepted and positions == sorted(positions))
 
 
 def is_failed_replacement(image: Image) -> bool:
-    """Whether only a failure keeps the image from its key. New steps or a retry could publish it."""
+    """Whether only a failure keeps the image from its key.
+
+    New steps or a retry could publish it.
+    """
     has_failure = any(each.failure and each.asked_by is AskedBy.UPLOAD for each in image.renditions)
     return image.wanted_key is not None and (has_failure or image.status is ImageStatus.FAILED)
 
@@ -109,12 +123,19 @@ def with_labels(image: AnyUpload, holder: Upload | None) -> AnyUpload:
 
 
 def stays_without_key(image: Upload, heir: Upload | None, *, is_in_use: bool) -> bool:
-    """Whether an image that loses its key is kept. A copy is kept only if it is pinned by something that would go with it.
+    """Whether an image that loses its key is kept.
 
-    `heir`: the image that has the key afterwards. `is_in_use`: the image has a named rendition or a link."""
+    A copy is kept only if it is pinned by something that would go with it.
+
+    `heir`: the image that has the key afterwards. `is_in_use`: the image has a named rendition or a link.
+    """
     labels = (image.tags, image.metadata, image.focus)
     inherited = (heir.tags, heir.metadata, heir.focus) if heir else (None, None, None)
-    return image.copy is None or is_in_use or any(own and own != other for own, other in zip(labels, inherited, strict=True))
+    return (
+        image.copy is None
+        or is_in_use
+        or any(own and own != other for own, other in zip(labels, inherited, strict=True))
+    )
 
 
 def own_key(image: Upload) -> str | None:
@@ -123,7 +144,10 @@ def own_key(image: Upload) -> str | None:
 
 
 def moved(image: Image, key: str | None) -> Image:
-    """Returns the image under another key, or without one. A waiting replacement then replaces nothing. Raises InvalidParameter."""
+    """Returns the image under another key, or without one.
+
+    A waiting replacement then replaces nothing. Raises InvalidParameter.
+    """
     if key == (own_key(image) or image.wanted_key):
         return image
     if image.is_copy:
@@ -133,9 +157,12 @@ def moved(image: Image, key: str | None) -> Image:
 
 
 def trashed(image: Image, now: datetime) -> Image:
-    """Returns the image in the trash. Raises InvalidParameter.
+    """Returns the image in the trash.
 
-    A waiting replacement becomes an earlier version, so that it doesn't take the key when it completes."""
+    Raises InvalidParameter.
+
+    A waiting replacement becomes an earlier version, so that it doesn't take the key when it completes.
+    """
     if image.is_trashed:
         return image
     if image.is_copy:
@@ -154,11 +181,14 @@ def has_been_read(image: Image) -> bool:
 
 
 def check_arrival(image: Image, holder: Image, *, is_move: bool, is_pinned: bool, is_readable: bool) -> None:
-    """Checks that a moved or restored image may take the key from its holder, which is then deleted. Raises KeyTaken.
+    """Checks that a moved or restored image may take the key from its holder, which is then deleted.
 
-    The holder must be a source's copy that isn't pinned, and the image's file must be readable. As with uploads, a failed
-    image doesn't displace a copy, unless it is getting its own key back. `is_readable`: the caller knows that the file is
-    readable."""
+    Raises KeyTaken.
+
+    The holder must be a source's copy that isn't pinned, and the image's file must be readable. As with uploads, a
+    failed image doesn't displace a copy, unless it is getting its own key back. `is_readable`: the caller knows that
+    the file is readable.
+    """
     if not _displaces(image, holder):
         why = "Move or delete that image"
     elif is_pinned:
@@ -171,10 +201,15 @@ def check_arrival(image: Image, holder: Image, *, is_move: bool, is_pinned: bool
 
 
 def earlier_versions(image: Upload, replaced: Sequence[Upload], others: Iterable[Upload]) -> set[UUID]:
-    """Returns which of the images that have lost a key were versions of `image`. `others` also have that key as their `own_key`.
+    """Returns which of the images that have lost a key were versions of `image`.
 
-    A deleted version breaks the chain of `replaces`. So a replacement also gets the versions that lead to no other image."""
-    own, ids = _related([image], replaced), {each.id for each in replaced}
+    `others` also have that key as their `own_key`.
+
+    A deleted version breaks the chain of `replaces`. So a replacement also gets the versions that lead to no other
+    image.
+    """
+    own = _related([image], replaced)
+    ids = {each.id for each in replaced}
     return ids & own if image.replaces is None else ids - (_related(others, replaced) - own)
 
 

@@ -20,14 +20,19 @@ from common.domain.image import (
 )
 from common.domain.rendition import AskedBy, Cause, DelayCode, ImageStatus, Rendition
 
-# A job is quarantined after this many worker crashes in a row. One crash proves nothing: workers crash for many reasons.
+# A job is quarantined after this many worker crashes in a row. One crash proves nothing: workers crash for many
+# reasons.
 CRASHES_BEFORE_QUARANTINE = 2
-# From this fence on, an owner can retry a rendition only once a minute: deleting it has to remove what each attempt left behind.
+# From this fence on, an owner can retry a rendition only once a minute: deleting it has to remove what each attempt
+# left behind.
 MANY_ATTEMPTS = 50
-# A remake raises its job's fence above this, which tells a deletion to look for several results. Stored rows depend on the value.
+# A remake raises its job's fence above this, which tells a deletion to look for several results. Stored rows depend on
+# the value.
 REMADE_ABOVE_FENCE = 4
 LEASE_ENDED = Cause(DelayCode.WORKER_LOST, "The worker died or lost its connection while it processed the image.")
-FILE_DENIED = "The object store can't find the original or a watermark. Workers keep trying for a while. Check the store's nodes."
+FILE_DENIED = (
+    "The object store can't find the original or a watermark. Workers keep trying for a while. Check the store's nodes."
+)
 # Shows that a replacement without renditions can be read: all of its frames are decoded, and nearly nothing is encoded.
 VALIDATION = "resize:32x32:down|format:webp"
 _RENDITION_FIELDS = tuple(each.name for each in fields(Rendition))
@@ -35,16 +40,22 @@ _RENDITION_FIELDS = tuple(each.name for each in fields(Rendition))
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AttemptError:
-    """Why an attempt failed, and when it ended (UTC). The image's owner can read it, so it names no host, path or secret."""
+    """Why an attempt failed, and when it ended (UTC).
+
+    The image's owner can read it, so it names no host, path or secret.
+    """
 
     detail: str
     at: datetime
 
 
 class JobState(Enum):
-    """Where a job is in its life. Clients see the coarser ImageStatus. docs/architecture.md has the diagram.
+    """Where a job is in its life.
 
-    A job's turn and its quarantine aren't states: they decide when and how a worker runs it."""
+    Clients see the coarser ImageStatus. docs/architecture.md has the diagram.
+
+    A job's turn and its quarantine aren't states: they decide when and how a worker runs it.
+    """
 
     NEW = auto()  # stored, but the broker hasn't confirmed its message
     QUEUED = auto()  # has a message, and waits for a worker
@@ -62,8 +73,11 @@ class JobState(Enum):
 
 
 class Account(NamedTuple):
-    """Who shares the workers. The visitors of an owner's links are an account of their own, so that they can't delay the owner.
-    So are those who ask the owner's sources without a signature, so that they can't delay links."""
+    """Who shares the workers.
+
+    The visitors of an owner's links are an account of their own, so that they can't delay the owner.
+    So are those who ask the owner's sources without a signature, so that they can't delay links.
+    """
 
     owner: str
     is_linked: bool = False
@@ -72,20 +86,25 @@ class Account(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Job(Rendition):
-    """A rendition, with what workers and operators need to know about its making. A store has one row for each.
+    """A rendition, with what workers and operators need to know about its making.
+
+    A store has one row for each.
 
     `upload`: what it is made from. Only the first job of an image has the upload's fields in ONLY_IN_FIRST.
     `has_others`: whether the image has other jobs. If not, this one tells all about it (see `image_of`).
-    `fence` grows with each claim and never goes back. A worker's writes carry the fence of its claim, so they fail once another
-    worker has claimed the job.
-    `outages` of its attempts ended without being the picture's fault: a service was unavailable, the program had an error, or the
-    worker crashed. `crashes` counts only the last kind, in a row. `first_error` and `last_error` say how attempts ended.
+    `fence` grows with each claim and never goes back. A worker's writes carry the fence of its claim, so they fail once
+    another worker has claimed the job.
+    `outages` of its attempts ended without being the picture's fault: a service was unavailable, the program had an
+    error, or the worker crashed. `crashes` counts only the last kind, in a row. `first_error` and `last_error` say how
+    attempts ended.
     `cause_code` and `tried_by` belong to `last_error`: see `Cause`.
     `is_retried`: it had failed, an operator or its owner has retried it, and it hasn't failed since.
     `deleted`: the image is, and the job stays until its objects are removed.
     `kept_placeholder`: the image's, if this is its original-only row.
     `repair_asked_at`: when a request last started a remake because the result was lost.
-    `has_message`: it was sent to the queue since its last claim. `is_finished`: it is never due again. Both only serve `state`."""
+    `has_message`: it was sent to the queue since its last claim. `is_finished`: it is never due again. Both only serve
+    `state`.
+    """
 
     upload: Upload
     priority: Priority
@@ -123,7 +142,10 @@ class Job(Rendition):
 
     @property
     def rendition(self) -> Rendition:
-        """What readers get. It is small, whereas the upload's names can take a hundred kilobytes."""
+        """What readers get.
+
+        It is small, whereas the upload's names can take a hundred kilobytes.
+        """
         return Rendition(**{name: getattr(self, name) for name in _RENDITION_FIELDS})
 
     @property
@@ -181,8 +203,10 @@ class Job(Rendition):
 
     @property
     def message_group(self) -> tuple[UUID, bool]:
-        """The renditions of one group need only one message. Those that links asked for are a group of their own, because a
-        visitor can keep their message waiting."""
+        """The renditions of one group need only one message.
+
+        Those that links asked for are a group of their own, because a visitor can keep their message waiting.
+        """
         return self.image_id, self.asked_by is AskedBy.LINK
 
     @property
@@ -193,12 +217,15 @@ class Job(Rendition):
     def result_key(self) -> str:
         """Of a job as its claim returned it: the key of that attempt's result, which no other attempt uses.
 
-        The fence isn't enough, because a database that loses a claim in a failover gives out the same fence again. So the time of
-        the claim follows it. The name has only digits, as the sweep expects."""
+        The fence isn't enough, because a database that loses a claim in a failover gives out the same fence again. So
+        the time of the claim follows it. The name has only digits, as the sweep expects.
+        """
         return f"{self.id}/{self.fence}{self.updated_at:%H%M%S%f}"
 
 
-def new_job(upload: Upload, rendition: Rendition, priority: Priority, created_at: datetime, *, has_others: bool = True) -> Job:
+def new_job(
+    upload: Upload, rendition: Rendition, priority: Priority, created_at: datetime, *, has_others: bool = True
+) -> Job:
     """Returns the job for a rendition that isn't stored yet."""
     is_first = rendition.is_first
     values = {name: getattr(upload, name) for name in UPLOAD_FIELDS if is_first or name not in ONLY_IN_FIRST}
@@ -214,22 +241,32 @@ def new_job(upload: Upload, rendition: Rendition, priority: Priority, created_at
 def jobs_of(image: Image) -> list[Job]:
     """Returns the jobs to store for a new image."""
     renditions = image.renditions or [original_only_rendition(image, image.created_at)]
-    return [new_job(image, each, image.priority, image.created_at, has_others=len(renditions) > 1) for each in renditions]
+    return [
+        new_job(image, each, image.priority, image.created_at, has_others=len(renditions) > 1) for each in renditions
+    ]
 
 
 def image_of(jobs: Sequence[Job]) -> Image:
-    """Returns an image as readers see it. `jobs` begin with its first one."""
+    """Returns an image as readers see it.
+
+    `jobs` begin with its first one.
+    """
     first = jobs[0]
-    renditions, placeholder = [job.rendition for job in jobs], first.kept_placeholder
-    return Image.of(first.upload, renditions, first.priority, first.created_at, deleted=first.deleted, kept_placeholder=placeholder)
+    renditions = [job.rendition for job in jobs]
+    placeholder = first.kept_placeholder
+    return Image.of(
+        first.upload, renditions, first.priority, first.created_at, deleted=first.deleted, kept_placeholder=placeholder
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RetryPolicy:
     """How often a job is tried, and how long it waits in between.
 
-    A job fails after `max_attempts` attempts of its own, after `max_outages` that weren't its fault, or after `max_crashes`
-    workers in a row have crashed while they processed it. `waits_for_files`: the store may deny files that it has."""
+    A job fails after `max_attempts` attempts of its own, after `max_outages` that weren't its fault, or after
+    `max_crashes` workers in a row have crashed while they processed it. `waits_for_files`: the store may deny files
+    that it has.
+    """
 
     max_attempts: int = 5
     max_outages: int = 2000
@@ -239,7 +276,10 @@ class RetryPolicy:
     waits_for_files: bool = False
 
     def gives_up(self, job: Job, *, outage: bool) -> bool:
-        """Whether the attempt that has just ended was the last one. `outage`: that attempt wasn't the picture's fault."""
+        """Whether the attempt that has just ended was the last one.
+
+        `outage`: that attempt wasn't the picture's fault.
+        """
         outages = job.outages + outage
         own = job.attempts - outages
         return own >= self.max_attempts or outages >= self.max_outages or job.crashes >= self.max_crashes
@@ -248,7 +288,8 @@ class RetryPolicy:
         """How long to wait before the next attempt.
 
         Exponential backoff with full jitter: uniform between 0 and min(longest, first · 2ⁿ⁻¹).
-        Source: M. Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog, 2015."""
+        Source: M. Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog, 2015.
+        """
         factor: int = 2 ** min(max(job.attempts - 1, 0), 30)
         ceiling = min(self.longest_delay, self.first_delay * factor)
         return ceiling * random.random()  # noqa: S311 - spreads load, guards nothing

@@ -9,7 +9,10 @@ from common.domain.rendition import FailureCode
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JobSelection:
-    """The jobs that match every field that isn't None. `JobStore.cancel` says which jobs are `cancellable`."""
+    """The jobs that match every field that isn't None.
+
+    `JobStore.cancel` says which jobs are `cancellable`.
+    """
 
     state: Literal["failed", "delayed", "cancellable"]
     owner: str | None = None

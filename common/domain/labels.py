@@ -1,4 +1,7 @@
-"""Tags, metadata and keys: what a caller says about an image in order to find it again. Every check raises InvalidParameter."""
+"""Tags, metadata and keys: what a caller says about an image in order to find it again.
+
+Every check raises InvalidParameter.
+"""
 
 import json
 import re
@@ -8,13 +11,17 @@ from typing import Any
 
 from common.errors import InvalidParameter
 
-MAX_TAGS, LONGEST_TAG = 20, 64
-MAX_METADATA_BYTES, MAX_METADATA_LEVELS = 4096, 8
+MAX_TAGS = 20
+LONGEST_TAG = 64
+MAX_METADATA_BYTES = 4096
+MAX_METADATA_LEVELS = 8
 LONGEST_KEY = 512
-LONGEST_SEARCH, MAX_WORDS = 255, 16
+LONGEST_SEARCH = 255
+MAX_WORDS = 16
 # NFC makes one character of at most this many.
 _MAX_COMPOSED = 4
-# Lower case writes these letters in a second way: İ becomes an i with one more dot, and Σ becomes ς at the end of a word.
+# Lower case writes these letters in a second way: İ becomes an i with one more dot, and Σ becomes ς at the end of a
+# word.
 OTHER_LOWER_CASE = {"i": "i\u0307", "σ": "ς"}
 _A_TAG = f"a tag must have 1 to {LONGEST_TAG} characters, and no control characters"
 # Control characters, and halves of surrogate pairs, which JSON can spell and UTF-8 can't.
@@ -23,12 +30,18 @@ _AN_OBJECT = 'must be a JSON object, such as {"product": 4711}'
 
 
 def folded(text: str) -> str:
-    """Returns the text in lower case and NFC. Limit its length first: NFC takes quadratic time for a run of combining marks."""
+    """Returns the text in lower case and NFC.
+
+    Limit its length first: NFC takes quadratic time for a run of combining marks.
+    """
     return unicodedata.normalize("NFC", text.lower())
 
 
 def compared_name(name: str) -> str:
-    """Returns the form in which file names are searched. It is in capitals, where σ and ς, ß and ss, or ı and i don't differ."""
+    """Returns the form in which file names are searched.
+
+    It is in capitals, where σ and ς, ß and ss, or ı and i don't differ.
+    """
     return folded(name).upper().replace("I\u0307", "I")
 
 
@@ -40,7 +53,10 @@ def compared_tag(tag: str) -> str:
 
 
 def checked_tags(given: Iterable[str], field: str = "tags") -> tuple[str, ...]:
-    """Returns the tags trimmed and folded, each once, in their order. `field`: what an error calls them."""
+    """Returns the tags trimmed and folded, each once, in their order.
+
+    `field`: what an error calls them.
+    """
     tags = tuple(dict.fromkeys(_checked_tag(tag.strip(), field) for tag in given))
     if len(tags) > MAX_TAGS:
         raise InvalidParameter(field, f"an image may have {MAX_TAGS} tags, and these are {len(tags)}")
@@ -57,14 +73,20 @@ def _checked_tag(text: str, field: str) -> str:
 
 
 def checked_key(key: str | None, field: str = "key") -> str | None:
-    """Returns the key exactly as it was given. An empty one counts as none. `field`: what an error calls it."""
+    """Returns the key exactly as it was given.
+
+    An empty one counts as none. `field`: what an error calls it.
+    """
     if key and (len(key) > LONGEST_KEY or _NOT_TEXT.search(key)):
         raise InvalidParameter(field, f"may have {LONGEST_KEY} characters, and no control characters")
     return key or None
 
 
 def checked_words(search: str) -> tuple[str, ...]:
-    """Returns the words of a search, each once. White space separates them."""
+    """Returns the words of a search, each once.
+
+    White space separates them.
+    """
     if len(search) > LONGEST_SEARCH:
         raise InvalidParameter("q", f"may have {LONGEST_SEARCH} characters")
     words = tuple(dict.fromkeys(search.split()))
@@ -74,7 +96,10 @@ def checked_words(search: str) -> tuple[str, ...]:
 
 
 def parsed_metadata(text: str) -> dict[str, Any]:
-    """Reads and checks metadata that is still JSON text. An empty text counts as none."""
+    """Reads and checks metadata that is still JSON text.
+
+    An empty text counts as none.
+    """
     try:
         value = json.loads(text) if text.strip() else {}
     except (ValueError, RecursionError):
@@ -85,7 +110,10 @@ def parsed_metadata(text: str) -> dict[str, Any]:
 
 
 def checked_metadata(value: object) -> dict[str, Any]:
-    """Checks a value that was read from JSON. None counts as none. Its size is that of `compact`, in UTF-8."""
+    """Checks a value that was read from JSON.
+
+    None counts as none. Its size is that of `compact`, in UTF-8.
+    """
     if value is None:
         return {}
     if not isinstance(value, dict):
@@ -122,4 +150,6 @@ def merged(target: object, patch: object) -> object:
 def _is_deeper(value: object, levels: int) -> bool:
     if not isinstance(value, dict | list):
         return False
-    return levels == 0 or any(_is_deeper(each, levels - 1) for each in (value.values() if isinstance(value, dict) else value))
+    return levels == 0 or any(
+        _is_deeper(each, levels - 1) for each in (value.values() if isinstance(value, dict) else value)
+    )

@@ -9,7 +9,8 @@ from enum import CONFORM, Flag
 class Leeway(Flag, boundary=CONFORM):
     """The values are part of variants' names and of render calls, so they must never change.
 
-    A value of a later release is ignored."""
+    A value of a later release is ignored.
+    """
 
     NONE = 0
     ORIGINAL = 1
@@ -23,5 +24,10 @@ class Leeway(Flag, boundary=CONFORM):
 
     @classmethod
     def of_url(cls, *, names_quality: bool, is_lossless: bool = False) -> "Leeway":
-        """Returns what a URL allows in any dialect. The dialect's default quality doesn't count as named."""
-        return (cls.NONE if names_quality else cls.ORIGINAL) | (cls.NONE if is_lossless else cls.PALETTE | cls.LOSSLESS_WEBP)
+        """Returns what a URL allows in any dialect.
+
+        The dialect's default quality doesn't count as named.
+        """
+        return (cls.NONE if names_quality else cls.ORIGINAL) | (
+            cls.NONE if is_lossless else cls.PALETTE | cls.LOSSLESS_WEBP
+        )

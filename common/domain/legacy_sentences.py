@@ -1,6 +1,9 @@
-"""Translates the rows and responses of releases up to 1.31.0, which have a sentence in place of a code. No other module reads one.
+"""Translates the rows and responses of releases up to 1.31.0, which have a sentence in place of a code.
 
-The sentence for an unreadable file keeps its wording: a failed remake is judged by it once its row's fence has moved on.
+No other module reads one.
+
+The sentence for an unreadable file keeps its wording: a failed remake is judged by it once its row's fence has moved
+on.
 """
 
 import re
@@ -40,7 +43,10 @@ def read_cause(stored: str) -> Cause:
 
 
 def says_outage(stored: Any) -> Any:
-    """Tests a `last_error`. For a text, it returns a bool, and for an SQL column a condition."""
+    """Tests a `last_error`.
+
+    For a text, it returns a bool, and for an SQL column a condition.
+    """
     return stored.endswith(" was unavailable.") | stored.endswith(" was full.")
 
 

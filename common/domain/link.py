@@ -1,7 +1,8 @@
 """Signed links, by which anybody can show a picture without a token.
 
-`/i/{signature}/{id}/{steps}`: the steps of a processing, with `/` between them. The signature covers all that follows it, so nobody
-can ask for another image or another size. Applications that know a key sign by themselves (see docs/guides/links.md).
+`/i/{signature}/{id}/{steps}`: the steps of a processing, with `/` between them. The signature covers all that follows
+it, so nobody can ask for another image or another size. Applications that know a key sign by themselves (see
+docs/guides/links.md).
 """
 
 import hmac
@@ -26,9 +27,12 @@ AUTO = "format:auto"
 
 @dataclass(frozen=True, slots=True)
 class Link:
-    """A parsed link. `picks_format`: it has `format:auto`, which `steps` leaves out.
+    """A parsed link.
 
-    `has_old_key`: another signing key than the first signed it."""
+    `picks_format`: it has `format:auto`, which `steps` leaves out.
+
+    `has_old_key`: another signing key than the first signed it.
+    """
 
     image_id: UUID
     steps: Processing
@@ -37,12 +41,19 @@ class Link:
     has_old_key: bool = False
 
 
-def link_path(key: bytes, image_id: UUID, processing: str, expires_at: datetime | None = None, *, private: bool = False) -> str:
-    """Returns the path of a link. `processing`: its canonical text. `expires_at`: None for a link without an end.
+def link_path(
+    key: bytes, image_id: UUID, processing: str, expires_at: datetime | None = None, *, private: bool = False
+) -> str:
+    """Returns the path of a link.
 
-    `private`: no shared cache may keep the picture. Raises InvalidParameter if such a link would never expire."""
+    `processing`: its canonical text. `expires_at`: None for a link without an end.
+
+    `private`: no shared cache may keep the picture. Raises InvalidParameter if such a link would never expire.
+    """
     if private and expires_at is None:
-        raise InvalidParameter("expires_in", "is needed for a private link; give the seconds until it expires, as in 600")
+        raise InvalidParameter(
+            "expires_in", "is needed for a private link; give the seconds until it expires, as in 600"
+        )
     steps = processing.split("|")
     if expires_at is not None:
         steps.append(f"{EXPIRES}:{int(expires_at.timestamp())}" + (f":{PRIVATE}" if private else ""))
@@ -56,12 +67,18 @@ def signature_of(key: bytes, signed: str) -> str:
 
 
 def is_signed(keys: Sequence[bytes], signature: str, signed: str) -> bool:
-    """Returns whether one of the keys made the signature. `signed`: the path after it, without percent-encoding."""
+    """Returns whether one of the keys made the signature.
+
+    `signed`: the path after it, without percent-encoding.
+    """
     return any(hmac.compare_digest(signature_of(key, signed).encode(), signature.encode()) for key in keys)
 
 
 def is_private(path: str) -> bool:
-    """Returns whether a path without percent-encoding is that of a private link. The link needn't be valid."""
+    """Returns whether a path without percent-encoding is that of a private link.
+
+    The link needn't be valid.
+    """
     if not path.startswith(PREFIX):
         return False
     name, *arguments = (word.strip().lower() for word in path.rpartition("/")[2].split(":", 2))
@@ -69,7 +86,10 @@ def is_private(path: str) -> bool:
 
 
 def without_end(steps: str) -> tuple[str, datetime | None]:
-    """Splits the steps of a link into the text of a processing, and when the link ends. Raises InvalidProcessing."""
+    """Splits the steps of a link into the text of a processing, and when the link ends.
+
+    Raises InvalidProcessing.
+    """
     steps = code_quoted(steps)
     if "|" in steps:
         raise InvalidProcessing("In a link, write / between the steps instead of |.")
@@ -86,9 +106,12 @@ def without_end(steps: str) -> tuple[str, datetime | None]:
 
 @lru_cache(maxsize=512)
 def parse_linked(text: str, *, keeps_unknown: bool = False) -> tuple[Processing, bool]:
-    """Parses the processing of a link, which may contain `format:auto`. Returns it without that step, and whether it was there.
+    """Parses the processing of a link, which may contain `format:auto`.
 
-    Raises InvalidProcessing, also if there is no step. `keeps_unknown`: as for `parse`."""
+    Returns it without that step, and whether it was there.
+
+    Raises InvalidProcessing, also if there is no step. `keeps_unknown`: as for `parse`.
+    """
     steps = code_quoted(text).split("|")
     if not all(step.strip() for step in steps):
         raise InvalidProcessing("A link needs at least one step, and none may be empty.")
@@ -105,7 +128,10 @@ def parse_linked(text: str, *, keeps_unknown: bool = False) -> tuple[Processing,
 
 
 def checkable(processing: Processing, *, picks_format: bool) -> Processing:
-    """Returns what to check of a link before a client has picked its format. A lossless picture never becomes a JPEG or an AVIF."""
+    """Returns what to check of a link before a client has picked its format.
+
+    A lossless picture never becomes a JPEG or an AVIF.
+    """
     return replace(processing, format=Format.PNG) if picks_format and processing.lossless else processing
 
 
@@ -124,7 +150,10 @@ def _standard(step: str) -> str:
 
 
 def canonical_linked(text: str) -> str:
-    """Returns the canonical text of a link's processing. Raises InvalidProcessing."""
+    """Returns the canonical text of a link's processing.
+
+    Raises InvalidProcessing.
+    """
     processing, picks_format = parse_linked(text)
     return linked_text(processing, picks_format=picks_format)
 

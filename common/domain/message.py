@@ -1,7 +1,9 @@
-"""The queue message. It says that something may be waiting for an image, and the image's row says what.
+"""The queue message.
 
-So a message may be lost, or delivered twice. `image_id` is all that a reader needs: messages may get more members in later
-versions, and programs of both versions can run side by side.
+It says that something may be waiting for an image, and the image's row says what.
+
+So a message may be lost, or delivered twice. `image_id` is all that a reader needs: messages may get more members in
+later versions, and programs of both versions can run side by side.
 """
 
 import json
@@ -19,9 +21,13 @@ TRACEPARENT = "traceparent"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JobMessage:
-    """`job_id` is sent as `image_id`. For a first rendition, the two are the same.
-    `request_id` is the message's correlation id, so that the logs tell a picture's whole life. `traceparent` is the sender's
-    span. `queue` is the queue that the message came from. `is_quarantined`: the worker processes nothing else meanwhile."""
+    """`job_id` is sent as `image_id`.
+
+    For a first rendition, the two are the same.
+    `request_id` is the message's correlation id, so that the logs tell a picture's whole life. `traceparent` is the
+    sender's span. `queue` is the queue that the message came from. `is_quarantined`: the worker processes nothing else
+    meanwhile.
+    """
 
     job_id: UUID
     request_id: str
@@ -41,11 +47,16 @@ def decode(body: bytes, request_id: str | None, queue: Priority | None = None) -
         job_id = UUID(content["image_id"])
     except (ValueError, RecursionError, LookupError, TypeError, AttributeError):
         raise UnreadableMessage("The message is not a JSON object with the UUID of an image as image_id.") from None
-    return JobMessage(job_id=job_id, request_id=request_id or "", queue=queue, is_quarantined=content.get("alone") is True)
+    return JobMessage(
+        job_id=job_id, request_id=request_id or "", queue=queue, is_quarantined=content.get("alone") is True
+    )
 
 
 def dead_letter_headers(job: Job) -> dict[str, str | int]:
-    """Why an image failed, for people who look at `images.dead` in RabbitMQ's console. Times are in RFC 3339."""
+    """Why an image failed, for people who look at `images.dead` in RabbitMQ's console.
+
+    Times are in RFC 3339.
+    """
     if job.failure is None:
         raise ValueError("not a failed image")
     headers: dict[str, str | int] = {

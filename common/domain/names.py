@@ -1,4 +1,7 @@
-"""The names by which operators know people. A name is users' text: it needn't be unique, and decides nothing."""
+"""The names by which operators know people.
+
+A name is users' text: it needn't be unique, and decides nothing.
+"""
 
 import unicodedata
 from collections.abc import Mapping
@@ -15,7 +18,9 @@ _DIRECTION_MARKS = str.maketrans("", "", "\u061c\u200e\u200f")
 def name_in(claims: Mapping[str, object]) -> str | None:
     """Returns the name in a token's claims, shortened, and without control and direction characters."""
     for text in map(claims.get, _CLAIMS):
-        if isinstance(text, str) and (name := without_controls(text[:LONGEST_NAME]).translate(_DIRECTION_MARKS).strip()):
+        if isinstance(text, str) and (
+            name := without_controls(text[:LONGEST_NAME]).translate(_DIRECTION_MARKS).strip()
+        ):
             return name
     return None
 

@@ -10,8 +10,8 @@ from uuid import UUID, uuid5
 from common.errors import Forbidden
 
 _ON_BEHALF = "(?:visitors of|unsigned visitors of|ticket holders of|fetches for) "
-# `*` stands for everybody, and `source:NAME` owns the copies of a source that names no owner. The limits charge the others for
-# the requests of visitors.
+# `*` stands for everybody, and `source:NAME` owns the copies of a source that names no owner. The limits charge the
+# others for the requests of visitors.
 _RESERVED = re.compile(rf"\*|source:.*|{_ON_BEHALF}.*|ticket [0-9a-f-]{{36}}")
 
 
@@ -40,12 +40,15 @@ COMMAND = Actor("command", None)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Principal:
-    """Who a valid token or API key speaks for. `subject` is the account, which owns images.
+    """Who a valid token or API key speaks for.
+
+    `subject` is the account, which owns images.
 
     `expires_at`: when the token or key does, in seconds since 1970. `key_name`: None for a token.
     `also_sees`: other accounts whose images the caller may see and change.
     `person`: the token's `sub`, if that isn't the account. `source_name`: the source whose Cloudinary API was called.
-    `name`: what the token calls its person. It must reach no log."""
+    `name`: what the token calls its person. It must reach no log.
+    """
 
     subject: str
     roles: frozenset[str] = field(default_factory=frozenset)
@@ -71,7 +74,10 @@ class Principal:
 
     @property
     def role(self) -> Role:
-        """Only a key can be a reader. An issuer's role of that name means something else."""
+        """Only a key can be a reader.
+
+        An issuer's role of that name means something else.
+        """
         if self.is_admin:
             return Role.ADMIN
         return Role.READER if self.key_name is not None and Role.READER in self.roles else Role.USER
@@ -82,9 +88,12 @@ class Principal:
 
 
 def admitted(caller: Principal, admin_role: str, required_role: str | None) -> Principal:
-    """Returns the caller, who has the role `admin` only if their token has `admin_role`. API keys stay as they are.
+    """Returns the caller, who has the role `admin` only if their token has `admin_role`.
 
-    Raises Forbidden if a token has neither `required_role` nor `admin_role`."""
+    API keys stay as they are.
+
+    Raises Forbidden if a token has neither `required_role` nor `admin_role`.
+    """
     if caller.key_name is not None:
         return caller
     is_admin = bool(admin_role) and admin_role in caller.roles
@@ -96,7 +105,10 @@ def admitted(caller: Principal, admin_role: str, required_role: str | None) -> P
 
 
 def is_subject(text: str) -> bool:
-    """At most 255 ASCII characters (OpenID Connect Core, section 2). It goes into the database and the log."""
+    """At most 255 ASCII characters (OpenID Connect Core, section 2).
+
+    It goes into the database and the log.
+    """
     return 1 <= len(text) <= 255 and text.isascii() and text.isprintable()
 
 
@@ -106,7 +118,10 @@ def is_account(text: str) -> bool:
 
 
 def pseudonym(account: str) -> str:
-    """Returns the log's name for an account, as in `visitors of 2bd806c97f0e`. A token's subject may be a mail address."""
+    """Returns the log's name for an account, as in `visitors of 2bd806c97f0e`.
+
+    A token's subject may be a mail address.
+    """
     owner = re.sub(f"^(?:source:[^/]*/)?{_ON_BEHALF}", "", account)
     return account if owner == "*" else account.removesuffix(owner) + hashlib.sha256(owner.encode()).hexdigest()[:12]
 

@@ -1,4 +1,6 @@
-"""A processing says what is made of a picture. This parses its text: `step *("|" step)`, where a step is `name[:arg…]`.
+"""A processing says what is made of a picture.
+
+This parses its text: `step *("|" step)`, where a step is `name[:arg…]`.
 
 Each processing has one canonical text, and `parse(p.canonical) == p`. steps/ declares the steps.
 """
@@ -52,15 +54,18 @@ _BEFORE_DRAWING = (Resize, Crop, Flip, Mirror, Rotate, *_OF_COLOURS)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Processing:
-    """Without a `format`, the output has the format of the upload, or its `default_output`. Without a `quality`, the format's
-    default counts.
+    """Without a `format`, the output has the format of the upload, or its `default_output`.
 
-    `background` is the colour under transparent parts, as RRGGBB; without it they stay transparent, or become white if the
-    format can't keep them. `first_frame`: an animation becomes a still picture. `max_bytes`: a lossy format's quality is lowered
-    until the file is no larger, as far as that is possible. `page`: that of a PDF, counted from 1.
+    Without a `quality`, the format's default counts.
+
+    `background` is the colour under transparent parts, as RRGGBB; without it they stay transparent, or become white if
+    the format can't keep them. `first_frame`: an animation becomes a still picture. `max_bytes`: a lossy format's
+    quality is lowered until the file is no larger, as far as that is possible. `page`: that of a PDF, counted from 1.
     `second`: the time of a video's frame. Other files ignore it.
 
-    `lossless`: the quality is `lossless`, and `quality` is None. `keeps_gamut`: colours beyond sRGB stay, in Display P3."""
+    `lossless`: the quality is `lossless`, and `quality` is None. `keeps_gamut`: colours beyond sRGB stay, in Display
+    P3.
+    """
 
     steps: tuple[Step, ...] = ()
     page: int | None = None
@@ -106,13 +111,21 @@ class Processing:
 
     @property
     def needs_exact_pixels(self) -> bool:
-        """Whether the effort is high, or a step searches the picture. A difference of one level can change what it finds."""
-        searches = any(isinstance(step, Trim) or (isinstance(step, Resize) and step.focus is None) for step in self.steps)
+        """Whether the effort is high, or a step searches the picture.
+
+        A difference of one level can change what it finds.
+        """
+        searches = any(
+            isinstance(step, Trim) or (isinstance(step, Resize) and step.focus is None) for step in self.steps
+        )
         return self.effort is Effort.HIGH or searches or self.needs_faces
 
     @property
     def leading_step(self) -> Step | None:
-        """The step that comes first, if there is one. Making the picture gray before it makes no difference."""
+        """The step that comes first, if there is one.
+
+        Making the picture gray before it makes no difference.
+        """
         return next((step for step in self.steps if not isinstance(step, Grayscale)), None)
 
     @property
@@ -131,7 +144,10 @@ class Processing:
 
     @property
     def hides_faces(self) -> bool:
-        """Whether it hides the faces of the picture or of a watermark. Nothing may stand in for that."""
+        """Whether it hides the faces of the picture or of a watermark.
+
+        Nothing may stand in for that.
+        """
         return any(hides_faces(step) or (isinstance(step, Watermark) and step.hides_faces) for step in self.steps)
 
     def with_faces_first(self) -> "Processing":
@@ -142,18 +158,24 @@ class Processing:
 
     def without_faces(self) -> "Processing":
         """Returns the processing with `fill:auto` in place of each `fill:face` and `fill:faces`."""
-        return replace(self, steps=tuple(step.without_faces() if isinstance(step, Resize) else step for step in self.steps))
+        return replace(
+            self, steps=tuple(step.without_faces() if isinstance(step, Resize) else step for step in self.steps)
+        )
 
     def applied_to(self, given: Format) -> "Processing":
         """Returns what is done with an upload of the given format: `:down` doesn't limit a vector, which is sharp at any size."""
         if not given.is_drawn:
             return self
-        return replace(self, steps=tuple(replace(step, down=False) if isinstance(step, Resize) else step for step in self.steps))
+        return replace(
+            self, steps=tuple(replace(step, down=False) if isinstance(step, Resize) else step for step in self.steps)
+        )
 
     def split_at_drawing(self, size: Size) -> tuple["Processing", "Processing"]:
         """Returns the steps at the start that only cut, scale and turn a vector, and what is done with its pixels after that.
 
-        Hidden areas are among the first if they are then enlarged. A reduction would spread their pixels, so it comes later."""
+        Hidden areas are among the first if they are then enlarged. A reduction would spread their pixels, so it comes
+        later.
+        """
         first = [*takewhile(lambda step: isinstance(step, _BEFORE_DRAWING), self.steps)]
         first += self.steps[len(first) : self._enlarged_areas_end(size)]
         framing = tuple(step for step in first if not isinstance(step, _OF_COLOURS))
@@ -162,7 +184,9 @@ class Processing:
 
     def _enlarged_areas_end(self, size: Size) -> int:
         """Returns the number of the last step that enlarges hidden areas before a vector must be drawn, or 0."""
-        end, has_area, has_colours = 0, False, False
+        end = 0
+        has_area = False
+        has_colours = False
         for number, (step, after) in enumerate(self.sizes(size), 1):
             if not (isinstance(step, _BEFORE_DRAWING) or (is_area(step) and not has_colours)):
                 break
@@ -170,14 +194,19 @@ class Processing:
                 if (max if step.fit is Fit.FILL else min)(after[0] - size[0], after[1] - size[1]) < 0:
                     break
                 end = number
-            size, has_area, has_colours = after, has_area or is_area(step), has_colours or isinstance(step, _OF_COLOURS)
+            size = after
+            has_area = has_area or is_area(step)
+            has_colours = has_colours or isinstance(step, _OF_COLOURS)
         return end
 
     def sizes(self, size: Size) -> Iterator[tuple[Step, Size]]:
-        """Yields each step with the size after it, for a picture of that size. Raises InvalidProcessing, which names the step.
+        """Yields each step with the size after it, for a picture of that size.
 
-        After a `trim`, the sizes are those of the untrimmed picture. A step is then refused only if it fits nothing that may be
-        left, be that a row, a column or a pixel."""
+        Raises InvalidProcessing, which names the step.
+
+        After a `trim`, the sizes are those of the untrimmed picture. A step is then refused only if it fits nothing
+        that may be left, be that a row, a column or a pixel.
+        """
         possible = [size]
         for step in self.steps:
             if isinstance(step, Trim):
@@ -208,7 +237,10 @@ class Processing:
         return frames if self.output_format(given).keeps_frames_of(given) and not self.first_frame else 1
 
     def check_page(self, given: Format, pages: int | None) -> None:
-        """Checks that the upload has the page. Raises InvalidProcessing. `pages`: how many a PDF has, if that is known."""
+        """Checks that the upload has the page.
+
+        Raises InvalidProcessing. `pages`: how many a PDF has, if that is known.
+        """
         page = self.page or 1
         if given is not Format.PDF and page > 1:
             raise InvalidProcessing(
@@ -219,8 +251,12 @@ class Processing:
 
 
 def _sizes_after(step: Step, possible: list[Size]) -> list[Size]:
-    """Returns the size after the step for each possible one. Raises InvalidProcessing if it can be done with none of them."""
-    after, errors = [], []
+    """Returns the size after the step for each possible one.
+
+    Raises InvalidProcessing if it can be done with none of them.
+    """
+    after = []
+    errors = []
     for size in possible:
         try:
             after.append(step.size_after(size))
@@ -233,10 +269,15 @@ def _sizes_after(step: Step, possible: list[Size]) -> list[Size]:
 
 
 def split(text: str) -> list[str]:
-    """Returns the steps of a processing as written, but with coded words for quoted texts. Raises InvalidProcessing if too long."""
+    """Returns the steps of a processing as written, but with coded words for quoted texts.
+
+    Raises InvalidProcessing if too long.
+    """
     parts = code_quoted(text).split("|") if len(text) <= MAX_WITH_TEXTS else []
     if len(text) > MAX_TEXT and not any(_takes_raw(words_of(part)[0]) for part in parts):
-        raise InvalidProcessing(f"The processing may have {MAX_TEXT} characters, or {MAX_WITH_TEXTS} if it draws a text.")
+        raise InvalidProcessing(
+            f"The processing may have {MAX_TEXT} characters, or {MAX_WITH_TEXTS} if it draws a text."
+        )
     return parts
 
 
@@ -245,9 +286,12 @@ def _takes_raw(name: str) -> bool:
 
 
 def parse(text: str | None, *, keeps_unknown: bool = False) -> Processing:
-    """Parses a processing. An empty text or None means the default. Raises InvalidProcessing, which names the wrong step.
+    """Parses a processing.
 
-    `keeps_unknown`: for finding what is stored. An unknown step becomes an AbsentStep, which can't be drawn."""
+    An empty text or None means the default. Raises InvalidProcessing, which names the wrong step.
+
+    `keeps_unknown`: for finding what is stored. An unknown step becomes an AbsentStep, which can't be drawn.
+    """
     text = (text or "").strip() or DEFAULT
     parts = split(text)
     if len(parts) > MAX_STEPS:
@@ -275,7 +319,10 @@ def parse(text: str | None, *, keeps_unknown: bool = False) -> Processing:
         if has_texts:
             raise InvalidProcessing("the texts are too long together. Shorten them, or leave one out.", step="text")
         raise InvalidProcessing("the processing is too long. Leave some steps out.", step="watermark")
-    if any(isinstance(step, PluginStep) for step in found.steps) and len(counted.canonical) > found.max_text - _OUTPUT_TEXT:
+    if (
+        any(isinstance(step, PluginStep) for step in found.steps)
+        and len(counted.canonical) > found.max_text - _OUTPUT_TEXT
+    ):
         raise InvalidProcessing("With the defaults of its steps, the processing is too long. Leave some steps out.")
     return found.with_faces_first()
 
@@ -308,7 +355,8 @@ def _with_step(found: Processing, text: str, before: list[str], *, keeps_unknown
 def resolve(text: str | None, presets: Mapping[str, Processing], *, presets_only: bool) -> Processing:
     """Returns the preset for a text such as `@name`, and parses any other text.
 
-    With `presets_only`, only presets and the default are allowed. Raises InvalidProcessing."""
+    With `presets_only`, only presets and the default are allowed. Raises InvalidProcessing.
+    """
     names = ", ".join(f"@{name}" for name in presets) or "none"
     text = (text or "").strip()
     if text.startswith("@"):

@@ -1,4 +1,7 @@
-"""Finds the settings that let visitors see a protected source's content without its protections. The operator may want them."""
+"""Finds the settings that let visitors see a protected source's content without its protections.
+
+The operator may want them.
+"""
 
 from collections.abc import Collection, Iterator
 from typing import NamedTuple

@@ -20,16 +20,20 @@ def same_look(quality: int, output: Format) -> int:
 def fitted(write: Callable[[int], bytes], quality: int, max_bytes: int) -> bytes:
     """Returns the file with the highest quality up to `quality` that has at most `max_bytes`, or else the one with quality 1.
 
-    `write` returns the file for a quality. This bisects, so it calls `write` at most `1 + max_retries(quality)` times."""
+    `write` returns the file for a quality. This bisects, so it calls `write` at most `1 + max_retries(quality)` times.
+    """
     content = write(quality)
     if len(content) <= max_bytes:
         return content
-    best, fits, too_large = b"", 0, quality
+    best = b""
+    fits = 0
+    too_large = quality
     while too_large - fits > 1:
         middle = (fits + too_large) // 2
         content = write(middle)
         if len(content) <= max_bytes:
-            best, fits = content, middle
+            best = content
+            fits = middle
         else:
             too_large = middle
     return best or content

@@ -1,8 +1,12 @@
-"""A remake from its request to its end. Each function changes an `ImageEdit`, and does no I/O.
+"""A remake from its request to its end.
 
-1. `request_remake` or `request_repair` records it in the completed job, and queues that. Readers still get the old picture.
+Each function changes an `ImageEdit`, and does no I/O.
+
+1. `request_remake` or `request_repair` records it in the completed job, and queues that. Readers still get the old
+   picture.
 2. A worker claims the job, renders `Job.work`, and stores the result under a new key.
-3. `swap_result` changes the name, the steps and the result at once. After a failure, `end_remake` leaves them as they are.
+3. `swap_result` changes the name, the steps and the result at once. After a failure, `end_remake` leaves them as they
+   are.
 4. If it was the first name, the image's own result and its placeholder follow in the same edit.
 """
 
@@ -26,10 +30,15 @@ REPAIR_EVERY = timedelta(minutes=10)
 _WAITING = {"status": ImageStatus.QUEUED, "failure": None, "is_legacy": False}
 
 
-def request_remake(edit: ImageEdit, name: str, requested: Job, max_renditions: int, *, keeps_steps: bool = False) -> None:
-    """Queues the named rendition with the requested steps. Queues nothing if an ordinary new rendition does as well.
+def request_remake(
+    edit: ImageEdit, name: str, requested: Job, max_renditions: int, *, keeps_steps: bool = False
+) -> None:
+    """Queues the named rendition with the requested steps.
 
-    `keeps_steps`: the request named none, so new steps that are waiting stay, and so do those that came meanwhile."""
+    Queues nothing if an ordinary new rendition does as well.
+
+    `keeps_steps`: the request named none, so new steps that are waiting stay, and so do those that came meanwhile.
+    """
     if edit.first.upload.is_trashed:
         raise ImageTrashed
     if not keeps_steps:
@@ -42,7 +51,8 @@ def request_remake(edit: ImageEdit, name: str, requested: Job, max_renditions: i
         requested = replace(requested, processing=job.processing)
     if job.is_throttled(edit.now):
         raise RateLimited(1, 60, 60)
-    processing, is_shared = requested.processing, len(edit.names_of(job)) > 1
+    processing = requested.processing
+    is_shared = len(edit.names_of(job)) > 1
     is_new = edit.with_processing(processing) is None
     if job.result is None:
         if edit.is_content(name):
@@ -73,18 +83,26 @@ def request_content(edit: ImageEdit, name: str, priority: Priority) -> None:
 
 
 def _check_not_busy(edit: ImageEdit, job: Job, name: str) -> None:
-    """A job holds one remake. Another name's may only be replaced if it changes nothing but this job's bytes."""
+    """A job holds one remake.
+
+    Another name's may only be replaced if it changes nothing but this job's bytes.
+    """
     if job.remake and job.remake.name != name and changes_steps(edit, job):
         raise RemakePending
 
 
 def changes_steps(edit: ImageEdit, job: Job) -> bool:
     """Whether the job has a remake that gives new steps to its name, or to the image's own result."""
-    return job.remake is not None and (job.work != job.processing or (edit.is_content(job.remake.name) and not job.is_first))
+    return job.remake is not None and (
+        job.work != job.processing or (edit.is_content(job.remake.name) and not job.is_first)
+    )
 
 
 def request_repair(edit: ImageEdit, lost: Rendition, *, is_request: bool, is_for_link: bool) -> None:
-    """Queues a remake of a lost result, unless the job has another by now. A request also hurries a remake that waits."""
+    """Queues a remake of a lost result, unless the job has another by now.
+
+    A request also hurries a remake that waits.
+    """
     if (job := edit.jobs.get(lost.id)) is None or job.result != lost.result:
         return
     is_recent = job.repair_asked_at is not None and edit.now - job.repair_asked_at < REPAIR_EVERY
@@ -94,13 +112,20 @@ def request_repair(edit: ImageEdit, lost: Rendition, *, is_request: bool, is_for
     if not is_request:
         edit.queue(job, remake=remake)
     elif is_recent:
-        raise Unavailable("object store", "a result is lost again", "The picture's file is lost. Try again in ten minutes.")
+        raise Unavailable(
+            "object store", "a result is lost again", "The picture's file is lost. Try again in ten minutes."
+        )
     else:
-        edit.queue(job, remake=replace(remake, priority=Priority.HIGH, is_for_link=is_for_link), repair_asked_at=edit.now)
+        edit.queue(
+            job, remake=replace(remake, priority=Priority.HIGH, is_for_link=is_for_link), repair_asked_at=edit.now
+        )
 
 
 def end_remake(edit: ImageEdit, claimed: Job, failure: Failure | None = None) -> Job | None:
-    """Leaves the old picture. Returns None if the fence refuses."""
+    """Leaves the old picture.
+
+    Returns None if the fence refuses.
+    """
     job = edit.jobs.get(claimed.id)
     if job is None or job.remake is None or (job.fence, job.work) != (claimed.fence, claimed.work):
         return None
@@ -108,15 +133,25 @@ def end_remake(edit: ImageEdit, claimed: Job, failure: Failure | None = None) ->
 
 
 def swap_result(
-    edit: ImageEdit, claimed: Job, result: Result, new_ids: tuple[UUID, UUID], *, may_free: bool, lost: Result | None = None
+    edit: ImageEdit,
+    claimed: Job,
+    result: Result,
+    new_ids: tuple[UUID, UUID],
+    *,
+    may_free: bool,
+    lost: Result | None = None,
 ) -> None:
-    """Ends a remake with its result. `may_free`: the old picture could be made again. `new_ids`: for jobs that this may add.
+    """Ends a remake with its result.
+
+    `may_free`: the old picture could be made again. `new_ids`: for jobs that this may add.
 
     A *twin* is another job that has the new steps already. `lost`: its result, if that file isn't whole.
-    Raises RemakePending if another job has to end first, and what `_twin_of` does."""
+    Raises RemakePending if another job has to end first, and what `_twin_of` does.
+    """
     if (job := end_remake(edit, claimed)) is None:
         return
-    name, processing = cast(Remake, claimed.remake).name, claimed.work
+    name = cast(Remake, claimed.remake).name
+    processing = claimed.work
     if processing == job.processing:
         _take_result(edit, job, result, instead_of=job)
     if name is None or edit.first.given_names.get(name) not in (job.processing, processing):
@@ -140,7 +175,10 @@ def swap_result(
 
 
 def _change_in_place(edit: ImageEdit, job: Job, processing: str, result: Result, twin: Job | None) -> None:
-    """The usual case: the job goes with its first name. An image's first job has to, so it takes its twin's place."""
+    """The usual case: the job goes with its first name.
+
+    An image's first job has to, so it takes its twin's place.
+    """
     if twin:
         edit.drop(twin)
         if twin.result and _hides_faces(twin):  # a person may have checked that one
@@ -155,11 +193,19 @@ def _keep_old_picture(edit: ImageEdit, old: Job, new_id: UUID, *, may_free: bool
 
 def _split_off(edit: ImageEdit, job: Job, processing: str, result: Result, new_id: UUID) -> None:
     """The job stays with its other names, and the new picture gets a job of its own."""
-    _add_job(edit, replace(job, processing=processing, result=result, is_legacy=False, remade_at=edit.now), new_id, AskedBy.NAME)
+    _add_job(
+        edit,
+        replace(job, processing=processing, result=result, is_legacy=False, remade_at=edit.now),
+        new_id,
+        AskedBy.NAME,
+    )
 
 
 def _join_twin(edit: ImageEdit, job: Job, twin: Job, *, may_free: bool) -> None:
-    """The name gets the twin's picture. Its old job goes, unless that has another name."""
+    """The name gets the twin's picture.
+
+    Its old job goes, unless that has another name.
+    """
     stays = job.is_first or bool(edit.names_of(job))
     if twin.asked_by is AskedBy.LINK:
         edit.change(twin, asked_by=AskedBy.NAME if stays else job.asked_by)
@@ -169,8 +215,12 @@ def _join_twin(edit: ImageEdit, job: Job, twin: Job, *, may_free: bool) -> None:
 
 
 def _update_content(edit: ImageEdit, name: str, result: Result, new_id: UUID) -> None:
-    """A plain PUT has moved the first name away from the first job. That job now takes the place of the name's job."""
-    first, named = edit.first, cast(Job, edit.named(name))
+    """A plain PUT has moved the first name away from the first job.
+
+    That job now takes the place of the name's job.
+    """
+    first = edit.first
+    named = cast(Job, edit.named(name))
     if not edit.is_content(name) or named.is_first or first.failure:
         return
     if _has_other_work(first, name) or _has_other_work(named, name):
@@ -183,8 +233,12 @@ def _update_content(edit: ImageEdit, name: str, result: Result, new_id: UUID) ->
 
 
 def _update_placeholder(edit: ImageEdit, claimed: Job, name: str, result: Result) -> None:
-    """After `processing=none`, the placeholder is borrowed. It follows the first name, and the picture that has lent it."""
-    old, kept = cast(Result, claimed.result), edit.first.kept_placeholder
+    """After `processing=none`, the placeholder is borrowed.
+
+    It follows the first name, and the picture that has lent it.
+    """
+    old = cast(Result, claimed.result)
+    kept = edit.first.kept_placeholder
     follows = name == edit.first_name or kept == (old.color, old.thumbhash)
     looks_different = claimed.work != claimed.processing or Redact.name in claimed.work
     if kept and follows and looks_different and result.color:
@@ -196,9 +250,12 @@ def _has_other_work(job: Job, name: str) -> bool:
 
 
 def _twin_of(edit: ImageEdit, job: Job, processing: str, name: str) -> Job | None:
-    """Returns the completed job that has the new steps already. Removes a failed one, and a source's legacy variant.
+    """Returns the completed job that has the new steps already.
 
-    Raises RemakePending if that job has to end first, and PictureRefused if the image's status depends on its failure."""
+    Removes a failed one, and a source's legacy variant.
+
+    Raises RemakePending if that job has to end first, and PictureRefused if the image's status depends on its failure.
+    """
     if (twin := edit.with_processing(processing)) is None:
         return None
     if not twin.status.is_final or (edit.is_content(name) and _has_other_work(twin, name)):
@@ -232,7 +289,10 @@ def _copied(edit: ImageEdit, picture: Result, key: str) -> Result:
 
 
 def _spare_key(job: Job, result: Result) -> str:
-    """Returns a key of this job for a copy by the attempt that made `result`. It has one more digit than `Job.result_key`."""
+    """Returns a key of this job for a copy by the attempt that made `result`.
+
+    It has one more digit than `Job.result_key`.
+    """
     return f"{job.id}/{result.key.partition('/')[2]}0"
 
 

@@ -1,4 +1,7 @@
-"""A rendition is a picture that is made from an image. It has a status, and ends with a result or a failure."""
+"""A rendition is a picture that is made from an image.
+
+It has a status, and ends with a result or a failure.
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
@@ -53,9 +56,12 @@ class AskedBy(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Measured:
-    """The size of a file's picture in pixels, turned as it is shown. For a PDF, that is one page at 96 dpi.
+    """The size of a file's picture in pixels, turned as it is shown.
 
-    `pages`: how many a PDF has. `duration`: a video's, in seconds. `cpu_seconds`: what it cost, in a worker's reply."""
+    For a PDF, that is one page at 96 dpi.
+
+    `pages`: how many a PDF has. `duration`: a video's, in seconds. `cpu_seconds`: what it cost, in a worker's reply.
+    """
 
     width: int
     height: int
@@ -79,10 +85,13 @@ class FailureCode(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Failure:
-    """Why a picture couldn't be made. `mark_id`: the watermark whose file is to blame, if any.
+    """Why a picture couldn't be made.
+
+    `mark_id`: the watermark whose file is to blame, if any.
 
     `cpu_seconds`: what it cost, in a worker's reply. `lacking`: as for errors. No row stores these three.
-    `is_unreadable`: a remake's original or watermark may still be in the store."""
+    `is_unreadable`: a remake's original or watermark may still be in the store.
+    """
 
     code: FailureCode
     detail: str
@@ -110,10 +119,13 @@ class DelayCode(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Cause:
-    """Why an attempt had no result. The image's owner can read `detail`, so it names no host, path or secret.
+    """Why an attempt had no result.
+
+    The image's owner can read `detail`, so it names no host, path or secret.
 
     `tried_by`: the kinds of workers that have passed the job on, with spaces between them.
-    `since`: the time to store for it, if it goes on from an earlier attempt."""
+    `since`: the time to store for it, if it goes on from an earlier attempt.
+    """
 
     code: DelayCode
     detail: str
@@ -130,14 +142,17 @@ class Delay:
     until: datetime
 
 
-CANCELLATION = Failure(code=FailureCode.CANCELLED, detail="An admin has cancelled this job. Retry the image to process it.")
+CANCELLATION = Failure(
+    code=FailureCode.CANCELLED, detail="An admin has cancelled this job. Retry the image to process it."
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rendered:
     """A processed picture: its size in bytes, its SHA-256 in hex, and its width and height in pixels.
 
-    `color` (its mean colour as `#rrggbb`) and `thumbhash` (in base64) are what a page shows while the picture loads."""
+    `color` (its mean colour as `#rrggbb`) and `thumbhash` (in base64) are what a page shows while the picture loads.
+    """
 
     content_type: str
     size_bytes: int
@@ -157,10 +172,13 @@ class Result(Rendered):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Remake:
-    """A request to render a completed rendition again. With another `processing`, only `name` gets the new picture.
+    """A request to render a completed rendition again.
+
+    With another `processing`, only `name` gets the new picture.
 
     `is_for_link`: a link's visitor has started it, so it counts in the visitors' share of the workers.
-    `reserved_bytes` count in the quota until it ends."""
+    `reserved_bytes` count in the quota until it ends.
+    """
 
     processing: str
     priority: Priority
@@ -172,15 +190,20 @@ class Remake:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rendition:
-    """One picture of an image, with all that it takes to describe or send it. `owner` and `filename` are the image's.
+    """One picture of an image, with all that it takes to describe or send it.
+
+    `owner` and `filename` are the image's.
 
     `processing` is a canonical text, and an image has at most one rendition of each.
     `attempts` counts how often it was tried since it was asked for, or last retried.
-    `expected_bytes`: how large the result of a new rendition may become. A store counts that for the quota, and needn't return it.
+    `expected_bytes`: how large the result of a new rendition may become. A store counts that for the quota, and needn't
+    return it.
     `is_legacy`: a release added it whose `format:auto` neither translated qualities nor avoided rare formats.
     `by_source`: an earlier release stored it for a source (see gateway/images/legacy_variants.py).
-    `remake`: one that hasn't ended. `remake_failure`: why the last one has failed. `remade_at`: when one made the result.
-    `version` grows with each change that readers can see, except the end of a `delay`. Times are UTC."""
+    `remake`: one that hasn't ended. `remake_failure`: why the last one has failed. `remade_at`: when one made the
+    result.
+    `version` grows with each change that readers can see, except the end of a `delay`. Times are UTC.
+    """
 
     id: UUID
     image_id: UUID

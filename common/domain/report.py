@@ -27,10 +27,13 @@ class ListedState(StrEnum):
 
 @dataclass(slots=True)
 class Tally:
-    """Counts a worker's jobs and variants since its start. `waiting`: the backlog, if it was measured since the last report.
+    """Counts a worker's jobs and variants since its start.
+
+    `waiting`: the backlog, if it was measured since the last report.
 
     `calls`: the render calls of all gateways that waited for a process at the last measurement.
-    `calls_since`: since when each measurement has found some."""
+    `calls_since`: since when each measurement has found some.
+    """
 
     completed: int = 0
     failed: int = 0
@@ -42,13 +45,17 @@ class Tally:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Report:
-    """A worker's state, with its `Tally`. The counts are totals, so a lost or repeated report changes no sum.
+    """A worker's state, with its `Tally`.
+
+    The counts are totals, so a lost or repeated report changes no sum.
 
     `number` grows with each report. `busy` and `jobs_per_second` describe the last seconds.
-    `reaches_store` is None if the worker hasn't checked that. `fault`: why it is unfit, as a phrase that follows its host's name.
+    `reaches_store` is None if the worker hasn't checked that. `fault`: why it is unfit, as a phrase that follows its
+    host's name.
     `abilities`: see `Renderer.abilities`. `claims`: each of its jobs' `claim_id`, with spaces between them.
-    `load`, the number of busy processes, and `renders_per_second` are moving averages that begin at 0, as Unix's load does.
-    Reports of 1.31.0 have nothing from `load` on, and earlier ones nothing from `fault` on."""
+    `load`, the number of busy processes, and `renders_per_second` are moving averages that begin at 0, as Unix's load
+    does. Reports of 1.31.0 have nothing from `load` on, and earlier ones nothing from `fault` on.
+    """
 
     id: UUID
     number: int
@@ -81,11 +88,16 @@ class Report:
     def abilities_beyond(self, *others: str) -> dict[str, str]:
         """Returns the lines of its abilities that one of the others lacks, by their names."""
         lines = (self.abilities or "").splitlines()
-        return {line.partition(" (")[0]: line for line in lines if any(line not in each.splitlines() for each in others)}
+        return {
+            line.partition(" (")[0]: line for line in lines if any(line not in each.splitlines() for each in others)
+        }
 
 
 def worker_names(reports: Iterable[Report]) -> dict[Report, str]:
-    """Names each worker `host:pid`. Containers can share both, and then their names end with a part of their ids."""
+    """Names each worker `host:pid`.
+
+    Containers can share both, and then their names end with a part of their ids.
+    """
     names = {each: f"{each.host}:{each.pid}" if each.pid else each.host for each in reports}
     uses = Counter(names.values())
     return {each: name if uses[name] == 1 else f"{name}-{each.id.hex[-6:]}" for each, name in names.items()}

@@ -12,7 +12,10 @@ from common.formats import Format
 
 
 def reserve(edit: ImageEdit, expected_bytes: int, today: RenderLimits) -> None:
-    """Follows `request_remake`. Reserves what the queued job may add, and sets how much room the quota must have for that."""
+    """Follows `request_remake`.
+
+    Reserves what the queued job may add, and sets how much room the quota must have for that.
+    """
     if (job := edit.queued) is None:
         return
     old = edit.before[job.id]
@@ -32,7 +35,9 @@ def reserve(edit: ImageEdit, expected_bytes: int, today: RenderLimits) -> None:
 
 
 def _estimate(job: Job, today: RenderLimits) -> int:
-    kind, size, frames = Format(job.upload.content_type), (job.upload.width, job.upload.height), max(1, job.upload.frames)
+    kind = Format(job.upload.content_type)
+    size = (job.upload.width, job.upload.height)
+    frames = max(1, job.upload.frames)
     try:
         return min(result_bytes(parse(job.processing), kind, size, frames), today.limits.result_bytes)
     except InvalidProcessing:  # a plugin is gone

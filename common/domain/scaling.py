@@ -1,4 +1,7 @@
-"""How many workers the whole system needs. Autoscalers and the overview go by this one rule."""
+"""How many workers the whole system needs.
+
+Autoscalers and the overview go by this one rule.
+"""
 
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -25,7 +28,9 @@ class Need:
 def estimate_need(workers: Collection[Report], waiting: int) -> Need:
     """Returns the busy processes divided by TARGET_BUSY, plus those that would clear the `waiting` jobs and calls in a minute.
 
-    `workers`: the last reports of the running workers. Unfit ones don't count, because they may only be repeating failed work."""
+    `workers`: the last reports of the running workers. Unfit ones don't count, because they may only be repeating
+    failed work.
+    """
     fit = [each for each in workers if not each.why_unfit]
     processes = sum(each.processes for each in fit)
     if not processes:
@@ -42,7 +47,10 @@ def estimate_need(workers: Collection[Report], waiting: int) -> Need:
 
 
 def _render_seconds(workers: Collection[Report]) -> float:
-    """Returns the mean time of the recent renders. The default counts as one of them."""
+    """Returns the mean time of the recent renders.
+
+    The default counts as one of them.
+    """
     seconds = AVERAGE_SECONDS * sum(each.load or 0 for each in workers)
     renders = AVERAGE_SECONDS * sum(each.renders_per_second or 0 for each in workers)
     return (seconds + DEFAULT_RENDER_SECONDS) / (renders + 1)

@@ -1,4 +1,6 @@
-"""The form in which a search compares its words with an image's texts. It ignores case, accents, width and the kind of apostrophe.
+"""The form in which a search compares its words with an image's texts.
+
+It ignores case, accents, width and the kind of apostrophe.
 
 common/adapters/sql/images/search.py does the same in PostgreSQL's SQL, with the patterns from here.
 """
@@ -8,7 +10,8 @@ import unicodedata
 from functools import cache
 from itertools import groupby
 
-# The accents of Latin, Greek and Cyrillic letters, and the optional vowels of Hebrew and Arabic. Other marks make another letter.
+# The accents of Latin, Greek and Cyrillic letters, and the optional vowels of Hebrew and Arabic. Other marks make
+# another letter.
 _ACCENTS = r"\u0300-\u036f\u1ab0-\u1aff\u1dc0-\u1dff\ufe20-\ufe2f\u0591-\u05bd\u05c1\u05c2\u064b-\u0652"
 ACCENTS = f"[{_ACCENTS}]+"
 # This is typed for an apostrophe, but normalizing would make it a space.
@@ -20,10 +23,13 @@ REPLACED = _LETTERS | dict.fromkeys("\u2018\u2019\u02bc\u2032", "'")
 
 @cache
 def stacked_marks() -> str:
-    """Returns a pattern for more combining marks in a row than any language has (UAX #15, 13). Normalizing those takes quadratic
-    time. A database may know a later Unicode, so each character that may become a mark counts as one.
+    """Returns a pattern for more combining marks in a row than any language has (UAX #15, 13).
 
-    It also matches the two ligatures of whole phrases, which normalizing would make up to 18 times as long."""
+    Normalizing those takes quadratic time. A database may know a later Unicode, so each character that may become a
+    mark counts as one.
+
+    It also matches the two ligatures of whole phrases, which normalizing would make up to 18 times as long.
+    """
     ranges = ""
     for is_mark, run in groupby(map(chr, range(0x300, 0x10000)), _may_be_mark):
         if is_mark:
@@ -33,11 +39,17 @@ def stacked_marks() -> str:
 
 
 def _may_be_mark(character: str) -> bool:
-    return unicodedata.category(character) == "Cn" or unicodedata.combining(unicodedata.normalize("NFKD", character)[0]) > 0
+    return (
+        unicodedata.category(character) == "Cn"
+        or unicodedata.combining(unicodedata.normalize("NFKD", character)[0]) > 0
+    )
 
 
 def searched_form(text: str) -> str:
-    """Returns the text in capitals, without accents. It takes linear time."""
+    """Returns the text in capitals, without accents.
+
+    It takes linear time.
+    """
     apart = unicodedata.normalize("NFKD", _compiled(stacked_marks()).sub("", text).replace(ACUTE, "'"))
     text = unicodedata.normalize("NFC", _compiled(ACCENTS).sub("", apart)).upper()
     for old, new in REPLACED.items():
@@ -49,5 +61,8 @@ _compiled = cache(re.compile)
 
 
 def searched_words(word: str) -> list[str]:
-    """Returns the word's searched form. Some signs stand for several words, and an accent alone for the empty one."""
+    """Returns the word's searched form.
+
+    Some signs stand for several words, and an accent alone for the empty one.
+    """
     return searched_form(word).split() or [""]

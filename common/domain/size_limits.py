@@ -12,19 +12,26 @@ from common.formats import Format, Limits, Size
 def check_size(processing: Processing, given: Format, size: Size, frames: int, limits: Limits) -> Size:
     """Returns the size of the output, for an upload of the given format, size and number of frames.
 
-    Raises InvalidProcessing, which names the step, if that isn't possible or is over a limit."""
+    Raises InvalidProcessing, which names the step, if that isn't possible or is over a limit.
+    """
     processing.check_page(given, None)
     output = processing.output_format(given)
     if output.traits.is_cleaned:
         if given is not output:
-            raise InvalidProcessing(f"works for an SVG only, not for {given.name}. Choose another format.", step="format:svg")
+            raise InvalidProcessing(
+                f"works for an SVG only, not for {given.name}. Choose another format.", step="format:svg"
+            )
         return size
     if processing.lossless and output in (Format.JPEG, Format.AVIF):
-        raise InvalidProcessing(f"{output.name} always loses something. Add format:webp or format:png.", step="quality:lossless")
+        raise InvalidProcessing(
+            f"{output.name} always loses something. Add format:webp or format:png.", step="quality:lossless"
+        )
     output_frames = processing.output_frames(given, frames)
     applied = processing.applied_to(given)
     size = (
-        _check_drawing(applied, given, size, limits) if given.is_drawn else check_step_sizes(applied, size, output_frames, limits)
+        _check_drawing(applied, given, size, limits)
+        if given.is_drawn
+        else check_step_sizes(applied, size, output_frames, limits)
     )
     max_pixels = (output.traits.max_moving_pixels if output_frames > 1 else None) or output.max_pixels
     if max(size) > output.max_side or size[0] * size[1] > max_pixels:
@@ -38,7 +45,10 @@ def check_size(processing: Processing, given: Format, size: Size, frames: int, l
 
 
 def _check_drawing(processing: Processing, given: Format, size: Size, limits: Limits) -> Size:
-    """Checks a vector's steps, like `check_step_sizes`. The limits apply to what is drawn, not to the vector's own size."""
+    """Checks a vector's steps, like `check_step_sizes`.
+
+    The limits apply to what is drawn, not to the vector's own size.
+    """
     framing, rest = processing.split_at_drawing(size)
     for step, after in framing.sizes(size):
         if isinstance(step, Resize | Crop):
@@ -54,11 +64,14 @@ def _check_drawing(processing: Processing, given: Format, size: Size, limits: Li
     return check_step_sizes(rest, size, 1, limits)
 
 
-def check_step_sizes(processing: Processing, size: Size, output_frames: int, limits: Limits, original: Size | None = None) -> Size:
+def check_step_sizes(
+    processing: Processing, size: Size, output_frames: int, limits: Limits, original: Size | None = None
+) -> Size:
     """Does what `check_size` does for `output_frames` frames, without the limits of the output's format.
 
-    A side may be as long as the original's longer one, unless a resize enlarges the picture. `original`: its size, if steps
-    before these have made `size` of it."""
+    A side may be as long as the original's longer one, unless a resize enlarges the picture. `original`: its size, if
+    steps before these have made `size` of it.
+    """
     kept_side = min(max(MAX_SIDE, *(original or size)), MAX_KEPT_SIDE)
     for step, (width, height) in processing.sizes(size):
         max_side = MAX_SIDE if isinstance(step, Resize) and (width > size[0] or height > size[1]) else kept_side

@@ -22,22 +22,29 @@ NO_PICTURE = "There is no picture at this path."
 _UNSAFE = re.compile(r"[\\\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 # A web server may tell these from their other forms.
 _SIGNIFICANT = re.compile(r"(\+|%2[Ff])")
-# In the key of a copy by query or by written form, a digest follows this. No path has it, so no other URL shows that copy.
+# In the key of a copy by query or by written form, a digest follows this. No path has it, so no other URL shows that
+# copy.
 DIGEST_MARK = "\\"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class Source:
-    """`origin` ends with a slash. It begins with `http://`, `https://` or `s3://`, or is a folder's absolute path.
+    """`origin` ends with a slash.
 
-    `fallback`: the path that is shown when there is no picture. `widths`: ascending; empty if unsigned requests may have any.
-    `pdf`, `video`, `raw`: it also shows pictures of such files. `files`: the extensions of the files that it sends unchanged.
+    It begins with `http://`, `https://` or `s3://`, or is a folder's absolute path.
+
+    `fallback`: the path that is shown when there is no picture. `widths`: ascending; empty if unsigned requests may
+    have any.
+    `pdf`, `video`, `raw`: it also shows pictures of such files. `files`: the extensions of the files that it sends
+    unchanged.
     `aliases`: other beginnings of addresses that mean the origin; an empty one stands for bare paths.
     `missing`: the kinds of OriginRefused that mean that a file is gone.
     `private_paths`: the beginnings of paths that belong to private sources, as `loosely` writes them.
-    `is_protected`: its `defaults` have protections. If not, `protected_twin` names a source with the same origin that has some.
+    `is_protected`: its `defaults` have protections. If not, `protected_twin` names a source with the same origin that
+    has some.
     `cloud`: set if the source speaks Cloudinary's API and URLs.
-    `is_trial`: it comes from `standalone --source`."""
+    `is_trial`: it comes from `standalone --source`.
+    """
 
     name: str
     owner: str
@@ -90,7 +97,10 @@ class Source:
         return bool(self.files) and extension_of(path) in self.files
 
     def sends(self, path: str) -> bool:
-        """Whether it may send the file at a decoded path. That must also hold for where a link or a redirect leads."""
+        """Whether it may send the file at a decoded path.
+
+        That must also hold for where a link or a redirect leads.
+        """
         # Some web servers ignore what follows a semicolon, and would send `secrets.yml` for `secrets.yml;.txt`.
         is_listed = self.lists(path) and (not self.is_web or self.lists(path.rpartition("/")[2].partition(";")[0]))
         return is_listed and "/." not in f"/{path}" and not self.hides(path)
@@ -101,17 +111,23 @@ class Source:
         return kind is not None and kind.is_taken(self.opt_ins)
 
     def key_of(self, path: str) -> str:
-        """Returns the key of the image that a decoded path shows. Raises ImageNotFound if it is too long for a key."""
+        """Returns the key of the image that a decoded path shows.
+
+        Raises ImageNotFound if it is too long for a key.
+        """
         if len(self.key_prefix) + len(path) > LONGEST_KEY:
             raise InvalidPath(NO_PICTURE)
         return self.key_prefix + path
 
 
 class SourcePath(NamedTuple):
-    """Identifies a file of a source. `path` is decoded, and has no empty segments.
+    """Identifies a file of a source.
+
+    `path` is decoded, and has no empty segments.
 
     `written`: the percent-encoded path, only if the origin may tell it from the canonical form (`+`, `%2F`, `//`).
-    `query`: what a signed address passes on to the origin. For a bucket, that is `versionId=…`."""
+    `query`: what a signed address passes on to the origin. For a bucket, that is `versionId=…`.
+    """
 
     source: Source
     path: str
@@ -120,17 +136,26 @@ class SourcePath(NamedTuple):
 
     @property
     def plain(self) -> "SourcePath":
-        """The path in its canonical form, without a query. An upload under its key wins."""
+        """The path in its canonical form, without a query.
+
+        An upload under its key wins.
+        """
         return SourcePath(self.source, self.path)
 
     @property
     def target(self) -> str:
-        """The percent-encoded path and query for `Origin.open`. It is empty for a plain path."""
+        """The percent-encoded path and query for `Origin.open`.
+
+        It is empty for a plain path.
+        """
         return f"{self.written or quote(self.path)}?{self.query}" if self.query else self.written
 
     @property
     def key(self) -> str:
-        """The key of the file's copy. Raises ImageNotFound if the path is too long for a key."""
+        """The key of the file's copy.
+
+        Raises ImageNotFound if the path is too long for a key.
+        """
         key = self.source.key_of(self.path)
         if not self.target:
             return key
@@ -139,12 +164,18 @@ class SourcePath(NamedTuple):
 
     @property
     def fingerprint(self) -> str:
-        """The prefix of a copy's validator. It changes with the origin, so a copy from an earlier origin is stale."""
+        """The prefix of a copy's validator.
+
+        It changes with the origin, so a copy from an earlier origin is stale.
+        """
         return f"{zlib.crc32(unquote(f'{self.source.origin}{self.path}').encode()):08x} "
 
 
 def path_of_copy(sources: Iterable[Source], upload: Upload) -> SourcePath | None:
-    """Returns the file that a copy is of. Returns None for an upload, a hidden copy, and one by query or by written form."""
+    """Returns the file that a copy is of.
+
+    Returns None for an upload, a hidden copy, and one by query or by written form.
+    """
     if upload.copy is None or upload.key is None or DIGEST_MARK in upload.key:
         return None
     for source in sources:
@@ -158,7 +189,8 @@ def path_of_copy(sources: Iterable[Source], upload: Upload) -> SourcePath | None
 def decoded_path(encoded: str) -> str:
     """Removes the percent-encoding and the empty segments of a path within a source.
 
-    Raises ImageNotFound if the path could lead out of the source, or ends with a slash."""
+    Raises ImageNotFound if the path could lead out of the source, or ends with a slash.
+    """
     try:
         segments = unquote(encoded, errors="strict").split("/")
     except UnicodeDecodeError:
@@ -169,7 +201,10 @@ def decoded_path(encoded: str) -> str:
 
 
 def path_in(source: Source, encoded: str, query: str = "") -> SourcePath:
-    """Reads a percent-encoded path within a source. Raises ImageNotFound if it leads out, or into a private source."""
+    """Reads a percent-encoded path within a source.
+
+    Raises ImageNotFound if it leads out, or into a private source.
+    """
     # A script's address may end with a slash, as in `thumbs/?id=7`.
     path = decoded_path(encoded.removesuffix("/") if query else encoded)
     if source.hides(path):
@@ -185,6 +220,7 @@ def path_in(source: Source, encoded: str, query: str = "") -> SourcePath:
 def loosely(path: str) -> str:
     """Returns one text for all forms of a decoded path that some server takes for the same.
 
-    Some ignore case, Unicode forms, empty segments, what follows a semicolon, and dots and spaces at a segment's end."""
+    Some ignore case, Unicode forms, empty segments, what follows a semicolon, and dots and spaces at a segment's end.
+    """
     *folders, name = unicodedata.normalize("NFKC", path).casefold().replace("+", " ").split("/")
     return "/".join([*filter(None, (folder.partition(";")[0].rstrip(". ") for folder in folders)), name])

@@ -1,4 +1,7 @@
-"""Finds the source and the path that a picture's address means. An address is a percent-encoded URL, or a bare path."""
+"""Finds the source and the path that a picture's address means.
+
+An address is a percent-encoded URL, or a bare path.
+"""
 
 import re
 from collections.abc import Collection, Mapping
@@ -17,15 +20,20 @@ _OBJECT_VERSION = re.compile(r"(?:^|&)versionId=([^&]+)|\A(?![0-9]+\Z)([^=&]+)\Z
 
 
 def locate(sources: Collection[Source], address: str, *, is_signed: bool = False) -> SourcePath:
-    """Returns the file that an address means. Raises ImageNotFound, and InvalidLink for an object's version without a signature.
+    """Returns the file that an address means.
 
-    The longest origin or alias counts. An address without a scheme may be that of any web server or bucket. Else it belongs to
-    the source with the empty alias, or to the only folder. Only a signed address passes its query on."""
+    Raises ImageNotFound, and InvalidLink for an object's version without a signature.
+
+    The longest origin or alias counts. An address without a scheme may be that of any web server or bucket. Else it
+    belongs to the source with the empty alias, or to the only folder. Only a signed address passes its query on.
+    """
     source, rest = _source_and_rest(sources, re.split("[?#]", address, maxsplit=1)[0])
     query = query_of(address)
     if source.is_bucket and (version := _OBJECT_VERSION.search(query)):
         if not is_signed:
-            raise InvalidLink("An object's version needs a signature, because it may show a picture that was deleted.", "address")
+            raise InvalidLink(
+                "An object's version needs a signature, because it may show a picture that was deleted.", "address"
+            )
         return path_in(source, rest, f"versionId={quote(unquote(version[1] or version[2]), safe='', errors='replace')}")
     if source.is_web and is_signed:
         return path_in(source, rest, quote(query, safe=punctuation, errors="replace"))
@@ -41,21 +49,27 @@ def query_of(address: str) -> str:
 
 
 def is_chosen_by_query(address: str) -> bool:
-    """Whether the query may say which picture is meant, as in `get.php?id=1`. After a picture's name, it only gets past caches."""
+    """Whether the query may say which picture is meant, as in `get.php?id=1`.
+
+    After a picture's name, it only gets past caches.
+    """
     return bool(query_of(address)) and not address.partition("?")[0].lower().endswith(_EXTENSIONS)
 
 
 def private_paths(source: Source, sources: Collection[Source]) -> tuple[str, ...]:
     """Returns where private sources lie within a public source's origin or key prefix, for `Source.private_paths`.
 
-    A source with protections counts as private, because the outer one wouldn't apply them."""
+    A source with protections counts as private, because the outer one wouldn't apply them.
+    """
     nested = []
     for other in [each for each in sources if source.public and (each.is_protected or not each.public)]:
         if source.origin and other.origin:
             nested.append((_place(source.origin), _place(other.origin)))
         if source.owner == other.owner and other.key_prefix.startswith(source.key_prefix):
             nested.append(("", loosely(other.key_prefix.removeprefix(source.key_prefix))))
-    return tuple(sorted({inner.removeprefix(outer) for outer, inner in nested if inner.startswith(outer) and inner != outer}))
+    return tuple(
+        sorted({inner.removeprefix(outer) for outer, inner in nested if inner.startswith(outer) and inner != outer})
+    )
 
 
 def protected_twin(source: Source, sources: Collection[Source]) -> str | None:
@@ -63,14 +77,25 @@ def protected_twin(source: Source, sources: Collection[Source]) -> str | None:
     if source.is_protected or not source.origin:
         return None
     # Unlike in `_place`, the case counts: another folder would show other files.
-    origins = {each.name: unquote(_standard(each.origin or "")).replace("https://", "http://", 1) for each in (source, *sources)}
+    origins = {
+        each.name: unquote(_standard(each.origin or "")).replace("https://", "http://", 1)
+        for each in (source, *sources)
+    }
     return next(
-        (each.name for each in sources if each.public and each.is_protected and origins[each.name] == origins[source.name]), None
+        (
+            each.name
+            for each in sources
+            if each.public and each.is_protected and origins[each.name] == origins[source.name]
+        ),
+        None,
     )
 
 
 def as_protected(found: SourcePath, sources: Mapping[str, Source]) -> SourcePath:
-    """Returns the file of an unsigned address: of two sources with one origin, the protected one's. Raises ImageNotFound."""
+    """Returns the file of an unsigned address: of two sources with one origin, the protected one's.
+
+    Raises ImageNotFound.
+    """
     source = sources[twin] if (twin := found.source.protected_twin) else found.source
     if source.hides(found.path):
         raise InvalidPath(NO_PICTURE)
@@ -86,20 +111,28 @@ def _place(origin: str) -> str:
 def _source_and_rest(sources: Collection[Source], address: str) -> tuple[Source, str]:
     local = address.removeprefix("local://").removeprefix("file://")
     has_scheme = "://" in local
-    variants = [address] if has_scheme else [address, local, *(f"{scheme}://{local}" for scheme in ("https", "http", "s3"))]
-    beginnings = [(beginning, source) for source in sources for beginning in (source.origin, *source.aliases) if beginning]
+    variants = (
+        [address] if has_scheme else [address, local, *(f"{scheme}://{local}" for scheme in ("https", "http", "s3"))]
+    )
+    beginnings = [
+        (beginning, source) for source in sources for beginning in (source.origin, *source.aliases) if beginning
+    ]
     for beginning, source in sorted(beginnings, key=lambda each: -len(each[0])):
         for variant in variants:
             if (rest := _below(beginning, variant)) is not None:
                 return _innermost(sources, source, rest)
     if has_scheme:
-        raise AddressUnknown(address, "The picture's address isn't under the origin of any source, nor under one of its aliases.")
-    folders, bare = [each for each in sources if each.is_folder], [each for each in sources if "" in each.aliases]
+        raise AddressUnknown(
+            address, "The picture's address isn't under the origin of any source, nor under one of its aliases."
+        )
+    folders = [each for each in sources if each.is_folder]
+    bare = [each for each in sources if "" in each.aliases]
     for roots in (bare, folders) if local == address else (folders, bare):
         if len(roots) == 1:
             return _innermost(sources, roots[0], local.lstrip("/"))
     raise AddressUnknown(
-        address, """The picture's address isn't under the origin of any source. For bare paths, give one `aliases: [""]`."""
+        address,
+        """The picture's address isn't under the origin of any source. For bare paths, give one `aliases: [""]`.""",
     )
 
 
@@ -114,13 +147,21 @@ def _innermost(sources: Collection[Source], outer: Source, rest: str) -> tuple[S
 
 def _below(origin: str, address: str) -> str | None:
     """Returns the rest of the address if it begins with the origin."""
-    expected, given = _standard(origin).split("/")[:-1], _standard(address).split("/")
-    return "/".join(given[len(expected) :]) if [*map(unquote, given[: len(expected)])] == [*map(unquote, expected)] else None
+    expected = _standard(origin).split("/")[:-1]
+    given = _standard(address).split("/")
+    return (
+        "/".join(given[len(expected) :])
+        if [*map(unquote, given[: len(expected)])] == [*map(unquote, expected)]
+        else None
+    )
 
 
 def _standard(address: str) -> str:
     """Writes a web address's scheme and host in lower case, without a default port."""
     if not (web := _WEB.fullmatch(address)):
         return address
-    scheme, host, port, path = web[1].lower(), web[2].lower(), web[3], web[4] or ""
+    scheme = web[1].lower()
+    host = web[2].lower()
+    port = web[3]
+    path = web[4] or ""
     return f"{scheme}://{host}{'' if port in (None, _DEFAULT_PORTS[scheme]) else f':{port}'}{path}"

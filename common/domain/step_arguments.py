@@ -2,8 +2,9 @@
 
 InvalidProcessing from here has the end of a sentence that begins with the step.
 
-People write a text between quotes, with `""` for a quote. The canonical form is a *coded word*: `~` and the UTF-8 in base64url,
-without padding. `code_quoted` turns the first form into the second. Then a processing can be split at `|`, `:` and `/`.
+People write a text between quotes, with `""` for a quote. The canonical form is a *coded word*: `~` and the UTF-8 in
+base64url, without padding. `code_quoted` turns the first form into the second. Then a processing can be split at `|`,
+`:` and `/`.
 """
 
 import re
@@ -24,7 +25,9 @@ ALIASES = {"jpg": "jpeg", "tif": "tiff", "greyscale": "grayscale", "centre": "ce
 Point = tuple[Decimal, Decimal]
 """A place in a picture of any size, as fractions of its width and height."""
 
-_START, _MIDDLE, _END = Decimal(0), Decimal("0.5"), Decimal(1)
+_START = Decimal(0)
+_MIDDLE = Decimal("0.5")
+_END = Decimal(1)
 CENTER = _MIDDLE, _MIDDLE
 POSITIONS: dict[str, Point] = {
     "center": CENTER,
@@ -61,7 +64,10 @@ def within(number: int, what: str, minimum: int, maximum: int) -> int:
 
 
 def read_box(text: str) -> tuple[int | None, int | None]:
-    """Returns the width and height in `W`, `xH` or `WxH`. Both are None for any other text."""
+    """Returns the width and height in `W`, `xH` or `WxH`.
+
+    Both are None for any other text.
+    """
     box = _BOX.fullmatch(text)
     width, height = (box[1], box[2] or box[3]) if box else (None, None)
     return (
@@ -135,12 +141,18 @@ def printable(text: str, max_characters: int = 40) -> str:
 
 
 def coded(text: str) -> str:
-    """Returns the coded word for a text. `read_text` refuses one with a lone surrogate."""
+    """Returns the coded word for a text.
+
+    `read_text` refuses one with a lone surrogate.
+    """
     return "~" + urlsafe_b64encode(text.encode(errors="surrogatepass")).rstrip(b"=").decode()
 
 
 def code_quoted(processing: str) -> str:
-    """Returns the processing with a coded word for each quoted argument. Any other quote stays, and its step refuses it."""
+    """Returns the processing with a coded word for each quoted argument.
+
+    Any other quote stays, and its step refuses it.
+    """
     if '"' not in processing:
         return processing
     return _QUOTED.sub(lambda found: found[1] + coded(found[2].replace('""', '"')), processing)
@@ -149,14 +161,17 @@ def code_quoted(processing: str) -> str:
 def read_text(word: str) -> str:
     """Returns the text of a raw argument, coded or not.
 
-    Raises InvalidProcessing, whose message is meant to follow the step's name."""
+    Raises InvalidProcessing, whose message is meant to follow the step's name.
+    """
     # `=~` is what `code_quoted` leaves of a="b".
     if '"' in word or "=~" in word:
         raise InvalidProcessing(f"has a quote that isn't closed, or that is in the middle of a word. {_HOW}")
     if not word.startswith("~"):
         word = coded(word)
     if not _CODED.fullmatch(word) or len(word) % 4 == 2:
-        raise InvalidProcessing("after ~ comes UTF-8 in base64url, without padding. Put a text that begins with ~ in quotes.")
+        raise InvalidProcessing(
+            "after ~ comes UTF-8 in base64url, without padding. Put a text that begins with ~ in quotes."
+        )
     with suppress(UnicodeDecodeError):
         text = urlsafe_b64decode(word[1:] + "==").decode()
         if coded(text) == word:

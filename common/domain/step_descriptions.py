@@ -1,4 +1,7 @@
-"""Describes the steps for people, so that a client can offer a control for each. Plugins describe their own."""
+"""Describes the steps for people, so that a client can offer a control for each.
+
+Plugins describe their own.
+"""
 
 from typing import Literal, NamedTuple
 
@@ -11,7 +14,10 @@ from common.formats import OUTPUTS
 
 
 class ArgumentFacts(NamedTuple):
-    """One positional value. With a `default`, it may be left out."""
+    """One positional value.
+
+    With a `default`, it may be left out.
+    """
 
     name: str
     kind: Literal["integer", "number", "choice", "color"]
@@ -36,7 +42,11 @@ def _amount(step: str, name: str) -> tuple[ArgumentFacts]:
     if not issubclass(kind, Filter):
         raise TypeError(f"{step} takes no single number")
     _, minimum, maximum = kind.takes
-    return (ArgumentFacts(name, "number", float(minimum), float(maximum), default=float(kind.default) if kind.default else None),)
+    return (
+        ArgumentFacts(
+            name, "number", float(minimum), float(maximum), default=float(kind.default) if kind.default else None
+        ),
+    )
 
 
 def _integer(name: str, minimum: int, maximum: int) -> tuple[ArgumentFacts]:
@@ -50,26 +60,42 @@ def _choice(name: str, *words: str) -> tuple[ArgumentFacts]:
 _OF_PIXELS = (
     StepFacts("resize", "Scales the picture, or fills a box with it.", ("resize:800", "resize:400x300:fill:auto")),
     StepFacts("crop", "Cuts out a part: its width and height, then its left and top.", ("crop:200x200+10+10",)),
-    StepFacts("trim", "Cuts off borders that have the corner's colour.", ("trim", "trim:30"), _amount("trim", "tolerance")),
+    StepFacts(
+        "trim", "Cuts off borders that have the corner's colour.", ("trim", "trim:30"), _amount("trim", "tolerance")
+    ),
     StepFacts("rotate", "Turns the picture clockwise.", ("rotate:90",), _choice("degrees", "90", "180", "270")),
     StepFacts("flip", "Swaps top and bottom.", ("flip",), ()),
     StepFacts("mirror", "Swaps left and right.", ("mirror",), ()),
     StepFacts("grayscale", "Removes the colours.", ("grayscale",), ()),
-    StepFacts("brightness", "Makes the picture lighter or darker.", ("brightness:20",), _amount("brightness", "percent")),
+    StepFacts(
+        "brightness", "Makes the picture lighter or darker.", ("brightness:20",), _amount("brightness", "percent")
+    ),
     StepFacts("contrast", "Raises or lowers the contrast.", ("contrast:20",), _amount("contrast", "percent")),
-    StepFacts("saturation", "Makes the colours stronger or paler.", ("saturation:50",), _amount("saturation", "percent")),
+    StepFacts(
+        "saturation", "Makes the colours stronger or paler.", ("saturation:50",), _amount("saturation", "percent")
+    ),
     StepFacts("recolor", "Tints or inverts the colours, or changes their hue or gamma.", STEPS["recolor"].examples),
     StepFacts("sharpen", "Makes edges crisper.", ("sharpen:2",), _amount("sharpen", "amount")),
     StepFacts("blur", "Blurs the picture.", ("blur:5",), _amount("blur", "sigma")),
-    StepFacts("pixelate", "Turns the picture into blocks of one colour each.", ("pixelate:8",), _integer("side", 2, 1000)),
-    StepFacts("redact", "Hides all faces, or an area.", ("redact:200x200+10+10", "redact:faces", "redact:faces:pixelate")),
-    StepFacts("pad", "Puts the picture on a larger canvas, without scaling it.", ("pad:1200x1200", "pad:1200x1200:top-left")),
+    StepFacts(
+        "pixelate", "Turns the picture into blocks of one colour each.", ("pixelate:8",), _integer("side", 2, 1000)
+    ),
+    StepFacts(
+        "redact", "Hides all faces, or an area.", ("redact:200x200+10+10", "redact:faces", "redact:faces:pixelate")
+    ),
+    StepFacts(
+        "pad", "Puts the picture on a larger canvas, without scaling it.", ("pad:1200x1200", "pad:1200x1200:top-left")
+    ),
     StepFacts("margin", "Adds room around the picture.", ("margin:20", "margin:10:20:10:20")),
     StepFacts("corners", "Rounds the corners.", ("corners:20", "corners:20:20:0:0")),
-    StepFacts("overlay", "Lays a colour or a gradient over the picture.", ("overlay:000000cc:down:0.5:1", "overlay:00000080")),
+    StepFacts(
+        "overlay", "Lays a colour or a gradient over the picture.", ("overlay:000000cc:down:0.5:1", "overlay:00000080")
+    ),
     StepFacts("text", "Draws a text on the picture.", ('text:"Summer sale":background=00000080',)),
     StepFacts(
-        "watermark", "Lays another of your images over the picture.", ("watermark:01936c2e-7b1a-7c3d-9e4f-5a6b7c8d9e0f:top-left",)
+        "watermark",
+        "Lays another of your images over the picture.",
+        ("watermark:01936c2e-7b1a-7c3d-9e4f-5a6b7c8d9e0f:top-left",),
     ),
 )
 _OF_OUTPUT = (
@@ -81,7 +107,10 @@ _OF_OUTPUT = (
     ),
     StepFacts("page", "Picks a page of a PDF.", ("page:2",), _integer("number", 1, MAX_PAGE)),
     StepFacts(
-        "second", "Picks the frame of a video at this time.", ("second:2.5",), (ArgumentFacts("time", "number", 0, MAX_SECOND),)
+        "second",
+        "Picks the frame of a video at this time.",
+        ("second:2.5",),
+        (ArgumentFacts("time", "number", 0, MAX_SECOND),),
     ),
     StepFacts("frame", "Makes a still picture of an animation's first frame.", ("frame:1",), _choice("number", "1")),
     StepFacts(
@@ -98,10 +127,16 @@ _OF_OUTPUT = (
     ),
     StepFacts("gamut", "Keeps colours beyond sRGB, in Display P3.", ("gamut:p3",), _choice("space", "p3")),
     StepFacts(
-        "max-bytes", "Lowers the quality until the file is no larger.", ("max-bytes:50000",), _integer("bytes", 1, MAX_BYTES)
+        "max-bytes",
+        "Lowers the quality until the file is no larger.",
+        ("max-bytes:50000",),
+        _integer("bytes", 1, MAX_BYTES),
     ),
     StepFacts(
-        "effort", "Spends more time on a smaller file that looks the same.", ("effort:high",), _choice("effort", *map(str, Effort))
+        "effort",
+        "Spends more time on a smaller file that looks the same.",
+        ("effort:high",),
+        _choice("effort", *map(str, Effort)),
     ),
 )
 
@@ -109,7 +144,13 @@ _OF_OUTPUT = (
 def described_steps() -> list[StepFacts]:
     """Returns all steps: those that change pixels, then those of plugins, then those that describe the output."""
     of_plugins = [
-        StepFacts(name, step.declared.description, step.examples, tuple(map(_facts_of, step.declared.arguments)), is_plugin=True)
+        StepFacts(
+            name,
+            step.declared.description,
+            step.examples,
+            tuple(map(_facts_of, step.declared.arguments)),
+            is_plugin=True,
+        )
         for name, step in sorted(STEPS.items())
         if issubclass(step, PluginStep)
     ]

@@ -10,7 +10,10 @@ REDACTED = "it has a redact step"
 
 
 def loss_from(image: Image, name: str, new: Processing) -> str | None:
-    """Returns why the new steps could undo a choice of the owner, or None. A waiting remake counts as made."""
+    """Returns why the new steps could undo a choice of the owner, or None.
+
+    A waiting remake counts as made.
+    """
     if (old := image.named().get(name)) is None:
         return "another rendition has a redact step" if any(map(is_redacted, image.renditions)) else None
     content = content_left_by(image, name)
@@ -18,7 +21,10 @@ def loss_from(image: Image, name: str, new: Processing) -> str | None:
 
 
 def content_left_by(image: Image, name: str) -> Rendition | None:
-    """Returns the image's own picture if a plain PUT has moved this first name away. A remake of the name replaces it too."""
+    """Returns the image's own picture if a plain PUT has moved this first name away.
+
+    A remake of the name replaces it too.
+    """
     first_name, named = next(iter(image.named().items()), (None, None))
     return image.first if name == first_name and image.result and named != image.first else None
 
@@ -50,7 +56,10 @@ def _redacts(processing: str) -> bool:
 
 
 def _own_crops(steps: Processing) -> set[object]:
-    """Returns the areas and points that were chosen for one picture. A position such as `top` suits any."""
+    """Returns the areas and points that were chosen for one picture.
+
+    A position such as `top` suits any.
+    """
     resizes = [step for step in steps.steps if isinstance(step, Resize) and step.focus]
     points = [(step.focus, step.zoom) for step in resizes if step.zoom or step.focus not in POSITIONS.values()]
     return {*points, *(step for step in steps.steps if isinstance(step, Crop))}

@@ -1,4 +1,7 @@
-"""A ticket lets somebody without a token add images to an account. A direct upload is a ticket for one announced file."""
+"""A ticket lets somebody without a token add images to an account.
+
+A direct upload is a ticket for one announced file.
+"""
 
 import hashlib
 import secrets
@@ -27,12 +30,13 @@ LATE_UPLOADS = timedelta(hours=1)
 class Ticket:
     """Permission to upload without logging in.
 
-    `terms`: what its uploads ask for, as JSON. `image_ids`: the images that came by it, also deleted ones,
-    and an id for each PDF that was measured and then refused.
+    `terms`: what its uploads ask for, as JSON. `image_ids`: the images that came by it, also deleted ones, and an id
+    for each PDF that was measured and then refused.
     `sent_names`: their file names as the holder sent them, because the owner may rename them.
 
-    A direct upload has the `sha256` and `filename` of its file, whose exact size is `max_bytes`. It has no `secret_hash` if the
-    file goes straight to the object store."""
+    A direct upload has the `sha256` and `filename` of its file, whose exact size is `max_bytes`. It has no
+    `secret_hash` if the file goes straight to the object store.
+    """
 
     id: UUID
     owner: str
@@ -64,7 +68,10 @@ class Ticket:
             raise TicketExpired("This ticket's uploads are used up. Ask for a new ticket.")
 
     def used_for(self, image_id: UUID, filename: str) -> Self:
-        """Returns the ticket after this image came by it. An image counts once. Raises TicketExpired."""
+        """Returns the ticket after this image came by it.
+
+        An image counts once. Raises TicketExpired.
+        """
         if image_id in self.image_ids:
             return self
         self.check_uploads_left()
@@ -79,7 +86,10 @@ class Ticket:
 
 @dataclass(frozen=True, slots=True)
 class TicketUsage:
-    """An owner's stored tickets. They have their own allowance, as large as the quota for pictures."""
+    """An owner's stored tickets.
+
+    They have their own allowance, as large as the quota for pictures.
+    """
 
     tickets: int
     terms_bytes: int

@@ -19,10 +19,14 @@ _NAME = re.compile(NAME)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UploadOptions:
-    """What an upload asks for. `renditions`: by name, in their order. `copy`: set if a source has fetched the file.
-    `is_default`: the request named no rendition, so they are the operator's default, which may differ when it is repeated.
+    """What an upload asks for.
+
+    `renditions`: by name, in their order. `copy`: set if a source has fetched the file.
+    `is_default`: the request named no rendition, so they are the operator's default, which may differ when it is
+    repeated.
     `replace`: the image may take its key from one with other bytes.
-    `opt_ins`: the options that are on, for the formats that need one."""
+    `opt_ins`: the options that are on, for the formats that need one.
+    """
 
     renditions: dict[str, Processing]
     priority: Priority
@@ -59,15 +63,23 @@ def checked_priority(text: str, caller: Principal, high_priority_role: str | Non
         priority = Priority(text)
     except ValueError:
         raise InvalidParameter("priority", f"must be one of {', '.join(Priority)}") from None
-    if priority is Priority.HIGH and high_priority_role and not caller.is_admin and high_priority_role not in caller.roles:
-        raise Forbidden(f"Only admins and the role {high_priority_role} may use priority=high; leave priority out for normal.")
+    if (
+        priority is Priority.HIGH
+        and high_priority_role
+        and not caller.is_admin
+        and high_priority_role not in caller.roles
+    ):
+        raise Forbidden(
+            f"Only admins and the role {high_priority_role} may use priority=high; leave priority out for normal."
+        )
     return priority
 
 
 def options_as_text(options: UploadOptions, opt_ins: frozenset[str] = frozenset()) -> str:
     """Presets are written out, so a ticket keeps its meaning when they change.
 
-    `opt_ins`: those for visitors. A direct upload always has all."""
+    `opt_ins`: those for visitors. A direct upload always has all.
+    """
     renditions = {name: steps.canonical for name, steps in options.renditions.items()}
     values = {
         "renditions": renditions,

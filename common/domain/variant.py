@@ -1,10 +1,13 @@
-"""A variant is a picture that a source's URL shows. It is a cache entry: the next request can make it again.
+"""A variant is a picture that a source's URL shows.
 
-Its object is the picture, followed by a *trailer* that describes it. So one read gives a response all that it needs, and an object
-that was cut short has no trailer.
+It is a cache entry: the next request can make it again.
 
-Its *use score* is the number of a day. It begins as the day on which the variant is made. Each use moves it to the day after
-itself or after today, up to MAX_DAYS_AHEAD. So frequent use outweighs a visitor's newer requests, and past use fades.
+Its object is the picture, followed by a *trailer* that describes it. So one read gives a response all that it needs,
+and an object that was cut short has no trailer.
+
+Its *use score* is the number of a day. It begins as the day on which the variant is made. Each use moves it to the day
+after itself or after today, up to MAX_DAYS_AHEAD. So frequent use outweighs a visitor's newer requests, and past use
+fades.
 """
 
 import hashlib
@@ -30,7 +33,9 @@ SMALL_BYTES = 256 * 1024
 TRAILER_BYTES = 160
 MAX_DAYS_AHEAD = 30
 NAME_PATTERN = "v[0-9a-f]{32}"
-_TRAILER = re.compile(rb"variant 1 ([a-z/+.-]+) ([0-9]{1,12}) ([0-9a-f]{64}) ([0-9]{1,11}\.[0-9]{6})(?: (\S+) (\S+))? *")
+_TRAILER = re.compile(
+    rb"variant 1 ([a-z/+.-]+) ([0-9]{1,12}) ([0-9a-f]{64}) ([0-9]{1,11}\.[0-9]{6})(?: (\S+) (\S+))? *"
+)
 # Sides are rounded to whole pixels, which changes the shape of a small picture by a few percent.
 _SAME_SHAPE = 0.05
 
@@ -43,7 +48,10 @@ class VariantId(NamedTuple):
 
     @classmethod
     def of(cls, image_id: UUID, processing: str) -> Self:
-        """Returns the id for a canonical processing. The name is never a number, which would make it a rendition's."""
+        """Returns the id for a canonical processing.
+
+        The name is never a number, which would make it a rendition's.
+        """
         return cls(image_id, f"v{hashlib.sha256(processing.encode()).hexdigest()[:32]}")
 
     @property
@@ -54,12 +62,15 @@ class VariantId(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Variant:
-    """A picture at the start of the object `key`. `body` is the picture itself, if it has at most SMALL_BYTES.
+    """A picture at the start of the object `key`.
+
+    `body` is the picture itself, if it has at most SMALL_BYTES.
 
     `is_provisional`: it stands in for the right picture, so caches keep it briefly. It may show `fill:auto` in place of
     `fill:face`, because the worker lacks the models, or come from an earlier release.
     `placeholder`: the mean colour and the ThumbHash, only if the variant was made for them.
-    `is_rendition`: the object is one of the owner's renditions, which no request makes again."""
+    `is_rendition`: the object is one of the owner's renditions, which no request makes again.
+    """
 
     key: str
     content_type: str
@@ -74,8 +85,11 @@ class Variant:
     @classmethod
     def of(cls, key: str, rendered: Rendered, made_at: datetime, body: bytes | None = None) -> Self:
         """Returns the variant for a render's result."""
-        kind, size_bytes = rendered.content_type, rendered.size_bytes
-        return cls(key=key, content_type=kind, size_bytes=size_bytes, sha256=rendered.sha256, made_at=made_at, body=body)
+        kind = rendered.content_type
+        size_bytes = rendered.size_bytes
+        return cls(
+            key=key, content_type=kind, size_bytes=size_bytes, sha256=rendered.sha256, made_at=made_at, body=body
+        )
 
     @classmethod
     def from_trailer(cls, key: str, trailer: bytes) -> Self | None:
@@ -89,15 +103,21 @@ class Variant:
 
     @property
     def trailer(self) -> bytes:
-        """The bytes that follow the picture in its object. `from_trailer` reads them."""
+        """The bytes that follow the picture in its object.
+
+        `from_trailer` reads them.
+        """
         text = f"variant 1 {self.content_type} {self.size_bytes} {self.sha256} {self.made_at.timestamp():.6f}"
         return " ".join((text, *(self.placeholder or ()))).encode().ljust(TRAILER_BYTES)
 
     def begins_with(self, start: bytes) -> bool:
-        """Whether the start of an object matches this picture. It may not, because it was stored without waiting for the disk.
+        """Whether the start of an object matches this picture.
 
-        For a small picture, `start` has all its bytes. For a large one, this only detects zeros, and its hash is checked
-        while it is sent."""
+        It may not, because it was stored without waiting for the disk.
+
+        For a small picture, `start` has all its bytes. For a large one, this only detects zeros, and its hash is
+        checked while it is sent.
+        """
         if self.size_bytes > SMALL_BYTES:
             return any(start[:16])
         return hashlib.sha256(start[: self.size_bytes]).hexdigest() == self.sha256
@@ -109,11 +129,15 @@ def day_of(time: datetime) -> int:
 
 
 def least_used(uses: Mapping[T, tuple[int, datetime]], count: int) -> list[T]:
-    """Returns the `count` variants to evict from an image. `uses`: the use score of each, and when it was made.
+    """Returns the `count` variants to evict from an image.
 
-    Among equal scores, the variants of middle age go first. The older ones were there before a flood of requests, and clients are
-    still waiting for the newer ones."""
-    left, chosen = sorted(uses, key=uses.__getitem__), []
+    `uses`: the use score of each, and when it was made.
+
+    Among equal scores, the variants of middle age go first. The older ones were there before a flood of requests, and
+    clients are still waiting for the newer ones.
+    """
+    left = sorted(uses, key=uses.__getitem__)
+    chosen = []
     for _ in range(min(count, len(left))):
         equals = sum(uses[each][0] == uses[left[0]][0] for each in left)
         chosen.append(left.pop(equals // 2))
@@ -123,8 +147,9 @@ def least_used(uses: Mapping[T, tuple[int, datetime]], count: int) -> list[T]:
 def shows_whole_picture(upload: Upload, processing: Processing, result: Rendered) -> bool:
     """Whether a result looks like the original: all of it, in its colours.
 
-    An image whose upload asked for no rendition borrows the placeholder of a later picture. If that isn't the whole picture, its
-    placeholder is only used until there is a better one."""
+    An image whose upload asked for no rendition borrows the placeholder of a later picture. If that isn't the whole
+    picture, its placeholder is only used until there is a better one.
+    """
     if (processing.page or 1) > 1 or (processing.second is not None and upload.duration is not None):
         return False
     if processing.needs_faces or not all(isinstance(step, Resize | Blur | Sharpen) for step in processing.steps):

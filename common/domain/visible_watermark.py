@@ -1,4 +1,7 @@
-"""Keeps a watermark on the part of the picture that a result shows. Padding doesn't count as the picture."""
+"""Keeps a watermark on the part of the picture that a result shows.
+
+Padding doesn't count as the picture.
+"""
 
 import math
 from collections.abc import Sequence
@@ -23,12 +26,19 @@ _INSETS = (3, 3), (6, 1), (1, 6), (10, 0), (0, 10)
 _NEAR = Fraction(1, 10)
 
 
-def with_visible_mark(steps: Sequence[Step], mark: Watermark, own: Size | None, size: Size, at: int | None = None) -> list[Step]:
-    """Returns the steps with the watermark, moved and made smaller if it would miss the picture. Raises SignatureNeeded.
+def with_visible_mark(
+    steps: Sequence[Step], mark: Watermark, own: Size | None, size: Size, at: int | None = None
+) -> list[Step]:
+    """Returns the steps with the watermark, moved and made smaller if it would miss the picture.
 
-    `own`: the size of its image, if that is known. `size`: the original's. `at`: its index; by default, before the last padding."""
+    Raises SignatureNeeded.
+
+    `own`: the size of its image, if that is known. `size`: the original's. `at`: its index; by default, before the last
+    padding.
+    """
     moves = moves_of(Processing(steps=tuple(steps)).sizes(size), size)
-    sizes, end = [size, *(move.after for move in moves)], len(steps)
+    sizes = [size, *(move.after for move in moves)]
+    end = len(steps)
     pads = [index for index, step in enumerate(steps) if isinstance(step, Pad | Margin)]
     if at is None:
         at = next((index for index in pads if not any(isinstance(step, Crop) for step in steps[index:])), end)
@@ -36,11 +46,16 @@ def with_visible_mark(steps: Sequence[Step], mark: Watermark, own: Size | None, 
     is_trimmed = any(isinstance(step, Trim) for step in steps)
     if not all(move.is_known for move in moves[padded:]) or (is_trimmed and any(map(_may_cut, steps[padded:]))):
         raise SignatureNeeded(["a crop after a pad"])
-    is_certain = not is_trimmed or (at <= padded and _is_near_edges(mark, sizes[at]) and not any(map(_may_cut, steps[at:])))
+    is_certain = not is_trimmed or (
+        at <= padded and _is_near_edges(mark, sizes[at]) and not any(map(_may_cut, steps[at:]))
+    )
     boxes = [_box(mark, each, sizes[at]) for each in ([own] if own else _USUAL_SIZES)]
     if not (is_certain and all(_is_shown(box, moves, at, size) for box in boxes)):
         if is_trimmed:
-            at, mark = padded, _for_any_size(mark, own, sizes[padded], is_round=any(isinstance(step, Corners) for step in steps))
+            at, mark = (
+                padded,
+                _for_any_size(mark, own, sizes[padded], is_round=any(isinstance(step, Corners) for step in steps)),
+            )
         elif visible := next(filterfalse(is_empty, (_visible(moves, size, inset) for inset in _INSETS)), None):
             at, mark = end, replace(mark, placement=_inside(mark, own, sizes[end], visible))
         elif not is_empty(_visible(moves, size, (0, 0))):
@@ -74,7 +89,9 @@ def _is_shown(box: Box, moves: list[Move], at: int, size: Size) -> bool:
 
     def share(other: Box) -> Fraction:
         (left, right), (top, bottom) = overlap(box, other)
-        return Fraction(max(0, right - left), box[0][1] - box[0][0]) * Fraction(max(0, bottom - top), box[1][1] - box[1][0])
+        return Fraction(max(0, right - left), box[0][1] - box[0][0]) * Fraction(
+            max(0, bottom - top), box[1][1] - box[1][0]
+        )
 
     later = moves[at:]
     areas = [(index, step.area) for index, (step, _, _) in enumerate(later) if isinstance(step, Redact) and step.area]
@@ -96,15 +113,20 @@ def _visible(moves: list[Move], size: Size, inset: tuple[int, int]) -> Box:
 
 def _inside(mark: Watermark, own: Size | None, size: Size, visible: Box) -> Placement:
     """Returns the nearest placement within the visible part of a picture of that size."""
-    box, places, sides = _box(mark, own or _USUAL_SIZES[0], size), [], []
+    box = _box(mark, own or _USUAL_SIZES[0], size)
+    places = []
+    sides = []
     for (start, end), (low, high), side, longest in zip(box, visible, size, mark.box(size), strict=True):
         first = min(round(low), math.floor(Fraction(low + high, 2)))
-        last, middle = max(round(high), first + 1), Fraction(start + end, 2)
+        last = max(round(high), first + 1)
+        middle = Fraction(start + end, 2)
         length = min(int(end - start) if own else longest, last - first, MAX_MARK_SIDE)
         before = int(around(middle, length, (first, last))[0])
         # The watermark may not fill its box, so it keeps to the nearest edge.
         align = (Align.START, Align.MIDDLE, Align.END)[min(max(3 * middle // side, 0), 2)]
-        offset = {Align.START: before, Align.MIDDLE: before - (side - length) // 2, Align.END: side - length - before}[align]
+        offset = {Align.START: before, Align.MIDDLE: before - (side - length) // 2, Align.END: side - length - before}[
+            align
+        ]
         places.append(Place(align, Extent.pixels(offset)))
         sides.append(Extent.pixels(length))
     return Placement(places[0], places[1], sides[0], sides[1], down=not mark.enlarges)

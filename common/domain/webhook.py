@@ -36,9 +36,11 @@ DISABLE_AFTER = timedelta(days=5)
 class Webhook:
     """An address to which events are sent.
 
-    `owner`: whose events it gets. `secret` signs what is sent. `disabled_reason`: why the service has disabled it, if it has.
+    `owner`: whose events it gets. `secret` signs what is sent. `disabled_reason`: why the service has disabled it, if
+    it has.
 
-    `created_by`: the account with which it is erased; None if 1.9.0 or an earlier release made it."""
+    `created_by`: the account with which it is erased; None if 1.9.0 or an earlier release made it.
+    """
 
     id: UUID
     owner: str
@@ -59,8 +61,10 @@ class DeliveryStatus(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Delivery:
-    """An event on its way to a webhook. `last_status`: the HTTP status of the last response. `due_at`: the time of the next
-    attempt, if any."""
+    """An event on its way to a webhook.
+
+    `last_status`: the HTTP status of the last response. `due_at`: the time of the next attempt, if any.
+    """
 
     webhook_id: UUID
     event: Event
@@ -75,7 +79,8 @@ class Delivery:
 def pause_after(attempts: int, retry_after: str, now: datetime) -> timedelta | None:
     """Returns how long to wait after so many failed attempts, or None after the last one.
 
-    `retry_after`: the receiver's header, or "". It can make the pause longer, up to the longest of RETRIES."""
+    `retry_after`: the receiver's header, or "". It can make the pause longer, up to the longest of RETRIES.
+    """
     if attempts > len(RETRIES):
         return None
     asked = timedelta(seconds=min(_asked_seconds(retry_after, now), RETRIES[-1].total_seconds()))
@@ -83,7 +88,10 @@ def pause_after(attempts: int, retry_after: str, now: datetime) -> timedelta | N
 
 
 def _asked_seconds(retry_after: str, now: datetime) -> float:
-    """Reads seconds or a date (RFC 9110, 10.2.3). Anything else counts as 0."""
+    """Reads seconds or a date (RFC 9110, 10.2.3).
+
+    Anything else counts as 0.
+    """
     if re.fullmatch(r"[0-9]+(\.[0-9]+)?", retry_after):
         return float(retry_after)
     try:

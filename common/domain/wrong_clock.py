@@ -7,7 +7,9 @@ from typing import Self
 MAX_AHEAD = timedelta(days=1)
 MAX_GAP = timedelta(weeks=1)
 PAUSE = timedelta(days=1)
-CHECK_CLOCK = "If this machine's date is wrong, correct it before then. If the server was only switched off, do nothing."
+CHECK_CLOCK = (
+    "If this machine's date is wrong, correct it before then. If the server was only switched off, do nothing."
+)
 
 
 def is_far_ahead(stored: datetime, now: datetime) -> bool:
@@ -17,17 +19,26 @@ def is_far_ahead(stored: datetime, now: datetime) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class RetentionClock:
-    """`ran_at`: when retention and the trash last ran. `paused_at`: when a gap was first noticed since then."""
+    """`ran_at`: when retention and the trash last ran.
+
+    `paused_at`: when a gap was first noticed since then.
+    """
 
     ran_at: datetime
     paused_at: datetime | None = None
 
     def at(self, now: datetime) -> Self:
-        """Returns the state at that time. Only the first gap starts a pause, so a server that rarely runs still deletes."""
+        """Returns the state at that time.
+
+        Only the first gap starts a pause, so a server that rarely runs still deletes.
+        """
         return replace(self, paused_at=(self.paused_at or now) if now - self.ran_at > MAX_GAP else None)
 
     def pause_reason(self, now: datetime) -> str | None:
-        """Returns why nothing may be deleted now, or None. A pause ends early if the clock is corrected."""
+        """Returns why nothing may be deleted now, or None.
+
+        A pause ends early if the clock is corrected.
+        """
         paused_at = self.at(now).paused_at
         if paused_at is None or now >= paused_at + PAUSE or is_far_ahead(paused_at, now):
             return None

@@ -1,7 +1,7 @@
 """The errors of this program, as one tree that knows nothing about HTTP.
 
-Adapters raise nothing else, except a library's exception that shows a bug in this program. gateway/problems.py says which HTTP
-status and which problem type belong to an error, and worker/consume.py what a worker does with its message.
+Adapters raise nothing else, except a library's exception that shows a bug in this program. gateway/problems.py says
+which HTTP status and which problem type belong to an error, and worker/consume.py what a worker does with its message.
 """
 
 from common.errors.access import (

@@ -9,7 +9,9 @@ from common.errors.base import ImageProcessorError
 class Unauthorized(ImageProcessorError):
     """No token, or one that isn't valid.
 
-    `token_given` is False if the request had no token at all. Then the response asks for one, and names no error (RFC 6750)."""
+    `token_given` is False if the request had no token at all. Then the response asks for one, and names no error (RFC
+    6750).
+    """
 
     def __init__(self, detail: str, *, token_given: bool = True) -> None:
         super().__init__(detail)
@@ -35,7 +37,10 @@ HOW_TO_SIGN = "`image-processor sign URL` signs a source's URL."
 
 
 class SignatureNeeded(InvalidLink):
-    """A URL without a signature that asks for more than its source allows. `names` are those options or steps."""
+    """A URL without a signature that asks for more than its source allows.
+
+    `names` are those options or steps.
+    """
 
     def __init__(self, names: Sequence[str]) -> None:
         self.names = tuple(dict.fromkeys(names))

@@ -2,10 +2,13 @@
 
 
 class ImageProcessorError(Exception):
-    """The root of the tree. `detail` tells the caller what is wrong, and what to do about it.
+    """The root of the tree.
+
+    `detail` tells the caller what is wrong, and what to do about it.
 
     `code` tells clients' programs an error from others with the same problem type.
-    `lacking`: the ability whose lack may have caused it, by its name in common/domain/abilities.py."""
+    `lacking`: the ability whose lack may have caused it, by its name in common/domain/abilities.py.
+    """
 
     code: str | None = None
 

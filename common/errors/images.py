@@ -7,7 +7,9 @@ class RenditionOfUpload(ImageProcessorError):
     """The upload asked for this rendition, so the image's status depends on it, and it can't be deleted."""
 
     def __init__(self) -> None:
-        super().__init__("The upload asked for this rendition, so it stays as long as the image. Only later ones can be deleted.")
+        super().__init__(
+            "The upload asked for this rendition, so it stays as long as the image. Only later ones can be deleted."
+        )
 
 
 class PreconditionFailed(ImageProcessorError):
@@ -17,14 +19,18 @@ class PreconditionFailed(ImageProcessorError):
 class ImageNotFound(ImageProcessorError):
     """Unknown, or somebody else's."""
 
-    def __init__(self, detail: str = "There is no image with this id. Check the id, or upload the picture again.") -> None:
+    def __init__(
+        self, detail: str = "There is no image with this id. Check the id, or upload the picture again."
+    ) -> None:
         super().__init__(detail)
 
 
 class NoSuchRendition(ImageNotFound):
     """A name that none of an image's renditions has."""
 
-    def __init__(self, detail: str = "The image has no rendition with this name. Choose one of its `renditions`.") -> None:
+    def __init__(
+        self, detail: str = "The image has no rendition with this name. Choose one of its `renditions`."
+    ) -> None:
         super().__init__(detail)
 
 
@@ -46,7 +52,9 @@ class SourceUnknown(FileLost):
 class ImageTrashed(ImageNotFound):
     """An image in the trash, for which its owner wants something new."""
 
-    def __init__(self, detail: str = 'This image is in the trash. Restore it first: PATCH it with {"trashed": false}.') -> None:
+    def __init__(
+        self, detail: str = 'This image is in the trash. Restore it first: PATCH it with {"trashed": false}.'
+    ) -> None:
         super().__init__(detail)
 
 

@@ -4,7 +4,10 @@ from common.errors.base import ImageProcessorError
 
 
 class NotMigrated(ImageProcessorError):
-    """A database that isn't at this program's revision. `advice` says how to migrate it."""
+    """A database that isn't at this program's revision.
+
+    `advice` says how to migrate it.
+    """
 
     advice = "run: image-processor migrate"
 

@@ -13,9 +13,12 @@ class UnreadableMessage(ImageProcessorError):
 class RenderFailed(ImageProcessorError):
     """A picture that couldn't be rendered.
 
-    `mark_id`: the watermark whose file is to blame."""
+    `mark_id`: the watermark whose file is to blame.
+    """
 
-    def __init__(self, failure_code: FailureCode, detail: str, mark_id: UUID | None = None, *, lacking: str | None = None) -> None:
+    def __init__(
+        self, failure_code: FailureCode, detail: str, mark_id: UUID | None = None, *, lacking: str | None = None
+    ) -> None:
         super().__init__(detail, lacking=lacking)
         self.failure_code = failure_code
         self.failure = Failure(code=failure_code, detail=detail, mark_id=mark_id, lacking=lacking)
@@ -26,4 +29,7 @@ class PictureRefused(RenderFailed):
 
 
 class RenderInterrupted(RenderFailed):
-    """The child process crashed or hung, or the fetched file wasn't the one that was uploaded. This uses up an attempt."""
+    """The child process crashed or hung, or the fetched file wasn't the one that was uploaded.
+
+    This uses up an attempt.
+    """

@@ -6,7 +6,10 @@ SEND_SMALLER = "Send a smaller one."
 
 
 def readable_size(size_bytes: int) -> str:
-    """Returns a size for people, such as 10 MB, 9.5 KB or 60 bytes. As in upload limits, a MB has 1024 KB."""
+    """Returns a size for people, such as 10 MB, 9.5 KB or 60 bytes.
+
+    As in upload limits, a MB has 1024 KB.
+    """
     for unit, unit_bytes in (("MB", 1 << 20), ("KB", 1 << 10)):
         if size_bytes >= unit_bytes:
             return f"{size_bytes / unit_bytes:,.1f}".removesuffix(".0") + f" {unit}"
@@ -14,7 +17,10 @@ def readable_size(size_bytes: int) -> str:
 
 
 class TooLarge(ImageProcessorError):
-    """Over a limit of bytes or pixels. `send_to`: another way to upload, which takes larger files."""
+    """Over a limit of bytes or pixels.
+
+    `send_to`: another way to upload, which takes larger files.
+    """
 
     def __init__(self, detail: str, send_to: str | None = None) -> None:
         super().__init__(detail)
@@ -30,7 +36,9 @@ class RateLimited(ImageProcessorError):
 
     def __init__(self, limit: int, window_seconds: int, reset_seconds: int) -> None:
         """The caller may make `limit` requests in `window_seconds`, and the next one in `reset_seconds`."""
-        super().__init__(f"{limit} requests in {window_seconds} seconds are allowed; try again in {reset_seconds} seconds.")
+        super().__init__(
+            f"{limit} requests in {window_seconds} seconds are allowed; try again in {reset_seconds} seconds."
+        )
         self.limit = limit
         self.window_seconds = window_seconds
         self.reset_seconds = reset_seconds
@@ -42,7 +50,10 @@ class QuotaExceeded(ImageProcessorError):
     """The caller would have more stored than allowed."""
 
     def __init__(self, stored_bytes: int, size_bytes: int, max_stored_bytes: int) -> None:
-        """`stored_bytes`: what the caller has stored without this picture. `size_bytes`: what it adds, with its results."""
+        """`stored_bytes`: what the caller has stored without this picture.
+
+        `size_bytes`: what it adds, with its results.
+        """
         advice = "Delete images that you no longer need, or ask for smaller results."
         if size_bytes > max_stored_bytes:
             advice = "That is more than you may store at all. Send a smaller picture, or ask for smaller results."

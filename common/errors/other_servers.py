@@ -8,15 +8,22 @@ class ImportFailed(ImageProcessorError):
 
 
 class OriginFailed(ImageProcessorError):
-    """A source's origin that doesn't respond with a file. Only the log and `doctor` show `reason`."""
+    """A source's origin that doesn't respond with a file.
+
+    Only the log and `doctor` show `reason`.
+    """
 
     def __init__(self, reason: str, *, needs_login: bool = False) -> None:
         super().__init__("The server that has this picture is unavailable; try again later.")
-        self.reason, self.needs_login = reason, needs_login
+        self.reason = reason
+        self.needs_login = needs_login
 
 
 class OriginRefused(OriginFailed):
-    """A response by which some origins say that a file is gone. `kind`: "empty", or one that `missing` takes."""
+    """A response by which some origins say that a file is gone.
+
+    `kind`: "empty", or one that `missing` takes.
+    """
 
     def __init__(self, kind: str, reason: str) -> None:
         super().__init__(reason)

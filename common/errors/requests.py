@@ -10,7 +10,10 @@ class BadRequest(ImageProcessorError):
 
 
 class StalledBody(BadRequest):
-    """A body that stopped, or came too slowly. The request wasn't carried out, so a client may repeat it."""
+    """A body that stopped, or came too slowly.
+
+    The request wasn't carried out, so a client may repeat it.
+    """
 
     code = "stalled-body"
 
@@ -20,7 +23,10 @@ class BadMultipart(ImageProcessorError):
 
 
 class InvalidParameter(ImageProcessorError):
-    """A field or parameter with an invalid value. `message` says what is wrong, and `detail` also names the field."""
+    """A field or parameter with an invalid value.
+
+    `message` says what is wrong, and `detail` also names the field.
+    """
 
     def __init__(self, field: str, detail: str) -> None:
         super().__init__(f"{field}: {detail}")
@@ -36,20 +42,32 @@ class AddressRefused(InvalidParameter):
 
 
 class UnsupportedOptions(InvalidParameter):
-    """Options of another service that this one lacks, and that must not be ignored. `names` are all of those in a URL."""
+    """Options of another service that this one lacks, and that must not be ignored.
+
+    `names` are all of those in a URL.
+    """
 
     def __init__(self, names: Sequence[str], advice: str = "") -> None:
-        super().__init__(", ".join(names), "is not supported here; leave it out of the URL" + (advice and f". {advice}"))
+        super().__init__(
+            ", ".join(names), "is not supported here; leave it out of the URL" + (advice and f". {advice}")
+        )
         self.names = tuple(names)
 
 
 class InvalidProcessing(ImageProcessorError):
-    """An unknown or impossible processing step. `step`: its name, where one step of a whole processing is to blame."""
+    """An unknown or impossible processing step.
+
+    `step`: its name, where one step of a whole processing is to blame.
+    """
 
     def __init__(self, detail: str, *, step: str = "", code: str | None = None, lacking: str | None = None) -> None:
-        """`step` may have its arguments, as in resize:800. It is put before `detail`."""
+        """`step` may have its arguments, as in resize:800.
+
+        It is put before `detail`.
+        """
         super().__init__(f"{step}: {detail}" if step else detail, lacking=lacking)
-        self.step, self.code = step.partition(":")[0], code
+        self.step = step.partition(":")[0]
+        self.code = code
         self.step_with_arguments = step
 
 

@@ -11,11 +11,16 @@ DISK_FULL = (errno.ENOSPC, errno.EDQUOT)
 
 
 class TryLater(ImageProcessorError):
-    """Work that has to wait for `service`. Only the log shows `reason`. Catch `Unavailable` to handle only outages."""
+    """Work that has to wait for `service`.
+
+    Only the log shows `reason`. Catch `Unavailable` to handle only outages.
+    """
 
     def __init__(self, service: str, reason: str, detail: str | None = None, *, lacking: str | None = None) -> None:
         verb = "are" if service == "workers" else "is"
-        super().__init__(detail or f"The {service} {verb} unavailable at the moment; try again in a few seconds.", lacking=lacking)
+        super().__init__(
+            detail or f"The {service} {verb} unavailable at the moment; try again in a few seconds.", lacking=lacking
+        )
         self.service = service
         self.reason = reason
 
@@ -44,11 +49,17 @@ class Overloaded(Unavailable):
 
 
 class StoreFault(Unavailable):
-    """A failure that one damaged object can cause, unlike throttling or a refused connection. `read_object` finds out."""
+    """A failure that one damaged object can cause, unlike throttling or a refused connection.
+
+    `read_object` finds out.
+    """
 
 
 class Unreadable(Unavailable):
-    """An object that keeps failing while the store works. It may come back, so nothing is deleted for this."""
+    """An object that keeps failing while the store works.
+
+    It may come back, so nothing is deleted for this.
+    """
 
     code = "unreadable-file"
 
@@ -58,18 +69,27 @@ class Unreadable(Unavailable):
 
 
 class Archived(Unavailable):
-    """An object in cold storage, such as Glacier. It is neither overwritten nor made again."""
+    """An object in cold storage, such as Glacier.
+
+    It is neither overwritten nor made again.
+    """
 
     def __init__(self, reason: str) -> None:
-        super().__init__("object store", reason, "The image's file is archived. Restore it with the object store's own tools.")
+        super().__init__(
+            "object store", reason, "The image's file is archived. Restore it with the object store's own tools."
+        )
 
 
 class ResultLost(Unavailable):
-    """A result whose object is missing or damaged. It can be made again."""
+    """A result whose object is missing or damaged.
+
+    It can be made again.
+    """
 
     def __init__(self, job_id: UUID, key: str) -> None:
         super().__init__("object store", f"the result {key} is missing or damaged")
-        self.job_id, self.key = job_id, key
+        self.job_id = job_id
+        self.key = key
 
 
 class RemakePending(TryLater):
@@ -81,13 +101,17 @@ class RemakePending(TryLater):
 
 
 class PassedOn(TryLater):
-    """Work that needs something which this worker lacks, and another may have. `tried_by`: the kinds of workers that have tried.
+    """Work that needs something which this worker lacks, and another may have.
 
-    `is_for_unfit`: all workers that may have it are unfit."""
+    `tried_by`: the kinds of workers that have tried.
+
+    `is_for_unfit`: all workers that may have it are unfit.
+    """
 
     def __init__(self, lacking: str, tried_by: str, *, is_for_unfit: bool = False) -> None:
         super().__init__("workers", f"A worker lacks {lacking}, and leaves the picture to others.", lacking=lacking)
-        self.tried_by, self.is_for_unfit = tried_by, is_for_unfit
+        self.tried_by = tried_by
+        self.is_for_unfit = is_for_unfit
 
 
 class Full(Unavailable):

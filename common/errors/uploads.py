@@ -6,13 +6,21 @@ from common.errors.base import ImageProcessorError
 class UnsupportedMedia(ImageProcessorError):
     """Not an image of an allowed format.
 
-    `needs_opt_in`: the source's field that would allow it. `before_list`: `detail` without its list of the allowed formats."""
+    `needs_opt_in`: the source's field that would allow it. `before_list`: `detail` without its list of the allowed
+    formats.
+    """
 
     def __init__(
-        self, detail: str, *, needs_opt_in: str | None = None, before_list: str | None = None, lacking: str | None = None
+        self,
+        detail: str,
+        *,
+        needs_opt_in: str | None = None,
+        before_list: str | None = None,
+        lacking: str | None = None,
     ) -> None:
         super().__init__(detail, lacking=lacking)
-        self.needs_opt_in, self.before_list = needs_opt_in, before_list
+        self.needs_opt_in = needs_opt_in
+        self.before_list = before_list
 
 
 class NotUploaded(ImageProcessorError):
@@ -28,5 +36,6 @@ class KeyTaken(ImageProcessorError):
 
     def __init__(self, image_id: object, detail: str | None = None) -> None:
         super().__init__(
-            detail or f"The image {image_id} has this key, and other bytes. Send replace=true to replace it, or choose another key."
+            detail
+            or f"The image {image_id} has this key, and other bytes. Send replace=true to replace it, or choose another key."
         )

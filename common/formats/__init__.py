@@ -1,7 +1,7 @@
 """The picture formats that the service knows, and how it recognizes them.
 
-kinds.py has one record for each format. Each also has a module here that reads its header, for the gateway and the workers alike
-(see check_upload.py). Nothing in this package decodes pixels or needs a picture library.
+kinds.py has one record for each format. Each also has a module here that reads its header, for the gateway and the
+workers alike (see check_upload.py). Nothing in this package decodes pixels or needs a picture library.
 """
 
 import re
@@ -30,20 +30,30 @@ _BRANDS = dict.fromkeys((b"avif", b"avis"), Format.AVIF) | dict.fromkeys(
     (b"heic", b"heix", b"heim", b"heis", b"hevc", b"hevx", b"hevm", b"hevs", b"heif"), Format.HEIC
 )
 PDF_HEADER_BYTES = 1024
-"""A PDF's header may stand anywhere in this many first bytes. Source: Adobe's PDF Reference 1.7, appendix H, note 13."""
+"""A PDF's header may stand anywhere in this many first bytes.
+
+Source: Adobe's PDF Reference 1.7, appendix H, note 13.
+"""
 # ZIP, tar and XML.
 _NO_PDF = re.compile(rb"PK\x03\x04|.{257}ustar|(?:\xef\xbb\xbf)?\s*<(?:\?xml|!--)", re.DOTALL)
 _START = re.compile(rb"(?:\xef\xbb\xbf|\xff\xfe|\xfe\xff)?[\0\s]{0,4096}+<")
 # Declarations and comments, then a DOCTYPE or an element. Nothing is tried twice, so the time is linear.
-_FIRST_NAME = re.compile(r"(?:\s++|<\?.*?\?>|<!--.*?-->)*+<(?:(?i:!DOCTYPE)\s++)?(?:[\w.-]++:)?([\w.-]++)[\s/>\[]", re.DOTALL)
+_FIRST_NAME = re.compile(
+    r"(?:\s++|<\?.*?\?>|<!--.*?-->)*+<(?:(?i:!DOCTYPE)\s++)?(?:[\w.-]++:)?([\w.-]++)[\s/>\[]", re.DOTALL
+)
 SNIFFED_BYTES = 64 * 1024
-"""How many of a file's first bytes `sniff` needs at most. Long comments may come before an SVG's root element."""
+"""How many of a file's first bytes `sniff` needs at most.
+
+Long comments may come before an SVG's root element.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Limits:
-    """The limits of a picture: `pixels` in one frame, `frames`, and `total_pixels` in all frames together. `result_bytes`
-    limits the size of a result's file."""
+    """The limits of a picture: `pixels` in one frame, `frames`, and `total_pixels` in all frames together.
+
+    `result_bytes` limits the size of a result's file.
+    """
 
     pixels: int = 65_000_000
     frames: int = 300
@@ -52,18 +62,25 @@ class Limits:
 
 
 def opt_ins_of(*, svg: bool = True, **others: bool) -> frozenset[str]:
-    """Returns the names of the options that are on. Only a ticket has one for SVG."""
+    """Returns the names of the options that are on.
+
+    Only a ticket has one for SVG.
+    """
     return frozenset(name for name, is_on in {"svg": svg, **others}.items() if is_on)
 
 
 def sniff(head: bytes) -> Format | None:
-    """Returns the format according to the file's first bytes, or None. File names and declared types don't count."""
+    """Returns the format according to the file's first bytes, or None.
+
+    File names and declared types don't count.
+    """
     found = next((kind for signature, kind in _SIGNATURES if signature.match(head)), None)
     if found and found is not Format.MP4:
         return found
     if head[4:8] == b"ftyp":
         end = min(int.from_bytes(head[:4], "big"), len(head))
-        # The main brand comes first, then a version, then the compatible brands. In a short header, the version is a brand.
+        # The main brand comes first, then a version, then the compatible brands. In a short header, the version is a
+        # brand.
         brands = (head[at : at + 4] for at in (8, *range(12, end, 4)))
         return next((_BRANDS[brand] for brand in brands if brand in _BRANDS), found)
     if _has_late_pdf_header(head[:PDF_HEADER_BYTES]):
@@ -72,20 +89,27 @@ def sniff(head: bytes) -> Format | None:
 
 
 def _has_late_pdf_header(head: bytes) -> bool:
-    """Whether a PDF's header follows other bytes. It doesn't count in an archive, or in what may be an SVG."""
+    """Whether a PDF's header follows other bytes.
+
+    It doesn't count in an archive, or in what may be an SVG.
+    """
     return b"%PDF-" in head and not _NO_PDF.match(head) and first_name(head) != "svg"
 
 
 def first_name(head: bytes) -> str | None:
     """Returns the root element's name without its prefix, or None if these first bytes of a file don't show one.
 
-    It tells an SVG from a web page without a parser. Source: XML 1.0, 2.8 and appendix F."""
+    It tells an SVG from a web page without a parser. Source: XML 1.0, 2.8 and appendix F.
+    """
     found = _START.match(head) and _FIRST_NAME.match(text_of(head))
     return found[1] if found else None
 
 
 def text_of(head: bytes) -> str:
-    """Returns a file's first bytes as text. Only ASCII is sure to be right, because the declared encoding is ignored."""
+    """Returns a file's first bytes as text.
+
+    Only ASCII is sure to be right, because the declared encoding is ignored.
+    """
     if head.startswith((b"\xff\xfe", b"<\0")):
         encoding = "utf-16-le"
     else:

@@ -1,7 +1,7 @@
 """Reads the header of a BMP, of Windows or OS/2.
 
-Run-length coding is read with 8 bits a pixel, which ImageMagick writes unless it is told otherwise. With 4 bits it is refused,
-because hardly any program writes it.
+Run-length coding is read with 8 bits a pixel, which ImageMagick writes unless it is told otherwise. With 4 bits it is
+refused, because hardly any program writes it.
 Source: Microsoft, BITMAPCOREHEADER to BITMAPV5HEADER.
 """
 
@@ -10,10 +10,13 @@ from dataclasses import dataclass
 from common.formats.header import Extent, FileBytes, Header
 
 _FILE_HEADER_BYTES = 14
-_CORE, _V5 = 12, 124
+_CORE = 12
+_V5 = 124
 # Windows 3, without masks, with three and with four of them; OS/2 2; Windows 4 and 5.
 _HEADERS = (40, 52, 56, 64, 108, _V5)
-_PLAIN, _RUNS, _MASKS = 0, 1, 3
+_PLAIN = 0
+_RUNS = 1
+_MASKS = 3
 _DEPTHS = {_PLAIN: (1, 4, 8, 16, 24, 32), _RUNS: (8,), _MASKS: (16, 24, 32)}
 _OTHERS = {2: "run-length coding with 4 bits a pixel", 4: "a JPEG inside", 5: "a PNG inside"}
 # The masks of red, green, blue and alpha that programs write and Pillow knows, by the bits of a pixel.
@@ -28,14 +31,18 @@ _KNOWN_MASKS = {
         (0xFF000000, 0xFF0000, 0xFF00, 0xFF),
     },
 }
-_MASKS_AT, _WITH_ALPHA_MASK = 54, 56
+_MASKS_AT = 54
+_WITH_ALPHA_MASK = 56
 _EMBEDDED_PROFILE = 0x4D424544
 _INSTEAD = "an uncompressed BMP with 24 bits a pixel, or as PNG"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BmpHeader(Header):
-    """`profile`: where an embedded ICC profile is. `runs_at`: where the pixels begin if they are run-length coded."""
+    """`profile`: where an embedded ICC profile is.
+
+    `runs_at`: where the pixels begin if they are run-length coded.
+    """
 
     profile: Extent | None
     runs_at: int | None
@@ -43,7 +50,9 @@ class BmpHeader(Header):
 
 def read_bmp(data: FileBytes) -> BmpHeader:
     pixels_at, header_bytes = data.unpack("<II", 10)
-    compression, colours, colour_bytes = _PLAIN, 0, 4
+    compression = _PLAIN
+    colours = 0
+    colour_bytes = 4
     if header_bytes == _CORE:
         width, height, _, depth = data.unpack("<HHHH", 18)
         colour_bytes = 3
@@ -54,7 +63,9 @@ def read_bmp(data: FileBytes) -> BmpHeader:
     height = abs(height)  # negative where the rows run downwards
     data.check_size((width, height))
     if depth not in _DEPTHS.get(compression, ()):
-        raise data.unsupported(_OTHERS.get(compression, f"compression {compression} with {depth} bits a pixel"), _INSTEAD)
+        raise data.unsupported(
+            _OTHERS.get(compression, f"compression {compression} with {depth} bits a pixel"), _INSTEAD
+        )
     if compression == _MASKS:
         masks = data.unpack("<III", _MASKS_AT)
         masks += data.unpack("<I", _MASKS_AT + 12) if header_bytes >= _WITH_ALPHA_MASK else (0,)

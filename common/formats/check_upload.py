@@ -15,7 +15,8 @@ from common.formats.unsupported import NAMED_BY, is_raw, refusal_of
 WINDOW_BYTES = 64 * 1024
 # A few milliseconds. common/formats/header.py says what a step is.
 QUICK_STEPS = 8000
-# The search for a JPEG's next marker counts no steps, so its input is limited instead. Cameras write less before the pixels.
+# The search for a JPEG's next marker counts no steps, so its input is limited instead. Cameras write less before the
+# pixels.
 QUICK_JPEG_BYTES = 128 * 1024
 
 
@@ -25,7 +26,10 @@ READERS: dict[Format, Callable[[FileBytes], Header]] = {
 
 
 def measured_format(source: bytes | Path) -> Format | None:
-    """Returns the file's format if a worker has to measure it, and else None. Blocks."""
+    """Returns the file's format if a worker has to measure it, and else None.
+
+    Blocks.
+    """
     if isinstance(source, bytes):
         return MEASURED.get(recognize(source) or "")
     with source.open("rb") as file:
@@ -33,7 +37,10 @@ def measured_format(source: bytes | Path) -> Format | None:
 
 
 def recognize(content: Content) -> Format | None:
-    """Returns the format of a whole file, or None. Unlike `sniff`, it tells a camera's raw file from a TIFF."""
+    """Returns the format of a whole file, or None.
+
+    Unlike `sniff`, it tells a camera's raw file from a TIFF.
+    """
     kind = sniff(content[:NAMED_BY]) or sniff(content[:SNIFFED_BYTES])
     return Format.RAW if kind is Format.TIFF and is_raw(FileBytes(kind, content, Limits())) else kind
 
@@ -41,9 +48,10 @@ def recognize(content: Content) -> Format | None:
 def read_header(content: Content, limits: Limits) -> Header:
     """Recognizes the format, and returns its header, such as a PngHeader.
 
-    Raises UnsupportedMedia if the file is damaged, cut off or of a kind that isn't decoded, and TooLarge if the picture is over a
-    limit. Whatever the file claims, this takes little time and memory. It finds most files that are cut off; the decoders find the
-    rest. It refuses a format that is measured in the sandbox."""
+    Raises UnsupportedMedia if the file is damaged, cut off or of a kind that isn't decoded, and TooLarge if the picture
+    is over a limit. Whatever the file claims, this takes little time and memory. It finds most files that are cut off;
+    the decoders find the rest. It refuses a format that is measured in the sandbox.
+    """
     head = content[:NAMED_BY]
     kind = sniff(head) or sniff(content[:SNIFFED_BYTES])
     if kind is None or kind not in READERS:
@@ -58,15 +66,18 @@ def read_header(content: Content, limits: Limits) -> Header:
 
 
 class FileWindow:
-    """Lets the readers of headers index a file on disk like bytes. With mmap, all that they touch would stay in the gateway's
-    memory, and for a PNG or GIF that is the whole file.
+    """Lets the readers of headers index a file on disk like bytes.
 
-    Keeps the part that was read last, because readers take a few bytes at a time. Blocks."""
+    With mmap, all that they touch would stay in the gateway's memory, and for a PNG or GIF that is the whole file.
+
+    Keeps the part that was read last, because readers take a few bytes at a time. Blocks.
+    """
 
     def __init__(self, file: BinaryIO) -> None:
         self._descriptor = file.fileno()
         self._size = os.fstat(self._descriptor).st_size
-        self._start, self._window = 0, b""
+        self._start = 0
+        self._window = b""
 
     def __len__(self) -> int:
         return self._size
@@ -88,7 +99,10 @@ class FileWindow:
 
 
 def inspect(source: bytes | Path, limits: Limits) -> Header:
-    """Returns what the picture is. Raises UnsupportedMedia or TooLarge. Blocks, so call it in a thread."""
+    """Returns what the picture is.
+
+    Raises UnsupportedMedia or TooLarge. Blocks, so call it in a thread.
+    """
     if not (len(source) if isinstance(source, bytes) else source.stat().st_size):
         raise UnsupportedMedia("The file is empty. Send the whole picture.")
     if isinstance(source, bytes):
@@ -100,12 +114,15 @@ def inspect(source: bytes | Path, limits: Limits) -> Header:
 def inspect_quickly(content: bytes, limits: Limits) -> Header | None:
     """Does what `inspect` does in a few milliseconds at most, so it may run on the event loop.
 
-    Returns None if the file needs more work or seems damaged; then `inspect` decides. Raises TooLarge."""
+    Returns None if the file needs more work or seems damaged; then `inspect` decides. Raises TooLarge.
+    """
     kind = sniff(content[:NAMED_BY])
     if kind is None or kind not in READERS:
         return None
     try:
-        return _summary(READERS[kind](_QuickBytes(kind, content[:QUICK_JPEG_BYTES] if kind is Format.JPEG else content, limits)))
+        return _summary(
+            READERS[kind](_QuickBytes(kind, content[:QUICK_JPEG_BYTES] if kind is Format.JPEG else content, limits))
+        )
     except (_OutOfStepsError, UnsupportedMedia):
         return None
     except TooLarge:
@@ -129,4 +146,6 @@ class _QuickBytes(FileBytes):
 
 def _summary(found: Header) -> Header:
     """Leaves out what decoders need, which can take megabytes while the upload waits."""
-    return Header(kind=found.kind, size=found.size, orientation=found.orientation, frames=found.frames, loops=found.loops)
+    return Header(
+        kind=found.kind, size=found.size, orientation=found.orientation, frames=found.frames, loops=found.loops
+    )

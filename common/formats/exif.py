@@ -1,7 +1,7 @@
 """Reads the two facts in EXIF that decide how a picture looks: which way up it is, and whether its colours are Adobe RGB.
 
-This isn't a general parser. Such a parser follows the offset of every entry, and a hostile block of a few kilobytes then costs
-gigabytes.
+This isn't a general parser. Such a parser follows the offset of every entry, and a hostile block of a few kilobytes
+then costs gigabytes.
 Sources: TIFF 6.0, section 2 (header and directories); EXIF 2.32, 4.6.4 and 4.6.5; DCF 2.0, 5.7.5.
 """
 
@@ -13,11 +13,18 @@ from common.formats.header import FileBytes
 from common.formats.tiff_directory import Directory
 
 LONGEST_EXIF = 65_536
-"""How many bytes of EXIF are looked at. One JPEG segment holds no more."""
+"""How many bytes of EXIF are looked at.
+
+One JPEG segment holds no more.
+"""
 
 PREFIX = b"Exif\0\0"
 # Tags. _EXIF and _INTEROPERABILITY lead to directories of their own.
-_ORIENTATION, _EXIF, _COLOUR_SPACE, _INTEROPERABILITY, _INDEX = 0x0112, 0x8769, 0xA001, 0xA005, 1
+_ORIENTATION = 0x0112
+_EXIF = 0x8769
+_COLOUR_SPACE = 0xA001
+_INTEROPERABILITY = 0xA005
+_INDEX = 1
 _UNCALIBRATED = 0xFFFF
 
 
@@ -37,8 +44,11 @@ def orientation_of(directory: Directory) -> int:
 
 
 def is_adobe_rgb(exif: bytes) -> bool:
-    """Returns whether the colours are Adobe RGB. Most cameras embed no profile. Instead, they call the colour space uncalibrated,
-    and write the interoperability index "R03"."""
+    """Returns whether the colours are Adobe RGB.
+
+    Most cameras embed no profile. Instead, they call the colour space uncalibrated, and write the interoperability
+    index "R03".
+    """
     with suppress(UnsupportedMedia):
         tiff = _tiff(exif)
         photo = Directory(tiff, Directory(tiff).number(_EXIF))
@@ -48,5 +58,8 @@ def is_adobe_rgb(exif: bytes) -> bool:
 
 
 def _tiff(exif: bytes) -> FileBytes:
-    """Returns the EXIF as a TIFF file. Zeros fill it up, so that the fields before a cut can still be read."""
+    """Returns the EXIF as a TIFF file.
+
+    Zeros fill it up, so that the fields before a cut can still be read.
+    """
     return FileBytes(Format.TIFF, exif.removeprefix(PREFIX)[:LONGEST_EXIF].ljust(LONGEST_EXIF, b"\0"), Limits())

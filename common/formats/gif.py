@@ -1,8 +1,9 @@
 """Reads a GIF from block to block, without decoding pixels.
 
-Where the specification is silent, this does what browsers do. If the first frame reaches beyond the screen, it enlarges the screen.
-Parts of later frames beyond the screen are decoded, but never shown. The trailer may be missing or wrong.
-Source: GIF89a specification, sections 18 to 27. Netscape's extension says how often an animation is shown after the first time.
+Where the specification is silent, this does what browsers do. If the first frame reaches beyond the screen, it enlarges
+the screen. Parts of later frames beyond the screen are decoded, but never shown. The trailer may be missing or wrong.
+Source: GIF89a specification, sections 18 to 27. Netscape's extension says how often an animation is shown after the
+first time.
 """
 
 import struct
@@ -10,10 +11,15 @@ from dataclasses import dataclass
 
 from common.formats.header import Disposal, Extent, FileBytes, Header, StoredFrame
 
-_TRAILER, _EXTENSION, _FRAME, _NOTHING = 0x3B, 0x21, 0x2C, 0x00
-_GRAPHIC_CONTROL, _APPLICATION = 0xF9, 0xFF
+_TRAILER = 0x3B
+_EXTENSION = 0x21
+_FRAME = 0x2C
+_NOTHING = 0x00
+_GRAPHIC_CONTROL = 0xF9
+_APPLICATION = 0xFF
 _LOOPING = b"\x0bNETSCAPE2.0\x03\x01"
-_HAS_COLOURS, _IS_INTERLACED = 0x80, 0x40
+_HAS_COLOURS = 0x80
+_IS_INTERLACED = 0x40
 # Some old encoders write 4 where they mean 3.
 _DISPOSALS = {2: Disposal.CLEAR, 3: Disposal.RESTORE, 4: Disposal.RESTORE}
 # The specification says 2 to 8, and decoders take more.
@@ -22,7 +28,10 @@ _CODE_SIZES = range(1, 13)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GifFrame(StoredFrame):
-    """`colours`: where its colour table is. `control`: its transparency, among others, as the file has it."""
+    """`colours`: where its colour table is.
+
+    `control`: its transparency, among others, as the file has it.
+    """
 
     colours: Extent
     is_interlaced: bool
@@ -37,7 +46,9 @@ class GifHeader(Header):
 def read_gif(data: FileBytes) -> GifHeader:
     width, height, flags = data.unpack("<HHB", 6)
     colours = _colour_table(13, flags)
-    at, loops, reach = colours[1], 1, (0, 0)
+    at = colours[1]
+    loops = 1
+    reach = (0, 0)
     control: bytes | None = None  # what is said of the next frame
     frames: list[GifFrame] = []
     while at < data.size and (block := data.byte(at)) != _TRAILER:
@@ -55,12 +66,14 @@ def read_gif(data: FileBytes) -> GifHeader:
             frame = _read_frame(data, at + 1, colours, control or bytes(4))
             _, _, right, bottom = frame.box
             if not frames:
-                width, height = max(width, right), max(height, bottom)
+                width = max(width, right)
+                height = max(height, bottom)
             frames.append(frame)
             reach = max(width, right, reach[0]), max(height, bottom, reach[1])
             data.check_size(reach)
             data.check_frames(reach, len(frames))
-            at, control = frame.pixels[0][1] + 1, None
+            at = frame.pixels[0][1] + 1
+            control = None
         elif block == _NOTHING:  # some encoders end a frame's data twice
             at += 1
         else:  # browsers take an unknown block for the end

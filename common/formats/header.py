@@ -1,8 +1,8 @@
 """What the readers of all formats share: the header that they return, and safe access to a file's bytes.
 
-Every number in a file is a claim until it is checked. A reader raises UnsupportedMedia or TooLarge and nothing else, and it ends in
-bounded time: it may take MAX_STEPS steps, or more in a large file, each of which is half a microsecond or so. What takes longer
-counts as several steps.
+Every number in a file is a claim until it is checked. A reader raises UnsupportedMedia or TooLarge and nothing else,
+and it ends in bounded time: it may take MAX_STEPS steps, or more in a large file, each of which is half a microsecond
+or so. What takes longer counts as several steps.
 """
 
 import struct
@@ -29,8 +29,10 @@ Box = tuple[int, int, int, int]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Header:
-    """`size` is the picture's as it is stored, before EXIF's `orientation` is applied. `loops` says how often an animation is
-    shown; 0 means for ever."""
+    """`size` is the picture's as it is stored, before EXIF's `orientation` is applied.
+
+    `loops` says how often an animation is shown; 0 means for ever.
+    """
 
     kind: Format
     size: Size
@@ -44,7 +46,10 @@ class Header:
 
 
 def upright(size: Size, orientation: int) -> Size:
-    """Returns the size after the orientation is applied. With an orientation of 5 to 8, pictures are stored lying on their side."""
+    """Returns the size after the orientation is applied.
+
+    With an orientation of 5 to 8, pictures are stored lying on their side.
+    """
     return (size[1], size[0]) if orientation >= 5 else size
 
 
@@ -58,8 +63,12 @@ class Disposal(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StoredFrame:
-    """One frame of a GIF or PNG as it is stored, often only a part of the picture. `pixels`: where its coded pixels are.
-    `replaces`: whether its pixels replace those below, even where they are transparent, instead of being drawn over them."""
+    """One frame of a GIF or PNG as it is stored, often only a part of the picture.
+
+    `pixels`: where its coded pixels are.
+    `replaces`: whether its pixels replace those below, even where they are transparent, instead of being drawn over
+    them.
+    """
 
     box: Box
     pixels: tuple[Extent, ...]
@@ -69,7 +78,10 @@ class StoredFrame:
 
 
 class Content(Protocol):
-    """A file's bytes, which may be on disk. A slice is a copy."""
+    """A file's bytes, which may be on disk.
+
+    A slice is a copy.
+    """
 
     def __len__(self) -> int: ...
     @overload
@@ -90,44 +102,61 @@ class FileBytes:
         self._steps_left = max(MAX_STEPS, self.size // _BYTES_A_STEP)
 
     def spend(self, steps: int = 1) -> None:
-        """Counts work that grows with what the file claims, and raises UnsupportedMedia when it is too much. `byte`, `unpack` and
-        `take` count as one step each."""
+        """Counts work that grows with what the file claims, and raises UnsupportedMedia when it is too much.
+
+        `byte`, `unpack` and `take` count as one step each.
+        """
         self._steps_left -= steps
         if self._steps_left < 0:
             raise self.damaged("it has more parts than any honest file")
 
     def byte(self, at: int) -> int:
-        """Returns one byte, in half the time that `unpack` takes. Raises UnsupportedMedia if the file is too short."""
+        """Returns one byte, in half the time that `unpack` takes.
+
+        Raises UnsupportedMedia if the file is too short.
+        """
         self.spend()
         if at >= self.size:
             raise self.cut_off()
         return self.content[at]
 
     def unpack(self, layout: str, at: int) -> tuple[Any, ...]:
-        """Works like `struct.unpack_from`. Raises UnsupportedMedia if the file is too short."""
+        """Works like `struct.unpack_from`.
+
+        Raises UnsupportedMedia if the file is too short.
+        """
         return struct.unpack(layout, self.take(at, struct.calcsize(layout)))
 
     def take(self, at: int, length: int) -> bytes:
-        """Returns a copy of some bytes. The caller has to limit the length."""
+        """Returns a copy of some bytes.
+
+        The caller has to limit the length.
+        """
         self.spend()
         if at + length > self.size:
             raise self.cut_off()
         return self.content[at : at + length]
 
     def check_end(self, end: int) -> None:
-        """Raises UnsupportedMedia if compressed pixels end behind the end of the file. The last few bytes may be missing: only a
-        decoder knows whether they contain pixels."""
+        """Raises UnsupportedMedia if compressed pixels end behind the end of the file.
+
+        The last few bytes may be missing: only a decoder knows whether they contain pixels.
+        """
         if end > self.size + _MAX_WITHOUT_PIXELS:
             raise self.cut_off()
 
     def check_size(self, size: Size) -> None:
-        """Raises an error if one frame of that size is over the limit. Call this before anything whose time or memory depends on
-        the size."""
+        """Raises an error if one frame of that size is over the limit.
+
+        Call this before anything whose time or memory depends on the size.
+        """
         width, height = size
         if width < 1 or height < 1:
             raise self.damaged(f"it says that the picture has {width} × {height} pixels")
         if width * height > self.limits.pixels:
-            raise TooLarge(f"The picture has {width} × {height} pixels; {self.limits.pixels} in all are allowed. Make it smaller.")
+            raise TooLarge(
+                f"The picture has {width} × {height} pixels; {self.limits.pixels} in all are allowed. Make it smaller."
+            )
 
     def check_frames(self, size: Size, frames: int) -> None:
         """Raises TooLarge if there are too many frames, or too many pixels in all of them."""
@@ -144,10 +173,15 @@ class FileBytes:
         return UnsupportedMedia(f"The {self.kind.name} file is cut off: its end is missing. Send the whole file.")
 
     def damaged(self, why: str) -> UnsupportedMedia:
-        return UnsupportedMedia(f"The header of the {self.kind.name} file is damaged: {why}. Save the picture anew and send that.")
+        return UnsupportedMedia(
+            f"The header of the {self.kind.name} file is damaged: {why}. Save the picture anew and send that."
+        )
 
     def unsupported(self, what: str, instead: str) -> UnsupportedMedia:
-        """For an intact file of a kind that the service doesn't decode. `instead`: what to save the picture as."""
+        """For an intact file of a kind that the service doesn't decode.
+
+        `instead`: what to save the picture as.
+        """
         return UnsupportedMedia(
             f"The {self.kind.name} file uses {what}, which is not supported. Save it as {instead} and send that."
         )

@@ -1,5 +1,6 @@
-"""HEIC and AVIF: reads the boxes that describe the file's main picture, or an AVIF's animation. Of a HEIC sequence, the still
-picture in front counts.
+"""HEIC and AVIF: reads the boxes that describe the file's main picture, or an AVIF's animation.
+
+Of a HEIC sequence, the still picture in front counts.
 
 Source: ISO/IEC 23008-12, 6.5 (properties) and 6.6.2.3 (grids).
 """
@@ -9,7 +10,17 @@ from dataclasses import dataclass, replace
 from common.errors import TooLarge
 from common.formats import Format, Size
 from common.formats.header import Box, Extent, FileBytes, Header
-from common.formats.heif_boxes import Properties, Span, colours, inside_meta, item_extents, kinds, properties, references, shown
+from common.formats.heif_boxes import (
+    Properties,
+    Span,
+    colours,
+    inside_meta,
+    item_extents,
+    kinds,
+    properties,
+    references,
+    shown,
+)
 from common.formats.heif_tracks import read_track
 
 # The fixed part of HEVC's settings, and a limit for the parameter sets that follow. Each tile is decoded with a copy.
@@ -31,9 +42,12 @@ class Tile:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Layer:
-    """The colours of a HEIC, or its transparency. The tiles come row by row, and cover at least `part`, which is shown.
+    """The colours of a HEIC, or its transparency.
 
-    `code_points`: primaries, transfer characteristics, matrix and range, as the box `colr` has them."""
+    The tiles come row by row, and cover at least `part`, which is shown.
+
+    `code_points`: primaries, transfer characteristics, matrix and range, as the box `colr` has them.
+    """
 
     tiles: tuple[Tile, ...]
     tile_size: Size
@@ -45,12 +59,14 @@ class Layer:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HeifHeader(Header):
-    """`part` is what the file shows of the decoded picture, whose size is `coded_size`. `size` is that of the part, before the
-    orientation is applied.
+    """`part` is what the file shows of the decoded picture, whose size is `coded_size`.
 
-    `profile`: an ICC profile. `colours`: the numbers of primaries and transfer characteristics in ITU-T H.273. `layers`: the
-    colours and perhaps the transparency if the coding is HEVC, and none for AV1. `matrix`: H.273's number of the way from
-    the coded channels to RGB. `odd_alpha`: what libavif may refuse about the transparency."""
+    `size` is that of the part, before the orientation is applied.
+
+    `profile`: an ICC profile. `colours`: the numbers of primaries and transfer characteristics in ITU-T H.273.
+    `layers`: the colours and perhaps the transparency if the coding is HEVC, and none for AV1. `matrix`: H.273's number
+    of the way from the coded channels to RGB. `odd_alpha`: what libavif may refuse about the transparency.
+    """
 
     coded_size: Size
     part: Box
@@ -86,7 +102,10 @@ def _header(kind: Format, size: Size, own: Properties, of_tile: Properties) -> H
 
 
 class _Items:
-    """What the `meta` box says about the file's items. The picture, its tiles and its transparency are items."""
+    """What the `meta` box says about the file's items.
+
+    The picture, its tiles and its transparency are items.
+    """
 
     def __init__(self, file: Span) -> None:
         self._file = file.file
@@ -96,12 +115,13 @@ class _Items:
         self._item_extents = dict(item_extents(self._box(b"iloc"), self._boxes.get(b"idat")))
         self._properties = properties(self._box(b"iprp"))
         self._references = list(references(self._boxes[b"iref"])) if b"iref" in self._boxes else []
-        # The tiles of each picture that consists of tiles. They are looked up once, because a hostile file has thousands of such
-        # pictures. If one has several lists of tiles, the first one counts.
+        # The tiles of each picture that consists of tiles. They are looked up once, because a hostile file has
+        # thousands of such pictures. If one has several lists of tiles, the first one counts.
         self._tiles_of = {of: tiles for name, of, tiles in reversed(self._references) if name == b"dimg" and tiles}
 
     def header(self) -> HeifHeader:
-        file, box = self._file, self._box(b"pitm")
+        file = self._file
+        box = self._box(b"pitm")
         item = box.number(2 if box.versioned()[0] == 0 else 4)
         first_tile = self._tiles(item)[0]
         coding = self._kinds.get(first_tile, b"")
@@ -121,22 +141,26 @@ class _Items:
 
     def _checked_size(self, item: int) -> Size:
         """Raises TooLarge if the picture or its tiles are over the limits."""
-        tiles, limit = self._tiles(item), self._file.limits.total_pixels
-        size, tile = self._size_of(item), self._size_of(tiles[0])
+        tiles = self._tiles(item)
+        limit = self._file.limits.total_pixels
+        size = self._size_of(item)
+        tile = self._size_of(tiles[0])
         self._file.check_size(size)
         if len(tiles) * tile[0] * tile[1] > limit:
             raise TooLarge(f"The picture's tiles have more than {limit} pixels. Save it as JPEG and send that.")
         return size
 
     def _layer(self, item: int) -> Layer:
-        size, items = self._checked_size(item), self._tiles(item)
+        size = self._checked_size(item)
+        items = self._tiles(item)
         tile_size = self._size_of(items[0])
         tiles = {one: self._tile(one, tile_size) for one in set(items)}
         columns = rows = 1
         if self._kinds.get(item) == _GRID:
             # It begins with a version and flags.
             layout = Span(self._file, *self._extents(item)[0]).take(4)
-            rows, columns = layout[2] + 1, layout[3] + 1
+            rows = layout[2] + 1
+            columns = layout[3] + 1
             if self._alphas(set(tiles)) or any(self._shown(one, tile_size) != ((0, 0, *tile_size), 1) for one in tiles):
                 raise self._file.unsupported("tiles that are cut, turned or transparent one by one", "JPEG")
         if rows * columns != len(items) or columns * tile_size[0] < size[0] or rows * tile_size[1] < size[1]:

@@ -12,7 +12,8 @@ from common.formats.header import Box, Extent, FileBytes
 # A phone's picture of 200 megapixels has about 1,000 tiles, each in four lists. This allows for 20,000 parts.
 _STEPS_A_PART = 20
 _LONGEST_PROFILE = 4 << 20
-# EXIF's orientation, by where the upright picture's right and down point in the stored one. There, 1 is right and 1j is down.
+# EXIF's orientation, by where the upright picture's right and down point in the stored one. There, 1 is right and 1j is
+# down.
 _ORIENTATIONS = {(1, 1j): 1, (-1, 1j): 2, (-1, -1j): 3, (1, -1j): 4, (1j, 1): 5, (-1j, 1): 6, (-1j, -1): 7, (1j, -1): 8}
 
 
@@ -20,7 +21,9 @@ class Span:
     """A part of the file that is read from front to back."""
 
     def __init__(self, file: FileBytes, at: int, end: int) -> None:
-        self.file, self.at, self.end = file, at, end
+        self.file = file
+        self.at = at
+        self.end = end
 
     def number(self, length: int) -> int:
         return int.from_bytes(self.take(length), "big")
@@ -29,7 +32,10 @@ class Span:
         return int.from_bytes(self.take(length), "big", signed=True)
 
     def take(self, length: int) -> bytes:
-        """Returns a copy of the next bytes. The caller has to limit the length."""
+        """Returns a copy of the next bytes.
+
+        The caller has to limit the length.
+        """
         self.at += length
         if self.at > self.end:
             raise self.file.damaged("one of its parts ends early")
@@ -40,9 +46,14 @@ class Span:
         return self.number(1), self.number(3)
 
     def boxes(self) -> Iterator[tuple[bytes, "Span"]]:
-        """Yields the name and the contents of each box. A box of length 0 reaches to the end."""
+        """Yields the name and the contents of each box.
+
+        A box of length 0 reaches to the end.
+        """
         while self.at < self.end:
-            start, length, name = self.at, self.number(4), self.take(4)
+            start = self.at
+            length = self.number(4)
+            name = self.take(4)
             if length == 1:
                 length = self.number(8)
             end = start + length if length else self.end
@@ -68,7 +79,10 @@ Properties = list[tuple[bytes, Span]]
 
 
 def inside_meta(file: Span) -> dict[bytes, Span]:
-    """Returns the boxes inside `meta`. If there are several of a name, the first one counts."""
+    """Returns the boxes inside `meta`.
+
+    If there are several of a name, the first one counts.
+    """
     has_video = False
     for name, box in file.boxes():
         has_video |= name == b"moov"
@@ -86,23 +100,32 @@ def inside_meta(file: Span) -> dict[bytes, Span]:
 
 
 def item_extents(box: Span, inside: Span | None) -> Iterator[tuple[int, tuple[Extent, ...]]]:
-    """Yields each item, and where its bytes are. `inside`: the box `idat`, which holds small items."""
+    """Yields each item, and where its bytes are.
+
+    `inside`: the box `idat`, which holds small items.
+    """
     version, _ = box.versioned()
     sizes = box.number(2)
-    of_offset, of_length, of_base, of_index = sizes >> 12, sizes >> 8 & 15, sizes >> 4 & 15, sizes & 15 if version else 0
+    of_offset = sizes >> 12
+    of_length = sizes >> 8 & 15
+    of_base = sizes >> 4 & 15
+    of_index = sizes & 15 if version else 0
     for _ in range(box.number(4 if version == 2 else 2)):
         item = box.number(4 if version == 2 else 2)
         method = box.number(2) & 15 if version else 0
         box.take(2)  # which file: always this one
-        base, end = box.number(of_base), box.file.size
+        base = box.number(of_base)
+        end = box.file.size
         if method == 1 and inside is not None:
-            base, end = base + inside.at, inside.end
+            base = base + inside.at
+            end = inside.end
         extents = []
         count = box.number(2)
         box.spend(count + 1)
         for _ in range(count):
             box.take(of_index)
-            start, length = base + box.number(of_offset), box.number(of_length)
+            start = base + box.number(of_offset)
+            length = box.number(of_length)
             extents.append((start, start + length if length else end))
         yield item, tuple(extents) if method < 2 else ()
 
@@ -114,12 +137,16 @@ def kinds(box: Span) -> Iterator[tuple[int, bytes]]:
         if name == b"infe":
             version, _ = entry.versioned()
             if version >= 2:
-                item, _ = entry.number(2 if version == 2 else 4), entry.take(2)
+                item = entry.number(2 if version == 2 else 4)
+                _ = entry.take(2)
                 yield item, entry.take(4)
 
 
 def properties(box: Span) -> dict[int, Properties]:
-    """Returns the properties of each item. The file has one list of properties, and another list that assigns them to items."""
+    """Returns the properties of each item.
+
+    The file has one list of properties, and another list that assigns them to items.
+    """
     found: dict[int, Properties] = {}
     parts = list(box.boxes())
     listed = next((list(part.boxes()) for name, part in parts if name == b"ipco"), [])
@@ -127,7 +154,8 @@ def properties(box: Span) -> dict[int, Properties]:
         if name == b"ipma":
             version, flags = part.versioned()
             for _ in range(part.number(4)):
-                item, count = part.number(4 if version else 2), part.number(1)
+                item = part.number(4 if version else 2)
+                count = part.number(1)
                 part.spend(count + 1)
                 numbers = [part.number(2) & 0x7FFF if flags & 1 else part.number(1) & 0x7F for _ in range(count)]
                 found.setdefault(item, []).extend(listed[number - 1] for number in numbers if 0 < number <= len(listed))
@@ -138,13 +166,17 @@ def references(box: Span) -> Iterator[tuple[bytes, int, tuple[int, ...]]]:
     """Yields each reference: its kind, the item that it belongs to, and the items that it names."""
     width = 4 if box.versioned()[0] else 2
     for name, entry in box.boxes():
-        item, count = entry.number(width), entry.number(2)
+        item = entry.number(width)
+        count = entry.number(2)
         entry.spend(count)
         yield name, item, tuple(entry.number(width) for _ in range(count))
 
 
 def shown(listed: Properties, size: Size) -> tuple[Box, int]:
-    """Returns the part of the stored picture that is shown, and its orientation. The steps may come in any order."""
+    """Returns the part of the stored picture that is shown, and its orientation.
+
+    The steps may come in any order.
+    """
     # Where the shown picture has its top left corner, and where its right and down point. See _ORIENTATIONS.
     corner, right, down = 0j, 1 + 0j, 1j
     width, height = size
@@ -168,14 +200,19 @@ def shown(listed: Properties, size: Size) -> tuple[Box, int]:
 
 
 def _part(box: Span, size: Size) -> tuple[int, int, int, int]:
-    """Returns left, top, width and height. The box has the size, and how far the middle is from the picture's, as fractions."""
+    """Returns left, top, width and height.
+
+    The box has the size, and how far the middle is from the picture's, as fractions.
+    """
     box.spend(2)
     numbers = [(box.signed(4), box.signed(4)) for _ in range(4)]
     if any(below <= 0 for _, below in numbers):
         raise box.file.damaged("the part of the picture to show has an impossible size")
     width, height, x, y = (Fraction(*number) for number in numbers)
-    left, top = int((size[0] - width) / 2 + x), int((size[1] - height) / 2 + y)
-    right, bottom = left + round(width), top + round(height)
+    left = int((size[0] - width) / 2 + x)
+    top = int((size[1] - height) / 2 + y)
+    right = left + round(width)
+    bottom = top + round(height)
     if not (0 <= left < right <= size[0] and 0 <= top < bottom <= size[1]):
         raise box.file.damaged("the part to show reaches beyond the picture")
     return left, top, right - left, bottom - top
@@ -183,7 +220,8 @@ def _part(box: Span, size: Size) -> tuple[int, int, int, int]:
 
 def colours(listed: Properties) -> tuple[bytes | None, bytes | None]:
     """Returns the first profile and the first code points."""
-    profile, code_points = None, None
+    profile = None
+    code_points = None
     for name, found in listed:
         if name == b"colr":
             box = found.part(found.at, found.end)

@@ -30,7 +30,10 @@ def inside(box: Span, name: bytes, *further: bytes) -> Iterator[Span]:
 
 
 def read_track(file: Span) -> Track | None:
-    """Returns the track with the colours, or None if browsers show a still picture. Raises TooLarge for any track over a limit."""
+    """Returns the track with the colours, or None if browsers show a still picture.
+
+    Raises TooLarge for any track over a limit.
+    """
     brands = next(inside(file, b"ftyp"))
     names = brands.take(min(brands.end - brands.at, 256))
     movie = next(inside(file, b"moov"), None) if b"avis" in names and not names.startswith(b"avif") else None
@@ -61,8 +64,12 @@ def _track(box: Span) -> Track | None:
 
 def _frames(table: Span, size: Size) -> int:
     """Also checks that the file is long enough for the last chunk, which is a run of frames."""
-    file, lengths, runs = table.file, _only(table, b"stsz"), _only(table, b"stsc")
-    _, each, frames = lengths.versioned(), lengths.number(4), lengths.number(4)
+    file = table.file
+    lengths = _only(table, b"stsz")
+    runs = _only(table, b"stsc")
+    _ = lengths.versioned()
+    each = lengths.number(4)
+    frames = lengths.number(4)
     if not frames:
         raise file.unsupported("a video in fragments, or without frames", "WebP")
     file.check_frames(size, frames)
@@ -77,7 +84,10 @@ def _frames(table: Span, size: Size) -> int:
 
 
 def _loops(track: Span, duration: int) -> int:
-    """The edit list is one round, and repeats for the track's duration. Without a list, browsers repeat for ever."""
+    """The edit list is one round, and repeats for the track's duration.
+
+    Without a list, browsers repeat for ever.
+    """
     edits = next(inside(track, b"edts", b"elst"), None)
     if edits is None:
         return 0

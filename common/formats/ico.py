@@ -10,19 +10,24 @@ from common.formats import Size
 from common.formats.header import Extent, FileBytes, Header
 from common.formats.png import COLOUR, COLOUR_ALPHA, SIGNATURE, PngHeader, read_png
 
-DIRECTORY_BYTES, ENTRY_BYTES = 6, 16
+DIRECTORY_BYTES = 6
+ENTRY_BYTES = 16
 _INFO_BYTES = 40
 # An entry may lead to any place in a file on disk.
 _STEPS_AN_ENTRY = 200
 _COPIED_A_STEP = 1024
-_PLAIN, _MASKS = 0, 3
+_PLAIN = 0
+_MASKS = 3
 _USUAL_MASKS = (0xFF0000, 0xFF00, 0xFF)
 _DEPTHS = (1, 4, 8, 16, 24, 32)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Bitmap:
-    """Where its parts are. Rows run upwards. `mask` has a bit for each pixel, set where it is transparent, and may be missing."""
+    """Where its parts are.
+
+    Rows run upwards. `mask` has a bit for each pixel, set where it is transparent, and may be missing.
+    """
 
     depth: int
     palette: Extent
@@ -32,14 +37,20 @@ class Bitmap:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IcoHeader(Header):
-    """`extent`: where the largest picture is. The positions in `picture` count from its start."""
+    """`extent`: where the largest picture is.
+
+    The positions in `picture` count from its start.
+    """
 
     extent: Extent
     picture: PngHeader | Bitmap
 
 
 class _Part(FileBytes):
-    """One picture as a file of its own. Its steps count for the whole file."""
+    """One picture as a file of its own.
+
+    Its steps count for the whole file.
+    """
 
     def __init__(self, whole: FileBytes, start: int, end: int) -> None:
         whole.spend((end - start) // _COPIED_A_STEP)
@@ -59,7 +70,8 @@ def read_ico(data: FileBytes) -> IcoHeader:
     if any(start + length > data.size for length, start in entries):
         raise data.cut_off()
     length, start = max(entries, key=lambda entry: _rank(data, entry[1]))
-    part, extent = _Part(data, start, start + length), (start, start + length)
+    part = _Part(data, start, start + length)
+    extent = (start, start + length)
     if part.take(0, len(SIGNATURE)) == SIGNATURE:
         png = read_png(part)
         return IcoHeader(kind=data.kind, size=png.size, orientation=png.orientation, extent=extent, picture=png)

@@ -1,8 +1,10 @@
-"""Reads a JPEG up to the first scan. If the file contains several pictures (MPO), the first one counts.
+"""Reads a JPEG up to the first scan.
 
-The header doesn't say how many bytes the pixels take. So the worker also checks the scans (worker/imaging/decoding/jpeg_scans.py).
-Source: ITU-T T.81, annex B (markers and segments); EXIF 2.32, 4.7.2 (EXIF in APP1); ICC.1:2022, annex B.4 (profiles in APP2);
-ITU-T T.871, 10.1 (JFIF); ITU-T T.872, 6.5.3 (Adobe's segment).
+If the file contains several pictures (MPO), the first one counts.
+
+The header doesn't say how many bytes the pixels take. So the worker also checks the scans
+(worker/imaging/decoding/jpeg_scans.py). Source: ITU-T T.81, annex B (markers and segments); EXIF 2.32, 4.7.2 (EXIF in
+APP1); ICC.1:2022, annex B.4 (profiles in APP2); ITU-T T.871, 10.1 (JFIF); ITU-T T.872, 6.5.3 (Adobe's segment).
 """
 
 import re
@@ -13,13 +15,18 @@ from common.formats import Size
 from common.formats.exif import LONGEST_EXIF, PREFIX, orientation_in
 from common.formats.header import Content, Extent, FileBytes, Header
 
-SCAN, RESTART_INTERVAL = 0xDA, 0xDD
+SCAN = 0xDA
+RESTART_INTERVAL = 0xDD
 FRAMES = (0xC0, 0xC1, 0xC2)
 """Sequential and progressive pictures with Huffman coding."""
 JFIF = b"\xff\xe0\0\x10JFIF\0\1\1\0\0\1\0\1\0\0"
 """The segment that says that a picture is gray or YCbCr, without a resolution or a thumbnail."""
 
-_PROGRESSIVE, _APP0, _APP1, _APP2, _APP14 = 0xC2, 0xE0, 0xE1, 0xE2, 0xEE
+_PROGRESSIVE = 0xC2
+_APP0 = 0xE0
+_APP1 = 0xE1
+_APP2 = 0xE2
+_APP14 = 0xEE
 _RESTARTS = range(0xD0, 0xD8)
 # libjpeg-turbo can decode arithmetic coding, but if data are missing, it makes up the rest and reports nothing.
 _UNSUPPORTED = (
@@ -31,7 +38,8 @@ _UNSUPPORTED = (
 _SEGMENTS = (0xC4, 0xCC, 0xDB, 0xDC, RESTART_INTERVAL, *range(0xE0, 0xF0), 0xFE)
 _MARKER = re.compile(rb"\xff[\x01-\xfe]")
 # In bytes. A search copies them, and no other thread can run meanwhile. Most markers are near.
-_SEARCHED_FIRST, _SEARCHED_AT_ONCE = 1024, 65_536
+_SEARCHED_FIRST = 1024
+_SEARCHED_AT_ONCE = 65_536
 _PROFILE = b"ICC_PROFILE\0"
 _MAX_PROFILE_PIECES = 255
 # Cameras write some dozen segments, and a large profile adds 255.
@@ -41,9 +49,12 @@ _INSTEAD = "a baseline or progressive JPEG with Huffman coding and 8 bits a samp
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JpegHeader(Header):
-    """`samplings`: for the number of each component, how finely it is sampled, across and down. `scans_at`: where the first scan's
-    marker is. `restart_interval`: how many units of a scan lie between two restarts; 0 if there are none.
-    `height_at`: where the two bytes of the height are. `table_numbers`: each component's quantization table."""
+    """`samplings`: for the number of each component, how finely it is sampled, across and down.
+
+    `scans_at`: where the first scan's marker is. `restart_interval`: how many units of a scan lie between two restarts;
+    0 if there are none.
+    `height_at`: where the two bytes of the height are. `table_numbers`: each component's quantization table.
+    """
 
     samplings: dict[int, Size]
     table_numbers: bytes
@@ -56,7 +67,9 @@ class JpegHeader(Header):
 
 
 def read_jpeg(data: FileBytes) -> JpegHeader:
-    at, interval, exif = 2, 0, b""
+    at = 2
+    interval = 0
+    exif = b""
     frame: tuple[Size, dict[int, Size], bytes, bool, int] | None = None
     profile: list[Extent] = []
     while True:
@@ -107,20 +120,24 @@ def read_jpeg(data: FileBytes) -> JpegHeader:
 
 
 def find_marker(content: Content, at: int) -> tuple[int, int] | None:
-    """Returns the next marker, and where the data after it begin. Like decoders, this skips whatever else is between two
-    segments."""
+    """Returns the next marker, and where the data after it begin.
+
+    Like decoders, this skips whatever else is between two segments.
+    """
     length = _SEARCHED_FIRST
     while at < len(content):
         if found := _MARKER.search(content[at : at + length + 1]):
             return found[0][1], at + found.end()
-        at, length = at + length, min(8 * length, _SEARCHED_AT_ONCE)
+        at = at + length
+        length = min(8 * length, _SEARCHED_AT_ONCE)
     return None
 
 
 def with_jfif(bare: bytes, header: JpegHeader, max_bytes: int) -> bytes:
     """Adds JFIF's segment to a file whose metadata were removed, because python-docx and others know a JPEG only by JFIF or EXIF.
 
-    Returns the file as it is if it has the segment, is neither gray nor YCbCr, or would have more than `max_bytes`."""
+    Returns the file as it is if it has the segment, is neither gray nor YCbCr, or would have more than `max_bytes`.
+    """
     if any(marker == _APP0 and body.startswith(b"JFIF\0") for marker, body in leading_segments(bare)):
         return bare
     return bare[:2] + JFIF + bare[2:] if is_gray_or_ycbcr(bare, header) and len(bare) + len(JFIF) <= max_bytes else bare

@@ -1,7 +1,7 @@
 """JPEG XL: reads the size and the orientation from a bare codestream, or from one in a container.
 
-An animation counts as one frame, because only its first is used. Only a decoder finds that a bare codestream is cut off.
-Sources: ISO/IEC 18181-1, annex D (image header); ISO/IEC 18181-2, section 9 (boxes).
+An animation counts as one frame, because only its first is used. Only a decoder finds that a bare codestream is cut
+off. Sources: ISO/IEC 18181-1, annex D (image header); ISO/IEC 18181-2, section 9 (boxes).
 """
 
 from collections.abc import Iterator
@@ -11,7 +11,8 @@ from common.errors import UnsupportedMedia
 from common.formats import Format, Limits, Size
 from common.formats.header import FileBytes, Header
 
-CODESTREAM, CONTAINER = b"\xff\x0a", b"\0\0\0\x0cJXL \r\n\x87\n"
+CODESTREAM = b"\xff\x0a"
+CONTAINER = b"\0\0\0\x0cJXL \r\n\x87\n"
 # Enough of the codestream for all fields that are read here.
 _HEAD_BYTES = 20
 # The width as a multiple of the height.
@@ -19,13 +20,18 @@ _RATIOS = {1: (1, 1), 2: (12, 10), 3: (4, 3), 4: (3, 2), 5: (16, 9), 6: (5, 4), 
 
 
 class _Bits:
-    """Reads the bits that follow the codestream's signature. The lowest bit of each byte comes first."""
+    """Reads the bits that follow the codestream's signature.
+
+    The lowest bit of each byte comes first.
+    """
 
     def __init__(self, data: FileBytes) -> None:
         head = _head(data)
         if not CODESTREAM.startswith(head[:2]):
             raise data.damaged("its container has no picture")
-        self._data, self._bits, self._left = data, int.from_bytes(head[2:], "little"), 8 * len(head[2:])
+        self._data = data
+        self._bits = int.from_bytes(head[2:], "little")
+        self._left = 8 * len(head[2:])
 
     def take(self, count: int = 1) -> int:
         if count > self._left:
@@ -40,7 +46,8 @@ class _Bits:
         def side() -> int:
             return 8 * (1 + self.take(5)) if is_small else 1 + self.take((9, 13, 18, 30)[self.take(2)])
 
-        height, ratio = side(), _RATIOS.get(self.take(3))
+        height = side()
+        ratio = _RATIOS.get(self.take(3))
         return (height * ratio[0] // ratio[1] if ratio else side()), height
 
 
@@ -68,15 +75,20 @@ def is_photo(head: bytes) -> bool:
             return True
         if bits.take() and bits.take(6) >> 3:  # after the orientation: a second size, a preview or an animation
             return False
-        is_float, has_rare_depth = bits.take(), bits.take(2) == 3
+        is_float = bits.take()
+        has_rare_depth = bits.take(2) == 3
         bits.take(6 * has_rare_depth + 4 * is_float + 1)
-        has_extra_channels, is_xyb = bits.take(2), bits.take()
+        has_extra_channels = bits.take(2)
+        is_xyb = bits.take()
         return bool(is_xyb and not has_extra_channels)
     return False
 
 
 def boxes(data: FileBytes) -> Iterator[tuple[bytes, int, int]]:
-    """Yields the name of each box of a container, and where its content begins and ends. The last may end beyond the file."""
+    """Yields the name of each box of a container, and where its content begins and ends.
+
+    The last may end beyond the file.
+    """
     at = len(CONTAINER) if data.content[: len(CONTAINER)] == CONTAINER else data.size
     while at + 8 <= data.size:
         length, name = data.unpack(">I4s", at)
@@ -91,7 +103,10 @@ def boxes(data: FileBytes) -> Iterator[tuple[bytes, int, int]]:
 
 
 def _head(data: FileBytes) -> bytes:
-    """Returns the start of the codestream. A container has it in one box, or in several that each begin with their number."""
+    """Returns the start of the codestream.
+
+    A container has it in one box, or in several that each begin with their number.
+    """
     if data.content[:2] == CODESTREAM:
         return data.content[:_HEAD_BYTES]
     head = b""

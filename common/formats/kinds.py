@@ -1,5 +1,8 @@
-"""The formats, and one record for each with what differs between them. Other code reads the record, and names a format only for
-behaviour that no other format has. CONTRIBUTING.md says how to add one."""
+"""The formats, and one record for each with what differs between them.
+
+Other code reads the record, and names a format only for behaviour that no other format has. CONTRIBUTING.md says how to
+add one.
+"""
 
 from collections.abc import Collection
 from dataclasses import dataclass, replace
@@ -66,7 +69,10 @@ class Format(StrEnum):
 
     @property
     def needs_extra(self) -> bool:
-        """Whether it can't come in unless the workers have the extra that is named like its opt-in. A gateway can't know that."""
+        """Whether it can't come in unless the workers have the extra that is named like its opt-in.
+
+        A gateway can't know that.
+        """
         return self.traits.is_measured and self.traits.optional_package is not None
 
     @property
@@ -94,20 +100,38 @@ class Traits:
     """The properties that differ between formats."""
 
     extensions: tuple[str, ...]
-    """Of files' names. The first is the usual one."""
+    """Of files' names.
+
+    The first is the usual one.
+    """
     signature: bytes = b""
-    """A regular expression for a file's first bytes. Without one, `sniff` has code for the format."""
+    """A regular expression for a file's first bytes.
+
+    Without one, `sniff` has code for the format.
+    """
     reader: str = ""
-    """The function that reads its header, as `module:name`. It takes a FileBytes, and returns a Header."""
+    """The function that reads its header, as `module:name`.
+
+    It takes a FileBytes, and returns a Header.
+    """
     decoder: str = ""
-    """The function that makes its frames (see DECODERS in worker/imaging/decoding). A format that is drawn has none.
-    For one that is measured, it is a module with `measure` and `picture`."""
+    """The function that makes its frames (see DECODERS in worker/imaging/decoding).
+
+    A format that is drawn has none.
+    For one that is measured, it is a module with `measure` and `picture`.
+    """
     loads: tuple[str, ...] = ()
     """The functions that load its libraries before the sandbox closes, because no file can be opened there."""
     is_measured: bool = False
-    """It is too complex for the gateway to parse, so it has no reader. A worker measures it in the sandbox."""
+    """It is too complex for the gateway to parse, so it has no reader.
+
+    A worker measures it in the sandbox.
+    """
     opt_in: str = ""
-    """The option without which a ticket refuses it. If it is measured, so do sources, `push` and `import`."""
+    """The option without which a ticket refuses it.
+
+    If it is measured, so do sources, `push` and `import`.
+    """
     noun: str = ""
     default_output: Format | None = None
     """What an upload becomes if it doesn't keep its format."""
@@ -115,9 +139,15 @@ class Traits:
     is_attachment: bool = False
     """A browser must not open the original, which may have scripts or be of any kind."""
     is_cleaned: bool = False
-    """As an output, it is the original without what could do harm. No pixels are made."""
+    """As an output, it is the original without what could do harm.
+
+    No pixels are made.
+    """
     optional_package: str | None = None
-    """What an extra installs for it. Without that, the self-test leaves the format out."""
+    """What an extra installs for it.
+
+    Without that, the self-test leaves the format out.
+    """
     decoding_milliseconds: int = DECODING_MILLISECONDS
     """The CPU time to decode a megapixel."""
     sample: bytes = b""
@@ -133,18 +163,26 @@ class Traits:
     default_quality: int = DEFAULT_QUALITY
     same_look: tuple[tuple[int, int], ...] = ()
     """JPEG's quality, and the one that looks the same on photos: between that of equal SSIMULACRA2 and that of equal PSNR.
-    Links find their stored renditions by these figures, so a change would change what they show."""
+
+    Links find their stored renditions by these figures, so a change would change what they show.
+    """
     max_side: int = 65_535
     max_pixels: int | None = None
     max_moving_pixels: int | None = None
     """Of one frame of an animation."""
     milliseconds: int = 60
-    """The CPU time to write a megapixel, where domain/encoder_effort.py has no figure. The default is right for animations, whose
-    frames mostly repeat what was there. A photo as PNG costs up to three times as much."""
+    """The CPU time to write a megapixel, where domain/encoder_effort.py has no figure.
+
+    The default is right for animations, whose frames mostly repeat what was there. A photo as PNG costs up to three
+    times as much.
+    """
     high_effort_milliseconds: int | None = None
     high_effort_moving_milliseconds: int | None = None
     bytes_per_pixel: float = 3
-    """How large opaque noise becomes, which compresses worst. A photo takes a fortieth to a third of this."""
+    """How large opaque noise becomes, which compresses worst.
+
+    A photo takes a fortieth to a third of this.
+    """
     alpha_bytes_per_pixel: float = 1
 
 
@@ -240,7 +278,8 @@ _TRAITS = {
         default_quality=75,  # looks a little better than a JPEG of 85, in three quarters of the bytes
         same_look=((1, 1), (10, 11), (30, 38), (50, 48), (70, 56), (80, 62), (85, 70), (90, 84), (95, 92), (100, 100)),
         max_side=32_768,  # libavif, which browsers use, decodes no more by default
-        # A render has 1 GiB by default. The encoder takes about 32 bytes a pixel, and 180 for an animation with transparency.
+        # A render has 1 GiB by default. The encoder takes about 32 bytes a pixel, and 180 for an animation with
+        # transparency.
         max_pixels=25_000_000,
         max_moving_pixels=4_000_000,
         milliseconds=150,
@@ -295,10 +334,29 @@ _TRAITS = {
     Format.MOV: replace(_VIDEO, extensions=("mov",), signature=rb".{4}ftypqt  |[\x00-\x08].{3}(?:moov|mdat|wide)"),
     # Sound, CR3 and HEIF have the same first box. `sniff` looks for the brands of HEIC and AVIF first.
     Format.MP4: replace(_VIDEO, extensions=("mp4", "m4v"), signature=rb".{4}ftyp(?!M4[ABP] |crx |mif1|msf1)"),
-    Format.WEBM: replace(_VIDEO, extensions=("webm",), signature=rb"\x1a\x45\xdf\xa3.{,64}\x42\x82.{1,8}webm", sample=samples.WEBM),
+    Format.WEBM: replace(
+        _VIDEO, extensions=("webm",), signature=rb"\x1a\x45\xdf\xa3.{,64}\x42\x82.{1,8}webm", sample=samples.WEBM
+    ),
     Format.MKV: replace(_VIDEO, extensions=("mkv",), signature=rb"\x1a\x45\xdf\xa3"),
     Format.RAW: Traits(
-        extensions=("dng", "nef", "nrw", "arw", "cr2", "cr3", "crw", "raf", "orf", "rw2", "pef", "srw", "3fr", "iiq", "mrw", "x3f"),
+        extensions=(
+            "dng",
+            "nef",
+            "nrw",
+            "arw",
+            "cr2",
+            "cr3",
+            "crw",
+            "raf",
+            "orf",
+            "rw2",
+            "pef",
+            "srw",
+            "3fr",
+            "iiq",
+            "mrw",
+            "x3f",
+        ),
         # Most kinds begin as a TIFF does. `recognize` tells those by their fields.
         signature=rb".{4}ftypcrx |.{6}HEAPCCDR|FUJIFILMCCD-RAW|IIR[OS]|MMOR|IIU\x00|\x00MRM|FOVb",
         decoder="worker.imaging.decoding.camera_raw",

@@ -10,7 +10,10 @@ HEAD_BYTES = 65_536
 
 
 def is_opaque_and_lossy(head: bytes) -> bool:
-    """Returns False if the file's first bytes don't tell. An AVIF counts as lossy, because only a decoder could tell."""
+    """Returns False if the file's first bytes don't tell.
+
+    An AVIF counts as lossy, because only a decoder could tell.
+    """
     match sniff(head):
         case Format.WEBP:
             at = 12

@@ -1,4 +1,6 @@
-"""Reads a PNG or APNG from chunk to chunk. Inflates nothing, so texts and profiles may be as large as they like.
+"""Reads a PNG or APNG from chunk to chunk.
+
+Inflates nothing, so texts and profiles may be as large as they like.
 
 Source: PNG (third edition), section 4.9 and 11.3.2 (animation), 5 (chunks) and 11 (their contents).
 """
@@ -13,7 +15,11 @@ from common.formats.exif import LONGEST_EXIF, PREFIX, orientation_in
 from common.formats.header import Box, Disposal, Extent, FileBytes, Header, StoredFrame
 
 SIGNATURE = b"\x89PNG\r\n\x1a\n"
-GRAY, COLOUR, PALETTE, GRAY_ALPHA, COLOUR_ALPHA = 0, 2, 3, 4, 6
+GRAY = 0
+COLOUR = 2
+PALETTE = 3
+GRAY_ALPHA = 4
+COLOUR_ALPHA = 6
 # The bits a sample that each colour type may have. Source: table 11.
 _DEPTHS = {GRAY: (1, 2, 4, 8, 16), COLOUR: (8, 16), PALETTE: (1, 2, 4, 8), GRAY_ALPHA: (8, 16), COLOUR_ALPHA: (8, 16)}
 # A decoder has to understand every chunk whose name begins with a capital letter.
@@ -22,8 +28,10 @@ _CRITICAL = (b"IHDR", b"PLTE", b"IDAT", b"IEND")
 _CHECKED = (b"IHDR", b"PLTE", b"tRNS", b"acTL", b"fcTL", b"IDAT", b"fdAT")
 _KEPT = (b"PLTE", b"tRNS", b"cICP", b"iCCP", b"sRGB", b"gAMA", b"cHRM")
 _IN_SEQUENCE = (b"acTL", b"fcTL", b"IDAT", b"fdAT")
-# Encoders write pixels in pieces of some thousand bytes. Very many tiny pieces are there to keep us busy or to fill our memory.
-_STEPS_A_CHUNK, _STEPS_A_PIECE = 5, 5
+# Encoders write pixels in pieces of some thousand bytes. Very many tiny pieces are there to keep us busy or to fill our
+# memory.
+_STEPS_A_CHUNK = 5
+_STEPS_A_PIECE = 5
 _CHECKSUM_BYTES = 4
 _SUMMED_AT_ONCE = 256 * 1024
 _LONGEST_PALETTE = 3 * 256
@@ -36,8 +44,10 @@ Chunk = tuple[bytes, Extent]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PngHeader(Header):
-    """`stored_frames`: the frames of an animation, or the still picture. `chunks`: where the chunks are that describe colours, by
-    name."""
+    """`stored_frames`: the frames of an animation, or the still picture.
+
+    `chunks`: where the chunks are that describe colours, by name.
+    """
 
     depth: int
     colour_type: int
@@ -57,7 +67,8 @@ def read_png(data: FileBytes) -> PngHeader:
     data.check_size((width, height))
     kept: dict[bytes, Extent] = {}
     sequence: list[Chunk] = []
-    exif, has_pixels = b"", False
+    exif = b""
+    has_pixels = False
     for name, (at, end) in chunks:
         if name == b"IHDR" or (name == b"PLTE" and (name in kept or has_pixels)):
             raise data.damaged(f"{name.decode()} is out of place")
@@ -93,12 +104,17 @@ def chunk_of(name: bytes, *contents: bytes | memoryview) -> bytes:
 
 
 def _chunks(data: FileBytes) -> Iterator[Chunk]:
-    """Yields the chunks up to IEND, or to the end of the file. Checks the checksums of those that decide about pixels."""
-    at, name = len(SIGNATURE), b""
+    """Yields the chunks up to IEND, or to the end of the file.
+
+    Checks the checksums of those that decide about pixels.
+    """
+    at = len(SIGNATURE)
+    name = b""
     while name != b"IEND" and (not name or at + 8 <= data.size):
         data.spend(_STEPS_A_CHUNK)
         length, name = data.unpack(">I4s", at)
-        start, end = at + 8, at + 8 + length
+        start = at + 8
+        end = at + 8 + length
         if not name.isalpha():
             raise data.damaged("a chunk has an impossible name")
         if name[:1].isupper() and name not in _CRITICAL:
@@ -134,10 +150,14 @@ def _frames(data: FileBytes, whole: Box, sequence: Sequence[Chunk]) -> tuple[lis
 
 
 def _animation(data: FileBytes, whole: Box, sequence: Sequence[Chunk], promised: int) -> list[StoredFrame]:
-    """Returns the frames. Pixels before the first control chunk aren't a frame, but the picture for programs without animations."""
+    """Returns the frames.
+
+    Pixels before the first control chunk aren't a frame, but the picture for programs without animations.
+    """
     frames: list[StoredFrame] = []
     pixels: list[list[Extent]] = []
-    number, time = 0, Fraction()
+    number = 0
+    time = Fraction()
     for name, (at, end) in sequence:
         if name in (b"fcTL", b"fdAT"):
             if data.unpack(">I", at) != (number,):
@@ -145,7 +165,8 @@ def _animation(data: FileBytes, whole: Box, sequence: Sequence[Chunk], promised:
             number += 1
         if name == b"fcTL":
             # The next frame makes up for rounding, so that the animation keeps its length.
-            begins, time = round(time), time + _duration_ms(data, at)
+            begins = round(time)
+            time = time + _duration_ms(data, at)
             frames.append(_frame(data, at, end, whole, round(time) - begins))
             pixels.append([])
             data.check_frames(whole[2:], len(frames))

@@ -1,4 +1,6 @@
-"""Reads the root element of an SVG, for the size that a browser gives the drawing. Nothing behind that element is parsed.
+"""Reads the root element of an SVG, for the size that a browser gives the drawing.
+
+Nothing behind that element is parsed.
 
 Sources: SVG 2, 8.12 (intrinsic size); CSS Values 4, 6 (units); CSS Images 3, 4.3 (the default size).
 """
@@ -29,7 +31,8 @@ _LONGEST_VALUE = 200
 # Pixels a unit, at 96 dpi and with a font of 16 pixels.
 _UNITS = {"": 1, "px": 1, "in": 96, "cm": 96 / 2.54, "mm": 96 / 25.4, "q": 96 / 101.6, "pt": 96 / 72, "pc": 16}
 _UNITS |= {"em": 16, "rem": 16, "ex": 8, "ch": 8}
-_DEFAULT_WIDTH, _DEFAULT_HEIGHT = 300, 150
+_DEFAULT_WIDTH = 300
+_DEFAULT_HEIGHT = 150
 # Sizes are stored in 32 bits. A drawing with a longer side counts as that much smaller.
 _LONGEST_SIDE = 2_000_000_000
 
@@ -38,7 +41,8 @@ class _RootFoundError(Exception):
     """Stops the parser."""
 
     def __init__(self, attributes: dict[str, str], start: int) -> None:
-        self.attributes, self.start = attributes, start
+        self.attributes = attributes
+        self.start = start
 
 
 def read_svg(data: FileBytes) -> Header:
@@ -86,8 +90,13 @@ def _stop_at_root(data: FileBytes, parser: expat.XMLParserType, name: str, attri
     raise _RootFoundError(attributes, parser.CurrentByteIndex)
 
 
-def _check_entity(data: FileBytes, references: int, _name: str, is_parameter: bool, value: str | None, *_: object) -> None:
-    """Allows entities that stand for plain text, as Illustrator's do. `references`: how often one may be used at most."""
+def _check_entity(
+    data: FileBytes, references: int, _name: str, is_parameter: bool, value: str | None, *_: object
+) -> None:
+    """Allows entities that stand for plain text, as Illustrator's do.
+
+    `references`: how often one may be used at most.
+    """
     if value is None or is_parameter:
         raise _entities(data, "external or parameter entities")
     if _OTHER_ENTITY.search(value):

@@ -14,15 +14,48 @@ from common.formats.header import FileBytes, Header
 from common.formats.tiff_directory import Directory
 from common.formats.unsupported import refuse_raw
 
-WIDTH, HEIGHT, BITS, COMPRESSION, PHOTOMETRIC, FILL_ORDER = 256, 257, 258, 259, 262, 266
-STRIP_OFFSETS, SAMPLES, STRIP_ROWS, STRIP_BYTES, PLANES, PREDICTOR = 273, 277, 278, 279, 284, 317
-COLOUR_MAP, TILE_WIDTH, TILE_HEIGHT, TILE_OFFSETS, TILE_BYTES, EXTRA_SAMPLES, SAMPLE_FORMAT = 320, 322, 323, 324, 325, 338, 339
-FAX_3_OPTIONS, JPEG_TABLES, PROFILE = 292, 347, 34675
-PLAIN, FAX_3, FAX_4, LZW, JPEG, DEFLATE, PACKBITS, OLD_DEFLATE = 1, 3, 4, 5, 7, 8, 32773, 32946
+WIDTH = 256
+HEIGHT = 257
+BITS = 258
+COMPRESSION = 259
+PHOTOMETRIC = 262
+FILL_ORDER = 266
+STRIP_OFFSETS = 273
+SAMPLES = 277
+STRIP_ROWS = 278
+STRIP_BYTES = 279
+PLANES = 284
+PREDICTOR = 317
+COLOUR_MAP = 320
+TILE_WIDTH = 322
+TILE_HEIGHT = 323
+TILE_OFFSETS = 324
+TILE_BYTES = 325
+EXTRA_SAMPLES = 338
+SAMPLE_FORMAT = 339
+FAX_3_OPTIONS = 292
+JPEG_TABLES = 347
+PROFILE = 34675
+PLAIN = 1
+FAX_3 = 3
+FAX_4 = 4
+LZW = 5
+JPEG = 7
+DEFLATE = 8
+PACKBITS = 32773
+OLD_DEFLATE = 32946
 MODIFIED_HUFFMAN = 2
 FAXES = (MODIFIED_HUFFMAN, FAX_3, FAX_4)
-WHITE_IS_ZERO, BLACK_IS_ZERO, RGB, PALETTE, CMYK, YCBCR, CIELAB = 0, 1, 2, 3, 5, 6, 8
-UNSIGNED, SIGNED, FLOATING = 1, 2, 3
+WHITE_IS_ZERO = 0
+BLACK_IS_ZERO = 1
+RGB = 2
+PALETTE = 3
+CMYK = 5
+YCBCR = 6
+CIELAB = 8
+UNSIGNED = 1
+SIGNED = 2
+FLOATING = 3
 
 _COMPRESSIONS = (PLAIN, *FAXES, LZW, JPEG, DEFLATE, PACKBITS, OLD_DEFLATE)
 _OTHERS = {6: "the old kind of JPEG compression", 34712: "JPEG 2000"}
@@ -36,12 +69,14 @@ _COLOURS = {
     YCBCR: (3, (8,)),
     CIELAB: (3, (8,)),
 }
-# What an additional sample may be: 0 for something unknown, 1 for alpha that the colours are multiplied by, 2 for alpha, 999 for
-# Corel's alpha. The keys are the bits of a sample.
+# What an additional sample may be: 0 for something unknown, 1 for alpha that the colours are multiplied by, 2 for
+# alpha, 999 for Corel's alpha. The keys are the bits of a sample.
 _FURTHER_SAMPLES = {8: (0, 1, 2, 999), 16: (0, 1, 2)}
 _GRAYS = (WHITE_IS_ZERO, BLACK_IS_ZERO)
-PREMULTIPLIED_ALPHA, ALPHA = 1, 2
-NO_PREDICTOR, DIFFERENCES = 1, 2
+PREMULTIPLIED_ALPHA = 1
+ALPHA = 2
+NO_PREDICTOR = 1
+DIFFERENCES = 2
 # As many channels as Photoshop allows.
 _MAX_SAMPLES = 56
 USUAL_SAMPLES = 4
@@ -54,8 +89,10 @@ _INSTEAD = "an uncompressed RGB TIFF with 8 bits a sample, or as PNG"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TiffHeader(Header):
-    """`piece`: the size of a tile or strip; the last strip may have fewer rows. `offsets` and `lengths`: where each piece is in the
-    file."""
+    """`piece`: the size of a tile or strip; the last strip may have fewer rows.
+
+    `offsets` and `lengths`: where each piece is in the file.
+    """
 
     directory: Directory
     compression: int
@@ -66,7 +103,10 @@ class TiffHeader(Header):
     lengths: tuple[int, ...]
 
     def rows(self) -> Iterator[int]:
-        """Yields how many rows each piece has. Tiles are always whole, even if they reach beyond the picture."""
+        """Yields how many rows each piece has.
+
+        Tiles are always whole, even if they reach beyond the picture.
+        """
         (width, height), (across, down) = self.size, self.piece
         for y in range(0, height, down):
             for _ in range(0, width, across):
@@ -83,7 +123,9 @@ def read_tiff(data: FileBytes) -> TiffHeader:
         raise data.unsupported(_OTHERS.get(compression, f"compression {compression}"), _INSTEAD)
     is_tiled = TILE_WIDTH in directory
     piece = _piece(data, directory, size, is_tiled)
-    offsets, lengths = _offsets_and_lengths(data, directory, is_tiled, -(-size[0] // piece[0]) * -(-size[1] // piece[1]))
+    offsets, lengths = _offsets_and_lengths(
+        data, directory, is_tiled, -(-size[0] // piece[0]) * -(-size[1] // piece[1])
+    )
     header = TiffHeader(
         kind=data.kind,
         size=size,
@@ -103,16 +145,23 @@ def read_tiff(data: FileBytes) -> TiffHeader:
 
 
 def has_many_channels(directory: Directory) -> bool:
-    """Returns whether a gray pixel has more than one sample, or any other more than four. These are decoded in another way."""
-    return directory.number(SAMPLES, 1) > (1 if directory.number(PHOTOMETRIC, WHITE_IS_ZERO) in _GRAYS else USUAL_SAMPLES)
+    """Returns whether a gray pixel has more than one sample, or any other more than four.
+
+    These are decoded in another way.
+    """
+    return directory.number(SAMPLES, 1) > (
+        1 if directory.number(PHOTOMETRIC, WHITE_IS_ZERO) in _GRAYS else USUAL_SAMPLES
+    )
 
 
 def _bits_a_pixel(data: FileBytes, directory: Directory, compression: int) -> int:
-    samples, photometric = directory.number(SAMPLES, 1), directory.number(PHOTOMETRIC, WHITE_IS_ZERO)
+    samples = directory.number(SAMPLES, 1)
+    photometric = directory.number(PHOTOMETRIC, WHITE_IS_ZERO)
     colours, depths = _COLOURS.get(photometric, (0, ()))
     if not colours or not colours <= samples <= (_MAX_SAMPLES if photometric in (*_GRAYS, RGB, CMYK) else colours):
         raise data.unsupported(f"{samples} samples a pixel of colour space {photometric}", _INSTEAD)
-    bits, formats = directory.numbers(BITS, samples, (1,)), directory.numbers(SAMPLE_FORMAT, samples, (UNSIGNED,))
+    bits = directory.numbers(BITS, samples, (1,))
+    formats = directory.numbers(SAMPLE_FORMAT, samples, (UNSIGNED,))
     is_known = set(formats) == {UNSIGNED} or (bits, formats) == ((32,), (FLOATING,))
     if len(set(bits)) != 1 or not is_known or bits[0] not in depths:
         raise data.unsupported(f"samples of {bits} bits and kind {formats} in colour space {photometric}", _INSTEAD)

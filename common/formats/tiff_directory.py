@@ -1,4 +1,6 @@
-"""Reads the fields of a TIFF's page, each only when it is asked for. So a field that claims to have gigabytes costs nothing.
+"""Reads the fields of a TIFF's page, each only when it is asked for.
+
+So a field that claims to have gigabytes costs nothing.
 
 Source: TIFF 6.0, section 2.
 """
@@ -18,7 +20,10 @@ _MAX_DIRECTORIES = 8
 
 
 class Directory:
-    """A page's fields by their tags. If a tag appears twice, the first one counts."""
+    """A page's fields by their tags.
+
+    If a tag appears twice, the first one counts.
+    """
 
     def __init__(self, data: FileBytes, start: int | None = None) -> None:
         """Reads the first directory, or the one that begins at `start`."""
@@ -57,7 +62,10 @@ class Directory:
         return default
 
     def content(self, tag: int, max_count: int) -> bytes:
-        """Returns the first `max_count` bytes of a field. Returns no bytes if there is no such field."""
+        """Returns the first `max_count` bytes of a field.
+
+        Returns no bytes if there is no such field.
+        """
         if tag not in self._fields:
             return b""
         kind, count, _ = self._fields[tag]

@@ -1,4 +1,7 @@
-"""Refuses formats that aren't supported. Recognizes many of them by their first bytes, and says what to do instead."""
+"""Refuses formats that aren't supported.
+
+Recognizes many of them by their first bytes, and says what to do instead.
+"""
 
 import re
 from collections.abc import Iterable, Iterator
@@ -22,11 +25,20 @@ _ONE_FRAME = "Send a still picture"
 _OTHER_VIDEO = "Send a still picture or, if videos are turned on, an MP4, MOV, WebM or Matroska file"
 # Each packet has 188 bytes and begins with "G". Camcorders put four more bytes before it. Source: ITU-T H.222.0, 2.4.3.
 _TRANSPORT_STREAM = re.compile(rb"(?:G.{187}){4}|(?:.{4}G.{187}){4}", re.DOTALL)
-_DNG_VERSION, _PHOTOMETRIC, _MAKER = 50706, 262, 271
+_DNG_VERSION = 50706
+_PHOTOMETRIC = 262
+_MAKER = 271
 # The colour spaces of a sensor's data. Source: DNG 1.7, PhotometricInterpretation.
 _OF_SENSORS = (32803, 34892)
 # How the names of makers begin, and the names of their raw formats.
-_RAW_KINDS = {b"NIKON": "NEF", b"SONY": "ARW", b"PENTAX": "PEF", b"RICOH": "PEF", b"SAMSUNG": "SRW", b"Hasselblad": "3FR"}
+_RAW_KINDS = {
+    b"NIKON": "NEF",
+    b"SONY": "ARW",
+    b"PENTAX": "PEF",
+    b"RICOH": "PEF",
+    b"SAMSUNG": "SRW",
+    b"Hasselblad": "3FR",
+}
 # A position, the bytes there or their alternatives, the format that they show, and what to do.
 _SIGNATURES: tuple[tuple[int, bytes | tuple[bytes, ...], str, str], ...] = (
     (0, (b"%!PS", b"\xc5\xd0\xd3\xc6"), "a PostScript document", _ONE_PAGE),
@@ -59,7 +71,10 @@ _SIGNATURES: tuple[tuple[int, bytes | tuple[bytes, ...], str, str], ...] = (
 
 
 def refusal_of(head: bytes) -> UnsupportedMedia:
-    """Returns the error for a file of an unknown format. `head`: the file's first NAMED_BY bytes."""
+    """Returns the error for a file of an unknown format.
+
+    `head`: the file's first NAMED_BY bytes.
+    """
     if sniff(head) is Format.PDF:
         return _refusal("a PDF document", _ONE_PAGE)
     for start, signature, name, instead in _SIGNATURES:
@@ -83,7 +98,10 @@ def _is_a_pictures_name(head: bytes) -> bool:
 
 @contextmanager
 def allowing(kinds: Iterable[Format]) -> Iterator[None]:
-    """Makes the refusals that are raised in the block list these formats as allowed. Readers don't know what their caller takes."""
+    """Makes the refusals that are raised in the block list these formats as allowed.
+
+    Readers don't know what their caller takes.
+    """
     try:
         yield
     except UnsupportedMedia as error:
@@ -93,7 +111,10 @@ def allowing(kinds: Iterable[Format]) -> Iterator[None]:
 
 
 def refuse_raw(data: FileBytes, directory: Directory) -> None:
-    """Raises UnsupportedMedia for raw files of cameras. They look like TIFFs, but their first page is only a preview."""
+    """Raises UnsupportedMedia for raw files of cameras.
+
+    They look like TIFFs, but their first page is only a preview.
+    """
     if kind := _raw_kind(data, directory):
         raise _refusal(f"a camera's raw picture ({kind})", _EXPORT)
 

@@ -10,9 +10,14 @@ from common.formats import Size
 from common.formats.exif import LONGEST_EXIF, orientation_in
 from common.formats.header import FileBytes, Header
 
-_HAS_ANIMATION, _HAS_EXIF, _HAS_ALPHA, _HAS_PROFILE = 0x02, 0x08, 0x10, 0x20
+_HAS_ANIMATION = 0x02
+_HAS_EXIF = 0x08
+_HAS_ALPHA = 0x10
+_HAS_PROFILE = 0x20
 _IS_CLEARED = 0x01
-_LOSSY, _LOSSLESS, _CANVAS = b"VP8 ", b"VP8L", b"VP8X"
+_LOSSY = b"VP8 "
+_LOSSLESS = b"VP8L"
+_CANVAS = b"VP8X"
 _FRAME_HEADER_BYTES = 16
 _WITH_PIXELS = (_LOSSY, _LOSSLESS, b"ALPH", b"ANMF")
 # Some writers count the container's own header as well.
@@ -26,8 +31,11 @@ Chunk = tuple[bytes, int, int]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WebpHeader(Header):
-    """`has_holes`: whether a part of an animation is covered by no frame at times, and so is transparent. `end`: where the last
-    whole chunk ends. `photo`: the chunk with the pixels, if it is a lossy still without transparency."""
+    """`has_holes`: whether a part of an animation is covered by no frame at times, and so is transparent.
+
+    `end`: where the last whole chunk ends. `photo`: the chunk with the pixels, if it is a lossy still without
+    transparency.
+    """
 
     has_holes: bool = False
     end: int
@@ -52,9 +60,13 @@ def read_webp(data: FileBytes) -> WebpHeader:
     flags = data.byte(at)
     size = _number24(data, at + 4) + 1, _number24(data, at + 7) + 1
     data.check_size(size)
-    frames = [_frame(data, start, stop) for name, start, stop in chunks if name == b"ANMF"] if flags & _HAS_ANIMATION else []
+    frames = (
+        [_frame(data, start, stop) for name, start, stop in chunks if name == b"ANMF"] if flags & _HAS_ANIMATION else []
+    )
     data.check_frames(size, len(frames))
-    exif = next((data.take(start, min(stop - start, LONGEST_EXIF)) for name, start, stop in chunks if name == b"EXIF"), b"")
+    exif = next(
+        (data.take(start, min(stop - start, LONGEST_EXIF)) for name, start, stop in chunks if name == b"EXIF"), b""
+    )
     loops = next((data.unpack("<H", start + 4)[0] for name, start, _ in chunks if name == b"ANIM"), 0)
     return WebpHeader(
         kind=data.kind,
@@ -75,8 +87,10 @@ def _photo(chunks: list[Chunk]) -> Chunk | None:
 
 
 def _frame(data: FileBytes, at: int, end: int) -> tuple[Size, bool]:
-    """Returns the frame's size, and whether it is cleared when its time is over. Checks that its picture fills it, because libwebp
-    doesn't."""
+    """Returns the frame's size, and whether it is cleared when its time is over.
+
+    Checks that its picture fills it, because libwebp doesn't.
+    """
     size = _number24(data, at + 6) + 1, _number24(data, at + 9) + 1
     for name, start, _ in chunks_between(data, at + _FRAME_HEADER_BYTES, end):
         if name in (_LOSSY, _LOSSLESS) and _picture_size(data, name, start) != size:
@@ -95,8 +109,9 @@ def _picture_size(data: FileBytes, name: bytes, at: int) -> Size:
 def chunks_between(data: FileBytes, at: int, end: int) -> Iterator[Chunk]:
     """Yields the chunks up to `end`, where the file or a frame ends according to its header.
 
-    Some writers get that length wrong, or forget the byte that fills a chunk up to an even length. Metadata after the picture may
-    be cut off: the orientation is at their beginning."""
+    Some writers get that length wrong, or forget the byte that fills a chunk up to an even length. Metadata after the
+    picture may be cut off: the orientation is at their beginning.
+    """
     while at + 8 <= min(end, data.size):
         name, length = data.unpack("<4sI", at)
         data.spend(_STEPS_A_CHUNK)

@@ -17,7 +17,8 @@ from structlog.typing import EventDict, Processor
 from common.observability import tracing
 from common.observability.telemetry import NAME, log
 
-# These libraries would repeat with a traceback what the adapters log in one line, or log the content of rows and pictures.
+# These libraries would repeat with a traceback what the adapters log in one line, or log the content of rows and
+# pictures.
 QUIETENED = {
     "aio_pika": logging.CRITICAL,
     "aiokafka": logging.CRITICAL,
@@ -40,7 +41,8 @@ QUIETENED = {
 class _JsonLine:
     """A structlog processor that adds the context, trace ids, level, timestamp and logger's name, and renders JSON.
 
-    Every request logs a line, and a chain of structlog's processors is slower."""
+    Every request logs a line, and a chain of structlog's processors is slower.
+    """
 
     def __init__(self, render_exception: ExceptionRenderer) -> None:
         self._render_exception = render_exception
@@ -63,8 +65,10 @@ def _iso_time(seconds: int) -> str:
 def log_loop_error(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
     """An exception handler that logs as the default one does, except for a name lookup that fails after its caller has left.
 
-    When a connection attempt times out, uvloop doesn't cancel the future of its lookup, and nobody else can reach that future. This
-    happens when a service's container stops, because its name then takes seconds to fail. The caller has reported the outage."""
+    When a connection attempt times out, uvloop doesn't cancel the future of its lookup, and nobody else can reach that
+    future. This happens when a service's container stops, because its name then takes seconds to fail. The caller has
+    reported the outage.
+    """
     error = context.get("exception")
     if isinstance(error, socket.gaierror) and type(context.get("future")) is asyncio.Future:
         log.debug("an abandoned name lookup failed", reason=str(error))
@@ -73,7 +77,10 @@ def log_loop_error(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> 
 
 
 class _Lines:
-    """Writes lines. Like the standard library's handlers, it ignores errors: a closed terminal must not stop any work."""
+    """Writes lines.
+
+    Like the standard library's handlers, it ignores errors: a closed terminal must not stop any work.
+    """
 
     def __init__(self, stream: TextIO) -> None:
         self._stream = stream
@@ -98,10 +105,13 @@ def _add_own_name(_: Any, __: str, event: EventDict) -> EventDict:
 
 
 def configure_logging(level: str, form: Literal["auto", "json", "text"]) -> None:
-    """Logs each event as one line to standard error, as JSON or as text. `auto` means text on a terminal.
+    """Logs each event as one line to standard error, as JSON or as text.
 
-    Our own events don't go through the standard library's logging, which would take longer than the rest of many requests. Those of
-    libraries do."""
+    `auto` means text on a terminal.
+
+    Our own events don't go through the standard library's logging, which would take longer than the rest of many
+    requests. Those of libraries do.
+    """
     text = form == "text" or (form == "auto" and sys.stderr.isatty())
     shared: list[Processor] = [
         merge_contextvars,

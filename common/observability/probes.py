@@ -1,4 +1,7 @@
-"""/health, /health/ready and /metrics of gateways and workers. They need no token, and tell nothing about any image."""
+"""/health, /health/ready and /metrics of gateways and workers.
+
+They need no token, and tell nothing about any image.
+"""
 
 import asyncio
 import os
@@ -13,7 +16,8 @@ from starlette.responses import JSONResponse, Response
 from common.usecases.check_dependencies import READY_SECONDS, Dependencies
 
 NO_STORE = {"Cache-Control": "no-store"}
-# Many requests for metrics at once would slow down all others. They also have a thread of their own, because it may take a moment.
+# Many requests for metrics at once would slow down all others. They also have a thread of their own, because it may
+# take a moment.
 _encoding = ThreadPoolExecutor(1, thread_name_prefix="metrics")
 
 

@@ -10,9 +10,11 @@ from dataclasses import dataclass, field
 class Timings:
     """What a request by path took, and what it sent.
 
-    `milliseconds`: by stage, for those that ran. `format`: of a picture, or the extension of a file; empty for an error.
+    `milliseconds`: by stage, for those that ran. `format`: of a picture, or the extension of a file; empty for an
+    error.
 
-    `is_public`: scripts of every origin may read the timings."""
+    `is_public`: scripts of every origin may read the timings.
+    """
 
     source: str = ""
     format: str = ""

@@ -1,8 +1,9 @@
 """OpenTelemetry traces: one trace follows an image from the upload to its result.
 
-Traces are off unless OTEL_EXPORTER_OTLP_ENDPOINT is set, and then cost almost nothing. The row and the message carry the trace's
-`traceparent` (https://www.w3.org/TR/trace-context/), so that a worker can continue it. Spans contain ids, sizes and times, and
-never a token, a secret or a part of a picture. While the collector is unavailable, spans are lost, and everything else goes on.
+Traces are off unless OTEL_EXPORTER_OTLP_ENDPOINT is set, and then cost almost nothing. The row and the message carry
+the trace's `traceparent` (https://www.w3.org/TR/trace-context/), so that a worker can continue it. Spans contain ids,
+sizes and times, and never a token, a secret or a part of a picture. While the collector is unavailable, spans are lost,
+and everything else goes on.
 """
 
 import os
@@ -35,8 +36,10 @@ _tracer: Tracer | None = None
 
 
 def propagate_w3c_alone() -> None:
-    """Must run before FastAPI is imported. FastAPI loads the propagators in OTEL_PROPAGATORS even without traces, and fails if one
-    isn't installed."""
+    """Must run before FastAPI is imported.
+
+    FastAPI loads the propagators in OTEL_PROPAGATORS even without traces, and fails if one isn't installed.
+    """
     os.environ["OTEL_PROPAGATORS"] = "tracecontext"
 
 
@@ -44,8 +47,9 @@ def propagate_w3c_alone() -> None:
 def exporting(endpoint: str | None, program: str) -> Iterator[None]:
     """Sends spans to the collector at `endpoint` (OTLP over HTTP) inside the `with` block; with None, there are no traces.
 
-    The SDK's variables work as usual: OTEL_SERVICE_NAME, OTEL_RESOURCE_ATTRIBUTES, OTEL_TRACES_SAMPLER and so on. Raises
-    WrongConfiguration if the SDK refuses one."""
+    The SDK's variables work as usual: OTEL_SERVICE_NAME, OTEL_RESOURCE_ATTRIBUTES, OTEL_TRACES_SAMPLER and so on.
+    Raises WrongConfiguration if the SDK refuses one.
+    """
     if endpoint is None:
         yield
         return
@@ -58,9 +62,13 @@ def exporting(endpoint: str | None, program: str) -> Iterator[None]:
     try:
         resource = Resource.create({**named, SERVICE_VERSION: installed_version()})
         provider = TracerProvider(resource=resource, shutdown_on_exit=False)
-        provider.add_span_processor(BatchSpanProcessor(OTLPSpanExporter(f"{endpoint}/v1/traces", timeout=FLUSH_SECONDS)))
+        provider.add_span_processor(
+            BatchSpanProcessor(OTLPSpanExporter(f"{endpoint}/v1/traces", timeout=FLUSH_SECONDS))
+        )
     except ValueError as error:
-        raise WrongConfiguration("OTEL_…", f"one of these variables is refused by OpenTelemetry's SDK: {error}") from None
+        raise WrongConfiguration(
+            "OTEL_…", f"one of these variables is refused by OpenTelemetry's SDK: {error}"
+        ) from None
     try:
         with recording(provider):
             yield
@@ -75,7 +83,8 @@ def exporting(endpoint: str | None, program: str) -> Iterator[None]:
 def recording(provider: "TracerProvider") -> Iterator[None]:
     """Gives all spans inside the `with` block to the provider."""
     global _tracer  # one for the process, like the logger and the metrics
-    before, _tracer = _tracer, provider.get_tracer(NAME)
+    before = _tracer
+    _tracer = provider.get_tracer(NAME)
     try:
         yield
     finally:
@@ -86,17 +95,29 @@ def is_tracing() -> bool:
     return _tracer is not None
 
 
-def span(name: str, kind: Kind = "internal", parent: str | None = None, **attributes: Attribute) -> AbstractContextManager[Span]:
-    """Opens a span for the `with` block. If an error ends the block, the span gets its type. `parent`: a `traceparent`; the default
-    is the span that is open, and without one a new trace begins."""
+def span(
+    name: str, kind: Kind = "internal", parent: str | None = None, **attributes: Attribute
+) -> AbstractContextManager[Span]:
+    """Opens a span for the `with` block.
+
+    If an error ends the block, the span gets its type. `parent`: a `traceparent`; the default is the span that is open,
+    and without one a new trace begins.
+    """
     return NO_SPAN if _tracer is None else _opened(_tracer, name, kind, parent, attributes)
 
 
 @contextmanager
-def _opened(tracer: Tracer, name: str, kind: Kind, parent: str | None, attributes: dict[str, Attribute]) -> Iterator[Span]:
+def _opened(
+    tracer: Tracer, name: str, kind: Kind, parent: str | None, attributes: dict[str, Attribute]
+) -> Iterator[Span]:
     # Otherwise the SDK records the text of exceptions, and databases put whole rows into theirs.
     with tracer.start_as_current_span(
-        name, _continued(parent), SpanKind[kind.upper()], attributes, record_exception=False, set_status_on_exception=False
+        name,
+        _continued(parent),
+        SpanKind[kind.upper()],
+        attributes,
+        record_exception=False,
+        set_status_on_exception=False,
     ) as opened:
         try:
             yield opened

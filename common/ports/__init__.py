@@ -1,8 +1,8 @@
 """The ports: what the use cases need from other services, and what every adapter in common/adapters promises.
 
-Any method may raise `Unavailable` if the service behind it doesn't respond in time. A library's own exception comes through only if
-it shows a bug in this program. `check()` returns if the service can do its work now. Otherwise it raises `Unavailable` or
-`NotMigrated`, or `WrongConfiguration` if only an operator can correct the cause.
+Any method may raise `Unavailable` if the service behind it doesn't respond in time. A library's own exception comes
+through only if it shows a bug in this program. `check()` returns if the service can do its work now. Otherwise it
+raises `Unavailable` or `NotMigrated`, or `WrongConfiguration` if only an operator can correct the cause.
 """
 
 from collections.abc import Callable, Mapping
@@ -41,12 +41,15 @@ from common.ports.work_limits import RateLimiter
 
 @dataclass(frozen=True, kw_only=True)
 class Stores:
-    """The ports to the database. They share its rows, and these rules:
+    """The ports to the database.
+
+    They share its rows, and these rules:
 
     Times are given as durations from now and measured by the database's clock, because the clocks of workers differ.
-    A write that takes a `fence` succeeds only while the job has that fence and isn't final. Otherwise it changes nothing and
-    returns None (or False). Each change that readers can see adds 1 to the version.
-    Only `take_due`, `remove` and `scan` find jobs that are marked as deleted."""
+    A write that takes a `fence` succeeds only while the job has that fence and isn't final. Otherwise it changes
+    nothing and returns None (or False). Each change that readers can see adds 1 to the version.
+    Only `take_due`, `remove` and `scan` find jobs that are marked as deleted.
+    """
 
     images: ImageStore
     renditions: RenditionStore
@@ -71,7 +74,10 @@ class Stores:
 
 @dataclass(frozen=True, kw_only=True)
 class Ports(Stores):
-    """What `common.wiring.open_ports` opens. Nothing connects before its first use."""
+    """What `common.wiring.open_ports` opens.
+
+    Nothing connects before its first use.
+    """
 
     blobs: BlobStore
     queue: JobQueue
@@ -86,7 +92,8 @@ class Ports(Stores):
     is_audited: bool = True  # False with AUDIT_DAYS=0
     remembers_names: bool = True  # REMEMBER_NAMES
     shares_blobs: bool = False  # another installation may need the objects, so `blobs.delete` leaves them
-    check_free_space: Callable[[], None] | None = None  # on one server: raises Full if its disk is too full for new pictures
+    # on one server: raises Full if its disk is too full for new pictures
+    check_free_space: Callable[[], None] | None = None
     store_fault: Callable[[], str | None] | None = None  # on one server: says so while its writes fail
     gauge: QueueGauge | None = None
     dead_letters: DeadLetters | None = None
@@ -95,4 +102,5 @@ class Ports(Stores):
     downloader: Downloader | None = None  # only with IMPORT_HOSTS
     sources: Mapping[str, Source] = field(default_factory=dict)  # by their names
     origins: Mapping[str, Origin] = field(default_factory=dict)  # by the names of the sources that have one
-    budgets: Mapping[str, RateLimiter] = field(default_factory=dict)  # of unsigned requests, by public source or upload preset
+    # of unsigned requests, by public source or upload preset
+    budgets: Mapping[str, RateLimiter] = field(default_factory=dict)

@@ -1,4 +1,7 @@
-"""The port to accounts as a whole. An account has no row of its own: it is the owner that other rows name."""
+"""The port to accounts as a whole.
+
+An account has no row of its own: it is the owner that other rows name.
+"""
 
 from collections.abc import Sequence
 from datetime import datetime, timedelta
@@ -9,8 +12,10 @@ from common.domain.ticket import Ticket
 
 
 class AccountStore(Protocol):
-    """The methods that take a `limit` and an account find nothing unless that account is being erased. So a worker that is late
-    can't delete what the account has stored after its erasure."""
+    """The methods that take a `limit` and an account find nothing unless that account is being erased.
+
+    So a worker that is late can't delete what the account has stored after its erasure.
+    """
 
     async def accounts(self, after: str | None, limit: int) -> Sequence[str]:
         """Returns up to `limit` accounts that have images, also in the trash, in the database's order of texts."""
@@ -21,13 +26,17 @@ class AccountStore(Protocol):
     async def begin_erasure(self, account: str) -> None:
         """Records the erasure unless it is under way, and removes the account's API keys, in one transaction.
 
-        The webhooks for everybody that it has created become its own, so they get no more events of others."""
+        The webhooks for everybody that it has created become its own, so they get no more events of others.
+        """
 
     async def erasures(self) -> dict[str, datetime]:
         """Returns the accounts that are being erased, and since when by the store's clock."""
 
     async def mark_images_deleted(self, account: str, limit: int, due_in: timedelta) -> list[list[Job]]:
-        """Does what `ImageStore.mark_deleted` does for up to `limit` images, and returns the jobs of each. Skips locked ones."""
+        """Does what `ImageStore.mark_deleted` does for up to `limit` images, and returns the jobs of each.
+
+        Skips locked ones.
+        """
 
     async def has_jobs(self, account: str) -> bool:
         """Whether a job is left, also one that is marked as deleted."""
@@ -45,20 +54,28 @@ class AccountStore(Protocol):
 
         The names are the account's own, and those last seen with it.
         The events `image.deleted` stay. So do the deliveries that tell other webhooks of a deletion, and hold only ids.
-        Audit entries about the account go too. Those that it made elsewhere get an `erased_actor`, and also count."""
+        Audit entries about the account go too. Those that it made elsewhere get an `erased_actor`, and also count.
+        """
 
     async def wipe_free_space(self) -> None:
-        """Makes removed rows unreadable in the files of a database that this program keeps itself. Writers wait meanwhile."""
+        """Makes removed rows unreadable in the files of a database that this program keeps itself.
+
+        Writers wait meanwhile.
+        """
 
     async def end_erasure(self, account: str, began_at: datetime) -> None:
-        """Ends the erasure that began at that time. A digest of the name and the time stay, for `check_writer`.
+        """Ends the erasure that began at that time.
 
-        It also erases the audit entries that have arrived since `remove_records`."""
+        A digest of the name and the time stay, for `check_writer`.
+
+        It also erases the audit entries that have arrived since `remove_records`.
+        """
 
     async def check_writer(self) -> None:
         """Checks that the running request hasn't overlapped its account's erasure, or raises AccountErasing.
 
-        Every write to the database does this by itself. Call it for a write to another service."""
+        Every write to the database does this by itself. Call it for a write to another service.
+        """
 
     async def forget_erasures(self, keep_for: timedelta) -> None:
         """Removes the digests of the erasures that ended longer ago."""

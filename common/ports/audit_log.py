@@ -1,4 +1,7 @@
-"""The port to the audit trail. An erasure changes it through AccountStore."""
+"""The port to the audit trail.
+
+An erasure changes it through AccountStore.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -14,9 +17,12 @@ AuditPosition = tuple[datetime, UUID]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AuditFilter:
-    """An entry must have one value of each set that isn't empty. `since` is inclusive, and `until` exclusive.
+    """An entry must have one value of each set that isn't empty.
 
-    `picture`: a whole image key, or a whole file name in any letter case."""
+    `since` is inclusive, and `until` exclusive.
+
+    `picture`: a whole image key, or a whole file name in any letter case.
+    """
 
     accounts: frozenset[str] = frozenset()
     actors: frozenset[str] = frozenset()

@@ -20,9 +20,12 @@ class Bucket(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Blob:
-    """An object, or a part of one, that is open for reading. Each chunk has at most about 64 KiB.
+    """An object, or a part of one, that is open for reading.
 
-    `whole_bytes`: for a part, the size of the whole object, if the store says it."""
+    Each chunk has at most about 64 KiB.
+
+    `whole_bytes`: for a part, the size of the whole object, if the store says it.
+    """
 
     size_bytes: int
     chunks: AsyncIterator[bytes]
@@ -30,8 +33,10 @@ class Blob:
 
 
 class Head(NamedTuple):
-    """An object's first bytes, and its whole size. `sha256`: its hexadecimal digest, if that was asked for and the store
-    itself has checked it."""
+    """An object's first bytes, and its whole size.
+
+    `sha256`: its hexadecimal digest, if that was asked for and the store itself has checked it.
+    """
 
     content: bytes
     size_bytes: int
@@ -46,65 +51,111 @@ class UploadLink(NamedTuple):
 
 
 class BlobStore(Protocol):
-    """Stores objects by bucket and key. An object exists completely or not at all. Once `put` returns, it survives any crash."""
+    """Stores objects by bucket and key.
 
-    async def put(self, bucket: Bucket, key: str, source: Path | bytes, content_type: str, *, durable: bool = True) -> None:
-        """Stores the bytes, or the content of the file. Replaces the object if it exists.
+    An object exists completely or not at all. Once `put` returns, it survives any crash.
+    """
 
-        `durable`: if False, doesn't wait for the disk. The object still survives a killed process. But until `sync` is called, a
-        power loss may remove it, or leave only a part of it. An object that replaces another is always durable."""
+    async def put(
+        self, bucket: Bucket, key: str, source: Path | bytes, content_type: str, *, durable: bool = True
+    ) -> None:
+        """Stores the bytes, or the content of the file.
+
+        Replaces the object if it exists.
+
+        `durable`: if False, doesn't wait for the disk. The object still survives a killed process. But until `sync` is
+        called, a power loss may remove it, or leave only a part of it. An object that replaces another is always
+        durable.
+        """
 
     async def sync(self, bucket: Bucket, key: str) -> None:
-        """Makes the object durable, as it is now. Raises BlobNotFound."""
+        """Makes the object durable, as it is now.
+
+        Raises BlobNotFound.
+        """
 
     async def copy(self, bucket: Bucket, source_key: str, key: str, content_type: str) -> None:
-        """Stores the content of another object, as `put` does. Raises BlobNotFound."""
+        """Stores the content of another object, as `put` does.
+
+        Raises BlobNotFound.
+        """
 
     async def read(self, bucket: Bucket, key: str, max_bytes: int) -> bytes:
-        """Returns the object's content, but never more than its first `max_bytes` bytes. Raises BlobNotFound."""
+        """Returns the object's content, but never more than its first `max_bytes` bytes.
+
+        Raises BlobNotFound.
+        """
 
     async def fetch(self, bucket: Bucket, key: str, target: Path) -> str:
-        """Writes the object's content to a file, and returns its hexadecimal SHA-256. Raises BlobNotFound."""
+        """Writes the object's content to a file, and returns its hexadecimal SHA-256.
+
+        Raises BlobNotFound.
+        """
 
     def open(
         self, bucket: Bucket, key: str, part: range | None = None, read_bytes: int = CHUNK_BYTES
     ) -> AbstractAsyncContextManager[Blob]:
-        """Opens the object for streaming, so that memory stays small whatever its size. Entering the context raises BlobNotFound.
+        """Opens the object for streaming, so that memory stays small whatever its size.
+
+        Entering the context raises BlobNotFound.
 
         `part`: reads only these bytes. They have to be within the object, and at least one.
-        `read_bytes`: how much is read from the store at a time. It stays in memory until it is used."""
+        `read_bytes`: how much is read from the store at a time. It stays in memory until it is used.
+        """
 
     async def delete(self, bucket: Bucket, key: str) -> None:
-        """Deletes the object. Does nothing if there is none."""
+        """Deletes the object.
+
+        Does nothing if there is none.
+        """
 
     def keys(self, bucket: Bucket, folder: str = "") -> AsyncGenerator[str, None]:
-        """Yields all keys, in the order of their bytes. An object that is stored or deleted meanwhile may be included or not.
+        """Yields all keys, in the order of their bytes.
+
+        An object that is stored or deleted meanwhile may be included or not.
 
         `folder`: yields only keys that begin with this and a slash, and doesn't read the others.
-        Raises Unavailable if the bucket is missing. But a folder of results is empty then, so deletions work on a new store."""
+        Raises Unavailable if the bucket is missing. But a folder of results is empty then, so deletions work on a new
+        store.
+        """
 
     def link(self, bucket: Bucket, key: str, content_type: str, disposition: str) -> str | None:
-        """Returns a presigned URL that anybody can use for LINK_SECONDS, and whose response has the given type and
-        Content-Disposition. Returns None if clients can't reach the store, or if there are no credentials that last so long.
-        Waits for no request."""
+        """Returns a presigned URL that anybody can use for LINK_SECONDS, and whose response has the given type and Content-Disposition.
+
+        Returns None if clients can't reach the store, or if there are no credentials that last so long. Waits for no
+        request.
+        """
 
     def upload_link(
         self, bucket: Bucket, key: str, size_bytes: int, sha256: str, seconds: int, content_type: str = ""
     ) -> UploadLink | None:
-        """Returns a presigned URL by which anybody can store exactly these bytes, for up to `seconds`. `sha256` is hexadecimal.
+        """Returns a presigned URL by which anybody can store exactly these bytes, for up to `seconds`.
+
+        `sha256` is hexadecimal.
         `content_type`: the one that the sender would use; the link's headers have it if the store may need it signed.
-        Returns None in the same cases as `link`, and waits for no request."""
+        Returns None in the same cases as `link`, and waits for no request.
+        """
 
     def upload_origin(self, bucket: Bucket) -> str | None:
-        """Returns the web origin of `upload_link`'s URLs. Returns None if there are none, or they lead to the gateway's proxy."""
+        """Returns the web origin of `upload_link`'s URLs.
+
+        Returns None if there are none, or they lead to the gateway's proxy.
+        """
 
     async def head(self, bucket: Bucket, key: str, count: int, *, with_sha256: bool = False) -> Head:
-        """Reads up to `count` bytes from the object's beginning, in one request unless it is empty. Raises BlobNotFound.
+        """Reads up to `count` bytes from the object's beginning, in one request unless it is empty.
 
-        `with_sha256`: also asks for the digest that the store has checked. A store that refuses this costs a second request."""
+        Raises BlobNotFound.
+
+        `with_sha256`: also asks for the digest that the store has checked. A store that refuses this costs a second
+        request.
+        """
 
     async def allow_uploads_from(self, bucket: Bucket, origins: Sequence[str]) -> None:
-        """Lets pages of these origins use upload links, instead of those of an earlier call. What others have allowed stays.
-        Raises WrongConfiguration if the store refuses."""
+        """Lets pages of these origins use upload links, instead of those of an earlier call.
+
+        What others have allowed stays.
+        Raises WrongConfiguration if the store refuses.
+        """
 
     async def check(self) -> None: ...

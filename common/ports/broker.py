@@ -1,7 +1,9 @@
-"""The ports to the broker. The rows are the truth, so a broker only has to wake a worker soon.
+"""The ports to the broker.
 
-It may lose a message, deliver it twice, or change the order. Every broker is a `JobQueue` and a `JobSource`. `QueueGauge` and
-`DeadLetters` are optional.
+The rows are the truth, so a broker only has to wake a worker soon.
+
+It may lose a message, deliver it twice, or change the order. Every broker is a `JobQueue` and a `JobSource`.
+`QueueGauge` and `DeadLetters` are optional.
 """
 
 from collections.abc import AsyncGenerator
@@ -25,9 +27,12 @@ class JobQueue(Protocol):
 
 
 class Delivery(Protocol):
-    """A message that a worker has received. The worker calls one of `ack`, `requeue` and `reject`, once. They raise nothing.
+    """A message that a worker has received.
 
-    If the worker dies before, the broker may deliver the message again, or leave that to the dispatcher."""
+    The worker calls one of `ack`, `requeue` and `reject`, once. They raise nothing.
+
+    If the worker dies before, the broker may deliver the message again, or leave that to the dispatcher.
+    """
 
     @property
     def body(self) -> bytes: ...
@@ -40,7 +45,10 @@ class Delivery(Protocol):
         """The span in which the message was sent, if any."""
 
     async def ack(self) -> None:
-        """Says that the message isn't needed any more. The broker may have forgotten it already."""
+        """Says that the message isn't needed any more.
+
+        The broker may have forgotten it already.
+        """
 
     async def requeue(self) -> None:
         """Returns the message to its queue, for any worker."""
@@ -54,13 +62,19 @@ class JobSource(Protocol):
 
     @property
     def is_receiving(self) -> bool:
-        """Whether messages can arrive now. While they can't, the worker claims jobs from the rows."""
+        """Whether messages can arrive now.
+
+        While they can't, the worker claims jobs from the rows.
+        """
 
     def deliveries(self, capacity: int) -> AsyncGenerator[Delivery, None]:
-        """Yields messages without end, and connects again after an outage. No priority waits behind the backlog of another, and no
-        backlog waits for a worker that is busy or dead. `capacity`: how many messages the worker holds at once, as a hint.
+        """Yields messages without end, and connects again after an outage.
 
-        Closing the iterator leaves what wasn't yielded to other workers. What was yielded can still be acknowledged."""
+        No priority waits behind the backlog of another, and no backlog waits for a worker that is busy or dead.
+        `capacity`: how many messages the worker holds at once, as a hint.
+
+        Closing the iterator leaves what wasn't yielded to other workers. What was yielded can still be acknowledged.
+        """
 
 
 class Broker(JobQueue, JobSource, Protocol):
@@ -74,14 +88,22 @@ class QueueGauge(Protocol):
     """Without it, the queues' metrics are unknown, and a lost message is sent again only when it is stale."""
 
     async def depths(self) -> dict[str, int]:
-        """The number of messages that wait in each queue: `high`, `normal`, `low` and `dead`. Delivered messages don't count."""
+        """The number of messages that wait in each queue: `high`, `normal`, `low` and `dead`.
+
+        Delivered messages don't count.
+        """
 
 
 @runtime_checkable
 class DeadLetters(Protocol):
-    """For a broker whose console shows failures to people. The commands read the rows instead."""
+    """For a broker whose console shows failures to people.
+
+    The commands read the rows instead.
+    """
 
     async def publish_dead(self, failed: Job) -> None:
-        """Puts a failed image's message into the dead-letter queue. Its headers say why it failed: `x-failure-code`,
-        `x-failure-detail`, `x-attempts`, `x-failed-at`, and `x-first-error`, `x-first-error-at`, `x-last-error`, `x-last-error-at`
-        of the attempts before."""
+        """Puts a failed image's message into the dead-letter queue.
+
+        Its headers say why it failed: `x-failure-code`, `x-failure-detail`, `x-attempts`, `x-failed-at`, and
+        `x-first-error`, `x-first-error-at`, `x-last-error`, `x-last-error-at` of the attempts before.
+        """

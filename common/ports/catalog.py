@@ -1,4 +1,7 @@
-"""The port to lists and sums of images. It only reads."""
+"""The port to lists and sums of images.
+
+It only reads.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -16,7 +19,10 @@ PAGE_ROWS = 500
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ListFilter:
-    """Which images a list has, and in which order. A field that is None or empty doesn't filter."""
+    """Which images a list has, and in which order.
+
+    A field that is None or empty doesn't filter.
+    """
 
     owner: str | None = None
     status: ImageStatus | None = None
@@ -26,7 +32,8 @@ class ListFilter:
     former_key: str | None = None
     key_prefix: str | None = None  # what each key begins with, not empty
     sha256: str | None = None  # of the original, in lower case
-    # From `checked_words`. Each is a part of the file name, the key, a tag or the metadata's text `alt`, both as `searched_form`.
+    # From `checked_words`. Each is a part of the file name, the key, a tag or the metadata's text `alt`, both as
+    # `searched_form`.
     words: Sequence[str] = ()
     trashed: bool = False  # only images in the trash, whose `trashed_key` counts as their key; otherwise none of these
     earlier: bool = True  # without it, images that have a `former_key` and no key are left out
@@ -38,35 +45,63 @@ class Catalog(Protocol):
     async def page(self, wanted: ListFilter, *, before: UUID | None, limit: int) -> Sequence[Image]:
         """Returns up to `limit` uploads that follow `before` in the list, or its first ones.
 
-        If they have PAGE_ROWS renditions together or more, it may return fewer. One that is deleted meanwhile may be there with
-        `deleted` set, and without its further renditions."""
+        If they have PAGE_ROWS renditions together or more, it may return fewer. One that is deleted meanwhile may be
+        there with `deleted` set, and without its further renditions.
+        """
 
     async def folders(self, *, owner: str | None, key_prefix: str, after: str | None, limit: int) -> Sequence[str]:
-        """Returns up to `limit` folders after that one, sorted by code point, each once. A folder is the beginning of a key, up to
-        and with the first slash after `key_prefix`. `after` is such a folder, too."""
+        """Returns up to `limit` folders after that one, sorted by code point, each once.
+
+        A folder is the beginning of a key, up to and with the first slash after `key_prefix`. `after` is such a folder,
+        too.
+        """
 
     async def tag_counts(
         self, *, owner: str | None, after: str | None, limit: int, earlier: bool = True
     ) -> Sequence[tuple[str, int]]:
         """Returns up to `limit` tags after that one, sorted by code point, each with the number of images that have it.
-        The trash doesn't count. `earlier`: as in `ListFilter`."""
+
+        The trash doesn't count. `earlier`: as in `ListFilter`.
+        """
 
     async def first_jobs(self, image_ids: Sequence[UUID]) -> Sequence[Job]:
-        """Returns the first job of each of these images that exists, in any order. Give it a few hundred ids at most."""
+        """Returns the first job of each of these images that exists, in any order.
+
+        Give it a few hundred ids at most.
+        """
 
     async def all_jobs(self, image_ids: Sequence[UUID]) -> Sequence[Job]:
-        """Returns these images' jobs at one moment, also those of links, in any order. Give it a few hundred ids at most."""
+        """Returns these images' jobs at one moment, also those of links, in any order.
+
+        Give it a few hundred ids at most.
+        """
 
     async def images_by_id(self, image_ids: Sequence[UUID]) -> Sequence[Image]:
-        """Returns each of these images that exists, in any order. Give it a hundred ids at most."""
+        """Returns each of these images that exists, in any order.
 
-    async def job_ids(self, selection: JobSelection, *, before: UUID | None, limit: int) -> tuple[list[UUID], UUID | None]:
-        """Returns up to `limit` ids before that one, newest first, and the next `before`. More may follow even an empty page."""
+        Give it a hundred ids at most.
+        """
 
-    async def failures(self, *, owner: str | None, before: UUID | None, limit: int, of_id: UUID | None = None) -> Sequence[Job]:
-        """Returns up to `limit` failed jobs before that one, newest first. `of_id`: only this job, or this image's."""
+    async def job_ids(
+        self, selection: JobSelection, *, before: UUID | None, limit: int
+    ) -> tuple[list[UUID], UUID | None]:
+        """Returns up to `limit` ids before that one, newest first, and the next `before`.
+
+        More may follow even an empty page.
+        """
+
+    async def failures(
+        self, *, owner: str | None, before: UUID | None, limit: int, of_id: UUID | None = None
+    ) -> Sequence[Job]:
+        """Returns up to `limit` failed jobs before that one, newest first.
+
+        `of_id`: only this job, or this image's.
+        """
 
     async def usage(self, owner: str) -> Usage: ...
 
     async def bytes_under(self, owner: str, key_prefix: str, at_least: int) -> int:
-        """Returns the size of all originals whose keys begin with the prefix. A smaller one counts as `at_least` bytes."""
+        """Returns the size of all originals whose keys begin with the prefix.
+
+        A smaller one counts as `at_least` bytes.
+        """

@@ -16,30 +16,46 @@ class EventLog(Protocol):
 
     The store writes an event in the same transaction that changes the image. Readers may see it a moment later.
     A reader's position is the id of the last event that they have seen, or BEGINNING.
-    `owner`: whose events to read; None means everybody's. `types`: the only types that the reader sees."""
+    `owner`: whose events to read; None means everybody's. `types`: the only types that the reader sees.
+    """
 
     async def add_invalidation(self, owner: str, image_id: UUID | None, keys: Sequence[str]) -> None:
-        """Writes `image.invalidated` for a purge of the owner's image keys. `image_id`: None if the path has no image.
+        """Writes `image.invalidated` for a purge of the owner's image keys.
 
-        The stores write it themselves when they trash, restore, move, replace, hide or delete an image, or change its focus."""
+        `image_id`: None if the path has no image.
+
+        The stores write it themselves when they trash, restore, move, replace, hide or delete an image, or change its
+        focus.
+        """
 
     async def latest_event(self, owner: str | None, types: Collection[EventType] = DEFAULT_TYPES) -> UUID:
         """Returns the position after which only new events follow."""
 
     async def events_after(
-        self, position: UUID, owner: str | None, limit: int, keep_for: timedelta, types: Collection[EventType] = DEFAULT_TYPES
+        self,
+        position: UUID,
+        owner: str | None,
+        limit: int,
+        keep_for: timedelta,
+        types: Collection[EventType] = DEFAULT_TYPES,
     ) -> Sequence[Event]:
         """Returns the next events, up to `limit`, or none if there are no new ones.
 
-        Raises EventsExpired if the position isn't one of these events, or if the next one is older than `keep_for`, because others
-        between them may be gone."""
+        Raises EventsExpired if the position isn't one of these events, or if the next one is older than `keep_for`,
+        because others between them may be gone.
+        """
 
     async def restore_order(self) -> None:
-        """Puts old events before new ones, if the database has moved to another server. Otherwise it is one quick query.
+        """Puts old events before new ones, if the database has moved to another server.
 
-        The methods that read do that too. If there are many events, they raise Unavailable until all are in order."""
+        Otherwise it is one quick query.
+
+        The methods that read do that too. If there are many events, they raise Unavailable until all are in order.
+        """
 
     async def forget_events(self, keep_for: timedelta, limit: int) -> int:
         """Deletes up to `limit` events that are older than `keep_for`, and returns how many.
 
-        Of each owner's old events, the last one of each type stays. It is the position of readers who have missed nothing since."""
+        Of each owner's old events, the last one of each type stays. It is the position of readers who have missed
+        nothing since.
+        """

@@ -1,4 +1,7 @@
-"""The port to the keys that owners give their images. common/domain/image_keys.py decides which image gets a key."""
+"""The port to the keys that owners give their images.
+
+common/domain/image_keys.py decides which image gets a key.
+"""
 
 from typing import Protocol
 from uuid import UUID
@@ -13,23 +16,33 @@ class ImageKeyStore(Protocol):
     async def versions(self, owner: str, key: str, limit: int, *, trashed: bool) -> list[Upload]:
         """Returns up to `limit` of the owner's uploads that have lost this key or wait for it, the newest first.
 
-        With `trashed`, also those in the trash, and those that had the key when they were trashed."""
+        With `trashed`, also those in the trash, and those that had the key when they were trashed.
+        """
 
     async def waiting_copies(self, owner: str, key: str) -> list[Upload]:
         """Returns the owner's copies that take this key once a worker has decoded them."""
 
     async def mark_linked(self, image_id: UUID) -> bool:
-        """Records that a link to a copy was issued, or that the copy is a watermark. Returns False if the image is gone."""
+        """Records that a link to a copy was issued, or that the copy is a watermark.
+
+        Returns False if the image is gone.
+        """
 
     async def is_pinned(self, image_id: UUID) -> bool:
         """Returns whether `discard_copy` would keep this copy."""
 
     async def discard_copy(self, image_id: UUID) -> Image | None:
-        """Marks a copy as deleted, due now, and returns it. Returns None if the image is gone, or isn't a copy.
+        """Marks a copy as deleted, due now, and returns it.
 
-        A copy with tags, metadata, a focus, a named rendition, or a link that was issued or served only gets HIDDEN_VALIDATOR.
-        A concurrent call that pins it either keeps the copy or finds no image."""
+        Returns None if the image is gone, or isn't a copy.
+
+        A copy with tags, metadata, a focus, a named rendition, or a link that was issued or served only gets
+        HIDDEN_VALIDATOR.
+        A concurrent call that pins it either keeps the copy or finds no image.
+        """
 
     async def finish_replacements(self, limit: int) -> list[Image]:
-        """Does what `JobStore.complete` and `fail` do about keys, for up to `limit` replacements that workers of earlier
-        releases have ended. Each is one transaction. Returns the images that have changed."""
+        """Does what `JobStore.complete` and `fail` do about keys, for up to `limit` replacements that workers of earlier releases have ended.
+
+        Each is one transaction. Returns the images that have changed.
+        """

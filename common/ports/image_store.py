@@ -1,4 +1,7 @@
-"""The port to images. Their rows are the only source of truth."""
+"""The port to images.
+
+Their rows are the only source of truth.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -14,7 +17,10 @@ from common.domain.rendition import Rendered
 
 @dataclass(frozen=True, slots=True)
 class AddedImage:
-    """`image` is the new image, or the stored one that the upload repeats. `displaced`: the copy that lost its key, if any."""
+    """`image` is the new image, or the stored one that the upload repeats.
+
+    `displaced`: the copy that lost its key, if any.
+    """
 
     image: Image
     displaced: list[Image]
@@ -25,7 +31,8 @@ class ChangedImage:
     """The result of `ImageStore.change`.
 
     `affected`: the image that lost its key to this one, if any, and the earlier versions that moved with it.
-    `before`: the image as the change found it."""
+    `before`: the image as the change found it.
+    """
 
     image: Image
     affected: list[Image]
@@ -34,7 +41,10 @@ class ChangedImage:
 
 @dataclass(frozen=True, slots=True)
 class OpenSnapshot:
-    """A database session with an open snapshot. `age_transactions`: how many writing transactions have begun since."""
+    """A database session with an open snapshot.
+
+    `age_transactions`: how many writing transactions have begun since.
+    """
 
     pid: int
     role: str
@@ -44,7 +54,10 @@ class OpenSnapshot:
 
 
 class ImageStore(Protocol):
-    """Adds, reads, changes and deletes images. Each method is one transaction, except `resolve_add`."""
+    """Adds, reads, changes and deletes images.
+
+    Each method is one transaction, except `resolve_add`.
+    """
 
     async def add(
         self,
@@ -54,61 +67,79 @@ class ImageStore(Protocol):
         max_stored_bytes: int | None = None,
         ticket_id: UUID | None = None,
     ) -> AddedImage:
-        """Stores a new image as `uploaded`, with a job for each rendition, and returns it. Once this returns, the rows survive any
-        crash. An image without renditions is `completed` at once, with its event.
+        """Stores a new image as `uploaded`, with a job for each rendition, and returns it.
 
-        If the owner has used `key` in the last 24 hours, and that image isn't deleted, this stores nothing and returns that image.
-        Of concurrent calls with the same key, one stores its image.
+        Once this returns, the rows survive any crash. An image without renditions is `completed` at once, with its
+        event.
+
+        If the owner has used `key` in the last 24 hours, and that image isn't deleted, this stores nothing and returns
+        that image. Of concurrent calls with the same key, one stores its image.
         Raises IdempotencyMismatch if the key was used for a different upload.
-        Likewise, if an image of the owner has `image.key`, this returns that image, or raises KeyTaken if its bytes differ.
-        Raises QuotaExceeded if the owner would have more than `max_stored_bytes`. Concurrent calls can't exceed it either. Until
-        a rendition is final, its result counts as its `expected_bytes`.
-        With `ticket_id`, the image that is returned counts against that ticket. Raises TicketExpired if its uploads are used up.
+        Likewise, if an image of the owner has `image.key`, this returns that image, or raises KeyTaken if its bytes
+        differ.
+        Raises QuotaExceeded if the owner would have more than `max_stored_bytes`. Concurrent calls can't exceed it
+        either. Until a rendition is final, its result counts as its `expected_bytes`.
+        With `ticket_id`, the image that is returned counts against that ticket. Raises TicketExpired if its uploads are
+        used up.
 
-        A source's copy has no quota. If its key is taken, this returns the holder, whatever its bytes. An upload whose key a copy
-        has becomes a replacement, and counts as the holder for later uploads that don't ask to replace. It takes the key and the
-        labels at once only if a worker has decoded the same bytes.
+        A source's copy has no quota. If its key is taken, this returns the holder, whatever its bytes. An upload whose
+        key a copy has becomes a replacement, and counts as the holder for later uploads that don't ask to replace. It
+        takes the key and the labels at once only if a worker has decoded the same bytes.
 
-        An image with a `key` that `asks_to_replace` may replace the holder, but a copy never replaces an upload. If the holder
-        has other bytes, the image is stored and returned as a *replacement*: without `key`, with `wanted_key`, and with the
-        holder's id as `replaces`. It then has a job even without renditions, and gets the key in `JobStore.complete`. If the key is
-        free, it is stored without `replaces`."""
+        An image with a `key` that `asks_to_replace` may replace the holder, but a copy never replaces an upload. If the
+        holder has other bytes, the image is stored and returned as a *replacement*: without `key`, with `wanted_key`,
+        and with the holder's id as `replaces`. It then has a job even without renditions, and gets the key in
+        `JobStore.complete`. If the key is free, it is stored without `replaces`.
+        """
 
     async def add_copy(self, image: Image) -> bool:
         """Stores a source's copy as `add` does, if its key is free and its finding counts (see `PathStore`).
 
         Returns whether it did. The commit doesn't wait for the disk, so a crash of the database may lose the row.
-        Concurrent calls may share it."""
+        Concurrent calls may share it.
+        """
 
     async def lend_placeholders(self, pictures: Mapping[UUID, tuple[bool, Rendered]]) -> list[Image]:
-        """Gives images without renditions the placeholders of their variants, as `JobStore.complete` does, and returns those that
-        took one. Each picture comes with whether it `shows_whole_picture`. The commit doesn't wait for the disk."""
+        """Gives images without renditions the placeholders of their variants, as `JobStore.complete` does, and returns those that took one.
+
+        Each picture comes with whether it `shows_whole_picture`. The commit doesn't wait for the disk.
+        """
 
     async def get(self, image_id: UUID) -> Image | None:
         """Returns an image as readers see it."""
 
     async def job(self, job_id: UUID) -> Job | None:
-        """Returns one job, without reading the image's others. An image's id finds its first job."""
+        """Returns one job, without reading the image's others.
+
+        An image's id finds its first job.
+        """
 
     async def change(self, image_id: UUID, owner: str | None, change: Change) -> ChangedImage | None:
-        """Applies the change to the image as it is now, and returns the image. Concurrent changes happen one after another.
+        """Applies the change to the image as it is now, and returns the image.
 
-        The old key is free, and the new one taken, at the same moment. `check_arrival` says when a source's copy gives way.
-        Earlier versions get the new key as their `former_key`. Trashing an image frees its idempotency keys.
-        Returns None if there is no such image of this owner (None: of any). Raises KeyTaken, and what `Change.applied_to` does."""
+        Concurrent changes happen one after another.
+
+        The old key is free, and the new one taken, at the same moment. `check_arrival` says when a source's copy gives
+        way. Earlier versions get the new key as their `former_key`. Trashing an image frees its idempotency keys.
+        Returns None if there is no such image of this owner (None: of any). Raises KeyTaken, and what
+        `Change.applied_to` does.
+        """
 
     async def resolve_add(self, image: Image, due_in: timedelta) -> Image | None:
         """Finds out whether an `add` that ended without a response has stored the image, and returns the image if so.
 
-        If not, this stores a row with the same id that is marked as deleted, and due after `due_in`. So that `add` can't store the
-        image any more, even if the database is still executing it."""
+        If not, this stores a row with the same id that is marked as deleted, and due after `due_in`. So that `add`
+        can't store the image any more, even if the database is still executing it.
+        """
 
     async def mark_deleted(self, image_id: UUID, owner: str | None, due_in: timedelta) -> list[Job]:
-        """Hides an upload with its renditions from readers and workers, and frees both of its keys. Returns all of its jobs,
-        beginning with the first. Each stays due until `remove`.
+        """Hides an upload with its renditions from readers and workers, and frees both of its keys.
 
-        Returns [] if there is no such image, or if it has another owner (None: any owner will do). Of concurrent calls, one
-        succeeds."""
+        Returns all of its jobs, beginning with the first. Each stays due until `remove`.
+
+        Returns [] if there is no such image, or if it has another owner (None: any owner will do). Of concurrent calls,
+        one succeeds.
+        """
 
     async def remove(self, job_id: UUID) -> None:
         """Deletes a row that is marked as deleted."""
@@ -116,4 +147,7 @@ class ImageStore(Protocol):
     async def check(self) -> None: ...
 
     async def oldest_snapshot(self) -> OpenSnapshot | None:
-        """Returns the session that delays events, or else holds the oldest row versions. None if there is none, or no server."""
+        """Returns the session that delays events, or else holds the oldest row versions.
+
+        None if there is none, or no server.
+        """

@@ -14,7 +14,8 @@ NO_SUCH_FILE = "image-processor-check.jpg"
 class OriginFile(NamedTuple):
     """`size_bytes`: what the origin has announced, if anything.
 
-    `validator` is a short text that changes with the file, such as its ETag. It is empty if the origin gives none."""
+    `validator` is a short text that changes with the file, such as its ETag. It is empty if the origin gives none.
+    """
 
     validator: str
     size_bytes: int | None
@@ -22,9 +23,13 @@ class OriginFile(NamedTuple):
 
 
 class PartRequest(NamedTuple):
-    """`path` and `target` are a `SourcePath`'s. `piece_bytes`: how much to read at a time, where the origin has a choice.
+    """`path` and `target` are a `SourcePath`'s.
 
-    `allows`: whether a symbolic link or a redirect may lead to a decoded path. Outside of the origin, it gets only the name."""
+    `piece_bytes`: how much to read at a time, where the origin has a choice.
+
+    `allows`: whether a symbolic link or a redirect may lead to a decoded path. Outside of the origin, it gets only the
+    name.
+    """
 
     path: str
     target: str
@@ -34,10 +39,14 @@ class PartRequest(NamedTuple):
 
 
 class FilePart(NamedTuple):
-    """A file, or a `part` of it. `etag` and `last_modified` are values for those headers, or empty.
+    """A file, or a `part` of it.
 
-    `file_bytes`: the size of the whole file, which is always known for a part. `has_ranges`: the origin gives parts of it.
-    `charset`: the one that the origin names, in lower case, or empty."""
+    `etag` and `last_modified` are values for those headers, or empty.
+
+    `file_bytes`: the size of the whole file, which is always known for a part. `has_ranges`: the origin gives parts of
+    it.
+    `charset`: the one that the origin names, in lower case, or empty.
+    """
 
     etag: str
     last_modified: str
@@ -49,35 +58,54 @@ class FilePart(NamedTuple):
 
 
 class LocalFile(NamedTuple):
-    """A folder's file. `path` leads to the file that was checked, even if it is renamed or replaced."""
+    """A folder's file.
+
+    `path` leads to the file that was checked, even if it is renamed or replaced.
+    """
 
     path: Path
     validator: str
 
 
 class Origin(Protocol):
-    """Only reads. No path leads out of the origin, whatever symbolic links or redirects there are, except where imports may go."""
+    """Only reads.
+
+    No path leads out of the origin, whatever symbolic links or redirects there are, except where imports may go.
+    """
 
     def open(self, path: str, validator: str = "", target: str = "") -> AbstractAsyncContextManager[OriginFile | None]:
-        """Opens a file for streaming. Yields None if it still has this validator. `path` and `target` are a `SourcePath`'s.
+        """Opens a file for streaming.
 
-        One time limit covers everything, also the `with` block. Raises ImageNotFound only if the origin itself is there and says
-        that the file isn't, also in a way that the source's `missing` names. Raises OriginRefused for such a response if `missing`
-        doesn't name it, and OriginFailed for all else, also if the file breaks off."""
+        Yields None if it still has this validator. `path` and `target` are a `SourcePath`'s.
+
+        One time limit covers everything, also the `with` block. Raises ImageNotFound only if the origin itself is there
+        and says that the file isn't, also in a way that the source's `missing` names. Raises OriginRefused for such a
+        response if `missing` doesn't name it, and OriginFailed for all else, also if the file breaks off.
+        """
 
     def open_part(self, request: PartRequest) -> AbstractAsyncContextManager[FilePart]:
-        """Opens a file of any size. Yields the asked part, its beginning, or the whole file if the origin gives no such part.
+        """Opens a file of any size.
 
-        The time limit is for silence, so the `with` block may take any time. Raises what `open` does, but always OriginRefused for
-        a page of HTML. The chunks raise OriginFailed, before their last byte, if the file breaks off or changes."""
+        Yields the asked part, its beginning, or the whole file if the origin gives no such part.
+
+        The time limit is for silence, so the `with` block may take any time. Raises what `open` does, but always
+        OriginRefused for a page of HTML. The chunks raise OriginFailed, before their last byte, if the file breaks off
+        or changes.
+        """
 
     async def resolve(self, path: str) -> str:
-        """Returns the one path of a file that has several, by symbolic links or Unicode forms. Raises OriginFailed.
+        """Returns the one path of a file that has several, by symbolic links or Unicode forms.
 
-        Only a folder can tell. Other origins return the path as it is, and so does a folder for a missing file."""
+        Raises OriginFailed.
+
+        Only a folder can tell. Other origins return the path as it is, and so does a folder for a missing file.
+        """
 
     async def has_folder(self, path: str) -> bool:
-        """Returns whether the path names a folder. A web server can't tell, nor a bucket that may not be listed. Raises nothing."""
+        """Returns whether the path names a folder.
+
+        A web server can't tell, nor a bucket that may not be listed. Raises nothing.
+        """
 
     async def check(self) -> None:
         """Raises OriginFailed if the origin can't be reached, or refuses this service."""
@@ -87,9 +115,15 @@ class LocalOrigin(Origin, Protocol):
     """The origin of a source that `is_folder`."""
 
     def in_place(self, path: str) -> AbstractAsyncContextManager[LocalFile]:
-        """Opens a file without copying it. Raises ImageNotFound and OriginFailed, as `open` does.
+        """Opens a file without copying it.
 
-        The `with` block has no time limit. Its end raises OriginFailed if the file has changed meanwhile."""
+        Raises ImageNotFound and OriginFailed, as `open` does.
+
+        The `with` block has no time limit. Its end raises OriginFailed if the file has changed meanwhile.
+        """
 
     async def sha256_of(self, file: LocalFile) -> str:
-        """Returns the hexadecimal hash of a file that `in_place` has yielded. Raises OriginFailed, also after the time limit."""
+        """Returns the hexadecimal hash of a file that `in_place` has yielded.
+
+        Raises OriginFailed, also after the time limit.
+        """

@@ -1,6 +1,9 @@
-"""The port that orders the fetches and purges of sources' paths. common/domain/fetch.py has the rule.
+"""The port that orders the fetches and purges of sources' paths.
 
-A finding *counts* unless its path was purged since the fetch began, or a fetch that began later has found something else.
+common/domain/fetch.py has the rule.
+
+A finding *counts* unless its path was purged since the fetch began, or a fetch that began later has found something
+else.
 `ImageStore.add_copy` adds a copy only if its finding counts, and `JobStore.complete` gives a copy its key only then.
 """
 
@@ -20,7 +23,9 @@ PURGES_KEPT = timedelta(days=1)
 class PathState(NamedTuple):
     """What the database knows of a path.
 
-    `holder`: the image that has the path's key. `purged_at`: the path's last purge. Both times are by the database's clock."""
+    `holder`: the image that has the path's key. `purged_at`: the path's last purge. Both times are by the database's
+    clock.
+    """
 
     holder: Upload | None
     now: datetime
@@ -30,7 +35,8 @@ class PathState(NamedTuple):
 class Committed(NamedTuple):
     """The outcome of a fetch that counted.
 
-    `holder`: the image that has the key afterwards. `withdrawn`: the copy that was deleted or hidden."""
+    `holder`: the image that has the key afterwards. `withdrawn`: the copy that was deleted or hidden.
+    """
 
     holder: Upload | None
     withdrawn: Image | None = None
@@ -41,15 +47,27 @@ class PathStore(Protocol):
         """Reads the path's state in one query."""
 
     async def commit(self, finding: Finding) -> Committed | None:
-        """Applies a finding to the copy that has the key, in one transaction. Returns None if the finding doesn't count.
+        """Applies a finding to the copy that has the key, in one transaction.
 
-        If the file is gone, this does what `ImageKeyStore.discard_copy` does. It leaves an upload alone."""
+        Returns None if the finding doesn't count.
+
+        If the file is gone, this does what `ImageKeyStore.discard_copy` does. It leaves an upload alone.
+        """
 
     async def note_purge(self, owner: str, key: str) -> None:
-        """Records that the path is purged now, with its copies by query or by spelling. Earlier findings no longer count."""
+        """Records that the path is purged now, with its copies by query or by spelling.
+
+        Earlier findings no longer count.
+        """
 
     async def mark_purged(self, image_id: UUID, copy: OriginCopy) -> None:
-        """Stores the state of a purged copy. The version stays. Does nothing if the image is gone, hidden, or no copy."""
+        """Stores the state of a purged copy.
+
+        The version stays. Does nothing if the image is gone, hidden, or no copy.
+        """
 
     async def forget_paths(self, fetches_kept: timedelta, purges_kept: timedelta, limit: int) -> int:
-        """Forgets up to `limit` old fetches, and as many old purges. Returns the larger of the two counts."""
+        """Forgets up to `limit` old fetches, and as many old purges.
+
+        Returns the larger of the two counts.
+        """

@@ -1,4 +1,7 @@
-"""The port through which renditions are remade and removed. image_edit.py and remake.py in common/domain have the decisions."""
+"""The port through which renditions are remade and removed.
+
+image_edit.py and remake.py in common/domain have the decisions.
+"""
 
 from collections.abc import Callable, Collection
 from datetime import timedelta
@@ -10,14 +13,19 @@ from common.domain.image_edit import ImageEdit
 
 class RemakeStore(Protocol):
     async def edit(
-        self, image_id: UUID, decide: Callable[[ImageEdit], object], due_in: timedelta = timedelta(0), quota: int | None = None
+        self,
+        image_id: UUID,
+        decide: Callable[[ImageEdit], object],
+        due_in: timedelta = timedelta(0),
+        quota: int | None = None,
     ) -> ImageEdit | None:
         """Locks the image's jobs, lets `decide` change them, and stores them, their events and retired results at once.
 
         The `queued` job gets a turn, and is due after `due_in`. A copy stays pinned. Returns None if the image is gone.
         A `deleted` job counts for no limit, and is due after DELETION_GRACE.
         Raises QuotaExceeded if `more_bytes` would take the owner over `quota`, also among concurrent calls.
-        `decide` may run in another thread, and more than once. If it raises an error, nothing changes."""
+        `decide` may run in another thread, and more than once. If it raises an error, nothing changes.
+        """
 
     async def retired(self, keys: Collection[str]) -> set[str]:
         """Returns those of a few hundred keys that are retired results."""

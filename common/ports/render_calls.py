@@ -26,13 +26,22 @@ MAX_CALLS_PER_PROCESS = 8
 
 
 class PassedCallPolicy(Protocol):
-    """Decides in the gateway about a call that a worker has passed on. Its methods run in the task that makes the call."""
+    """Decides in the gateway about a call that a worker has passed on.
+
+    Its methods run in the task that makes the call.
+    """
 
     async def may_stay(self) -> bool:
-        """Returns whether the call stays queued. It is asked repeatedly until another worker takes the call. Raises nothing."""
+        """Returns whether the call stays queued.
+
+        It is asked repeatedly until another worker takes the call. Raises nothing.
+        """
 
     async def wait_to_resend(self) -> None:
-        """Returns when a call that couldn't stay may be sent again, to workers of every kind. Raises Unavailable."""
+        """Returns when a call that couldn't stay may be sent again, to workers of every kind.
+
+        Raises Unavailable.
+        """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,11 +55,14 @@ class StandIn:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RenderRequest:
-    """What to render, and for whom. The gateway has checked that the account may use these files.
+    """What to render, and for whom.
+
+    The gateway has checked that the account may use these files.
 
     `processing`: its canonical text. `marks`: the file of each of its watermarks.
     `large_key`: where in the processed bucket the worker stores a picture that is too large for a reply.
-    `is_quick`, `cpu_seconds`, `leeway`: as for `Renderer.render`. `tried_by`: that of its last PassedOn."""
+    `is_quick`, `cpu_seconds`, `leeway`: as for `Renderer.render`. `tried_by`: that of its last PassedOn.
+    """
 
     account: Account
     original: bytes | Path | RawObject
@@ -67,10 +79,13 @@ class RenderRequest:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RenderedPicture:
-    """`content` has at most SMALL_BYTES (see common/domain/variant.py). It is None if the picture is stored under `large_key`.
+    """`content` has at most SMALL_BYTES (see common/domain/variant.py).
 
-    `seconds`: how long it kept a render process busy. `fetch_seconds`: how long its original took to come from the store,
-    if it did. Only the worker knows that. `edition`: the latest one that the worker has."""
+    It is None if the picture is stored under `large_key`.
+
+    `seconds`: how long it kept a render process busy. `fetch_seconds`: how long its original took to come from the
+    store, if it did. Only the worker knows that. `edition`: the latest one that the worker has.
+    """
 
     rendered: Rendered
     made_at: datetime
@@ -104,7 +119,10 @@ class CallPace:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MeasureRequest:
-    """Asks for the measures of a file, or of a PDF's page. Only a sandboxed process parses it, for a few seconds at most."""
+    """Asks for the measures of a file, or of a PDF's page.
+
+    Only a sandboxed process parses it, for a few seconds at most.
+    """
 
     account: Account
     original: bytes | Path | RawObject
@@ -116,23 +134,37 @@ class MeasureRequest:
 RenderReply = RenderedPicture | Failure
 MeasureReply = Measured | Failure
 """The Failure is `corrupt-image` for a file that is damaged or needs a password, and its detail says which.
-Any other code means that the file is over a limit, or that this page is damaged."""
+
+Any other code means that the file is over a limit, or that this page is damaged.
+"""
 AnyRequest = RenderRequest | MeasureRequest
 AnyReply = RenderedPicture | Measured | Failure
-"""Its `cpu_seconds` say what the call cost. They are None if no render process ran.
-A Failure concerns this request alone. If it blames a file, that is the watermark `mark_id`, or else the original."""
+"""Its `cpu_seconds` say what the call cost.
+
+They are None if no render process ran.
+A Failure concerns this request alone. If it blames a file, that is the watermark `mark_id`, or else the original.
+"""
 RenderHandler = Callable[[AnyRequest], Awaitable[AnyReply]]
-"""Renders a request in a worker. It may wait for a render process, and raises only Unavailable."""
+"""Renders a request in a worker.
+
+It may wait for a render process, and raises only Unavailable.
+"""
 
 
 class WorkerHealth(Protocol):
-    """Decides when a worker leaves calls to others. While it `defers_to_peers`, it takes none, and releases those that it has."""
+    """Decides when a worker leaves calls to others.
+
+    While it `defers_to_peers`, it takes none, and releases those that it has.
+    """
 
     @property
     def defers_to_peers(self) -> bool: ...
 
     async def should_release(self, error: Unavailable) -> bool:
-        """Returns whether another worker should get the call that this error has ended. Raises nothing."""
+        """Returns whether another worker should get the call that this error has ended.
+
+        Raises nothing.
+        """
 
 
 class RenderCalls(Protocol):
@@ -143,10 +175,14 @@ class RenderCalls(Protocol):
     @overload
     async def call(self, request: MeasureRequest) -> MeasureReply: ...
     async def call(self, request: AnyRequest) -> AnyReply:
-        """Sends the request to one worker, and returns its reply. If that worker dies or stalls, one more takes it.
+        """Sends the request to one worker, and returns its reply.
 
-        The first reply counts. Accounts are served round-robin. A file must stay as it is until this returns. Raises Unavailable if
-        the handler raises it, or if no worker replies in time. A call that `if_passed_on` resends keeps its deadline."""
+        If that worker dies or stalls, one more takes it.
+
+        The first reply counts. Accounts are served round-robin. A file must stay as it is until this returns. Raises
+        Unavailable if the handler raises it, or if no worker replies in time. A call that `if_passed_on` resends keeps
+        its deadline.
+        """
 
     async def serve(
         self,
@@ -156,14 +192,24 @@ class RenderCalls(Protocol):
         health: WorkerHealth | None = None,
         kind: Callable[[], str] = str,
     ) -> None:
-        """Passes requests to `handle` until `stop` is set, and then finishes those that it has taken. Raises nothing.
+        """Passes requests to `handle` until `stop` is set, and then finishes those that it has taken.
 
-        `processes`: how many pictures this worker renders at once. It takes ahead as much rendering as one fetch lasts (see
-        CallPace), and leaves further requests to other workers. `health` has no effect if there can be no other worker.
-        If `handle` raises PassedOn, the request goes to a worker whose `kind` hasn't tried it."""
+        Raises nothing.
+
+        `processes`: how many pictures this worker renders at once. It takes ahead as much rendering as one fetch lasts
+        (see CallPace), and leaves further requests to other workers. `health` has no effect if there can be no other
+        worker.
+        If `handle` raises PassedOn, the request goes to a worker whose `kind` hasn't tried it.
+        """
 
     def report_queued(self, count: int) -> None:
-        """Says how many requests wait in this process until they may `call`, or were just shed. Raises nothing."""
+        """Says how many requests wait in this process until they may `call`, or were just shed.
+
+        Raises nothing.
+        """
 
     async def waiting(self) -> int:
-        """Returns how many requests of all gateways have no reply yet. It includes the queued ones, as of a few seconds ago."""
+        """Returns how many requests of all gateways have no reply yet.
+
+        It includes the queued ones, as of a few seconds ago.
+        """

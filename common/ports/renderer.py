@@ -18,20 +18,29 @@ INSTALL_MODELS = "image-processor models install"
 
 @dataclass(slots=True)
 class ResultBuffer:
-    """Receives a result. `content` is its bytes, up to IN_MEMORY_BYTES. A larger result goes to the path that `new_path` returns,
-    and `content` is that path."""
+    """Receives a result.
+
+    `content` is its bytes, up to IN_MEMORY_BYTES. A larger result goes to the path that `new_path` returns, and
+    `content` is that path.
+    """
 
     new_path: Callable[[], Path]
     content: Path | bytes = b""
 
 
 class Renderer(Protocol):
-    """Renders pictures. All code that touches pixels is behind this port."""
+    """Renders pictures.
+
+    All code that touches pixels is behind this port.
+    """
 
     is_sandboxed: bool
 
     def abilities(self) -> str:
-        """Returns what it has that another worker may lack. Each line is a name, which may be followed by a version in brackets."""
+        """Returns what it has that another worker may lack.
+
+        Each line is a name, which may be followed by a version in brackets.
+        """
 
     async def render(
         self,
@@ -46,22 +55,34 @@ class Renderer(Protocol):
         is_quick: bool = False,
         leeway: Leeway = Leeway.NONE,
     ) -> Rendered:
-        """Reads `source`, and writes the processed picture to `target`. Pictures of different owners never share any memory.
+        """Reads `source`, and writes the processed picture to `target`.
+
+        Pictures of different owners never share any memory.
         `marks`: the file of each of the processing's marks. `shared`: what `share` returned for this source.
         `cpu_seconds`: a time limit for this render, if it is to be shorter than the usual one.
         `is_quick`: a visitor waits, so a JPEG, WebP or TIFF shrinks less exactly, and AVIF is encoded faster.
-        Decoding may stop below a JPEG's leading crop, so that doesn't prove the file readable. `effort:high` turns all that off.
+        Decoding may stop below a JPEG's leading crop, so that doesn't prove the file readable. `effort:high` turns all
+        that off.
         `leeway`: how a still result may depart from the processing, also in its format.
 
-        Raises PictureRefused if the picture is at fault, and RenderInterrupted if the renderer crashed or hung. Other renders go
-        on. Raises Unavailable for FACE_MODELS if the processing needs them, and they aren't installed.
-        Any other exception but Unavailable is an error in this program, and says nothing about the picture."""
+        Raises PictureRefused if the picture is at fault, and RenderInterrupted if the renderer crashed or hung. Other
+        renders go on. Raises Unavailable for FACE_MODELS if the processing needs them, and they aren't installed.
+        Any other exception but Unavailable is an error in this program, and says nothing about the picture.
+        """
 
     async def measure(self, source: Path | bytes, owner: str, cpu_seconds: float, page: int = 1) -> Measured:
-        """Returns the measures of a file, or of a PDF's page. Raises as `render` does, also if it needs a password."""
+        """Returns the measures of a file, or of a PDF's page.
 
-    async def share(self, source: Path | bytes, size: Size, requested: Sequence[Processing], owner: str) -> BinaryIO | None:
-        """Decodes a still picture once for several renders, and returns a file of pixels, which the caller closes. `size`: that of
-        the upright picture. Returns None if sharing saves nothing or fails. Then each render decodes the picture itself.
+        Raises as `render` does, also if it needs a password.
+        """
 
-        Raises PictureRefused if it takes too long: a render would only take as long again."""
+    async def share(
+        self, source: Path | bytes, size: Size, requested: Sequence[Processing], owner: str
+    ) -> BinaryIO | None:
+        """Decodes a still picture once for several renders, and returns a file of pixels, which the caller closes.
+
+        `size`: that of the upright picture. Returns None if sharing saves nothing or fails. Then each render decodes
+        the picture itself.
+
+        Raises PictureRefused if it takes too long: a render would only take as long again.
+        """

@@ -24,22 +24,29 @@ class RenditionStore(Protocol):
         max_renditions: int,
         max_stored_bytes: int | None = None,
     ) -> Job | None:
-        """Stores a further rendition of an upload, and gives it the name, if any, through `give_name`. Returns its job.
+        """Stores a further rendition of an upload, and gives it the name, if any, through `give_name`.
 
-        If the upload has a rendition with the same processing already, this returns that one. If it is asked for by name and
-        `may_be_retried`, it is first queued as by `JobStore.retry_failed`. Returns None if the upload is gone, or is trashed
-        and `even_in_trash` is False.
-        Raises TooManyRenditions if the upload would have more than `max_renditions`, and QuotaExceeded as `ImageStore.add` does,
-        also for a retry.
+        Returns its job.
 
-        A legacy variant counts for neither limit, until this call takes it over."""
+        If the upload has a rendition with the same processing already, this returns that one. If it is asked for by
+        name and `may_be_retried`, it is first queued as by `JobStore.retry_failed`. Returns None if the upload is gone,
+        or is trashed and `even_in_trash` is False.
+        Raises TooManyRenditions if the upload would have more than `max_renditions`, and QuotaExceeded as
+        `ImageStore.add` does, also for a retry.
+
+        A legacy variant counts for neither limit, until this call takes it over.
+        """
 
     async def retry_renditions(
         self, upload: Upload, expected_bytes: Mapping[UUID, int], now: datetime, max_stored_bytes: int | None
     ) -> list[Job]:
         """Queues those of the upload's jobs in `expected_bytes` that `may_be_retried`, and returns them.
 
-        Queues none if the upload is gone or trashed. Raises QuotaExceeded unless all fit."""
+        Queues none if the upload is gone or trashed. Raises QuotaExceeded unless all fit.
+        """
 
     async def rendition(self, image_id: UUID, processing: str) -> Rendition | None:
-        """Returns an image's rendition with this canonical processing. Returns None while the image is in the trash."""
+        """Returns an image's rendition with this canonical processing.
+
+        Returns None while the image is in the trash.
+        """

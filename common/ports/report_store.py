@@ -10,7 +10,10 @@ from common.domain.report import ListedState, Report
 
 
 class JobPosition(NamedTuple):
-    """A job's place in a list. Only lists in the order of `due_at` have that. A delayed job's is its next attempt."""
+    """A job's place in a list.
+
+    Only lists in the order of `due_at` have that. A delayed job's is its next attempt.
+    """
 
     due_at: datetime | None
     id: UUID
@@ -50,10 +53,13 @@ class Minute:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Figures:
-    """The state of the work at `now`. `reports`: each worker's last report, with the time when it arrived.
+    """The state of the work at `now`.
+
+    `reports`: each worker's last report, with the time when it arrived.
 
     `delayed_since`: the earliest error of a delayed job. `delay_reason`: that job's last error.
-    `accounts`: the owners with the most waiting jobs, and how many, the highest first."""
+    `accounts`: the owners with the most waiting jobs, and how many, the highest first.
+    """
 
     now: datetime
     reports: dict[Report, datetime]
@@ -69,7 +75,10 @@ class ReportStore(Protocol):
     """Stores workers' reports, and reads them with the numbers of jobs."""
 
     async def save_report(self, report: Report) -> None:
-        """Stores the report with one statement. A report that arrives twice, or after a later one, adds nothing."""
+        """Stores the report with one statement.
+
+        A report that arrives twice, or after a later one, adds nothing.
+        """
 
     async def live_reports(self, within: timedelta) -> list[Report]:
         """Returns each worker's last report, if it is this recent and the worker hasn't stopped."""
@@ -80,9 +89,15 @@ class ReportStore(Protocol):
     async def list_jobs(
         self, state: ListedState, owner: str | None, start: JobPosition | None, limit: int
     ) -> dict[JobPosition, Job]:
-        """Returns the jobs that `figures` counts in this state, in order, from `start` on. Failed ones begin with the newest."""
+        """Returns the jobs that `figures` counts in this state, in order, from `start` on.
+
+        Failed ones begin with the newest.
+        """
 
     async def figures(self) -> Figures:
-        """Reads the figures, also on a replica. Its time grows with the failed jobs, not with completed ones.
+        """Reads the figures, also on a replica.
 
-        The count of a large backlog is shared with `Upkeep.backlog`, and may be minutes old."""
+        Its time grows with the failed jobs, not with completed ones.
+
+        The count of a large backlog is shared with `Upkeep.backlog`, and may be minutes old.
+        """

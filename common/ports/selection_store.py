@@ -7,11 +7,19 @@ MAX_SELECTION_BYTES = 16 * 1024 * 1024
 
 
 class SelectionStore(Protocol):
-    """Short-lived bytes that every process can read. It may lose entries at any time."""
+    """Short-lived bytes that every process can read.
+
+    It may lose entries at any time.
+    """
 
     async def put(self, key: str, content: bytes, seconds: float) -> bool:
-        """Replaces the key's entry, which is charged for `seconds`. Returns False if `content` is empty, this process has used
-        its budget, or the service is unavailable."""
+        """Replaces the key's entry, which is charged for `seconds`.
+
+        Returns False if `content` is empty, this process has used its budget, or the service is unavailable.
+        """
 
     async def read(self, key: str) -> bytes | None:
-        """Returns the entry, and leaves it for other readers. Raises Unavailable."""
+        """Returns the entry, and leaves it for other readers.
+
+        Raises Unavailable.
+        """

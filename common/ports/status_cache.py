@@ -12,13 +12,19 @@ CACHED_SECONDS = 5
 
 
 class StatusCache(Protocol):
-    """Copies of rows for readers. It may lose entries at any time, and forgets each after CACHED_SECONDS."""
+    """Copies of rows for readers.
+
+    It may lose entries at any time, and forgets each after CACHED_SECONDS.
+    """
 
     async def get(self, image_id: UUID) -> Image | None:
         """The image may be marked as deleted."""
 
     async def version(self, image_id: UUID) -> int:
-        """Returns the version that `get` would return, or 0. Reads little, however large the entry is."""
+        """Returns the version that `get` would return, or 0.
+
+        Reads little, however large the entry is.
+        """
 
     async def put(self, image: Image) -> None:
         """Never replaces a newer version by an older one."""
@@ -27,7 +33,10 @@ class StatusCache(Protocol):
 
 
 class StatusNotifier(Protocol):
-    """Wakes readers that wait for an image's final state, in every process. Notifications may get lost."""
+    """Wakes readers that wait for an image's final state, in every process.
+
+    Notifications may get lost.
+    """
 
     async def notify(self, image_id: UUID) -> None: ...
 

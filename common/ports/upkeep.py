@@ -18,8 +18,10 @@ TRASH_CHORE = "trash"
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Backlog:
     """How much waits: the number of images with each unfinished status, and how many seconds ago the oldest of them was uploaded.
-    `overdue_seconds`: how long the most overdue image has been due; 0 if none is. `undelivered_seconds`: the age of the oldest
-    event that an enabled webhook is still to get, or 0. `claimable`: how many jobs a worker could take now."""
+
+    `overdue_seconds`: how long the most overdue image has been due; 0 if none is. `undelivered_seconds`: the age of the
+    oldest event that an enabled webhook is still to get, or 0. `claimable`: how many jobs a worker could take now.
+    """
 
     images: dict[ImageStatus, int]
     oldest_seconds: dict[ImageStatus, float]
@@ -38,7 +40,10 @@ class Standby:
 
 
 class DueWork(StrEnum):
-    """JOBS: a job is due, for a message or to be removed. WAITING: a job waits for a worker, so its message may be lost."""
+    """JOBS: a job is due, for a message or to be removed.
+
+    WAITING: a job waits for a worker, so its message may be lost.
+    """
 
     JOBS = "jobs"
     WAITING = "waiting"
@@ -47,7 +52,10 @@ class DueWork(StrEnum):
 
 
 class Upkeep(Protocol):
-    """Cleans up the rows and measures them. Each method is one transaction."""
+    """Cleans up the rows and measures them.
+
+    Each method is one transaction.
+    """
 
     async def scan(self, after: UUID | None, limit: int) -> Sequence[Job]:
         """Returns up to `limit` jobs in the order of their ids, the oldest first, including those that are marked as deleted."""
@@ -62,7 +70,10 @@ class Upkeep(Protocol):
         """Returns up to `limit` images that have been in the trash since before that time, the earliest first."""
 
     async def purge(self, image_id: UUID, before: datetime) -> list[Job]:
-        """Does what `ImageStore.mark_deleted` does, due now, if the image is still one of those. So a concurrent restore wins."""
+        """Does what `ImageStore.mark_deleted` does, due now, if the image is still one of those.
+
+        So a concurrent restore wins.
+        """
 
     async def forget_expired_keys(self, limit: int) -> int:
         """Deletes up to `limit` expired idempotency keys, and returns how many."""
@@ -73,15 +84,21 @@ class Upkeep(Protocol):
     async def claim_chore(self, name: str, every: timedelta) -> bool:
         """Returns True to one caller in each period of length `every`, so that one of many workers does the chore.
 
-        If the next time is more than two periods away, it comes from a wrong clock or an earlier setting, and is ignored."""
+        If the next time is more than two periods away, it comes from a wrong clock or an earlier setting, and is
+        ignored.
+        """
 
     async def retention_clock(self) -> RetentionClock | None:
         """Returns the state that was set last, or None for a new database.
 
-        Earlier releases set none. For their data, `ran_at` is when the chore TRASH_CHORE was due next."""
+        Earlier releases set none. For their data, `ran_at` is when the chore TRASH_CHORE was due next.
+        """
 
     async def set_retention_clock(self, clock: RetentionClock) -> None:
-        """Replaces the state. Only a single server calls this, so there is one writer."""
+        """Replaces the state.
+
+        Only a single server calls this, so there is one writer.
+        """
 
     async def estimated_rows(self) -> int:
         """Returns about how many jobs and variants there are."""
@@ -90,26 +107,39 @@ class Upkeep(Protocol):
         """Returns whether `transfer` has copied a server's rows into this database."""
 
     async def due_work(self) -> set[DueWork]:
-        """Returns which kinds of work there are now. It is one query, whose time doesn't grow with the amount of work."""
+        """Returns which kinds of work there are now.
+
+        It is one query, whose time doesn't grow with the amount of work.
+        """
 
     async def connection_usage(self) -> tuple[int, int] | None:
-        """Returns how many connections the database's server has, and how many it allows. None if there is no server."""
+        """Returns how many connections the database's server has, and how many it allows.
+
+        None if there is no server.
+        """
 
     async def databases_with_changed_collation(self) -> list[str]:
         """Returns this database's name, and then those of the server's others that have the same outdated collation version.
 
-        The names are quoted for SQL. If this database's version is current, the list is empty."""
+        The names are quoted for SQL. If this database's version is current, the list is empty.
+        """
 
     async def has_search_index(self) -> bool:
         """Returns False if the index for searches by text is missing or unfinished."""
 
     async def probe_standby(self, seconds: float) -> Standby | None:
-        """Waits up to `seconds` for a commit that changes nothing. Returns None at once if commits wait for no standby."""
+        """Waits up to `seconds` for a commit that changes nothing.
+
+        Returns None at once if commits wait for no standby.
+        """
 
     async def backlog(self) -> Backlog:
-        """Measures the backlog, in several transactions. All programs share the count of a large one.
+        """Measures the backlog, in several transactions.
 
-        Unless the result `is_exact`, its numbers of images may be minutes old."""
+        All programs share the count of a large one.
+
+        Unless the result `is_exact`, its numbers of images may be minutes old.
+        """
 
     async def now(self) -> datetime:
         """The store's clock."""

@@ -18,7 +18,10 @@ class VariantUse(NamedTuple):
 
 
 class Recorded(NamedTuple):
-    """The result of `record`: the variants whose objects the caller must delete. They were evicted, or their image is gone."""
+    """The result of `record`: the variants whose objects the caller must delete.
+
+    They were evicted, or their image is gone.
+    """
 
     orphans: list[VariantId]
     evicted: list[VariantId]
@@ -26,9 +29,12 @@ class Recorded(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Freed:
-    """The result of `free_bytes`: how many bytes were freed, and what was evicted. The caller deletes the objects of `variants`.
+    """The result of `free_bytes`: how many bytes were freed, and what was evicted.
 
-    `copies` has the jobs of each copy that was deleted."""
+    The caller deletes the objects of `variants`.
+
+    `copies` has the jobs of each copy that was deleted.
+    """
 
     size_bytes: int
     variants: list[VariantId]
@@ -41,16 +47,22 @@ class VariantStore(Protocol):
 
     Only evictions of rows wait for the disk. common/domain/variant.py explains the use score.
 
-    gateway/images/legacy_variants.py explains *legacy variants*."""
+    gateway/images/legacy_variants.py explains *legacy variants*.
+    """
 
-    async def record(self, source: str, uses: Mapping[VariantId, VariantUse], today: int, max_per_image: int) -> Recorded:
-        """Charges new variants to the source, and raises the use score of known ones. An image that then has more than
-        `max_per_image` loses its `least_used`."""
+    async def record(
+        self, source: str, uses: Mapping[VariantId, VariantUse], today: int, max_per_image: int
+    ) -> Recorded:
+        """Charges new variants to the source, and raises the use score of known ones.
+
+        An image that then has more than `max_per_image` loses its `least_used`.
+        """
 
     async def mark_used(self, source: str, job_ids: Collection[UUID], today: int) -> None:
         """Increases the use score of these copies and legacy variants, and charges them to the source unless another pays.
 
-        May skip jobs that are being changed, and skips those that aren't a source's."""
+        May skip jobs that are being changed, and skips those that aren't a source's.
+        """
 
     async def charged_bytes(self, source: str) -> int:
         """Returns the bytes of all that is charged to the source."""
@@ -59,7 +71,8 @@ class VariantStore(Protocol):
         """Evicts up to `limit` of the source's entries, until `wanted_bytes` are freed.
 
         Legacy variants go first, then the entries with the lowest use score, and among those the largest. A pinned copy
-        stays, and is no longer charged."""
+        stays, and is no longer charged.
+        """
 
     async def of_image(self, image_id: UUID) -> list[VariantId]:
         """Returns the recorded variants of an image, also of a deleted one."""
@@ -68,7 +81,10 @@ class VariantStore(Protocol):
         """Forgets these variants."""
 
     async def evict_legacy_variant(self, job_id: UUID) -> None:
-        """Detaches a legacy variant from its image, and marks it as deleted. Does nothing for any other job."""
+        """Detaches a legacy variant from its image, and marks it as deleted.
+
+        Does nothing for any other job.
+        """
 
     async def evict_legacy_variants_of(self, image_id: UUID) -> None:
         """Evicts all legacy variants of an image, like `evict_legacy_variant`."""

@@ -10,10 +10,13 @@ from common.domain.webhook import Delivery, Webhook
 
 
 class WebhookStore(Protocol):
-    """Stores webhooks and deliveries. Each method is one transaction.
+    """Stores webhooks and deliveries.
 
-    In the transaction that writes an event, the store adds a delivery for each enabled webhook that wants it. While a webhook is
-    disabled, its deliveries wait."""
+    Each method is one transaction.
+
+    In the transaction that writes an event, the store adds a delivery for each enabled webhook that wants it. While a
+    webhook is disabled, its deliveries wait.
+    """
 
     async def add_webhook(self, webhook: Webhook, max_webhooks: int) -> None:
         """Raises TooManyWebhooks if its owner has `max_webhooks` already."""
@@ -24,9 +27,17 @@ class WebhookStore(Protocol):
         """Returns the webhooks of these owners, or with None all, the oldest first."""
 
     async def change_webhook(
-        self, webhook_id: UUID, *, url: str | None = None, types: Sequence[EventType] | None = None, enabled: bool | None = None
+        self,
+        webhook_id: UUID,
+        *,
+        url: str | None = None,
+        types: Sequence[EventType] | None = None,
+        enabled: bool | None = None,
     ) -> Webhook | None:
-        """Changes what isn't None. Enabling a webhook forgets why it was disabled."""
+        """Changes what isn't None.
+
+        Enabling a webhook forgets why it was disabled.
+        """
 
     async def remove_webhook(self, webhook_id: UUID) -> bool:
         """Returns whether there was one."""
@@ -38,20 +49,31 @@ class WebhookStore(Protocol):
         """Returns up to `limit` deliveries before that event, the newest first."""
 
     async def retry_delivery(self, webhook_id: UUID, event_id: UUID) -> Delivery | None:
-        """Makes a delivery due now, whatever its status. The end of an attempt that is under way doesn't undo that."""
+        """Makes a delivery due now, whatever its status.
+
+        The end of an attempt that is under way doesn't undo that.
+        """
 
     async def due_webhooks(self) -> Sequence[Webhook]:
         """Returns the enabled webhooks that have deliveries due."""
 
     async def take_delivery(self, webhook_id: UUID, hold: timedelta) -> Delivery | None:
-        """Returns the delivery that has been due for longest, and counts an attempt. In case the caller dies, it is due again after
-        `hold`. Concurrent calls get different deliveries."""
+        """Returns the delivery that has been due for longest, and counts an attempt.
+
+        In case the caller dies, it is due again after `hold`. Concurrent calls get different deliveries.
+        """
 
     async def note_delivered(self, delivery: Delivery, status: int) -> None:
         """Records that the receiver has the event."""
 
     async def note_failed(self, delivery: Delivery, status: int | None, error: str, due_in: timedelta | None) -> None:
-        """Records a failed attempt. Without `due_in`, it was the last one. Changes nothing if there was another attempt since."""
+        """Records a failed attempt.
+
+        Without `due_in`, it was the last one. Changes nothing if there was another attempt since.
+        """
 
     async def disable_webhook(self, webhook_id: UUID, reason: str, failing_for: timedelta | None = None) -> bool:
-        """Disables a webhook. With `failing_for`, only if all attempts have failed for so long. Returns whether it was enabled."""
+        """Disables a webhook.
+
+        With `failing_for`, only if all attempts have failed for so long. Returns whether it was enabled.
+        """

@@ -17,7 +17,10 @@ T = TypeVar("T")
 
 
 class Spool(Protocol):
-    """Collects and hashes a file. Call `write` and `drain` for each chunk, then `finish`. Leaving the `with` block discards it."""
+    """Collects and hashes a file.
+
+    Call `write` and `drain` for each chunk, then `finish`. Leaving the `with` block discards it.
+    """
 
     size_bytes: int
 
@@ -32,15 +35,24 @@ class Spool(Protocol):
     def write(self, chunk: bytes) -> None: ...
 
     async def drain(self) -> None:
-        """Keeps the memory in use bounded. Raises Unavailable if the disk is full."""
+        """Keeps the memory in use bounded.
+
+        Raises Unavailable if the disk is full.
+        """
 
     async def finish(self) -> str:
-        """Returns the file's hexadecimal SHA-256. Raises Unavailable if the disk is full."""
+        """Returns the file's hexadecimal SHA-256.
+
+        Raises Unavailable if the disk is full.
+        """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReceivedFile:
-    """A finished spool. `filename` is as the client sent it."""
+    """A finished spool.
+
+    `filename` is as the client sent it.
+    """
 
     spool: Spool
     filename: str | None
@@ -72,16 +84,20 @@ class Slots(TaskQueue, Protocol):
     def slot(
         self, account: str, *, was_admitted: bool = False, estimated_seconds: float | None = None
     ) -> AbstractAsyncContextManager[None]:
-        """Waits for a slot, and holds it. Raises Unavailable if too many wait, or after too long.
+        """Waits for a slot, and holds it.
+
+        Raises Unavailable if too many wait, or after too long.
 
         `was_admitted`: an earlier stage of the request has waited here, so this one goes ahead of its account's others.
         `estimated_seconds`: how long the work keeps a worker busy. While nobody waits, more quick work gets in at once.
-        Don't ask for a second slot of the same limit while you hold one: all holders could wait for each other."""
+        Don't ask for a second slot of the same limit while you hold one: all holders could wait for each other.
+        """
 
     def working(self) -> AbstractContextManager[None]:
         """Says that this task's slot, if it has one, keeps the service busy.
 
-        Leave out a wait for anything that other holders don't need, such as the client, an origin or the broker."""
+        Leave out a wait for anything that other holders don't need, such as the client, an origin or the broker.
+        """
 
 
 class WorkLimits(Protocol):
@@ -128,7 +144,10 @@ class WorkLimits(Protocol):
         """The accounts whose writes, links and tickets aren't admitted at all."""
 
     def spool(self, account: str, expected_bytes: int | None) -> Spool:
-        """Returns an empty spool within the process's memory budget. `expected_bytes`: the announced size, if any."""
+        """Returns an empty spool within the process's memory budget.
+
+        `expected_bytes`: the announced size, if any.
+        """
 
     async def in_thread(self, account: str, work: Callable[[], T]) -> T:
         """Runs a function that blocks, once a thread is free for the account."""
@@ -138,13 +157,22 @@ class RateLimiter(Protocol):
     """Limits how many requests a caller may make in a time."""
 
     async def admit(self, caller: str, cost: int = 1) -> None:
-        """Counts a request as `cost` of them. Raises RateLimited if it is one too many."""
+        """Counts a request as `cost` of them.
+
+        Raises RateLimited if it is one too many.
+        """
 
     async def check(self, caller: str, cost: int = 1) -> None:
-        """Checks that the caller may make a request, without counting it. Raises RateLimited."""
+        """Checks that the caller may make a request, without counting it.
+
+        Raises RateLimited.
+        """
 
     async def charge(self, caller: str, cost: int) -> None:
-        """Counts work that is already done, also beyond the limit. That debt is at most one more limit, and delays the caller."""
+        """Counts work that is already done, also beyond the limit.
+
+        That debt is at most one more limit, and delays the caller.
+        """
 
 
 class Client(Protocol):
@@ -161,4 +189,7 @@ class Client(Protocol):
         """Where its request notes what it has waited for."""
 
     async def disconnection(self) -> Exception:
-        """Waits until the client disconnects. Returns the error that ends its request."""
+        """Waits until the client disconnects.
+
+        Returns the error that ends its request.
+        """

@@ -9,9 +9,12 @@ _AROUND_HOSTS = re.compile(r"([^/?#]*//(?:[^/?#]*@)?)([^/?#]*)(.*)", re.DOTALL)
 
 
 def node_urls(url: str) -> list[str]:
-    """Returns a URL for each node, in order, and at least one. Validates nothing.
+    """Returns a URL for each node, in order, and at least one.
 
-    Reads `amqp://user:password@a:5672,b:5672/vhost`, and Celery's `amqp://a/vhost;amqp://b/vhost`."""
+    Validates nothing.
+
+    Reads `amqp://user:password@a:5672,b:5672/vhost`, and Celery's `amqp://a/vhost;amqp://b/vhost`.
+    """
     whole = _BETWEEN_URLS.split(url)
     if len(whole) > 1:
         whole[-1] = whole[-1].rstrip("; ")

@@ -21,12 +21,17 @@ class _Entry(Generic[Value]):
 
 
 class Cache(Generic[Key, Value]):
-    """Evicts the entries that were loaded first when it holds more than `max_bytes`. `size_of` returns a value's size in bytes.
+    """Evicts the entries that were loaded first when it holds more than `max_bytes`.
 
-    Without `size_of`, the limit counts entries."""
+    `size_of` returns a value's size in bytes.
+
+    Without `size_of`, the limit counts entries.
+    """
 
     def __init__(self, max_bytes: int, max_age_seconds: float, size_of: Callable[[Value], int] = lambda _: 1) -> None:
-        self._max_bytes, self._max_age_seconds, self._size_of = max_bytes, max_age_seconds, size_of
+        self._max_bytes = max_bytes
+        self._max_age_seconds = max_age_seconds
+        self._size_of = size_of
         self._entries: dict[Key, _Entry[Value]] = {}
         self._size_bytes = 0
 
@@ -42,10 +47,16 @@ class Cache(Generic[Key, Value]):
         entry = self._entries.get(key)
         return None if entry is None else entry.value
 
-    async def load(self, key: Key, read: Callable[[], Awaitable[Value]], changes: AbstractContextManager[asyncio.Event]) -> Value:
-        """Calls `read`, and caches and returns its value. Errors aren't cached.
+    async def load(
+        self, key: Key, read: Callable[[], Awaitable[Value]], changes: AbstractContextManager[asyncio.Event]
+    ) -> Value:
+        """Calls `read`, and caches and returns its value.
 
-        `changes` is a subscription whose event invalidates the entry. It stays open until the entry is evicted or replaced."""
+        Errors aren't cached.
+
+        `changes` is a subscription whose event invalidates the entry. It stays open until the entry is evicted or
+        replaced.
+        """
         with ExitStack() as subscription:
             # Both start before the read, so a change during the read makes the value stale.
             invalidated = subscription.enter_context(changes)
@@ -56,10 +67,16 @@ class Cache(Generic[Key, Value]):
         return value
 
     def put(self, key: Key, value: Value, changes: AbstractContextManager[asyncio.Event] | None = None) -> None:
-        """Caches a value that was read already. A change between that read and this call goes unnoticed until the entry expires."""
+        """Caches a value that was read already.
+
+        A change between that read and this call goes unnoticed until the entry expires.
+        """
         subscription = ExitStack()
         invalidated = subscription.enter_context(changes) if changes else asyncio.Event()
-        self._add(key, _Entry(value, self._size_of(value), time.monotonic() + self._max_age_seconds, invalidated, subscription))
+        self._add(
+            key,
+            _Entry(value, self._size_of(value), time.monotonic() + self._max_age_seconds, invalidated, subscription),
+        )
 
     def _add(self, key: Key, entry: _Entry[Value]) -> None:
         self.discard(key)

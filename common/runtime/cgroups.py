@@ -1,4 +1,7 @@
-"""How much memory and how many cores this process may use, in a container or a systemd unit too. Source: cgroups(7)."""
+"""How much memory and how many cores this process may use, in a container or a systemd unit too.
+
+Source: cgroups(7).
+"""
 
 import math
 import os
@@ -6,7 +9,8 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
-MOUNT, MEMBERSHIPS = Path("/sys/fs/cgroup"), Path("/proc/self/cgroup")
+MOUNT = Path("/sys/fs/cgroup")
+MEMBERSHIPS = Path("/proc/self/cgroup")
 # Version 2 has one hierarchy, without a name. Version 1 has one for each controller.
 _VERSION_2 = ""
 
@@ -25,11 +29,16 @@ def usable_cores() -> int:
 
 
 def _limits(controller: str, *files: str) -> Iterator[list[int]]:
-    """Yields the numbers in these files, for this process's group and each one above it. A container's own is often at the top."""
+    """Yields the numbers in these files, for this process's group and each one above it.
+
+    A container's own is often at the top.
+    """
     group = _own_group(controller)
     for folder in (group, *group.parents):
         with suppress(OSError, ValueError):  # no limit reads "max" or -1
-            numbers = [int(word) for name in files for word in (MOUNT / controller / folder / name).read_bytes().split()]
+            numbers = [
+                int(word) for name in files for word in (MOUNT / controller / folder / name).read_bytes().split()
+            ]
             if min(numbers) > 0:
                 yield numbers
 

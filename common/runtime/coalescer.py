@@ -24,15 +24,24 @@ class TaskQueue(Protocol):
 
 
 class Coalescer(Generic[Key, Value]):
-    """Runs `work(key)` once for all callers that overlap. They get the same result or error, and the next caller starts a new task.
+    """Runs `work(key)` once for all callers that overlap.
 
-    `cancel_abandoned`: cancel a task when its last caller leaves. Otherwise it runs to its end, unless it still waits in
-    one of the `queues`. There, it has the place of its latest caller."""
+    They get the same result or error, and the next caller starts a new task.
+
+    `cancel_abandoned`: cancel a task when its last caller leaves. Otherwise it runs to its end, unless it still waits
+    in one of the `queues`. There, it has the place of its latest caller.
+    """
 
     def __init__(
-        self, work: Callable[[Key], Coroutine[Any, Any, Value]], *, cancel_abandoned: bool = False, queues: Sequence[TaskQueue] = ()
+        self,
+        work: Callable[[Key], Coroutine[Any, Any, Value]],
+        *,
+        cancel_abandoned: bool = False,
+        queues: Sequence[TaskQueue] = (),
     ) -> None:
-        self._work, self._cancel_abandoned, self._queues = work, cancel_abandoned, queues
+        self._work = work
+        self._cancel_abandoned = cancel_abandoned
+        self._queues = queues
         self._tasks: dict[Key, asyncio.Task[Value]] = {}
         self._callers: Counter[asyncio.Task[Value]] = Counter()
 
@@ -42,7 +51,10 @@ class Coalescer(Generic[Key, Value]):
         return list(self._tasks.values())
 
     async def run(self, key: Key) -> Value:
-        """Returns the shared task's result. Cancelling one caller doesn't affect the others."""
+        """Returns the shared task's result.
+
+        Cancelling one caller doesn't affect the others.
+        """
         with self.join(key) as task:
             await asyncio.wait([task])
             return task.result()
@@ -51,7 +63,8 @@ class Coalescer(Generic[Key, Value]):
     def join(self, key: Key) -> Iterator[asyncio.Task[Value]]:
         """Yields the shared task, for callers that also wait for something else.
 
-        Pass it to `asyncio.wait`. A plain `await` would cancel it for everybody when one caller is cancelled."""
+        Pass it to `asyncio.wait`. A plain `await` would cancel it for everybody when one caller is cancelled.
+        """
         task = self._tasks.get(key)
         if task is None or task.done():
             task = self._tasks[key] = asyncio.create_task(self._work(key))
@@ -81,4 +94,5 @@ class Coalescer(Generic[Key, Value]):
         if self._tasks.get(key) is task:
             del self._tasks[key]
         if task.done() and not task.cancelled():
-            task.exception()  # asyncio would log an error that no caller stayed for; the next caller will cause it again
+            # asyncio would log an error that no caller stayed for; the next caller will cause it again
+            task.exception()

@@ -1,6 +1,7 @@
 """How the services are reached: which certificate authorities (CAs) are trusted, and which hosts skip the proxy.
 
-Certificates and host names are always verified. TLS parameters in a service's URL override this, because its SDK reads them.
+Certificates and host names are always verified. TLS parameters in a service's URL override this, because its SDK reads
+them.
 """
 
 import ssl
@@ -13,8 +14,10 @@ DIRECT = dict.fromkeys(("all://localhost", "all://127.0.0.1", "all://[::1]"))
 
 
 def trusting(ca_file: Path | None) -> ssl.SSLContext:
-    """Trusts only the CAs in the PEM file, or the system's if there is no file. Raises OSError, and ValueError if it has no
-    certificate."""
+    """Trusts only the CAs in the PEM file, or the system's if there is no file.
+
+    Raises OSError, and ValueError if it has no certificate.
+    """
     context = ssl.create_default_context(cafile=ca_file)
     if ca_file is not None and not context.cert_store_stats()["x509"]:
         raise ValueError("the file contains no certificate")

@@ -25,11 +25,13 @@ def cpu_meter() -> Iterator[list[float]]:
 def metered(pid: int, max_seconds: float) -> Iterator[None]:
     """Measures a process from outside, because it could lie.
 
-    If it has ended, or this system doesn't tell, the elapsed time counts, up to `max_seconds`."""
+    If it has ended, or this system doesn't tell, the elapsed time counts, up to `max_seconds`.
+    """
     if (spent := _SPENT.get()) is None:
         yield
         return
-    before, began = _cpu_seconds(pid), time.monotonic()
+    before = _cpu_seconds(pid)
+    began = time.monotonic()
     try:
         yield
     finally:

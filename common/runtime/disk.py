@@ -9,9 +9,12 @@ _UNSUPPORTED = (errno.ENOTSUP, errno.ENOTTY, errno.EINVAL)
 
 
 def flush_to_disk(descriptor: int) -> None:
-    """Waits until a file's content, or a folder's list of names, is on the disk. Raises OSError.
+    """Waits until a file's content, or a folder's list of names, is on the disk.
 
-    On macOS, `fsync` leaves the data in the drive's cache. Source: fsync(2) of macOS."""
+    Raises OSError.
+
+    On macOS, `fsync` leaves the data in the drive's cache. Source: fsync(2) of macOS.
+    """
     if full_sync := getattr(fcntl, "F_FULLFSYNC", None):
         try:
             fcntl.fcntl(descriptor, full_sync)

@@ -1,4 +1,7 @@
-"""Returns freed memory to the system after a burst. glibc's allocator would keep most of it for good."""
+"""Returns freed memory to the system after a burst.
+
+glibc's allocator would keep most of it for good.
+"""
 
 import asyncio
 import ctypes
@@ -19,7 +22,8 @@ class Trimming:
     """Decides when to call `trim`: when the process is idle, and has grown since the last time."""
 
     def __init__(self, trim: Callable[[], object], resident_bytes: Callable[[], int]) -> None:
-        self._trim, self._resident_bytes = trim, resident_bytes
+        self._trim = trim
+        self._resident_bytes = resident_bytes
         self._least_bytes = resident_bytes()
 
     async def after_interval(self, cpu_share: float) -> None:
@@ -31,7 +35,10 @@ class Trimming:
 
 
 async def release_when_idle() -> None:
-    """Runs until it is cancelled. Does nothing without glibc and /proc."""
+    """Runs until it is cancelled.
+
+    Does nothing without glibc and /proc.
+    """
     libc = ctypes.CDLL(None)
     if not hasattr(libc, "malloc_trim"):
         return

@@ -24,9 +24,11 @@ ACCEPTED_AT_ONCE = 16
 # Longer than the 60 s of most proxies. Otherwise a proxy could send a request just as its connection closes.
 IDLE_SECONDS = 75
 LAG_INTERVAL_SECONDS = 0.5
-# How much of a response the kernel may hold for a client that doesn't read. The default is megabytes, which hides slow readers.
+# How much of a response the kernel may hold for a client that doesn't read. The default is megabytes, which hides slow
+# readers.
 UNSENT_BYTES = 64 * 1024
-# The same for what a client has sent and isn't read yet. Linux doubles it. By default it grows to megabytes with a fast upload.
+# The same for what a client has sent and isn't read yet. Linux doubles it. By default it grows to megabytes with a fast
+# upload.
 RECEIVED_BYTES = 256 * 1024
 # A third of this is more connections than the default settings let callers use. macOS allows no more than 10,240.
 OPEN_FILES = 10_240 if sys.platform == "darwin" else 65_536
@@ -43,9 +45,12 @@ class _Server(uvicorn.Server):
 
 
 def listen(host: str, port: int, variable: str, *, once_served: bool = False) -> socket.socket:
-    """Opens a listening socket; port 0 takes any free one. Raises WrongConfiguration naming `variable` if that is impossible.
+    """Opens a listening socket; port 0 takes any free one.
 
-    `once_served`: it only takes the port, and refuses connections until a server listens on it."""
+    Raises WrongConfiguration naming `variable` if that is impossible.
+
+    `once_served`: it only takes the port, and refuses connections until a server listens on it.
+    """
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     listener = socket.socket(family, socket.SOCK_STREAM)
     listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -64,7 +69,10 @@ def listen(host: str, port: int, variable: str, *, once_served: bool = False) ->
 
 
 def warn_of_platform_port(port: int, variable: str) -> None:
-    """Warns if PORT, which hosting platforms set, names another port. Obeying it could move an existing installation's port."""
+    """Warns if PORT, which hosting platforms set, names another port.
+
+    Obeying it could move an existing installation's port.
+    """
     value = os.getenv("PORT", "").strip()
     if re.fullmatch("[0-9]{1,5}", value) and 0 < int(value) <= 65_535 and int(value) != port:
         log.warning(
@@ -74,8 +82,11 @@ def warn_of_platform_port(port: int, variable: str) -> None:
 
 
 def copies_of(listener: socket.socket) -> list[socket.socket]:
-    """Returns the sockets for a server, which closes them. uvloop accepts one connection from each in a turn of the event loop.
-    With only one, new connections would wait for seconds while the open ones keep the loop busy."""
+    """Returns the sockets for a server, which closes them.
+
+    uvloop accepts one connection from each in a turn of the event loop. With only one, new connections would wait for
+    seconds while the open ones keep the loop busy.
+    """
     return [listener, *(listener.dup() for _ in range(ACCEPTED_AT_ONCE - 1))]
 
 
@@ -88,7 +99,10 @@ def allow_open_files() -> None:
 
 
 def max_connections() -> int:
-    """A third of the files that this process may have open. Each request may need one more, and the services need theirs."""
+    """A third of the files that this process may have open.
+
+    Each request may need one more, and the services need theirs.
+    """
     soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     return sys.maxsize if soft == resource.RLIM_INFINITY else soft // 3
 
@@ -141,7 +155,10 @@ async def serve(
 
 @contextlib.contextmanager
 def watching_process() -> Iterator[None]:
-    """Measures the event loop's lag and releases freed memory during the block. Needs a running event loop."""
+    """Measures the event loop's lag and releases freed memory during the block.
+
+    Needs a running event loop.
+    """
     tasks = asyncio.create_task(_measure_lag()), asyncio.create_task(release_when_idle())
     try:
         yield

@@ -1,4 +1,7 @@
-"""Logins whose files a secret manager may rewrite. A new value is taken only after its service has refused the login."""
+"""Logins whose files a secret manager may rewrite.
+
+A new value is taken only after its service has refused the login.
+"""
 
 import logging
 import re
@@ -17,7 +20,10 @@ logger = logging.getLogger(__name__)
 
 
 class FileSecret(str):
-    """A secret as its file held it at the start. `read` returns what the file holds now, or raises WrongConfiguration."""
+    """A secret as its file held it at the start.
+
+    `read` returns what the file holds now, or raises WrongConfiguration.
+    """
 
     variable: str
     read: Callable[[], str]
@@ -25,20 +31,28 @@ class FileSecret(str):
     @classmethod
     def of(cls, text: str, variable: str, read: Callable[[], str]) -> Self:
         secret = cls(text)
-        secret.variable, secret.read = variable, read
+        secret.variable = variable
+        secret.read = read
         return secret
 
 
 class Login:
-    """Follows the account that `parse` finds in the secrets. `renewed` is None until their files have given another one."""
+    """Follows the account that `parse` finds in the secrets.
+
+    `renewed` is None until their files have given another one.
+    """
 
     def __init__(self, *secrets: str, parse: Callable[..., Account] = lambda user, password: (user, password)) -> None:
-        self._secrets, self._parse = secrets, parse
+        self._secrets = secrets
+        self._parse = parse
         self._variables = " and ".join(each.variable for each in secrets if isinstance(each, FileSecret))
         self.renewed: Account | None = None
 
     async def attempt(self, call: Callable[[], Awaitable[T]], is_refusal: Callable[[Exception], bool]) -> T:
-        """Runs a call that uses `renewed`. Repeats it once if it is refused and the files hold another account."""
+        """Runs a call that uses `renewed`.
+
+        Repeats it once if it is refused and the files hold another account.
+        """
         used = self.renewed
         try:
             return await call()
@@ -57,7 +71,10 @@ class Login:
             logger.warning("a login was refused, so the new one in %s is used", self._variables)
 
     def read_newer(self) -> Account | None:
-        """Reads the files. Returns None if they hold the present account, or none, as while they are being written."""
+        """Reads the files.
+
+        Returns None if they hold the present account, or none, as while they are being written.
+        """
         if not self._variables:
             return None
         try:
@@ -70,7 +87,10 @@ class Login:
 
 
 def account_in(url: str) -> Account:
-    """Returns the account before a URL's host, or else in its parameters. What is missing is empty."""
+    """Returns the account before a URL's host, or else in its parameters.
+
+    What is missing is empty.
+    """
     url = url.strip().strip("'\"")
     if found := _URL_LOGIN.match(url):
         return unquote(found[1]), unquote(found[2])

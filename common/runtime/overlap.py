@@ -11,18 +11,26 @@ Result = TypeVar("Result")
 AT_ONCE = 8
 
 
-async def overlap(call: Callable[[Item], Awaitable[Result]], items: Iterable[Item], at_once: int = AT_ONCE) -> list[Result]:
-    """Returns the call's result for each item, in order. `results_ahead` explains the limit and errors."""
+async def overlap(
+    call: Callable[[Item], Awaitable[Result]], items: Iterable[Item], at_once: int = AT_ONCE
+) -> list[Result]:
+    """Returns the call's result for each item, in order.
+
+    `results_ahead` explains the limit and errors.
+    """
     return [result async for result in results_ahead(call, items, at_once)]
 
 
 async def results_ahead(
     call: Callable[[Item], Awaitable[Result]], items: Iterable[Item], at_once: int = AT_ONCE
 ) -> AsyncGenerator[Result, None]:
-    """Yields the call's result for each item, in order. At most `at_once` calls run or hold a result that isn't taken yet.
+    """Yields the call's result for each item, in order.
 
-    A call's error is raised in place of its result. An error or `aclose` first lets the running calls end, so none is left half
-    done. Cancelling the caller while it waits here cancels them."""
+    At most `at_once` calls run or hold a result that isn't taken yet.
+
+    A call's error is raised in place of its result. An error or `aclose` first lets the running calls end, so none is
+    left half done. Cancelling the caller while it waits here cancels them.
+    """
     begun: deque[asyncio.Future[Result]] = deque()
     try:
         for item in items:

@@ -25,7 +25,8 @@ _RESERVED = {*OUTPUT, *ALIASES, EXPIRES, "fill", "none", "original", "steps"}
 def load_plugins() -> None:
     """Imports each plugin and adds its step, on the first call only.
 
-    Raises WrongConfiguration, which names the plugin in one line."""
+    Raises WrongConfiguration, which names the plugin in one line.
+    """
     before = dict(STEPS)
     for entry in sorted(entry_points(group=GROUP), key=lambda each: (each.name, each.value)):
         package = f"{entry.dist.name} {entry.dist.version}" if entry.dist else entry.module
@@ -35,7 +36,9 @@ def load_plugins() -> None:
             STEPS.clear()
             STEPS.update(before)
             why = " ".join((str(error) if isinstance(error, ValueError) else repr(error)).split()).rstrip(".")
-            raise WrongConfiguration(f"plugin {package}", f"{entry.value}: {why}. Correct the plugin, or uninstall it.") from None
+            raise WrongConfiguration(
+                f"plugin {package}", f"{entry.value}: {why}. Correct the plugin, or uninstall it."
+            ) from None
 
 
 def plugin_steps() -> list[type[PluginStep]]:

@@ -19,13 +19,17 @@ _restoring = threading.Lock()
 
 @contextmanager
 def scratch_folder() -> Iterator[Path]:
-    """Makes Python put its temporary files into a new folder. If the process is killed, the next one to start removes it.
+    """Makes Python put its temporary files into a new folder.
 
-    The process holds a lock on a file in it, so others know that it is alive."""
+    If the process is killed, the next one to start removes it.
+
+    The process holds a lock on a file in it, so others know that it is alive.
+    """
     parent = Path(tempfile.gettempdir())
     _remove_dead(parent)
     _folders.append(_locked_folder(parent))
-    before, tempfile.tempdir = tempfile.tempdir, str(_folders[-1][0])
+    before = tempfile.tempdir
+    tempfile.tempdir = str(_folders[-1][0])
     try:
         yield _folders[-1][0]
     finally:
@@ -36,9 +40,12 @@ def scratch_folder() -> Iterator[Path]:
 
 
 def restore_scratch_folder() -> None:
-    """Replaces the scratch folder, if the process has one and a cleaner has removed or emptied it. Raises OSError.
+    """Replaces the scratch folder, if the process has one and a cleaner has removed or emptied it.
 
-    The new folder has a new name, because another user may have taken the old one."""
+    Raises OSError.
+
+    The new folder has a new name, because another user may have taken the old one.
+    """
     with _restoring:
         if not _folders:
             return

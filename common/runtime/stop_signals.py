@@ -1,8 +1,8 @@
 """Makes SIGTERM and SIGINT end a program at any moment of its start.
 
 A container's first process gets only the signals that it handles, so this module is imported before any library.
-A program that hasn't taken any work loses nothing by a sudden end. So a signal gives it one second to clean up, and then a watchdog
-ends it. After `mark_working`, the program takes the time that its work needs.
+A program that hasn't taken any work loses nothing by a sudden end. So a signal gives it one second to clean up, and
+then a watchdog ends it. After `mark_working`, the program takes the time that its work needs.
 """
 
 import os
@@ -17,7 +17,10 @@ CLEANUP_SECONDS = 1.0
 
 
 class Watchdog:
-    """Ends the process soon after a signal. It has a thread, because Python runs no handler during a long call into C."""
+    """Ends the process soon after a signal.
+
+    It has a thread, because Python runs no handler during a long call into C.
+    """
 
     def __init__(self, *, is_server: bool) -> None:
         self._is_server = is_server
@@ -28,7 +31,10 @@ class Watchdog:
         threading.Thread(target=self._watch, name="stop-watchdog", daemon=True).start()
 
     def exit_now(self, number: int) -> None:
-        """A stop is a server's normal end. Any other command has left its task unfinished."""
+        """A stop is a server's normal end.
+
+        Any other command has left its task unfinished.
+        """
         os._exit(0 if self._is_server else 128 + number)
 
     def notify(self, number: int) -> None:
@@ -56,7 +62,10 @@ def start_watchdog(*, is_server: bool) -> Watchdog:
 
 
 def notify_watchdog(number: int) -> None:
-    """Passes a signal on. While uvloop runs, the watchdog doesn't see signals by itself."""
+    """Passes a signal on.
+
+    While uvloop runs, the watchdog doesn't see signals by itself.
+    """
     if _watchdog:
         _watchdog.notify(number)
 
@@ -64,7 +73,8 @@ def notify_watchdog(number: int) -> None:
 def mark_working() -> None:
     """Says that the program takes work from now on, and finishes it after a signal.
 
-    A worker calls this when it gets a job, render or delivery. Until then, it may still be waiting for a service."""
+    A worker calls this when it gets a job, render or delivery. Until then, it may still be waiting for a service.
+    """
     if _watchdog:
         _watchdog.mark_working()
 
@@ -82,7 +92,10 @@ def handling_stop(handle: Callable[[int], object]) -> Iterator[None]:
 
 @contextmanager
 def interrupting_on_sigterm() -> Iterator[None]:
-    """Makes SIGTERM act like Ctrl-C, which lets a command cancel its running statement. The exit code still names SIGTERM."""
+    """Makes SIGTERM act like Ctrl-C, which lets a command cancel its running statement.
+
+    The exit code still names SIGTERM.
+    """
     is_terminated = False
 
     def interrupt(*_: object) -> None:

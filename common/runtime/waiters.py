@@ -6,7 +6,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Generic, TypeVar
 
-# How many waiters for one key are woken in each iteration of the event loop. Without a limit, they would delay all other requests.
+# How many waiters for one key are woken in each iteration of the event loop. Without a limit, they would delay all
+# other requests.
 AT_ONCE = 8
 
 Key = TypeVar("Key")

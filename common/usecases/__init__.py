@@ -1,1 +1,4 @@
-"""The use cases that both programs run. The others live with their feature, in gateway/, worker/ or cli/."""
+"""The use cases that both programs run.
+
+The others live with their feature, in gateway/, worker/ or cli/.
+"""

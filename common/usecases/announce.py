@@ -12,10 +12,14 @@ from common.ports import Ports
 
 
 async def announce(ports: Ports, job: Job, *deleted_with: Job) -> None:
-    """Updates the cache and wakes readers. Call this after every change that a reader can see, with the job that has changed, or
-    with all jobs of a deleted image.
+    """Updates the cache and wakes readers.
 
-    When the cache is unavailable, readers see the old state until its entry expires, and waiting readers poll for changes."""
+    Call this after every change that a reader can see, with the job that has changed, or with all jobs of a deleted
+    image.
+
+    When the cache is unavailable, readers see the old state until its entry expires, and waiting readers poll for
+    changes.
+    """
     # Renditions that only a link asked for aren't cached.
     if job.asked_by is not AskedBy.LINK:
         await _update_cache(ports, job, deleted_with)
@@ -26,7 +30,8 @@ async def announce(ports: Ports, job: Job, *deleted_with: Job) -> None:
 async def announce_images(ports: Ports, images: Iterable[Image]) -> None:
     """Does the same for images that got or lost a key, were deleted over one, were trashed, or have a new focus or placeholder.
 
-    Gateways remember which image a key means, and its focus."""
+    Gateways remember which image a key means, and its focus.
+    """
     for image in images:
         await cache_image(ports, image)
         await notify(ports, image.id)
@@ -52,7 +57,11 @@ async def notify(ports: Ports, image_id: UUID) -> None:
 
 async def _update_cache(ports: Ports, job: Job, deleted_with: tuple[Job, ...]) -> None:
     try:
-        seen = await ports.images.get(job.image_id) if job.has_others and not job.deleted else image_of([job, *deleted_with])
+        seen = (
+            await ports.images.get(job.image_id)
+            if job.has_others and not job.deleted
+            else image_of([job, *deleted_with])
+        )
         if seen is not None:
             await ports.cache.put(seen)
     except Unavailable as error:

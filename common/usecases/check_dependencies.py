@@ -1,7 +1,7 @@
 """Check whether the services that a program needs can do their work, for health probes.
 
-All are asked at once, and the result comes within the time limit, even if one of them hangs. However many probes there are, the
-services are asked at most once a second. So a result may be a second old.
+All are asked at once, and the result comes within the time limit, even if one of them hangs. However many probes there
+are, the services are asked at most once a second. So a result may be a second old.
 """
 
 import asyncio
@@ -24,7 +24,10 @@ READY_SECONDS = 3.0
 
 @dataclass(frozen=True, slots=True)
 class Readiness:
-    """`checks`: for each dependency "ok", or another word that `_word_for` returns. For `fitness`, the fault."""
+    """`checks`: for each dependency "ok", or another word that `_word_for` returns.
+
+    For `fitness`, the fault.
+    """
 
     checks: dict[str, str]
 
@@ -41,8 +44,11 @@ class Readiness:
 
 
 class Dependencies:
-    """The services that a program needs. `judges_tokens`: it checks access tokens, as the gateway does. `consumes`: it receives
-    jobs, as a worker does. `guard`: judges the database. `fault`: says why a worker is unfit."""
+    """The services that a program needs.
+
+    `judges_tokens`: it checks access tokens, as the gateway does. `consumes`: it receives jobs, as a worker does.
+    `guard`: judges the database. `fault`: says why a worker is unfit.
+    """
 
     def __init__(
         self,
@@ -63,18 +69,27 @@ class Dependencies:
             self._checks["identity_provider"] = lambda: ports.tokens.check()
         if consumes:
             self._checks["consumer"] = partial(_check_receiving, ports.messages)
-        self._asked_at, self._fault = -math.inf, fault or ports.store_fault
+        self._asked_at = -math.inf
+        self._fault = fault or ports.store_fault
         self._tasks: dict[str, asyncio.Task[str]] = {}
         self._last: dict[str, str] = {}
 
     async def readiness(self, time_limit_seconds: float) -> Readiness:
-        """Asks all dependencies. Raises no error if one of them is unavailable."""
+        """Asks all dependencies.
+
+        Raises no error if one of them is unavailable.
+        """
         tasks = self._start_checks(time_limit_seconds)
         await asyncio.wait(tasks.values(), timeout=time_limit_seconds)
-        return Readiness({name: task.result() if task.done() else "unavailable" for name, task in tasks.items()} | self._fitness())
+        return Readiness(
+            {name: task.result() if task.done() else "unavailable" for name, task in tasks.items()} | self._fitness()
+        )
 
     async def latest_checks(self, wait_seconds: float) -> dict[str, str]:
-        """Returns the checks of `readiness` within `wait_seconds`. One that hasn't ended keeps its last result, or is left out."""
+        """Returns the checks of `readiness` within `wait_seconds`.
+
+        One that hasn't ended keeps its last result, or is left out.
+        """
         # A probe may share these checks, so they get its time limit.
         tasks = self._start_checks(READY_SECONDS)
         await asyncio.wait(tasks.values(), timeout=wait_seconds)
@@ -86,7 +101,8 @@ class Dependencies:
         if now >= self._asked_at + FRESH_SECONDS:
             self._asked_at = now
             for name, check in self._checks.items():
-                # A check may run on after its limit, because a thread can't be stopped. Don't start a second one meanwhile.
+                # A check may run on after its limit, because a thread can't be stopped. Don't start a second one
+                # meanwhile.
                 if name not in self._tasks or self._tasks[name].done():
                     self._tasks[name] = asyncio.create_task(self._run_check(name, check, time_limit_seconds))
         # A copy, because another request may begin the next checks meanwhile.
@@ -102,10 +118,12 @@ class Dependencies:
                 await check()
         except TimeoutError:
             word, reason = "unavailable", f"no response in {time_limit_seconds} s"
-        except Exception as error:  # noqa: BLE001 - whatever is wrong with one dependency, the result names the others, too
+        # whatever is wrong with one dependency, the result names the others, too
+        except Exception as error:  # noqa: BLE001
             word, reason = _word_for(error)
         else:
-            word, reason = "ok", ""
+            word = "ok"
+            reason = ""
         if word != self._last.get(name, "ok"):
             tell = log.info if word == "ok" else log.warning
             tell("dependency changed", dependency=name, state=word, reason=reason)

@@ -26,11 +26,18 @@ class EventResource(BaseModel):
 
 
 async def describe_event(
-    ports: Ports, event: Event, link_of: Callable[[Rendition], str], retention: Retention, link_keys: Sequence[bytes] = ()
+    ports: Ports,
+    event: Event,
+    link_of: Callable[[Rendition], str],
+    retention: Retention,
+    link_keys: Sequence[bytes] = (),
 ) -> str:
-    """Returns the event as JSON. What it says about the image is as it is now, so nothing is left of a deleted one but its id.
+    """Returns the event as JSON.
 
-    `link_of`: returns the link by which anybody can see a rendition's result. `link_keys` make the cache tags of paths."""
+    What it says about the image is as it is now, so nothing is left of a deleted one but its id.
+
+    `link_of`: returns the link by which anybody can see a rendition's result. `link_keys` make the cache tags of paths.
+    """
     if event.type is EventType.IMAGE_INVALIDATED:
         data = _invalidation(event, link_keys)
     else:
@@ -43,7 +50,9 @@ def _invalidation(event: Event, link_keys: Sequence[bytes]) -> dict[str, Any]:
     return {"id": str(ids[0]) if ids else None, "tags": tags_of_digests(link_keys, ids, event.key_digests)}
 
 
-async def _data(ports: Ports, event: Event, addresses_of: Callable[[Rendition], Addresses], retention: Retention) -> dict[str, Any]:
+async def _data(
+    ports: Ports, event: Event, addresses_of: Callable[[Rendition], Addresses], retention: Retention
+) -> dict[str, Any]:
     if event.type is EventType.TEST:
         return {}
     if event.type in (EventType.RENDITION_COMPLETED, EventType.RENDITION_FAILED):
@@ -52,12 +61,15 @@ async def _data(ports: Ports, event: Event, addresses_of: Callable[[Rendition], 
     if image is None:
         return {"id": str(event.image_id)}
     resource = ImageResource.of(image, addresses_of, retention)
-    return resource.model_dump(mode="json", by_alias=True, exclude={**_TEMPORARY, "renditions": {"__all__": _TEMPORARY}})
+    return resource.model_dump(
+        mode="json", by_alias=True, exclude={**_TEMPORARY, "renditions": {"__all__": _TEMPORARY}}
+    )
 
 
 async def _rendition(ports: Ports, event: Event, addresses_of: Callable[[Rendition], Addresses]) -> dict[str, Any]:
     """Reads two rows instead of the whole image, which may have a hundred renditions, each with events of its own."""
-    first, job = await ports.images.job(event.image_id), await ports.images.job(event.row_id)
+    first = await ports.images.job(event.image_id)
+    job = await ports.images.job(event.row_id)
     if first is None or job is None:
         return {}
     name = next((name for name, processing in first.upload.names.items() if processing == job.processing), None)

@@ -28,7 +28,10 @@ NewPath = Callable[[], Path]
 
 @contextmanager
 def temporary_paths() -> Iterator[NewPath]:
-    """Yields a function that names a new temporary file. The files are removed at the end of the block."""
+    """Yields a function that names a new temporary file.
+
+    The files are removed at the end of the block.
+    """
 
     @cache
     def folder() -> str:
@@ -54,13 +57,18 @@ def full_disk_is_an_outage() -> Iterator[None]:
 
 
 async def fetch_file(ports: Ports, file: RawObject, new_path: NewPath) -> Path | bytes:
-    """Returns the file's bytes, up to IN_MEMORY_BYTES. Writes a larger file to the path that `new_path` returns, and returns that.
+    """Returns the file's bytes, up to IN_MEMORY_BYTES.
 
-    Raises BlobNotFound, Unavailable, and RenderInterrupted if the store returns other bytes than were uploaded."""
+    Writes a larger file to the path that `new_path` returns, and returns that.
+
+    Raises BlobNotFound, Unavailable, and RenderInterrupted if the store returns other bytes than were uploaded.
+    """
     content: Path | bytes
     if file.size_bytes <= IN_MEMORY_BYTES:
         # One more byte shows an object that has grown.
-        content = await read_object(ports.blobs, Bucket.RAW, partial(ports.blobs.read, Bucket.RAW, file.key, file.size_bytes + 1))
+        content = await read_object(
+            ports.blobs, Bucket.RAW, partial(ports.blobs.read, Bucket.RAW, file.key, file.size_bytes + 1)
+        )
         sha256 = hashlib.sha256(content).hexdigest()
     else:
         content = new_path()
@@ -72,12 +80,18 @@ async def fetch_file(ports: Ports, file: RawObject, new_path: NewPath) -> Path |
 
 
 async def matches_checksum(ports: Ports, upload: Upload) -> bool:
-    """Reads the whole original from the store. Returns False if it is missing or has other bytes. Raises as `read_object` does."""
+    """Reads the whole original from the store.
+
+    Returns False if it is missing or has other bytes. Raises as `read_object` does.
+    """
     return await stored_sha256(ports, Bucket.RAW, upload.raw_key) == upload.sha256
 
 
 async def is_lost(ports: Ports, rendition: Rendition) -> bool:
-    """Whether a result is missing, damaged or unreadable. Raises Unreadable for hidden faces, which a person may have checked."""
+    """Whether a result is missing, damaged or unreadable.
+
+    Raises Unreadable for hidden faces, which a person may have checked.
+    """
     try:
         result = rendition.result
         return result is not None and await stored_sha256(ports, Bucket.PROCESSED, result.key) != result.sha256
@@ -88,7 +102,10 @@ async def is_lost(ports: Ports, rendition: Rendition) -> bool:
 
 
 async def stored_sha256(ports: Ports, bucket: Bucket, key: str, part: range | None = None) -> str:
-    """Reads the whole object, or this part. A missing one counts as empty. Raises as `read_object` does."""
+    """Reads the whole object, or this part.
+
+    A missing one counts as empty. Raises as `read_object` does.
+    """
     return await read_object(ports.blobs, bucket, partial(_sha256_of, ports, bucket, key, part))
 
 
@@ -102,7 +119,10 @@ async def _sha256_of(ports: Ports, bucket: Bucket, key: str, part: range | None)
 
 
 class MarkFiles:
-    """The files of the watermarks that a worker has used lately. The caller decides who may have one."""
+    """The files of the watermarks that a worker has used lately.
+
+    The caller decides who may have one.
+    """
 
     def __init__(self) -> None:
         # By key. The least recently used comes first.
@@ -112,12 +132,15 @@ class MarkFiles:
     async def fetch(self, ports: Ports, mark: RawObject, new_path: NewPath) -> Path | bytes:
         """Returns the file, as `fetch_file` does.
 
-        Raises PictureRefused if it is gone, Unavailable, and RenderInterrupted if the store returns other bytes."""
+        Raises PictureRefused if it is gone, Unavailable, and RenderInterrupted if the store returns other bytes.
+        """
         async with self._fetching.setdefault(mark.key, asyncio.Lock()):
             cached = self._cached.pop(mark.key, None)
             if cached is None:
                 fetched = await _fetch_mark(ports, mark, new_path)
-                self._cache(mark.key, fetched if isinstance(fetched, bytes) else await asyncio.to_thread(fetched.read_bytes))
+                self._cache(
+                    mark.key, fetched if isinstance(fetched, bytes) else await asyncio.to_thread(fetched.read_bytes)
+                )
                 return fetched
             self._cache(mark.key, cached)
         if len(cached) <= IN_MEMORY_BYTES:
@@ -131,7 +154,9 @@ class MarkFiles:
 
     def _cache(self, key: str, content: bytes) -> None:
         cached = self._cached
-        while cached and (len(cached) >= MAX_CACHED_MARKS or sum(map(len, cached.values())) + len(content) > MAX_CACHED_BYTES):
+        while cached and (
+            len(cached) >= MAX_CACHED_MARKS or sum(map(len, cached.values())) + len(content) > MAX_CACHED_BYTES
+        ):
             del cached[next(iter(cached))]
         cached[key] = content
 
@@ -145,7 +170,9 @@ async def _fetch_mark(ports: Ports, mark: RawObject, new_path: NewPath) -> Path 
         error.detail = f"The watermark {mark.key} can't be used. {error.detail}"
         raise
     except RenderInterrupted as error:
-        detail = f"The object store gives back other bytes than were uploaded for the watermark {mark.key}. Upload it again."
+        detail = (
+            f"The object store gives back other bytes than were uploaded for the watermark {mark.key}. Upload it again."
+        )
         raise RenderInterrupted(error.failure_code, detail, UUID(mark.key)) from None
 
 
@@ -156,6 +183,9 @@ def mark_is_gone(mark_id: UUID) -> PictureRefused:
 
 
 async def find_mark(ports: Ports, owner: str | None, mark_id: UUID) -> Upload | None:
-    """Returns one of the owner's images. With None, any owner will do."""
+    """Returns one of the owner's images.
+
+    With None, any owner will do.
+    """
     job = await ports.images.job(mark_id)
     return job.upload if job is not None and job.is_first and owner in (None, job.owner) else None

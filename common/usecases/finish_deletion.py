@@ -1,4 +1,7 @@
-"""Remove the objects and the rows of images that are marked as deleted. gateway/images/delete_image.py explains the order."""
+"""Remove the objects and the rows of images that are marked as deleted.
+
+gateway/images/delete_image.py explains the order.
+"""
 
 import asyncio
 from functools import partial
@@ -22,7 +25,10 @@ BATCH = 10
 
 
 async def is_deleted(ports: Ports, job_id: UUID) -> bool:
-    """Returns whether a job's row is gone so durably that its files may go too. Raises Unavailable."""
+    """Returns whether a job's row is gone so durably that its files may go too.
+
+    Raises Unavailable.
+    """
     if await ports.images.job(job_id) is not None:
         return False
     with confirmed_reads():
@@ -30,7 +36,10 @@ async def is_deleted(ports: Ports, job_id: UUID) -> bool:
 
 
 async def finish_due_deletions(ports: Ports) -> None:
-    """Finishes the deletions that are due. A failure ends this round, and what failed is due again after GRACE."""
+    """Finishes the deletions that are due.
+
+    A failure ends this round, and what failed is due again after GRACE.
+    """
     while True:
         try:
             due = await ports.dispatch.take_due(BATCH, GRACE, deleted=True)
@@ -55,7 +64,10 @@ async def finish_or_postpone(ports: Ports, jobs: list[Job]) -> bool:
 
 
 async def finish_deletion(ports: Ports, jobs: list[Job]) -> None:
-    """Removes the objects first, and the rows last. Raises Unavailable; then the rows that are left are still due."""
+    """Removes the objects first, and the rows last.
+
+    Raises Unavailable; then the rows that are left are still due.
+    """
     is_upload = jobs[0].is_first
     if is_upload:
         await announce(ports, *jobs)

@@ -23,8 +23,14 @@ BATCH = 200
 async def can_be_made_again(
     ports: Ports, upload: Upload, old: Rendition, successor: str | None, today: RenderLimits, *, has_face_models: bool
 ) -> bool:
-    """Whether the domain allows freeing the picture, and its watermarks are whole. The caller checks the original."""
-    if not (may_be_freed(old.processing, successor, has_face_models=has_face_models) and is_within_limits(upload, old, today)):
+    """Whether the domain allows freeing the picture, and its watermarks are whole.
+
+    The caller checks the original.
+    """
+    if not (
+        may_be_freed(old.processing, successor, has_face_models=has_face_models)
+        and is_within_limits(upload, old, today)
+    ):
         return False
     for mark_id in parse(old.processing).marks:
         if (
@@ -51,7 +57,10 @@ async def _delete_leftovers(ports: Ports, job_id: UUID) -> None:
 
 
 async def delete_expired_results(ports: Ports) -> None:
-    """Deletes the results that were retired KEEP_RETIRED_FOR ago. One of the workers begins that each minute."""
+    """Deletes the results that were retired KEEP_RETIRED_FOR ago.
+
+    One of the workers begins that each minute.
+    """
     try:
         if await ports.upkeep.claim_chore("retired", KEEP_RETIRED_FOR / 60):
             with confirmed_reads():

@@ -16,9 +16,11 @@ INTERVAL_SECONDS = 2.0
 class DatabaseGuard:
     """Decides whether a program may use its database.
 
-    `has_development_key`: the gateway accepts links that anybody can sign. `is_verified`: the last result of `check` was good.
+    `has_development_key`: the gateway accepts links that anybody can sign. `is_verified`: the last result of `check`
+    was good.
 
-    `refusal`: why the database must not be served until the gateway is restarted with other settings, or None."""
+    `refusal`: why the database must not be served until the gateway is restarted with other settings, or None.
+    """
 
     def __init__(self, ports: Ports, *, has_development_key: bool, is_verified: bool = False) -> None:
         self._ports = ports
@@ -27,7 +29,10 @@ class DatabaseGuard:
         self.refusal: str | None = None
 
     async def check(self) -> None:
-        """Checks that the database may be used. Raises NotMigrated, WrongConfiguration, or Unavailable if the query fails."""
+        """Checks that the database may be used.
+
+        Raises NotMigrated, WrongConfiguration, or Unavailable if the query fails.
+        """
         if self.refusal is None:
             try:
                 await self._ports.images.check()
@@ -35,13 +40,18 @@ class DatabaseGuard:
                 self.is_verified = False
                 raise
             if self._has_development_key and await self._ports.upkeep.was_transferred():
-                self.refusal = f"everybody knows the development key, and this database came from `transfer`. {CARRY_KEY_OVER}"
+                self.refusal = (
+                    f"everybody knows the development key, and this database came from `transfer`. {CARRY_KEY_OVER}"
+                )
         self.is_verified = self.refusal is None
         if self.refusal is not None:
             raise WrongConfiguration("LINK_KEYS", self.refusal)
 
     async def watch(self) -> None:
-        """Notices a transfer into the database of a running gateway. Runs until then, or until it is cancelled."""
+        """Notices a transfer into the database of a running gateway.
+
+        Runs until then, or until it is cancelled.
+        """
         if not self._has_development_key:
             return
         while self.refusal is None:

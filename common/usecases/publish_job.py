@@ -17,14 +17,22 @@ WAIT_SECONDS = 2.0
 
 
 async def send_job(ports: Ports, job: Job) -> None:
-    """Publishes the message. Raises Unavailable if the broker hasn't confirmed it."""
+    """Publishes the message.
+
+    Raises Unavailable if the broker hasn't confirmed it.
+    """
     with span("publish", "producer", priority=job.queue):
-        message = JobMessage(job_id=job.id, request_id=job.request_id, traceparent=traceparent(), is_quarantined=job.is_quarantined)
+        message = JobMessage(
+            job_id=job.id, request_id=job.request_id, traceparent=traceparent(), is_quarantined=job.is_quarantined
+        )
         await ports.queue.publish(message, job.queue)
 
 
 async def publish(ports: Ports, job: Job, stale_after: timedelta, *, is_new_image: bool = False) -> None:
-    """Sends the message of a job. If the queue or the database is unavailable, the dispatcher sends it a few seconds later."""
+    """Sends the message of a job.
+
+    If the queue or the database is unavailable, the dispatcher sends it a few seconds later.
+    """
     try:
         await _send_promptly(ports, job)
         if is_new_image:
@@ -39,7 +47,8 @@ async def publish(ports: Ports, job: Job, stale_after: timedelta, *, is_new_imag
 async def _send_promptly(ports: Ports, job: Job) -> None:
     """Publishes the message, or raises Unavailable after WAIT_SECONDS.
 
-    The sending goes on then: an adapter replaces a silent connection only when it reaches its own time limit."""
+    The sending goes on then: an adapter replaces a silent connection only when it reaches its own time limit.
+    """
     sending = asyncio.create_task(send_job(ports, job))
     # Otherwise asyncio would log a late failure as never retrieved.
     sending.add_done_callback(lambda _: sending.cancelled() or sending.exception())

@@ -19,7 +19,8 @@ PROBES = 4
 async def read_object(blobs: BlobStore, bucket: Bucket, read: Callable[[], Awaitable[T]]) -> T:
     """Returns the result of `read`, which reads one object and may be repeated.
 
-    Raises Unreadable if it keeps failing while every read of another key gets a proper response. Other errors pass."""
+    Raises Unreadable if it keeps failing while every read of another key gets a proper response. Other errors pass.
+    """
     for seconds in PAUSES_SECONDS:
         try:
             return await read()

@@ -16,10 +16,17 @@ from common.observability.telemetry import current_request_id, log
 from common.ports import Ports
 
 
-async def record_image_action(ports: Ports, actor: Actor, action: Action, image: Image, before: Image | None = None) -> None:
-    """Does what `record_action` does, for an image. `before`: the image before the change."""
+async def record_image_action(
+    ports: Ports, actor: Actor, action: Action, image: Image, before: Image | None = None
+) -> None:
+    """Does what `record_action` does, for an image.
+
+    `before`: the image before the change.
+    """
     old_key = _known_key(before) if before and action is Action.IMAGE_MOVE else None
-    await record_action(ports, actor, action, image.owner, image.id, PictureNames(image.filename, _known_key(image), old_key))
+    await record_action(
+        ports, actor, action, image.owner, image.id, PictureNames(image.filename, _known_key(image), old_key)
+    )
 
 
 async def record_replacement(ports: Ports, actor: Actor, upload: Image, replaced_id: UUID) -> None:
@@ -41,11 +48,20 @@ def _known_key(image: Image) -> str | None:
 
 
 async def record_action(
-    ports: Ports, actor: Actor, action: Action, account: str, target: UUID | str | None = None, picture: PictureNames | None = None
+    ports: Ports,
+    actor: Actor,
+    action: Action,
+    account: str,
+    target: UUID | str | None = None,
+    picture: PictureNames | None = None,
 ) -> None:
-    """Records a change that affected `account`. Call it right after the change, before anything else can fail.
+    """Records a change that affected `account`.
 
-    The write goes on if the caller is cancelled. If it fails, this logs the entry and raises nothing, because the change stands."""
+    Call it right after the change, before anything else can fail.
+
+    The write goes on if the caller is cancelled. If it fails, this logs the entry and raises nothing, because the
+    change stands.
+    """
     if not ports.is_audited:
         return
     entry = AuditEntry(
@@ -60,7 +76,9 @@ async def record_action(
     )
     if picture and ports.remembers_names:
         key_hash, old_key_hash = (hash_key(key) if key else None for key in (picture.key, picture.old_key))
-        entry = replace(entry, filename_hash=hash_filename(picture.filename), key_hash=key_hash, old_key_hash=old_key_hash)
+        entry = replace(
+            entry, filename_hash=hash_filename(picture.filename), key_hash=key_hash, old_key_hash=old_key_hash
+        )
 
     async def write() -> None:
         try:

@@ -18,20 +18,31 @@ MAX_JOBS = 1000
 
 
 async def retry_page(ports: Ports, selection: JobSelection, before: UUID | None) -> tuple[int, UUID | None]:
-    """Retries up to MAX_JOBS jobs. Returns their number, and the next call's `before` if more may follow.
+    """Retries up to MAX_JOBS jobs.
 
-    A pass goes from the newest id to the oldest, so it ends, and never meets a job twice. Raises InvalidParameter."""
-    since, until = selection.failed_since, selection.failed_until
+    Returns their number, and the next call's `before` if more may follow.
+
+    A pass goes from the newest id to the oldest, so it ends, and never meets a job twice. Raises InvalidParameter.
+    """
+    since = selection.failed_since
+    until = selection.failed_until
     if since and until and until < since:
         raise InvalidParameter("failed_until", "must not be earlier than failed_since")
     if selection.state == "delayed" and (selection.code or since or until):
-        raise InvalidParameter("state", "a delayed job hasn't failed, so leave out the code and the time of the failure")
+        raise InvalidParameter(
+            "state", "a delayed job hasn't failed, so leave out the code and the time of the failure"
+        )
     ids, last = await ports.catalog.job_ids(selection, before=before, limit=MAX_JOBS)
-    return await end_pauses(ports, ids) if selection.state == "delayed" else len([_ async for _ in retry_jobs(ports, ids)]), last
+    return await end_pauses(ports, ids) if selection.state == "delayed" else len(
+        [_ async for _ in retry_jobs(ports, ids)]
+    ), last
 
 
 async def end_pauses(ports: Ports, job_ids: Sequence[UUID]) -> int:
-    """Makes delayed jobs due now, and returns their number. They keep their count of attempts."""
+    """Makes delayed jobs due now, and returns their number.
+
+    They keep their count of attempts.
+    """
     ended = 0
     for start in range(0, len(job_ids), BATCH):
         jobs = await ports.dispatch.end_pauses(*job_ids[start : start + BATCH])
@@ -41,9 +52,12 @@ async def end_pauses(ports: Ports, job_ids: Sequence[UUID]) -> int:
 
 
 async def retry_jobs(ports: Ports, job_ids: Sequence[UUID]) -> AsyncIterator[Job]:
-    """Queues failed jobs again with all their attempts, and yields them. The dispatcher of any worker publishes their messages.
+    """Queues failed jobs again with all their attempts, and yields them.
 
-    Safe to repeat: leaves out jobs that aren't failed any more. No quota applies. Raises Unavailable."""
+    The dispatcher of any worker publishes their messages.
+
+    Safe to repeat: leaves out jobs that aren't failed any more. No quota applies. Raises Unavailable.
+    """
     for start in range(0, len(job_ids), BATCH):
         jobs = await ports.jobs.retry_failed(*job_ids[start : start + BATCH])
         await update_cache(ports, jobs)

@@ -1,4 +1,7 @@
-"""Opens the adapters that the settings ask for, as one `Ports`. A new adapter is added here."""
+"""Opens the adapters that the settings ask for, as one `Ports`.
+
+A new adapter is added here.
+"""
 
 from __future__ import annotations
 
@@ -42,11 +45,15 @@ __all__ = [
 async def open_ports(
     settings: Settings, issuer: DevIssuer | None = None, *, shares_keys: bool = False, for_worker: bool = False
 ) -> AsyncIterator[Ports]:
-    """Opens all ports, and closes them at the end. Waits for no connection, so this works while services are unavailable.
+    """Opens all ports, and closes them at the end.
 
-    `issuer`: the embedded mode's token issuer, if it is open already. `shares_keys`: the issuer's keys are stored in the
-    database, and read from there if the issuer is unavailable. That is for gateways: `doctor` must notice the outage.
-    `for_worker`: leaves out what only requests need, which is the issuer, the rate limit and imports."""
+    Waits for no connection, so this works while services are unavailable.
+
+    `issuer`: the embedded mode's token issuer, if it is open already. `shares_keys`: the issuer's keys are stored in
+    the database, and read from there if the issuer is unavailable. That is for gateways: `doctor` must notice the
+    outage.
+    `for_worker`: leaves out what only requests need, which is the issuer, the rate limit and imports.
+    """
     async with AsyncExitStack() as stack:
         if settings.mode == "embedded":
             yield _embedded(settings, issuer or open_dev_issuer(settings), stack)
@@ -58,7 +65,13 @@ async def open_ports(
 
 def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStack, shares_keys: bool = False) -> Ports:
     from common.adapters.disk_reserve import ReservingBlobStore
-    from common.adapters.memory import MemoryQueue, MemoryRenderCalls, MemorySelectionStore, MemoryStatusCache, MemoryStatusNotifier
+    from common.adapters.memory import (
+        MemoryQueue,
+        MemoryRenderCalls,
+        MemorySelectionStore,
+        MemoryStatusCache,
+        MemoryStatusNotifier,
+    )
     from common.adapters.shared_bucket import SharedBlobStore
     from common.adapters.sql.accounts.issuer_keys import SqlIssuerKeyStore
     from common.adapters.sql.connections.database import Database
@@ -119,7 +132,8 @@ def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool, f
     from common.adapters.sql.connections.database import Database
     from common.adapters.sql.jobs.render_queue import SqlCallQueue
 
-    limit, ca_file = settings.service_timeout_seconds, settings.tls_ca_file
+    limit = settings.service_timeout_seconds
+    ca_file = settings.tls_ca_file
     database = Database(database_url(settings), settings.postgres_pool_size, limit, ca_file)
     stack.push_async_callback(database.close)
     queue = open_broker(settings)
@@ -137,7 +151,9 @@ def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool, f
     stack.push_async_callback(notifier.close)
     blobs = _blobs(settings, stack)
     # A call may wait for others, and has two attempts.
-    renders = RemoteRenderCalls(RedisCallQueue(redis_for_files), SqlCallQueue(database), blobs, 60 + 2 * settings.render_seconds)
+    renders = RemoteRenderCalls(
+        RedisCallQueue(redis_for_files), SqlCallQueue(database), blobs, 60 + 2 * settings.render_seconds
+    )
     stack.push_async_callback(renders.close)
     keys = SqlIssuerKeyStore(database) if shares_keys else None
     tokens, discovery = (None, None) if for_worker or not settings.has_issuer else open_login(settings, stack, keys)
@@ -168,13 +184,19 @@ def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool, f
 
 
 def open_broker(settings: Settings) -> Broker:
-    """Imports only the chosen broker's library. The caller closes the result."""
-    limit, ca_file = settings.service_timeout_seconds, settings.tls_ca_file
+    """Imports only the chosen broker's library.
+
+    The caller closes the result.
+    """
+    limit = settings.service_timeout_seconds
+    ca_file = settings.tls_ca_file
     match settings.broker:
         case "rabbitmq":
             from common.adapters.rabbitmq import RabbitMqQueue
 
-            return RabbitMqQueue(settings.rabbitmq_url.get_secret_value(), limit, ca_file, declares=settings.rabbitmq_declare)
+            return RabbitMqQueue(
+                settings.rabbitmq_url.get_secret_value(), limit, ca_file, declares=settings.rabbitmq_declare
+            )
         case "redis":
             from common.adapters.redis_streams import RedisQueue
 
@@ -182,7 +204,8 @@ def open_broker(settings: Settings) -> Broker:
         case "kafka":
             from common.adapters.kafka import Cluster, KafkaQueue, SaslAccount
 
-            user, password = settings.kafka_username, settings.kafka_password
+            user = settings.kafka_username
+            password = settings.kafka_password
             cluster = Cluster(
                 brokers=settings.kafka_brokers,
                 topic=settings.kafka_topic,

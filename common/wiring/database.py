@@ -13,7 +13,10 @@ if TYPE_CHECKING:
 
 
 def sql_stores(database: Database) -> Stores:
-    """Composes the stores on one database. The caller closes the database."""
+    """Composes the stores on one database.
+
+    The caller closes the database.
+    """
     from common.adapters.sql.accounts import api_keys, audit, names, tickets
     from common.adapters.sql.accounts.quotas import SqlQuotaStore
     from common.adapters.sql.accounts.store import SqlAccountStore
@@ -27,7 +30,8 @@ def sql_stores(database: Database) -> Stores:
     from common.adapters.sql.sources import paths
     from common.adapters.sql.sources.variants import SqlVariantStore
 
-    limiter, published = OwnerLimiter(database), PublishedBatch(database)
+    limiter = OwnerLimiter(database)
+    published = PublishedBatch(database)
     return Stores(
         images=SqlImageStore(database, limiter, published),
         renditions=renditions.SqlRenditionStore(database, limiter),
@@ -59,7 +63,10 @@ def database_url(settings: Settings) -> str:
 
 
 def migrate_with_copy(settings: Settings) -> Path | None:
-    """Upgrades the database in DATA_DIR if it is older than this program. Returns its copy from before, unless it is new."""
+    """Upgrades the database in DATA_DIR if it is older than this program.
+
+    Returns its copy from before, unless it is new.
+    """
     from common.adapters.sql.connections.sqlite_files import copy_aside, revision_of
     from common.adapters.sql.schema.migrate import head_revision
 

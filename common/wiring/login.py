@@ -30,18 +30,24 @@ def open_login(
     from common.adapters.oidc import DiscoveredJwks, OidcTokenVerifier
 
     times = settings.jwks_refresh_seconds, settings.jwks_cooldown_seconds, settings.service_timeout_seconds
-    roles, owner = settings.oidc_roles_claim, settings.oidc_owner_claim
+    roles = settings.oidc_roles_claim
+    owner = settings.oidc_owner_claim
     if settings.oidc_issuer:
         found = DiscoveredJwks(settings.oidc_issuer, *times, ca_file=settings.tls_ca_file, store=store)
         stack.push_async_callback(found.close)
         return OidcTokenVerifier(settings.oidc_issuer, settings.oidc_audience, found, roles, owner_claim=owner), found
     keys = RemoteJwks(settings.jwks_url, *times, ca_file=settings.tls_ca_file, store=store)
     stack.push_async_callback(keys.close)
-    return KeycloakTokenVerifier(settings.issuer, settings.keycloak_client_id, keys, roles_claim=roles, owner_claim=owner), None
+    return KeycloakTokenVerifier(
+        settings.issuer, settings.keycloak_client_id, keys, roles_claim=roles, owner_claim=owner
+    ), None
 
 
 async def discover_issuer(settings: Settings) -> Endpoints:
-    """Returns the addresses of the issuer of tokens, without opening the other ports. Raises Unavailable."""
+    """Returns the addresses of the issuer of tokens, without opening the other ports.
+
+    Raises Unavailable.
+    """
     async with AsyncExitStack() as stack:
         _, discovery = open_login(settings, stack)
         return await discovery.endpoints() if discovery else Endpoints.of_realm(settings.issuer)

@@ -17,7 +17,10 @@ T = TypeVar("T")
 
 
 class _OpenedOnUse(Mapping[str, T]):
-    """Opens each value when it is first read. So a worker, which reads none, imports nothing for them."""
+    """Opens each value when it is first read.
+
+    So a worker, which reads none, imports nothing for them.
+    """
 
     def __init__(self, names: Iterable[str], open_one: Callable[[str], T]) -> None:
         self._values: dict[str, T | None] = dict.fromkeys(names)
@@ -44,21 +47,28 @@ def open_budgets(settings: Settings, limiter: Callable[[int, int], RateLimiter])
 
 
 def open_origins(settings: Settings, stack: AsyncExitStack) -> Mapping[str, Origin]:
-    return _OpenedOnUse((name for name, source in settings.sources.items() if source.origin), partial(_origin, settings, stack))
+    return _OpenedOnUse(
+        (name for name, source in settings.sources.items() if source.origin), partial(_origin, settings, stack)
+    )
 
 
 def _origin(settings: Settings, stack: AsyncExitStack, name: str) -> Origin:
-    source, limit, ca_file = settings.sources[name], settings.import_seconds, settings.tls_ca_file
+    source = settings.sources[name]
+    limit = settings.import_seconds
+    ca_file = settings.tls_ca_file
     origin: FolderOrigin | S3Origin | WebOrigin
     if source.folder:
         from common.adapters.origins.folder import FolderOrigin
 
-        folders = own_folders(source, settings, settings.embedded_dir) + private_folders(source, settings.sources.values())
+        folders = own_folders(source, settings, settings.embedded_dir) + private_folders(
+            source, settings.sources.values()
+        )
         origin = FolderOrigin(source.folder, limit, folders)
     elif source.bucket:
         from common.adapters.origins.s3 import S3Origin
 
-        store, hidden = store_of(source, settings), own_prefixes(source, settings)
+        store = store_of(source, settings)
+        hidden = own_prefixes(source, settings)
         keys = store.minio_access_key.get_secret_value(), store.minio_secret_key.get_secret_value()
         account = keys if store.uses_minio_keys else None
         origin = S3Origin(

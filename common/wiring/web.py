@@ -12,10 +12,14 @@ from common.ports.web_client import Downloader, ResponseHead, WebClient
 
 
 class WebClientOnUse:
-    """Opens the client at its first use. So an installation without webhooks imports nothing for them."""
+    """Opens the client at its first use.
+
+    So an installation without webhooks imports nothing for them.
+    """
 
     def __init__(self, settings: Settings, stack: AsyncExitStack) -> None:
-        self._settings, self._stack = settings, stack
+        self._settings = settings
+        self._stack = stack
 
     def check(self, url: str) -> None:
         self._web.check(url)

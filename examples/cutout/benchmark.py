@@ -35,10 +35,13 @@ def usage(pid: int) -> tuple[float, int]:
 
 @contextmanager
 def measure(name: str, pid: int) -> Iterator[None]:
-    before, start = usage(pid)[0], time.monotonic()
+    before = usage(pid)[0]
+    start = time.monotonic()
     yield
     after, peak = usage(pid)
-    sys.stdout.write(f"{name}: {after - before:.1f} CPU s, {time.monotonic() - start:.1f} s, largest process {peak} MiB\n")
+    sys.stdout.write(
+        f"{name}: {after - before:.1f} CPU s, {time.monotonic() - start:.1f} s, largest process {peak} MiB\n"
+    )
 
 
 @contextmanager
@@ -46,10 +49,12 @@ def serve(folder: str) -> Iterator[tuple[str, int]]:
     """Yields the URL and the process id of a service that has the folder `photos` as a source."""
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port = probe.getsockname()[1]
-    url, command = f"http://localhost:{port}", [Path(sys.executable).with_name("image-processor"), "standalone", f"--port={port}"]
+    url = f"http://localhost:{port}"
+    command = [Path(sys.executable).with_name("image-processor"), "standalone", f"--port={port}"]
     source = {"SOURCES": '{"shop": {"origin": "./photos", "public": true, "unsigned": ["cutout"]}}'}
     environment = SETTINGS | os.environ | source
-    with subprocess.Popen(command, cwd=folder, env=environment, stdout=subprocess.DEVNULL) as server:  # noqa: S603 - a known command
+    # a known command
+    with subprocess.Popen(command, cwd=folder, env=environment, stdout=subprocess.DEVNULL) as server:  # noqa: S603
         try:
             while server.poll() is None:
                 with suppress(httpx.TransportError):
@@ -67,7 +72,11 @@ def main(photo: str) -> None:
         photos.mkdir()
         for number in range(3):  # different pixels, so that no case finds another's mask in the cache
             Image.open(photo).convert("RGB").resize((4000, 3000 + number)).save(photos / f"{number}.jpg")
-        with serve(folder) as (url, pid), Client(url, Password("user", "password")) as service, ThreadPoolExecutor(5) as pool:
+        with (
+            serve(folder) as (url, pid),
+            Client(url, Password("user", "password")) as service,
+            ThreadPoolExecutor(5) as pool,
+        ):
             for number, widths in enumerate((WIDTHS[-1:], WIDTHS)):
                 with measure(f"upload with the widths {widths}", pid):
                     renditions = {f"w{width}": f"cutout|resize:{width}|format:webp" for width in widths}
@@ -75,7 +84,9 @@ def main(photo: str) -> None:
             with measure("four widths by path at once, and a plain picture", pid):
                 paths = [*(f"2.jpg?bg-remove=true&fm=webp&w={width}" for width in WIDTHS), "0.jpg?w=200"]
                 for response in pool.map(lambda path: httpx.get(f"{url}/s/shop/{path}", timeout=60), paths):
-                    sys.stdout.write(f"  {response.status_code} after {response.elapsed.total_seconds():.1f} s: {response.url}\n")
+                    sys.stdout.write(
+                        f"  {response.status_code} after {response.elapsed.total_seconds():.1f} s: {response.url}\n"
+                    )
 
 
 if __name__ == "__main__":

@@ -1,4 +1,7 @@
-"""Runs the ONNX model in the folder MODERATION_MODEL. The README describes its model.json."""
+"""Runs the ONNX model in the folder MODERATION_MODEL.
+
+The README describes its model.json.
+"""
 
 import json
 import os
@@ -12,7 +15,9 @@ from PIL import Image
 
 FOLDER = Path(os.environ.get("MODERATION_MODEL", "model"))
 if not all((FOLDER / name).is_file() for name in ("model.onnx", "model.json")):
-    raise SystemExit(f"{FOLDER.absolute()} lacks model.onnx or model.json. Run fetch_model.py, or set MODERATION_MODEL.")
+    raise SystemExit(
+        f"{FOLDER.absolute()} lacks model.onnx or model.json. Run fetch_model.py, or set MODERATION_MODEL."
+    )
 MODEL = json.loads((FOLDER / "model.json").read_text())
 OPTIONS = onnxruntime.SessionOptions()
 OPTIONS.intra_op_num_threads = 1  # leaves the other cores to the service
@@ -25,4 +30,6 @@ def classify(picture: Image.Image) -> dict[str, float]:
     batch = pixels.transpose(2, 0, 1)[None].astype(np.float32)
     logits = SESSION.run(None, {SESSION.get_inputs()[0].name: batch})[0].ravel()
     odds = np.exp(logits - logits.max())
-    return {label: float(np.clip(odds[classes].sum() / odds.sum(), 0, 1)) for label, classes in MODEL["unwanted"].items()}
+    return {
+        label: float(np.clip(odds[classes].sum() / odds.sum(), 0, 1)) for label, classes in MODEL["unwanted"].items()
+    }

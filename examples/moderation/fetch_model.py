@@ -14,13 +14,19 @@ from onnx import TensorProto, helper
 URL = "https://huggingface.co/timm/resnet18.a1_in1k/resolve/491b427b45c94c7fb0e78b5474cc919aff584bbf/model.safetensors"
 SHA256 = "80c49dee3da4822c009c5a7fe591e9223c5a2cfcf95a4067ca4dfb5a7b89c612"
 # The numbers are ImageNet's classes for an assault rifle, a revolver and a rifle.
-MODEL = {"side": 224, "mean": [0.485, 0.456, 0.406], "std": [0.229, 0.224, 0.225], "unwanted": {"firearm": [413, 763, 764]}}
+MODEL = {
+    "side": 224,
+    "mean": [0.485, 0.456, 0.406],
+    "std": [0.229, 0.224, 0.225],
+    "unwanted": {"firearm": [413, 763, 764]},
+}
 
 
 def read_weights(content: bytes) -> list[TensorProto]:
     """A safetensors file holds the length of its index, the index as JSON, and the numbers."""
     start = 8 + int.from_bytes(content[:8], "little")
-    index, numbers = json.loads(content[8:start]), content[start:]
+    index = json.loads(content[8:start])
+    numbers = content[start:]
     return [
         helper.make_tensor(name, TensorProto.FLOAT, entry["shape"], numbers[slice(*entry["data_offsets"])], raw=True)
         for name, entry in index.items()
@@ -38,7 +44,9 @@ def resnet18(weights: list[TensorProto]) -> onnx.ModelProto:
 
     def convolve(x: str, kernel: str, norm: str, stride: int, pad: int) -> str:
         x = add("Conv", x, f"{kernel}.weight", strides=[stride] * 2, pads=[pad] * 4)
-        return add("BatchNormalization", x, *(f"{norm}.{part}" for part in ("weight", "bias", "running_mean", "running_var")))
+        return add(
+            "BatchNormalization", x, *(f"{norm}.{part}" for part in ("weight", "bias", "running_mean", "running_var"))
+        )
 
     x = add("Relu", convolve("pixels", "conv1", "bn1", 2, 3))
     x = add("MaxPool", x, kernel_shape=[3, 3], strides=[2, 2], pads=[1] * 4)
@@ -66,7 +74,9 @@ def main() -> None:
     folder.mkdir(parents=True, exist_ok=True)
     onnx.save(resnet18(read_weights(content)), folder / "model.onnx")
     (folder / "model.json").write_text(json.dumps(MODEL))
-    print(f"The model is in {folder.absolute()}. It is a demonstration that looks only for firearms, so it accepts nudity.")
+    print(
+        f"The model is in {folder.absolute()}. It is a demonstration that looks only for firearms, so it accepts nudity."
+    )
     print("To try it, set MODERATION_MODEL to that folder.")
 
 

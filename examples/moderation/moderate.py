@@ -1,7 +1,8 @@
 # ruff: noqa: T201 - a command prints
 """Issues tickets for visitors, and publishes the uploads that a person or a classifier accepts.
 
-An upload is private until it gets an image key. Its tag is the queue, so this program stores nothing itself."""
+An upload is private until it gets an image key. Its tag is the queue, so this program stores nothing itself.
+"""
 
 import argparse
 import faulthandler
@@ -21,22 +22,38 @@ from image_processor_client import Image as Upload
 # Takes an RGB picture, and returns a probability for each unwanted label.
 Classifier = Callable[[Image.Image], Mapping[str, float]]
 
-PENDING, ACCEPTED, REFUSED, REVIEW = "moderation:pending", "moderation:accepted", "moderation:refused", "moderation:review"
+PENDING = "moderation:pending"
+ACCEPTED = "moderation:accepted"
+REFUSED = "moderation:refused"
+REVIEW = "moderation:review"
 STATES = {PENDING, ACCEPTED, REFUSED, REVIEW}
 VERDICTS = {"accept": ACCEPTED, "refuse": REFUSED}
 KEY_PREFIX = "visitors/"
 WITHDRAWN_PREFIX = "refused/"  # no source shows this folder
-ACCEPT_BELOW, REFUSE_FROM = 0.2, 0.8
+ACCEPT_BELOW = 0.2
+REFUSE_FROM = 0.8
 SIDE_PIXELS = 224
 MAX_ASPECT_RATIO = 3
 MAX_ATTEMPTS = 3
 MAX_SECONDS = 300
 # Other files can hold more than a preview shows: an SVG's animation, a TIFF's pages, or an icon's sizes.
-TYPES = {"image/jpeg", "image/png", "image/webp", "image/gif", "image/avif", "image/heic", "image/bmp", "application/pdf"}
+TYPES = {
+    "image/jpeg",
+    "image/png",
+    "image/webp",
+    "image/gif",
+    "image/avif",
+    "image/heic",
+    "image/bmp",
+    "application/pdf",
+}
 
 
 def issue_ticket(service: Client) -> Ticket:
-    """Never add steps, a key or `replace` here. Each of them publishes the upload unseen."""
+    """Never add steps, a key or `replace` here.
+
+    Each of them publishes the upload unseen.
+    """
     return service.create_ticket(processing="none", tags=[PENDING], pdf=True, video=True)
 
 
@@ -61,7 +78,10 @@ def reason_for_review(upload: Upload) -> str | None:
 
 
 def views(preview: Image.Image) -> Iterator[Image.Image]:
-    """Yields every frame. A transparent one also comes on white and on black, because each can hide a picture."""
+    """Yields every frame.
+
+    A transparent one also comes on white and on black, because each can hide a picture.
+    """
     for frame in ImageSequence.Iterator(preview):
         picture = frame.convert("RGBA")
         yield picture.convert("RGB")
@@ -82,7 +102,8 @@ def judge(service: Client, classify: Classifier | None, upload: Upload) -> tuple
     except Refused as error:
         if error.slug != "processing-failed":
             raise
-        return REVIEW, "The service can't make a picture of this file."  # further attempts would only delay other uploads
+        # further attempts would only delay other uploads
+        return REVIEW, "The service can't make a picture of this file."
     preview = Image.open(io.BytesIO(content), formats=["PNG"])
     score, label = max(worst_label(classify, view) for view in views(preview))
     reason = f"{label}: {score:.2f}"
@@ -101,7 +122,10 @@ def worst_label(classify: Classifier, picture: Image.Image) -> tuple[float, str]
 
 
 def record_verdict(service: Client, upload: Upload, etag: str, tag: str, reason: str) -> None:
-    """Tags the upload, and makes it public only if it is accepted. Raises Refused if it has changed since `etag`."""
+    """Tags the upload, and makes it public only if it is accepted.
+
+    Raises Refused if it has changed since `etag`.
+    """
     key = None  # leaves the image key as it is
     if tag == ACCEPTED:
         key = KEY_PREFIX + upload["id"]
@@ -114,7 +138,10 @@ def record_verdict(service: Client, upload: Upload, etag: str, tag: str, reason:
 
 
 def moderate(service: Client, classify: Classifier | None, image_id: str) -> None:
-    """Decides on one upload. Raises Refused if a person changes it meanwhile, so that their decision stands."""
+    """Decides on one upload.
+
+    Raises Refused if a person changes it meanwhile, so that their decision stands.
+    """
     upload, etag = service.get_with_etag(image_id)
     if not is_undecided(upload):
         return
@@ -124,12 +151,17 @@ def moderate(service: Client, classify: Classifier | None, image_id: str) -> Non
     upload, etag = service.get_with_etag(image_id)
     if not is_undecided(upload):
         return
-    tag, reason = judge(service, classify, upload) if attempt <= MAX_ATTEMPTS else (REVIEW, f"{MAX_ATTEMPTS} attempts failed.")
+    tag, reason = (
+        judge(service, classify, upload) if attempt <= MAX_ATTEMPTS else (REVIEW, f"{MAX_ATTEMPTS} attempts failed.")
+    )
     record_verdict(service, upload, etag, tag, reason)
 
 
 def moderate_pending(service: Client, classify: Classifier | None) -> bool:
-    """Tries each pending upload once. Returns whether no attempt failed."""
+    """Tries each pending upload once.
+
+    Returns whether no attempt failed.
+    """
     succeeded = True
     for upload in filter(is_undecided, service.images(tags=[PENDING], order="oldest")):
         faulthandler.dump_traceback_later(MAX_SECONDS, exit=True)  # also ends a classifier that hangs in native code
@@ -160,7 +192,10 @@ def warning_for_person(upload: Upload) -> str | None:
 
 
 def confirm(question: str) -> bool:
-    """Asks on the terminal. No answer means no."""
+    """Asks on the terminal.
+
+    No answer means no.
+    """
     print(f"{question} [y/N] ", end="", file=sys.stderr, flush=True)
     return sys.stdin.readline().strip().lower() in ("y", "yes")
 
@@ -171,7 +206,9 @@ def decide_as_person(service: Client, image_id: str, tag: str) -> None:
     # After `hide` or a replacement, the public URL with this id shows another image.
     for holder in service.images(key=KEY_PREFIX + upload["id"]):
         if holder["id"] != upload["id"]:
-            sys.exit(f"Nothing was changed. The URL of {image_id} now shows the image {holder['id']}, so decide about that one.")
+            sys.exit(
+                f"Nothing was changed. The URL of {image_id} now shows the image {holder['id']}, so decide about that one."
+            )
     if upload.get("purge_at"):
         sys.exit(f"{image_id} is in the trash. Restore it on the page before you decide.")
     warning = warning_for_person(upload) if tag == ACCEPTED else None
@@ -181,21 +218,31 @@ def decide_as_person(service: Client, image_id: str, tag: str) -> None:
 
 
 def load_classifier(name: str | None) -> Classifier | None:
-    """Returns the chosen classifier. A model that was only fetched isn't a choice, because it would accept nudity."""
+    """Returns the chosen classifier.
+
+    A model that was only fetched isn't a choice, because it would accept nudity.
+    """
     if name:
         return cast(Classifier, pkgutil.resolve_name(name))
     if os.environ.get("MODERATION_MODEL"):
         return load_classifier("classifier:classify")
-    print("Every picture goes to a person. To use a classifier, set MODERATION_MODEL or pass --classifier.", file=sys.stderr)
+    print(
+        "Every picture goes to a person. To use a classifier, set MODERATION_MODEL or pass --classifier.",
+        file=sys.stderr,
+    )
     return None
 
 
 def parse_arguments(parser: argparse.ArgumentParser) -> argparse.Namespace:
     commands = ["ticket", "watch", "once", *VERDICTS]
-    parser.add_argument("command", choices=commands, help="print a ticket, keep moderating, do one round, or decide as a person")
+    parser.add_argument(
+        "command", choices=commands, help="print a ticket, keep moderating, do one round, or decide as a person"
+    )
     parser.add_argument("id", nargs="?", help="the image to accept or refuse")
     parser.add_argument("--url", default="http://localhost:3000", help="the service's address")
-    parser.add_argument("--classifier", metavar="MODULE:FUNCTION", help="default: the model in MODERATION_MODEL, else a person")
+    parser.add_argument(
+        "--classifier", metavar="MODULE:FUNCTION", help="default: the model in MODERATION_MODEL, else a person"
+    )
     arguments = parser.parse_intermixed_args()
     if arguments.command in VERDICTS and not arguments.id:
         parser.error(f"Give the id of the image to {arguments.command}.")

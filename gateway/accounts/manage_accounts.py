@@ -1,4 +1,7 @@
-"""List accounts, set their quotas, and begin to erase one. Each use case raises Forbidden unless the caller is an admin."""
+"""List accounts, set their quotas, and begin to erase one.
+
+Each use case raises Forbidden unless the caller is an admin.
+"""
 
 from dataclasses import dataclass
 
@@ -28,10 +31,13 @@ class AccountSummary:
     erasing: bool
 
 
-async def list_accounts(ports: Ports, caller: Principal, after: str | None, limit: int) -> tuple[list[AccountSummary], bool]:
+async def list_accounts(
+    ports: Ports, caller: Principal, after: str | None, limit: int
+) -> tuple[list[AccountSummary], bool]:
     """Returns a page of the accounts that have images, and whether more follow."""
     _check_admin(caller)
-    found, erasures = await ports.accounts.accounts(after, limit + 1), await ports.accounts.erasures()
+    found = await ports.accounts.accounts(after, limit + 1)
+    erasures = await ports.accounts.erasures()
     quotas = await ports.quotas.own_quotas(found)
     names = await known_names(ports, found)
     page = [await _summary(ports, each, names, quotas.get(each), erasing=each in erasures) for each in found[:limit]]
@@ -53,7 +59,10 @@ async def get_account(ports: Ports, caller: Principal, account: str) -> AccountS
 
 
 async def set_quota(ports: Ports, caller: Principal, account: str, max_stored_bytes: int | None) -> AccountSummary:
-    """Sets the account's own quota, or removes it with None. Raises AccountErasing, and AccountNotFound for an invalid name."""
+    """Sets the account's own quota, or removes it with None.
+
+    Raises AccountErasing, and AccountNotFound for an invalid name.
+    """
     _check_admin(caller)
     if not is_subject(account) or account == EVERYBODY:
         raise AccountNotFound("No account can have this name. Use the `sub` of the user's token.")
@@ -68,9 +77,12 @@ async def set_quota(ports: Ports, caller: Principal, account: str, max_stored_by
 
 
 async def erase_account(ports: Ports, erasing: ErasingAccounts, caller: Principal, account: str) -> int:
-    """Begins the erasure, which workers carry out, and returns how many images are left. Repeating it does no harm.
+    """Begins the erasure, which workers carry out, and returns how many images are left.
 
-    Raises AccountNotFound, and AccountInUse for the caller's own account or a source's owner."""
+    Repeating it does no harm.
+
+    Raises AccountNotFound, and AccountInUse for the caller's own account or a source's owner.
+    """
     _check_admin(caller)
     if account == caller.subject:
         raise AccountInUse("You can't erase your own account. Ask another admin.")
@@ -87,10 +99,14 @@ async def erase_account(ports: Ports, erasing: ErasingAccounts, caller: Principa
 
 def _check_admin(caller: Principal) -> None:
     if not caller.is_admin:
-        raise Forbidden("Only the role admin may see, change and erase accounts. `GET /api/v1/usage` describes your own.")
+        raise Forbidden(
+            "Only the role admin may see, change and erase accounts. `GET /api/v1/usage` describes your own."
+        )
 
 
-async def _summary(ports: Ports, account: str, names: dict[str, str], own_quota: int | None, *, erasing: bool) -> AccountSummary:
+async def _summary(
+    ports: Ports, account: str, names: dict[str, str], own_quota: int | None, *, erasing: bool
+) -> AccountSummary:
     usage = await ports.catalog.usage(account)
     source = next((name for name, each in ports.sources.items() if each.owner == account == f"source:{name}"), None)
     return AccountSummary(

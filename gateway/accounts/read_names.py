@@ -1,4 +1,7 @@
-"""Look up people's names, for admins and commands. With REMEMBER_NAMES=false, none is known."""
+"""Look up people's names, for admins and commands.
+
+With REMEMBER_NAMES=false, none is known.
+"""
 
 from collections.abc import Collection, Iterable
 
@@ -15,7 +18,10 @@ async def known_names(ports: Ports, subjects: Iterable[str]) -> dict[str, str]:
 
 
 async def search_names(ports: Ports, caller: Principal, ids: Collection[str], beginning: str | None) -> dict[str, str]:
-    """Returns the names of these subjects, or those with this beginning. Raises Forbidden and InvalidParameter."""
+    """Returns the names of these subjects, or those with this beginning.
+
+    Raises Forbidden and InvalidParameter.
+    """
     if not caller.is_admin:
         raise Forbidden("Only the role admin may look up names.")
     if bool(ids) == (beginning is not None):

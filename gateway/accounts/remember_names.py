@@ -1,4 +1,7 @@
-"""Remember the names in callers' tokens. A request only notes its name, and one task of the gateway writes them all."""
+"""Remember the names in callers' tokens.
+
+A request only notes its name, and one task of the gateway writes them all.
+"""
 
 import asyncio
 import time
@@ -13,9 +16,11 @@ from common.ports import Ports
 
 REWRITE_SECONDS = 24 * 60 * 60
 RETRY_SECONDS = 60
-# Lets the request's own writes go first, and bounds the writes for a person whose tokens have different names or accounts.
+# Lets the request's own writes go first, and bounds the writes for a person whose tokens have different names or
+# accounts.
 DELAY_SECONDS = 0.2
-MAX_WAITING, MAX_WRITTEN = 1000, 50_000
+MAX_WAITING = 1000
+MAX_WRITTEN = 50_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +35,8 @@ class NameRecorder:
     """A name that is dropped, by a full queue or a stop, is noted again with its person's next request."""
 
     def __init__(self, ports: Ports, clock: Callable[[], float] = time.monotonic) -> None:
-        self._ports, self._clock = ports, clock
+        self._ports = ports
+        self._clock = clock
         self._waiting: dict[str, _Seen] = {}
         self._written: OrderedDict[str, tuple[_Seen, float]] = OrderedDict()  # with when to write it again
         self._has_work = asyncio.Event()
@@ -64,7 +70,8 @@ class NameRecorder:
             try:
                 if await self._ports.names.remember_name(subject, seen.name, seen.account):
                     self._postpone(subject, seen, REWRITE_SECONDS)
-            except Exception as error:  # noqa: BLE001 - the task must go on, and a database's message may quote the name
+            # the task must go on, and a database's message may quote the name
+            except Exception as error:  # noqa: BLE001
                 log.warning("name not stored", error=type(error).__name__)
 
     async def _keep_writing(self) -> None:

@@ -22,10 +22,16 @@ ACCOUNTS = "/api/v1/accounts"
 # An account's name may have slashes.
 ACCOUNT = f"{ACCOUNTS}/{{account:path}}"
 Account = Annotated[str, Path(description="the `owner` of its images")]
-Ids = Annotated[list[str], Query(alias="id", default_factory=list, description=f"a token's `sub`; up to {MAX_NAMES} times")]
+Ids = Annotated[
+    list[str], Query(alias="id", default_factory=list, description=f"a token's `sub`; up to {MAX_NAMES} times")
+]
 Beginning = Annotated[
     str | None,
-    Query(max_length=LONGEST_NAME, pattern=r"^[^\x00-\x1f\x7f]+$", description="the beginning of a name, in any letter case"),
+    Query(
+        max_length=LONGEST_NAME,
+        pattern=r"^[^\x00-\x1f\x7f]+$",
+        description="the beginning of a name, in any letter case",
+    ),
 ]
 
 
@@ -99,14 +105,18 @@ async def list_names(caller: Caller, gateway: InGateway, request: Request, ids: 
     return json_response(NameList(items=[NameResource(id=subject, name=name) for subject, name in found.items()]))
 
 
-async def account_page(caller: Caller, gateway: InGateway, request: Request, limit: Limit = 100, cursor: Cursor = None) -> Response:
+async def account_page(
+    caller: Caller, gateway: InGateway, request: Request, limit: Limit = 100, cursor: Cursor = None
+) -> Response:
     """Every account that has images. For admins."""
     require_json(request.headers)
     after = None if cursor is None else account_in(cursor, caller.subject, ACCOUNTS)
     async with gateway.limits.searches.slot(caller.subject):
         found, has_more = await list_accounts(gateway.ports, caller, after, limit)
     next_cursor = cursor_of_text(found[-1].account, caller.subject, ACCOUNTS) if has_more else None
-    return _without_defaults(AccountPage(items=[AccountResource(**asdict(each)) for each in found], next_cursor=next_cursor))
+    return _without_defaults(
+        AccountPage(items=[AccountResource(**asdict(each)) for each in found], next_cursor=next_cursor)
+    )
 
 
 async def read_account(caller: Caller, gateway: InGateway, account: Account, request: Request) -> Response:
@@ -128,7 +138,8 @@ async def delete_account(caller: Caller, gateway: InGateway, account: Account) -
     """Begin to erase all that belongs to an account. This can't be undone. For admins."""
     async with gateway.limits.searches.slot(caller.subject):
         return json_response(
-            ErasureResource(images=await erase_account(gateway.ports, gateway.limits.erasing, caller, account)), status=202
+            ErasureResource(images=await erase_account(gateway.ports, gateway.limits.erasing, caller, account)),
+            status=202,
         )
 
 

@@ -1,6 +1,9 @@
-"""The gateway's one kind of limit. A `Limit` holds the requests, and leaves each decision to a class of its own.
+"""The gateway's one kind of limit.
 
-`Shares`: how many slots, and how much of the queue, an account may have. `FairQueue`: who goes next, by the recent `Losses`.
+A `Limit` holds the requests, and leaves each decision to a class of its own.
+
+`Shares`: how many slots, and how much of the queue, an account may have. `FairQueue`: who goes next, by the recent
+`Losses`.
 `WorkBound`: how much work is let in.
 """
 

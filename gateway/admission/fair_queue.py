@@ -13,7 +13,8 @@ Request = TypeVar("Request")
 class FairQueue(Generic[Request]):
     """Accounts take turns, and each account's requests keep their order.
 
-    With `losses`, an account's newest request goes first while its oldest would probably be lost."""
+    With `losses`, an account's newest request goes first while its oldest would probably be lost.
+    """
 
     def __init__(self, losses: Losses | None) -> None:
         self._losses = losses
@@ -22,7 +23,10 @@ class FairQueue(Generic[Request]):
         self._ahead: dict[str, dict[Request, None]] = {}
 
     def add(self, account: str, request: Request, *, goes_ahead: bool = False) -> None:
-        """Queues a request. One that `goes_ahead` passes all of its account that don't."""
+        """Queues a request.
+
+        One that `goes_ahead` passes all of its account that don't.
+        """
         self._queues.setdefault(account, OrderedDict())[request] = now()
         if goes_ahead:
             self._ahead.setdefault(account, {})[request] = None
@@ -45,7 +49,10 @@ class FairQueue(Generic[Request]):
         return next(iter(self._queues.get(account, ())), None)
 
     def choose(self, is_ready: Callable[[str], bool], load_of: Callable[[str], int]) -> Request | None:
-        """Returns the next request of the ready account with the least load. Accounts with equal loads alternate."""
+        """Returns the next request of the ready account with the least load.
+
+        Accounts with equal loads alternate.
+        """
         account = min(filter(is_ready, self._queues), key=load_of, default=None)
         if account is None:
             return None

@@ -15,14 +15,17 @@ from gateway.admission.shares import Shares, Tally
 from gateway.admission.work_bound import STARTING_SECONDS, WorkBound
 
 DEADLINE_SECONDS = 30.0
-# A start is timed in steps, each of which takes at least a turn of the event loop. So a busy gateway doesn't take its own delay
-# for a slow client's, and let in more.
+# A start is timed in steps, each of which takes at least a turn of the event loop. So a busy gateway doesn't take its
+# own delay for a slow client's, and let in more.
 STARTING_STEPS = 20
 
 
 @dataclass(eq=False, slots=True)
 class _Request:
-    """A request for a slot. `counted_in`: where the bound on work counts it now, if at all."""
+    """A request for a slot.
+
+    `counted_in`: where the bound on work counts it now, if at all.
+    """
 
     account: str
     arrived_at: float
@@ -46,14 +49,25 @@ class _Request:
 
 
 class Limit:
-    """Implements the port `Slots`. A request waits for up to DEADLINE_SECONDS. `what` names the work in messages, in the plural.
+    """Implements the port `Slots`.
 
-    With `losses`, the limit *sheds* under overload: the newest request goes first, and a full queue refuses its oldest."""
+    A request waits for up to DEADLINE_SECONDS. `what` names the work in messages, in the plural.
+
+    With `losses`, the limit *sheds* under overload: the newest request goes first, and a full queue refuses its oldest.
+    """
 
     def __init__(
-        self, what: str, shares: Shares, losses: Losses | None = None, work: WorkBound | None = None, meter: Meter | None = None
+        self,
+        what: str,
+        shares: Shares,
+        losses: Losses | None = None,
+        work: WorkBound | None = None,
+        meter: Meter | None = None,
     ) -> None:
-        self._what, self._shares, self._losses, self._work = what, shares, losses, work
+        self._what = what
+        self._shares = shares
+        self._losses = losses
+        self._work = work
         self._meter = meter or Meter()
         self._queue: FairQueue[_Request] = FairQueue(losses)
         self._of_task: dict[object, _Request] = {}
@@ -85,7 +99,8 @@ class Limit:
     async def slot(
         self, account: str, *, was_admitted: bool = False, estimated_seconds: float | None = None
     ) -> AsyncIterator[None]:
-        task, request = asyncio.current_task(), _Request(account, now())
+        task = asyncio.current_task()
+        request = _Request(account, now())
         outer = self._of_task.get(task)
         self._of_task[task] = request
         try:
@@ -141,13 +156,19 @@ class Limit:
             self._losses.note_departure(request.account, now() - request.arrived_at)
 
     def _try_join_burst(self, request: _Request, estimated_seconds: float | None) -> bool:
-        """Returns whether the request gets in by its estimate. It never passes a waiting request that way."""
+        """Returns whether the request gets in by its estimate.
+
+        It never passes a waiting request that way.
+        """
         if self._work is None or estimated_seconds is None or self.waiting:
             return False
         return self._shares.may_run(request.account) and self._work.burst.try_add(request, estimated_seconds)
 
     async def _wait(self, request: _Request, *, goes_ahead: bool) -> None:
-        """Returns when the request has a slot. Raises Unavailable."""
+        """Returns when the request has a slot.
+
+        Raises Unavailable.
+        """
         why = "the queue is full"
         try:
             if self._make_room(request.account):
@@ -170,7 +191,10 @@ class Limit:
             raise self._refusal(request.account, why)
 
     def _make_room(self, account: str) -> bool:
-        """Returns whether one more request of the account may wait. A limit that sheds drops the oldest for it."""
+        """Returns whether one more request of the account may wait.
+
+        A limit that sheds drops the oldest for it.
+        """
         if self._shares.may_wait(account):
             return True
         oldest = self._queue.oldest(account) if self._losses else None
@@ -220,7 +244,9 @@ class Limit:
 
     def _continue_start(self, request: _Request, steps_left: int) -> None:
         if steps_left:
-            request.starting = call_later(STARTING_SECONDS / STARTING_STEPS, self._continue_start, request, steps_left - 1)
+            request.starting = call_later(
+                STARTING_SECONDS / STARTING_STEPS, self._continue_start, request, steps_left - 1
+            )
         else:
             request.idle_since = now()
             self._end_start(request)
@@ -242,9 +268,13 @@ class Limit:
             request.counted_in.add(request.account, 1)
 
     def _refusal(self, account: str, why: str) -> Overloaded:
-        running, waiting = self._shares.running.of, self._shares.waiting.of
+        running = self._shares.running.of
+        waiting = self._shares.waiting.of
         busiest = "".join(
-            f"; account {pseudonym(name)} has {count} of {self.running} slots in use" for name, count in running.most_common(1)
+            f"; account {pseudonym(name)} has {count} of {self.running} slots in use"
+            for name, count in running.most_common(1)
         )
-        advice = f"Too many {self._what} are under way, {running[account] + waiting[account]} of them yours; try again soon."
+        advice = (
+            f"Too many {self._what} are under way, {running[account] + waiting[account]} of them yours; try again soon."
+        )
         return Overloaded("gateway", f"too many {self._what}: {why}{busiest}", advice)

@@ -9,10 +9,13 @@ from dataclasses import dataclass
 
 from gateway.admission.clock import call_later, now
 
-# A loss counts for this long. It must be far below a request's deadline, or passing over the oldest would cause the next loss.
+# A loss counts for this long. It must be far below a request's deadline, or passing over the oldest would cause the
+# next loss.
 LOSS_SECONDS = 3.0
-# An account with few turns has few losses. So a loss also counts for this many of its turns, but at most for MAX_LOSS_SECONDS.
-LOSS_TURNS, MAX_LOSS_SECONDS = 6, 30.0
+# An account with few turns has few losses. So a loss also counts for this many of its turns, but at most for
+# MAX_LOSS_SECONDS.
+LOSS_TURNS = 6
+MAX_LOSS_SECONDS = 30.0
 # Clients with the same timeout leave after waits that differ by up to this much.
 MARGIN_SECONDS = 1.0
 
@@ -48,8 +51,9 @@ class Losses:
     def is_at_risk(self, account: str, waited_seconds: float) -> bool:
         """Returns whether a request that has waited this long would probably be lost too.
 
-        It wouldn't if it came well after the loss, or if its client has outlasted all who left. So visitors who give up don't
-        starve a site's build."""
+        It wouldn't if it came well after the loss, or if its client has outlasted all who left. So visitors who give up
+        don't starve a site's build.
+        """
         loss = self._recent(account)
         if loss is None:
             return False

@@ -12,7 +12,8 @@ class Demand:
     """Counts the requests that wait or were just shed, and passes each new number to `report`."""
 
     def __init__(self, report: Callable[[int], None]) -> None:
-        self._report, self._count = report, 0
+        self._report = report
+        self._count = 0
 
     def add(self, count: int) -> None:
         self._count += count
@@ -23,7 +24,8 @@ class Meter:
     """Calls `on_shed` for each request that gets no slot, and keeps the `demand` up to date."""
 
     def __init__(self, on_shed: Callable[[], None] = lambda: None, demand: Demand | None = None) -> None:
-        self._on_shed, self._demand = on_shed, demand
+        self._on_shed = on_shed
+        self._demand = demand
 
     def count_waiting(self, change: int) -> None:
         if self._demand:

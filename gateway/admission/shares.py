@@ -20,12 +20,16 @@ class Tally:
 class Shares:
     """Has `size` slots, and room for `queue` waiting requests.
 
-    One account may use nine tenths of both, or only `size_each` and `queue_each`."""
+    One account may use nine tenths of both, or only `size_each` and `queue_each`.
+    """
 
     def __init__(self, size: int, queue: int, *, size_each: int | None = None, queue_each: int | None = None) -> None:
-        self._size, self._size_each = size, size_each or size
-        self._queue, self._queue_each = queue, queue_each or queue
-        self.running, self.waiting = Tally(), Tally()
+        self._size = size
+        self._size_each = size_each or size
+        self._queue = queue
+        self._queue_each = queue_each or queue
+        self.running = Tally()
+        self.waiting = Tally()
         self._widened: dict[str, int] = {}
 
     def widen(self, account: str, max_size: int) -> None:
@@ -42,7 +46,9 @@ class Shares:
         own = self.waiting.of[account]
         if self.may_run(account):
             # Slots that a bound on work leaves empty lengthen the queue, so the limit takes as large a burst.
-            return _has_room(self._size + self._queue, self.running.total + self.waiting.total, self.running.of[account] + own)
+            return _has_room(
+                self._size + self._queue, self.running.total + self.waiting.total, self.running.of[account] + own
+            )
         return own < self._queue_each and _has_room(self._queue, self.waiting.total, own)
 
     def _size_of(self, account: str) -> int:
@@ -50,6 +56,9 @@ class Shares:
 
 
 def _has_room(size: int, used: int, own: int) -> bool:
-    """The last tenth is a reserve. An account gets a place there only while it has fewer than are free."""
+    """The last tenth is a reserve.
+
+    An account gets a place there only while it has fewer than are free.
+    """
     reserve = max(1, size // 10)
     return size - used > min(reserve, own)

@@ -8,18 +8,21 @@ from gateway.admission.shares import Tally
 
 # This much work is let in ahead, at the rate at which work ends.
 AHEAD_SECONDS = 0.5
-# A request from the queue counts as starting for this long. Otherwise, room for one would let in all that don't work at once.
+# A request from the queue counts as starting for this long. Otherwise, room for one would let in all that don't work at
+# once.
 STARTING_SECONDS = 0.25
 # Workers have spare processes for further accounts, so this many get in beyond the bound.
 SPARE_ACCOUNTS = 4
 # Work with an estimate is let in up to this sum. A request counts at least MIN_SECONDS, so that is 40 of them at most.
-BURST_SECONDS, MIN_SECONDS = 2.0, 0.05
+BURST_SECONDS = 2.0
+MIN_SECONDS = 0.05
 
 
 class Burst:
     """Holds up to BURST_SECONDS of work, so that a page's links become jobs together, and get neighbouring turns.
 
-    An estimate can be far too low, as for a plugin's step. So the pace at which the requests end counts too."""
+    An estimate can be far too low, as for a plugin's step. So the pace at which the requests end counts too.
+    """
 
     def __init__(self) -> None:
         self._seconds_of: dict[object, float] = {}
@@ -38,7 +41,8 @@ class Burst:
         if self._seconds_of.pop(request, None) is None:
             return
         if not self._seconds_of:
-            self._last_ended_at, self._pace_seconds = None, 0.0
+            self._last_ended_at = None
+            self._pace_seconds = 0.0
             return
         if self._last_ended_at is not None:
             self._pace_seconds = now() - self._last_ended_at
@@ -46,14 +50,18 @@ class Burst:
 
 
 class WorkBound:
-    """Lets `minimum` requests work at once, and as many more as have ended in the last AHEAD_SECONDS. A `burst` may exceed that.
+    """Lets `minimum` requests work at once, and as many more as have ended in the last AHEAD_SECONDS.
 
-    A request that waits for its client or an origin doesn't work. If it is `starting`, it probably will. That holds back only its
-    own account, because its origin may be stalled."""
+    A `burst` may exceed that.
+
+    A request that waits for its client or an origin doesn't work. If it is `starting`, it probably will. That holds
+    back only its own account, because its origin may be stalled.
+    """
 
     def __init__(self, minimum: int) -> None:
         self.minimum = minimum
-        self.working, self.starting = Tally(), Tally()
+        self.working = Tally()
+        self.starting = Tally()
         self.burst = Burst()
         # A heap with a moment for each request that has just ended. Until then, it raises the bound by one.
         self._raised_until: list[float] = []
@@ -71,7 +79,10 @@ class WorkBound:
         return self.load_of(account) < bound // max(1, len(self.working.of))
 
     def count_success(self, overdue_seconds: float, *, has_worked: bool) -> None:
-        """Lets in more for a while. That lasts longer after a slow body or origin, so that the next one arrives in time."""
+        """Lets in more for a while.
+
+        That lasts longer after a slow body or origin, so that the next one arrives in time.
+        """
         self._raise_bound(overdue_seconds / 2 + (AHEAD_SECONDS if has_worked else 0))
 
     def count_false_start(self, seconds: float) -> None:

@@ -40,14 +40,18 @@ class ArchivedFile(NamedTuple):
 
     @property
     def parts(self) -> list[range]:
-        return [range(start, min(start + PART_BYTES, self.size_bytes)) for start in range(0, self.size_bytes, PART_BYTES)]
+        return [
+            range(start, min(start + PART_BYTES, self.size_bytes)) for start in range(0, self.size_bytes, PART_BYTES)
+        ]
 
 
 @dataclass(frozen=True, slots=True)
 class Archive:
     """The contents of a ZIP.
 
-    `name`: of the download, without an extension. `trashed_until`: when the last of its images was trashed; 0 if none is."""
+    `name`: of the download, without an extension. `trashed_until`: when the last of its images was trashed; 0 if none
+    is.
+    """
 
     name: str
     files: list[ArchivedFile]
@@ -66,7 +70,10 @@ class _Found(NamedTuple):
 
 
 async def listed_ids(ports: Ports, limits: WorkLimits, principal: Principal, wanted: ListFilter) -> list[UUID]:
-    """Returns the ids of a whole list. Raises TooLarge, and ImageNotFound if the list is empty."""
+    """Returns the ids of a whole list.
+
+    Raises TooLarge, and ImageNotFound if the list is empty.
+    """
     ids: list[UUID] = []
     after = None
     while True:
@@ -83,12 +90,20 @@ async def listed_ids(ports: Ports, limits: WorkLimits, principal: Principal, wan
 
 
 async def find_archive(
-    ports: Ports, limits: WorkLimits, principal: Principal, ids: Sequence[UUID], folder: str | None, trashed_until: float
+    ports: Ports,
+    limits: WorkLimits,
+    principal: Principal,
+    ids: Sequence[UUID],
+    folder: str | None,
+    trashed_until: float,
 ) -> Archive:
-    """Returns the files, oldest first. Raises ImageNotFound for an id that is unknown or somebody else's, and for an image
-    that was trashed after `trashed_until`, in seconds since 1970.
+    """Returns the files, oldest first.
 
-    `folder`: what paths are relative to. None means the deepest folder that has all the images."""
+    Raises ImageNotFound for an id that is unknown or somebody else's, and for an image that was trashed after
+    `trashed_until`, in seconds since 1970.
+
+    `folder`: what paths are relative to. None means the deepest folder that has all the images.
+    """
     found: list[_Found] = []
     wanted = sorted(set(ids))
     for start in range(0, len(wanted), BATCH):
@@ -98,7 +113,9 @@ async def find_archive(
         for image_id in some:
             job = jobs.get(image_id)
             if job is None or not principal.may_see(job.owner):
-                raise ImageNotFound(f"There is no image with the id {image_id}. It may be deleted; download the others without it.")
+                raise ImageNotFound(
+                    f"There is no image with the id {image_id}. It may be deleted; download the others without it."
+                )
             if _trashed_time(job.upload) > trashed_until:
                 raise ImageNotFound(f"The image {image_id} is in the trash now. Start the download again.")
             found.append(_found(job.upload, job.created_at))
@@ -112,8 +129,11 @@ def _trashed_time(upload: Upload) -> float:
 
 def _found(upload: Upload, created_at: datetime) -> _Found:
     folder = folder_of(upload.key or upload.trashed_key)
-    trashed_time, raw_key = _trashed_time(upload), None if upload.is_copy else upload.raw_key
-    return _Found(upload.id, folder, upload.filename, upload.content_type, upload.size_bytes, created_at, trashed_time, raw_key)
+    trashed_time = _trashed_time(upload)
+    raw_key = None if upload.is_copy else upload.raw_key
+    return _Found(
+        upload.id, folder, upload.filename, upload.content_type, upload.size_bytes, created_at, trashed_time, raw_key
+    )
 
 
 def _named(found: Sequence[_Found], folder: str | None) -> Archive:
@@ -128,11 +148,19 @@ def _named(found: Sequence[_Found], folder: str | None) -> Archive:
 
 
 class ArchiveReader:
-    """Reads an archive's files, and asks the store for the next parts meanwhile. `find_archive` explains `trashed_until`."""
+    """Reads an archive's files, and asks the store for the next parts meanwhile.
 
-    def __init__(self, ports: Ports, limits: WorkLimits, principal: Principal, archive: Archive, trashed_until: float) -> None:
-        self._ports, self._limits, self._principal = ports, limits, principal
-        self._files, self._trashed_until = archive.files, trashed_until
+    `find_archive` explains `trashed_until`.
+    """
+
+    def __init__(
+        self, ports: Ports, limits: WorkLimits, principal: Principal, archive: Archive, trashed_until: float
+    ) -> None:
+        self._ports = ports
+        self._limits = limits
+        self._principal = principal
+        self._files = archive.files
+        self._trashed_until = trashed_until
         parts = ((file.raw_key, part, file.size_bytes) for file in archive.files if file.raw_key for part in file.parts)
         self._parts = results_ahead(lambda each: self._read_part(*each), parts, PARTS_AHEAD)
 
@@ -140,10 +168,15 @@ class ArchiveReader:
         await self._parts.aclose()
 
     async def read(self, index: int) -> AsyncGenerator[bytes, None]:
-        """Yields a file. Read each one whole, and in order. Raises Unavailable, and FileLost, at the latest at the file's end.
+        """Yields a file.
 
-        It checks the file's hash, because the ZIP's own checksums are made from these bytes, and would vouch for a damaged file."""
-        file, digest = self._files[index], hashlib.sha256()
+        Read each one whole, and in order. Raises Unavailable, and FileLost, at the latest at the file's end.
+
+        It checks the file's hash, because the ZIP's own checksums are made from these bytes, and would vouch for a
+        damaged file.
+        """
+        file = self._files[index]
+        digest = hashlib.sha256()
         lost = f"The file of the image {file.image_id} is deleted, trashed, lost or damaged. Download the others without it."
         try:
             # Not done ahead: the image may be trashed or deleted while its parts wait for a slow client.
@@ -159,7 +192,9 @@ class ArchiveReader:
 
     async def _find(self, image_id: UUID) -> Content:
         async with self._limits.reads.slot(self._principal.subject):
-            image = await get_image(self._ports, self._principal, image_id, lambda each: _trashed_time(each) <= self._trashed_until)
+            image = await get_image(
+                self._ports, self._principal, image_id, lambda each: _trashed_time(each) <= self._trashed_until
+            )
             if _trashed_time(image) > self._trashed_until:
                 raise ImageNotFound
             return await original_of(self._ports, image)
@@ -179,9 +214,12 @@ class ArchiveReader:
             return b"".join([chunk async for chunk in blob.chunks])
 
     async def _read_copy(self, content: Content) -> AsyncGenerator[bytes, None]:
-        transfers, account = self._limits.transfers, self._principal.subject
+        transfers = self._limits.transfers
+        account = self._principal.subject
         async with AsyncExitStack() as opening:
             async with transfers.slot(account):
                 blob = await opening.enter_async_context(opened_in_parts(self._ports, content, None, PART_BYTES))
-            async for chunk in await opening.enter_async_context(aclosing(read_in_slots(blob.chunks, transfers, account))):
+            async for chunk in await opening.enter_async_context(
+                aclosing(read_in_slots(blob.chunks, transfers, account))
+            ):
                 yield chunk

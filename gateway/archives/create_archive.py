@@ -17,7 +17,8 @@ from common.errors import ImageNotFound, RateLimited, Unavailable
 from common.ports import Ports
 
 ARCHIVE_SECONDS = 300
-# One account's share of this process's budget in the selection store, and the least that the store charges for an entry.
+# One account's share of this process's budget in the selection store, and the least that the store charges for an
+# entry.
 ACCOUNT_BYTES = 4 * 1024 * 1024
 MIN_BYTES = 16 * 1024
 # How often a download checks that its API key still works.
@@ -30,9 +31,12 @@ _EXPIRED = "This download has expired, or its address is wrong. Start the downlo
 
 @dataclass(frozen=True, slots=True)
 class ArchiveSelection:
-    """Who has asked for which images. `find_archive` explains `folder` and `trashed_until`.
+    """Who has asked for which images.
 
-    `key_hash` tells the principal's API key from a later one with the same name."""
+    `find_archive` explains `folder` and `trashed_until`.
+
+    `key_hash` tells the principal's API key from a later one with the same name.
+    """
 
     principal: Principal
     ids: Sequence[UUID]
@@ -45,29 +49,37 @@ class Selections:
     """The selections are in the selection store, so every gateway finds them."""
 
     def __init__(self, ports: Ports, erasing: ErasingAccounts) -> None:
-        self._ports, self._erasing = ports, erasing
+        self._ports = ports
+        self._erasing = erasing
         # When each of this process's entries expires, whose it is, and its bytes. The oldest comes first.
         self._charges: deque[tuple[float, str, int]] = deque()
         self._used_bytes: Counter[str] = Counter()
 
     async def issue(self, selection: ArchiveSelection) -> tuple[str, datetime]:
-        """Returns the secret, and when it expires. Raises RateLimited if the account has used its share, and Unavailable."""
+        """Returns the secret, and when it expires.
+
+        Raises RateLimited if the account has used its share, and Unavailable.
+        """
         await self._ports.accounts.check_writer()
         # These are 43 characters, and the log leaves out a path's segment of that length.
-        secret, content = secrets.token_urlsafe(32), _encoded(selection)
+        secret = secrets.token_urlsafe(32)
+        content = _encoded(selection)
         expires_at = datetime.now(UTC) + timedelta(seconds=ARCHIVE_SECONDS)
         self._charge(selection.principal.subject, max(len(content), MIN_BYTES) + MIN_BYTES)
         conditions = json.dumps([selection.key_hash, selection.trashed_until]).encode()
         for suffix, entry in (("", content), (_CONDITIONS, conditions)):
             if not await self._ports.selections.put(_key_of(secret) + suffix, entry, ARCHIVE_SECONDS):
-                raise Unavailable("cache", "the handover took no archive", "The download can't be prepared now; try again soon.")
+                raise Unavailable(
+                    "cache", "the handover took no archive", "The download can't be prepared now; try again soon."
+                )
         return secret, expires_at
 
     async def find(self, secret: str) -> ArchiveSelection:
         """Returns the selection that a secret stands for.
 
         Raises ImageNotFound if the secret is unknown or has expired, or the API key that asked for it no longer works.
-        Raises Unavailable."""
+        Raises Unavailable.
+        """
         conditions = await self._ports.selections.read(_key_of(secret) + _CONDITIONS)
         if conditions is None or (content := await self._ports.selections.read(_key_of(secret))) is None:
             raise ImageNotFound(_EXPIRED)
@@ -75,8 +87,13 @@ class Selections:
         await self._check_key(selection)
         return selection
 
-    async def while_key_works(self, selection: ArchiveSelection, chunks: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
-        """Passes the chunks on. Raises ImageNotFound soon after the API key has stopped working, and Unavailable."""
+    async def while_key_works(
+        self, selection: ArchiveSelection, chunks: AsyncIterator[bytes]
+    ) -> AsyncGenerator[bytes, None]:
+        """Passes the chunks on.
+
+        Raises ImageNotFound soon after the API key has stopped working, and Unavailable.
+        """
         checked_at = -math.inf
         async for chunk in chunks:
             if (now := time.monotonic()) - checked_at >= RECHECK_SECONDS:

@@ -7,7 +7,8 @@ from collections.abc import Sequence
 
 from common.domain.filenames import fitting_name, safe_name
 
-# Disks allow 255 bytes a name, and macOS 1,024 a path. This leaves space for a number, and for the folder that is unpacked into.
+# Disks allow 255 bytes a name, and macOS 1,024 a path. This leaves space for a number, and for the folder that is
+# unpacked into.
 NAME_BYTES = 240
 FOLDERS_BYTES = 512
 MAX_DEPTH = 10
@@ -26,7 +27,10 @@ def common_folder(folders: Sequence[str]) -> str:
 
 
 def portable_name(name: str, extension: str = "") -> str:
-    """Returns a name that every disk takes, and that isn't a path. It leaves space for `extension`, which it doesn't add."""
+    """Returns a name that every disk takes, and that isn't a path.
+
+    It leaves space for `extension`, which it doesn't add.
+    """
     name = _FORBIDDEN.sub("_", name).strip().rstrip(". ")
     # With the underscore, `safe_name` removes invisible characters, and never makes up a name.
     name = unicodedata.normalize("NFC", safe_name(f"_{name}", "")[1:])
@@ -35,7 +39,10 @@ def portable_name(name: str, extension: str = "") -> str:
 
 
 class ArchiveNames:
-    """The paths of one archive. No two are the same to a disk that ignores case, or how accents are composed."""
+    """The paths of one archive.
+
+    No two are the same to a disk that ignores case, or how accents are composed.
+    """
 
     def __init__(self) -> None:
         # By a folder's path and a compared name: the last number that was tried for that name.
@@ -43,7 +50,10 @@ class ArchiveNames:
         self._folders: dict[tuple[str, str], str] = {}
 
     def add(self, folder: str, filename: str, content_type: str) -> str:
-        """Returns the path of one more file. If its folder is too deep or too long, it goes into the last one that fits."""
+        """Returns the path of one more file.
+
+        If its folder is too deep or too long, it goes into the last one that fits.
+        """
         parent = ""
         for name in [name for name in folder.split("/") if name][:MAX_DEPTH]:
             if (parent, name) not in self._folders:
@@ -53,7 +63,9 @@ class ArchiveNames:
                 self._folders[parent, name] = f"{self._unique(parent, portable, '')}/"
             parent = self._folders[parent, name]
         stem, dot, ending = fitting_name(_FORBIDDEN.sub("_", filename), content_type).rpartition(".")
-        stem, extension = (stem, dot + ending) if dot and ending.isalnum() and len(ending) < 6 else (stem + dot + ending, "")
+        stem, extension = (
+            (stem, dot + ending) if dot and ending.isalnum() and len(ending) < 6 else (stem + dot + ending, "")
+        )
         return self._unique(parent, portable_name(stem, extension), extension)
 
     def _unique(self, parent: str, stem: str, extension: str) -> str:

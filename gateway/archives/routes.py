@@ -60,7 +60,9 @@ class ArchiveRequest(BaseModel):
     sha256: str = _optional(pattern=r"^[0-9a-fA-F]{64}$")
     q: str = Field("", max_length=LONGEST_SEARCH)
     trashed: bool = False
-    earlier: bool = _optional(description="whether to add replaced versions; by default only with `trashed` or `sha256`")
+    earlier: bool = _optional(
+        description="whether to add replaced versions; by default only with `trashed` or `sha256`"
+    )
 
 
 class IssuedArchive(BaseModel):
@@ -99,7 +101,8 @@ async def read_archive(secret: str, gateway: InGateway, request: Request) -> Res
     """Download the ZIP. If a file can't be read, or the API key is revoked, the response ends before its `Content-Length`."""
     selection = await gateway.selections.find(secret)
     selection = replace(selection, principal=gateway.trial_access.granted_to(selection.principal))
-    caller, limits = selection.principal, gateway.limits
+    caller = selection.principal
+    limits = gateway.limits
     async with AsyncExitStack() as opening:
         await opening.enter_async_context(limits.archives.slot(caller.subject))
         await opening.enter_async_context(limits.downloads.slot(caller.subject))
@@ -140,7 +143,9 @@ async def _selection(gateway: Gateway, caller: Principal, body: ArchiveRequest) 
         trashed=body.trashed,
         earlier=body.trashed or bool(body.sha256) if body.earlier is None else body.earlier,
     )
-    return ArchiveSelection(caller, await listed_ids(gateway.ports, gateway.limits, caller, wanted), folder_of(body.key_prefix))
+    return ArchiveSelection(
+        caller, await listed_ids(gateway.ports, gateway.limits, caller, wanted), folder_of(body.key_prefix)
+    )
 
 
 async def _planned(gateway: Gateway, selection: ArchiveSelection) -> tuple[Archive, list[ZipEntry], int]:

@@ -1,4 +1,7 @@
-"""List the audit trail, for the API and for `image-processor audit`. The names and types of an entry are part of the contract."""
+"""List the audit trail, for the API and for `image-processor audit`.
+
+The names and types of an entry are part of the contract.
+"""
 
 from contextlib import suppress
 from datetime import datetime
@@ -43,7 +46,10 @@ def audit_filter(
     until: datetime | None,
     picture: str | None = None,
 ) -> AuditFilter:
-    """Returns the filter for what somebody has typed. Raises InvalidParameter."""
+    """Returns the filter for what somebody has typed.
+
+    Raises InvalidParameter.
+    """
     if since and until and until < since:
         raise InvalidParameter("until", "must not be earlier than `since`")
     return AuditFilter(
@@ -71,7 +77,10 @@ async def list_entries(
 
 
 def _spellings(text: str | None) -> frozenset[str]:
-    """Returns the values that a text may stand for. It is one of them, because a subject may be a UUID in capitals."""
+    """Returns the values that a text may stand for.
+
+    It is one of them, because a subject may be a UUID in capitals.
+    """
     if text is None:
         return frozenset()
     values = {text, text.strip()}
@@ -81,7 +90,10 @@ def _spellings(text: str | None) -> frozenset[str]:
 
 
 def _actors(text: str | None) -> frozenset[str]:
-    """Returns the actors that a text may stand for. A name without a prefix may be of any kind."""
+    """Returns the actors that a text may stand for.
+
+    A name without a prefix may be of any kind.
+    """
     if text is None:
         return frozenset()
     if text.strip().lower() == "command":

@@ -24,12 +24,17 @@ _POSITION: TypeAdapter[AuditPosition] = TypeAdapter(tuple[Time, UUID])
 Account = Annotated[str | None, PRINTABLE, Query(description="only changes to this account")]
 # Longer than a subject, because of the prefix.
 Actor = Annotated[
-    str | None, Query(max_length=300, pattern=r"^[^\x00-\x1f\x7f]+$", description="only this actor, with or without its prefix")
+    str | None,
+    Query(max_length=300, pattern=r"^[^\x00-\x1f\x7f]+$", description="only this actor, with or without its prefix"),
 ]
-Target = Annotated[str | None, PRINTABLE, Query(description="the id of an image or a webhook, or the name of an API key")]
+Target = Annotated[
+    str | None, PRINTABLE, Query(description="the id of an image or a webhook, or the name of an API key")
+]
 Picture = Annotated[
     str | None,
-    Query(min_length=1, max_length=LONGEST_KEY, description="a whole image key, or a whole file name in any letter case"),
+    Query(
+        min_length=1, max_length=LONGEST_KEY, description="a whole image key, or a whole file name in any letter case"
+    ),
 ]
 Since = Annotated[Time | None, Query(description="only changes at this time or later")]
 Until = Annotated[Time | None, Query(description="only changes before this time")]

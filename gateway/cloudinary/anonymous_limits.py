@@ -23,23 +23,34 @@ MIN_COUNTED_BYTES = 16 * 1024
 
 class AnonymousLimits:
     def __init__(self, ports: Ports, limits: WorkLimits, source: Source) -> None:
-        self._ports, self._limits, self._source = ports, limits, source
+        self._ports = ports
+        self._limits = limits
+        self._source = source
         self.account = holders_of(source.owner)
         self._filling: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
 
     @asynccontextmanager
     async def slot(self, address: str) -> AsyncIterator[None]:
-        """Holds an upload's slot for an unproven request. A client whose `address` is known gets the share of one ticket.
+        """Holds an upload's slot for an unproven request.
 
-        Raises RateLimited and Unavailable."""
+        A client whose `address` is known gets the share of one ticket.
+
+        Raises RateLimited and Unavailable.
+        """
         own = f"strangers of {self._source.name} at {address}"
         await check_rate(self._ports, self._limits, own)
         with hiding_the_owner():
-            async with self._limits.ticket_uploads.slot(own) if address else nullcontext(), self._limits.uploads.slot(self.account):
+            async with (
+                self._limits.ticket_uploads.slot(own) if address else nullcontext(),
+                self._limits.uploads.slot(self.account),
+            ):
                 yield
 
     async def count_upload(self, preset: UploadPreset, address: str) -> None:
-        """Counts an unsigned upload against its preset's rate, of which one known address gets half. Raises RateLimited."""
+        """Counts an unsigned upload against its preset's rate, of which one known address gets half.
+
+        Raises RateLimited.
+        """
         await check_owners_rate(self._ports, self._limits, self._source.owner)
         name = budget_name(self._source.name, preset)
         limiter = self._ports.budgets[name]
@@ -52,21 +63,32 @@ class AnonymousLimits:
                     await limiter.admit(name)
         except RateLimited as error:
             RATE_LIMITED.inc()
-            error.detail = f"Too many pictures were uploaded with this preset; try again in {error.reset_seconds} seconds."
+            error.detail = (
+                f"Too many pictures were uploaded with this preset; try again in {error.reset_seconds} seconds."
+            )
             raise
 
     @asynccontextmanager
     async def within_budget(self, preset: UploadPreset, size_bytes: int) -> AsyncIterator[None]:
-        """Wraps the storing of an unsigned upload. Raises QuotaExceeded if the preset's folder is full.
+        """Wraps the storing of an unsigned upload.
 
-        A gateway stores one at a time, so only other gateways can take a folder over its limit, each by one picture."""
-        source, size_bytes = self._source, max(size_bytes, MIN_COUNTED_BYTES)
+        Raises QuotaExceeded if the preset's folder is full.
+
+        A gateway stores one at a time, so only other gateways can take a folder over its limit, each by one picture.
+        """
+        source = self._source
+        size_bytes = max(size_bytes, MIN_COUNTED_BYTES)
         async with self._filling[preset.folder]:
             async with self._limits.searches.slot(self.account):
                 used = await self._ports.catalog.bytes_under(
                     source.owner, f"{source.key_prefix}{preset.folder}/", MIN_COUNTED_BYTES
                 )
             if used + size_bytes > preset.max_bytes:
-                log.warning("upload preset is full; raise its max_bytes", source=source.name, preset=preset.name, used_bytes=used)
+                log.warning(
+                    "upload preset is full; raise its max_bytes",
+                    source=source.name,
+                    preset=preset.name,
+                    used_bytes=used,
+                )
                 raise QuotaExceeded(used, size_bytes, preset.max_bytes)
             yield

@@ -1,4 +1,7 @@
-"""The fields of a request to Cloudinary's API, and how their values are read. Every check raises InvalidParameter."""
+"""The fields of a request to Cloudinary's API, and how their values are read.
+
+Every check raises InvalidParameter.
+"""
 
 import re
 from collections.abc import Iterable
@@ -16,7 +19,10 @@ _SWITCHES = dict.fromkeys(("1", "true", "yes", "on"), True) | dict.fromkeys(("0"
 
 
 class Fields:
-    """An empty value counts as none, as it does in a signature. `tags[]` and `tags[0]` are values of `tags`."""
+    """An empty value counts as none, as it does in a signature.
+
+    `tags[]` and `tags[0]` are values of `tags`.
+    """
 
     def __init__(self) -> None:
         self._values: dict[str, list[str]] = {}
@@ -67,7 +73,9 @@ class Fields:
     def refuse_private_types(self) -> None:
         for name in ("type", "to_type"):
             if self.text(name) not in ("", "upload"):
-                raise InvalidParameter(name, "only upload is supported. This server has no private or authenticated pictures")
+                raise InvalidParameter(
+                    name, "only upload is supported. This server has no private or authenticated pictures"
+                )
 
 
 def without_dot_folder(public_id: str) -> str:
@@ -76,7 +84,10 @@ def without_dot_folder(public_id: str) -> str:
 
 
 def checked_public_id(field: str, *parts: str) -> str:
-    """Joins folders and a name to a new picture's public id. Drops spaces and slashes at the ends, as Cloudinary does."""
+    """Joins folders and a name to a new picture's public id.
+
+    Drops spaces and slashes at the ends, as Cloudinary does.
+    """
     joined = "/".join(filter(None, (without_dot_folder(part.strip().strip("/").strip()) for part in parts)))
     if not 1 <= len(joined) <= LONGEST_PUBLIC_ID:
         raise InvalidParameter(field, f"must have 1 to {LONGEST_PUBLIC_ID} characters, with its folder")

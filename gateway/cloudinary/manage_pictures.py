@@ -1,4 +1,7 @@
-"""Find, list, rename and destroy a cloud's pictures. Nothing here reaches an image outside the source's key prefix."""
+"""Find, list, rename and destroy a cloud's pictures.
+
+Nothing here reaches an image outside the source's key prefix.
+"""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -30,8 +33,10 @@ from gateway.images.list_images import list_images
 from gateway.rate_limit import check_rate
 from gateway.sources.show_picture import SourcePictures
 
-MAX_RESULTS, MAX_PUBLIC_IDS = 500, 100
-VERSIONS_AT_ONCE, MAX_ATTEMPTS = 100, 5
+MAX_RESULTS = 500
+MAX_PUBLIC_IDS = 100
+VERSIONS_AT_ONCE = 100
+MAX_ATTEMPTS = 5
 # Fewer than one account's slots for changes, so that its other requests don't wait.
 PICTURES_AT_ONCE = 4
 _DESTROY = ("timestamp", "type", "invalidate", "notification_url", "batch_id", "public_id")
@@ -42,39 +47,67 @@ class CloudPictures:
     """The pictures of one source that has a cloud."""
 
     def __init__(
-        self, ports: Ports, limits: WorkLimits, shown: SourcePictures, source: Source, cloud: Cloud, *, presets_only: bool
+        self,
+        ports: Ports,
+        limits: WorkLimits,
+        shown: SourcePictures,
+        source: Source,
+        cloud: Cloud,
+        *,
+        presets_only: bool,
     ) -> None:
-        self._ports, self._limits, self._shown, self._presets_only = ports, limits, shown, presets_only
-        self.source, self.cloud, self.principal = source, cloud, Principal(subject=source.owner, source_name=source.name)
+        self._ports = ports
+        self._limits = limits
+        self._shown = shown
+        self._presets_only = presets_only
+        self.source = source
+        self.cloud = cloud
+        self.principal = Principal(subject=source.owner, source_name=source.name)
 
     def public_id(self, image: Upload) -> str:
         return (image.key or "").removeprefix(self.source.key_prefix)
 
     def url_path(self, image: Upload, public_id: str, transformation: str = "", extension: str = "") -> str:
-        """Returns the path of a URL that shows the picture, from the cloud's name on. A PDF's shows its first page.
+        """Returns the path of a URL that shows the picture, from the cloud's name on.
 
-        It is signed if the bounds of unsigned URLs may be in its way, unless that would take off a public source's protections."""
-        source, kind = self.source, Format(image.content_type)
+        A PDF's shows its first page.
+
+        It is signed if the bounds of unsigned URLs may be in its way, unless that would take off a public source's
+        protections.
+        """
+        source = self.source
+        kind = Format(image.content_type)
         protections = protections_of(source.defaults)
         is_signed = not source.public or (
             not (protections.marks or protections.steps) and bool(transformation or self._presets_only)
         )
-        extension = extension or (Processing().output_format(kind) if kind.traits.is_measured else kind).traits.extensions[0]
+        extension = (
+            extension or (Processing().output_format(kind) if kind.traits.is_measured else kind).traits.extensions[0]
+        )
         return delivery_path(self.cloud, public_id, version_of(image), extension, transformation, is_signed=is_signed)
 
     def new_key(self, public_id: str, field: str) -> str:
-        """Returns the image key for a picture that gets this public id. Raises InvalidParameter."""
+        """Returns the image key for a picture that gets this public id.
+
+        Raises InvalidParameter.
+        """
         if (key := self._key(public_id)) is None:
             raise InvalidParameter(field, "is too long, or lies in a folder that belongs to another source")
         return key
 
     async def log_in(self, api_key: str, api_secret: str) -> None:
-        """Admits a request with basic authentication. Raises Unauthorized and RateLimited."""
+        """Admits a request with basic authentication.
+
+        Raises Unauthorized and RateLimited.
+        """
         check_login(self.cloud, api_key, api_secret)
         await check_rate(self._ports, self._limits, self.source.owner)
 
     async def find(self, public_id: str) -> Upload | None:
-        """Returns the picture with this public id. Another source's copy doesn't count."""
+        """Returns the picture with this public id.
+
+        Another source's copy doesn't count.
+        """
         if (key := self._key(public_id)) is None:
             return None
         async with self._limits.reads.slot(self.source.owner):
@@ -88,10 +121,15 @@ class CloudPictures:
         return found
 
     async def page(self, fields: Fields, tag: str | None, after: UUID | None) -> tuple[Sequence[Upload], UUID | None]:
-        """Returns some pictures, the newest first, and the position of the next page. Raises InvalidParameter."""
+        """Returns some pictures, the newest first, and the position of the next page.
+
+        Raises InvalidParameter.
+        """
         fields.refuse(("start_at",), "List by prefix or by tag")
         if fields.values("public_ids"):
-            return [found for found in await overlap(self.find, await self._public_ids(fields), PICTURES_AT_ONCE) if found], None
+            return [
+                found for found in await overlap(self.find, await self._public_ids(fields), PICTURES_AT_ONCE) if found
+            ], None
         limit = fields.text("max_results") or "10"
         if not (limit.isascii() and limit.isdecimal() and len(limit) < 10 and int(limit)):
             raise InvalidParameter("max_results", f"must be a number from 1 to {MAX_RESULTS}")
@@ -101,7 +139,9 @@ class CloudPictures:
             oldest_first=fields.text("direction").lower() in ("asc", "1"),
         )
         async with self._limits.searches.slot(self.source.owner):
-            page = await list_images(self._ports, self.principal, wanted, after=after, limit=min(int(limit), MAX_RESULTS))
+            page = await list_images(
+                self._ports, self.principal, wanted, after=after, limit=min(int(limit), MAX_RESULTS)
+            )
         return [each for each in page.items if not each.is_copy and self._key(self.public_id(each))], page.last
 
     async def destroy(self, fields: Fields) -> bool:
@@ -110,15 +150,21 @@ class CloudPictures:
         return await self.delete(fields.text("public_id"))
 
     async def delete_many(self, fields: Fields) -> dict[str, bool]:
-        """Deletes each of `public_ids`, and returns which of them there were. Raises InvalidParameter."""
+        """Deletes each of `public_ids`, and returns which of them there were.
+
+        Raises InvalidParameter.
+        """
         fields.refuse(("keep_original", "transformations", "prefix", "all"), "Name whole pictures in public_ids")
         public_ids = await self._public_ids(fields)
         return dict(zip(public_ids, await overlap(self.delete, public_ids, PICTURES_AT_ONCE), strict=True))
 
     async def delete(self, public_id: str) -> bool:
-        """Deletes a picture with all its versions, also those in the trash. Returns whether there was any.
+        """Deletes a picture with all its versions, also those in the trash.
 
-        After an error, a second call deletes the rest."""
+        Returns whether there was any.
+
+        After an error, a second call deletes the rest.
+        """
         if (key := self._key(public_id)) is None:
             return False
         was_there = False
@@ -137,10 +183,15 @@ class CloudPictures:
                         await delete_image(self._ports, self.principal, image.id)
 
     async def rename(self, fields: Fields) -> Upload:
-        """Moves a picture, as a signed request says. With `overwrite`, a picture that has the new id goes into the trash."""
+        """Moves a picture, as a signed request says.
+
+        With `overwrite`, a picture that has the new id goes into the trash.
+        """
         await self._admit(fields, _RENAME, "from_public_id", "to_public_id")
-        old_id, new_id = fields.text("from_public_id"), checked_public_id("to_public_id", fields.text("to_public_id"))
-        key, overwrites = self.new_key(new_id, "to_public_id"), fields.is_on("overwrite")
+        old_id = fields.text("from_public_id")
+        new_id = checked_public_id("to_public_id", fields.text("to_public_id"))
+        key = self.new_key(new_id, "to_public_id")
+        overwrites = fields.is_on("overwrite")
         in_the_way = await self.find(new_id) if overwrites else None
         try:
             moved = await self._change_current(old_id, Change(key=key, sets_key=True, overwrites=overwrites))
@@ -155,9 +206,12 @@ class CloudPictures:
         return moved
 
     async def trash_versions(self, key: str, oldest_id: UUID, newest_id: UUID) -> None:
-        """Puts the images between these ids into the trash if they have lost the key. The owner may want other versions.
+        """Puts the images between these ids into the trash if they have lost the key.
 
-        The new picture is in place already, so after an outage they only stay as earlier versions."""
+        The owner may want other versions.
+
+        The new picture is in place already, so after an outage they only stay as earlier versions.
+        """
         try:
             async with self._limits.reads.slot(self.source.owner):
                 versions = await self._ports.keys.versions(self.source.owner, key, VERSIONS_AT_ONCE, trashed=False)
@@ -166,23 +220,32 @@ class CloudPictures:
                     with suppress(ImageNotFound):
                         await self.change(each.id, Change(trashed=True))
         except Unavailable as error:
-            log.warning("earlier version not trashed", image_id=str(oldest_id), service=error.service, reason=error.reason)
+            log.warning(
+                "earlier version not trashed", image_id=str(oldest_id), service=error.service, reason=error.reason
+            )
 
     async def change(self, image_id: UUID, change: Change) -> Image:
-        """Applies a change to one of the owner's images. Raises what `change_image` does."""
+        """Applies a change to one of the owner's images.
+
+        Raises what `change_image` does.
+        """
         async with self._limits.reads.slot(self.source.owner):
             if (image := await self._ports.images.get(image_id)) is None:
                 raise ImageNotFound("The picture was deleted meanwhile.")
         return await change_image(self._ports, self._limits, self.principal, image, change)
 
     def forget(self, *public_ids: str) -> None:
-        """Makes this gateway show a change at once. A notification tells the others."""
+        """Makes this gateway show a change at once.
+
+        A notification tells the others.
+        """
         self._shown.forget([SourcePath(self.source, without_dot_folder(each)) for each in public_ids], ())
 
     async def _change_current(self, public_id: str, change: Change) -> Image | None:
         """Changes the image that has the public id at that moment, and never one that has lost it since it was read.
 
-        Returns None if there is none."""
+        Returns None if there is none.
+        """
         for _ in range(MAX_ATTEMPTS):
             if (found := await self.find(public_id)) is None:
                 return None
@@ -203,7 +266,10 @@ class CloudPictures:
                 raise BadRequest(f"Missing required parameter - {name}")
 
     async def _public_ids(self, fields: Fields) -> list[str]:
-        """Go's SDK joins the ids with commas. An id may have one too, so a text that could mean either is refused."""
+        """Go's SDK joins the ids with commas.
+
+        An id may have one too, so a text that could mean either is refused.
+        """
         given = fields.values("public_ids")
         text = fields.text("public_ids")
         if not fields.is_list("public_ids") and ("," in text or json_list(text) is not None):

@@ -1,7 +1,7 @@
 """Proves that a request comes from somebody who has a cloud's secret: by its signature, or by basic authentication.
 
-A signature doesn't name the action that it is for. So each action checks it over its own fields alone, and a signature that
-covers any other field is wrong there.
+A signature doesn't name the action that it is for. So each action checks it over its own fields alone, and a signature
+that covers any other field is wrong there.
 """
 
 import hashlib
@@ -23,7 +23,8 @@ _SECOND_FIELD = re.compile(r"&\w+=")
 def check_signature(cloud: Cloud, fields: Fields, signed_names: Collection[str]) -> None:
     """Checks that the request has the API key, and a signature of the last hour over those of `signed_names` that it has.
 
-    Raises Unauthorized, and BadRequest if something is missing or the time is wrong."""
+    Raises Unauthorized, and BadRequest if something is missing or the time is wrong.
+    """
     for name in ("api_key", "signature", "timestamp"):
         if not fields.text(name):
             raise BadRequest(f"Missing required parameter - {name}")
@@ -34,7 +35,8 @@ def check_signature(cloud: Cloud, fields: Fields, signed_names: Collection[str])
     texts = ["&".join(pair.replace("&", "%26") for pair in pairs)]
     texts += [] if any(map(_SECOND_FIELD.search, pairs)) else ["&".join(pairs)]
     given = fields.text("signature").strip().lower()
-    if not any([_is_same(given, _digest(cloud, text, like=given)) for text in texts]):  # noqa: C419 - both, for constant time
+    # both, for constant time
+    if not any([_is_same(given, _digest(cloud, text, like=given)) for text in texts]):  # noqa: C419
         raise Unauthorized(f"Invalid Signature {given[:64]}. String to sign - '{texts[0][:2000]}'.")
     _check_time(fields.text("timestamp"))
 
@@ -49,13 +51,19 @@ def is_signed(cloud: Cloud, fields: Fields, signed_names: Collection[str]) -> bo
 
 
 def check_login(cloud: Cloud, api_key: str, api_secret: str) -> None:
-    """Checks basic authentication. Raises Unauthorized."""
+    """Checks basic authentication.
+
+    Raises Unauthorized.
+    """
     if not _is_same(api_key, cloud.api_key) & _is_same(api_secret, cloud.api_secret):
         raise Unauthorized("Invalid credentials. Send the API key and the secret of the source's cloudinary_url.")
 
 
 def response_signature(cloud: Cloud, public_id: str, version: int, request_signature: str) -> str:
-    """Returns the signature by which an application checks what a browser says of its upload. It uses the request's hash."""
+    """Returns the signature by which an application checks what a browser says of its upload.
+
+    It uses the request's hash.
+    """
     return _digest(cloud, f"public_id={public_id}&version={version}", like=request_signature)
 
 
@@ -65,7 +73,9 @@ def _check_time(timestamp: str) -> None:
     # JavaScript counts milliseconds.
     seconds = float(timestamp) / (1000 if float(timestamp) > 1e11 else 1)
     if abs(time.time() - seconds) > LASTS_SECONDS:
-        raise BadRequest("Stale request - its timestamp is more than 1 hour from now. Sign it again, and check the clock.")
+        raise BadRequest(
+            "Stale request - its timestamp is more than 1 hour from now. Sign it again, and check the clock."
+        )
 
 
 def _digest(cloud: Cloud, text: str, like: str) -> str:

@@ -31,7 +31,8 @@ from gateway.uploads.accept_upload import UploadPolicy, receive_file
 from gateway.uploads.measure_file import measure_file
 
 # How long an upload waits for a worker to read its file, and how much CPU time that may take.
-CHECK_SECONDS, CHECK_CPU_SECONDS = 5.0, 2.0
+CHECK_SECONDS = 5.0
+CHECK_CPU_SECONDS = 2.0
 # The SDKs give up after a minute.
 TRANSFORM_SECONDS = 60.0
 WRITTEN = tuple(extension for kind in Format if kind.is_written for extension in kind.traits.extensions)
@@ -41,7 +42,8 @@ WRITTEN = tuple(extension for kind in Format if kind.is_written for extension in
 class EagerVariant:
     """One of an upload's `eager` sizes.
 
-    `path`: that of its URL, from the cloud's name on. `size_bytes` is None if it isn't made yet."""
+    `path`: that of its URL, from the cloud's name on. `size_bytes` is None if it isn't made yet.
+    """
 
     transformation: str
     path: str
@@ -60,14 +62,19 @@ class Transformer:
         shown: SourcePictures,
         pictures: CloudPictures,
     ) -> None:
-        self._ports, self._limits, self._policy = ports, limits, policy
-        self._parser, self._shown, self._pictures = parser, shown, pictures
+        self._ports = ports
+        self._limits = limits
+        self._policy = policy
+        self._parser = parser
+        self._shown = shown
+        self._pictures = pictures
 
     async def check_readable(self, file: ReceivedFile, image: Upload, sender: str) -> None:
         """Has a worker read the file, because an application never asks again after a 200.
 
         Raises UnsupportedMedia if it is damaged.
-        Any other outcome says nothing against the file, so uploads go on while the workers are unavailable."""
+        Any other outcome says nothing against the file, so uploads go on while the workers are unavailable.
+        """
         call = WorkerCall(sender, Account(sender), CHECK_SECONDS, is_quick=True, cpu_seconds=CHECK_CPU_SECONDS)
         with suppress(Unavailable):
             failure = await read_on_worker(self._ports, self._limits, call, image, file.content)
@@ -75,16 +82,24 @@ class Transformer:
                 raise UnsupportedMedia(failure.detail)
 
     @asynccontextmanager
-    async def transformed(self, file: ReceivedFile, image: Upload, text: str, extension: str) -> AsyncIterator[ReceivedFile]:
-        """Has a worker render the file of an image that isn't stored. The result is discarded on exit.
+    async def transformed(
+        self, file: ReceivedFile, image: Upload, text: str, extension: str
+    ) -> AsyncIterator[ReceivedFile]:
+        """Has a worker render the file of an image that isn't stored.
 
-        Raises InvalidParameter, InvalidProcessing, UnsupportedMedia, TooLarge and Unavailable."""
-        ports, rules, owner = self._ports, self._policy.renditions, image.owner
+        The result is discarded on exit.
+
+        Raises InvalidParameter, InvalidProcessing, UnsupportedMedia, TooLarge and Unavailable.
+        """
+        ports = self._ports
+        rules = self._policy.renditions
+        owner = image.owner
         if extension and extension not in WRITTEN:
             raise InvalidParameter("format", f"must be one of {', '.join(WRITTEN)}")
         path = delivery_path(self._pictures.cloud, "picture", 1, extension, text, is_signed=True)
         # The result is stored as the original, which the source's `defaults` leave as it is.
-        request, original = replace(self._read(path, "picture"), shows_faces=True, replaces_hiding=True), Original.of(image)
+        request = replace(self._read(path, "picture"), shows_faces=True, replaces_hiding=True)
+        original = Original.of(image)
         if image.pages and 1 < request.options.page <= image.pages:
             page = await measure_file(ports, self._limits, file.content, owner, Account(owner), request.options.page)
             original = replace(original, size=(page.width, page.height))
@@ -92,7 +107,9 @@ class Transformer:
         check_models(steps, rules)
         # No row records a large result's key, so the sweep removes what a crash leaves.
         call = WorkerCall(owner, Account(owner), TRANSFORM_SECONDS)
-        reply, made, key, _ = await render_on_worker(ports, self._limits, call, image, steps, rules, content=file.content)
+        reply, made, key, _ = await render_on_worker(
+            ports, self._limits, call, image, steps, rules, content=file.content
+        )
         if isinstance(reply, Failure):
             raise (UnsupportedMedia if reply.code is FailureCode.CORRUPT_IMAGE else InvalidProcessing)(reply.detail)
         try:
@@ -106,19 +123,27 @@ class Transformer:
                     await ports.blobs.delete(Bucket.PROCESSED, key)
 
     def plan(self, image: Upload, public_id: str, eager: str) -> EagerVariant:
-        """Describes one of `eager`, which may end in `/FORMAT`. Raises what a request for its URL would get."""
+        """Describes one of `eager`, which may end in `/FORMAT`.
+
+        Raises what a request for its URL would get.
+        """
         text, _, extension = eager.rpartition("/")
         if "_" in extension:
-            text, extension = eager, ""
+            text = eager
+            extension = ""
         if extension and extension not in WRITTEN:
             raise InvalidParameter("eager", f"its format must be one of {', '.join(WRITTEN)}")
-        original, path = Original.of(image), self._pictures.url_path(image, public_id, text, extension)
+        original = Original.of(image)
+        path = self._pictures.url_path(image, public_id, text, extension)
         steps = self._read(path, public_id).processing(original)
         size = check_size(steps, original.kind, original.size, original.frames, self._policy.renditions.limits)
         return EagerVariant(transformation=eager, path=path, kind=steps.output_format(original.kind), size=size)
 
     async def make(self, client: Client, variant: EagerVariant) -> EagerVariant:
-        """Renders and stores the variant. The upload is safe already, so a failure is left to the first request for its URL."""
+        """Renders and stores the variant.
+
+        The upload is safe already, so a failure is left to the first request for its URL.
+        """
 
         async def describe(_: ParsedRequest, picture: ShownPicture) -> EagerVariant:
             return replace(variant, kind=Format(picture.content.content_type), size_bytes=picture.content.size_bytes)

@@ -15,7 +15,14 @@ from gateway.cloudinary.signatures import check_signature
 MAX_EAGER = 10
 _TAKEN = (
     *("timestamp", "upload_preset", "type", "access_mode", "public_id", "folder", "public_id_prefix", "asset_folder"),
-    *("use_asset_folder_as_public_id_prefix", "use_filename", "unique_filename", "filename_override", "overwrite", "tags"),
+    *(
+        "use_asset_folder_as_public_id_prefix",
+        "use_filename",
+        "unique_filename",
+        "filename_override",
+        "overwrite",
+        "tags",
+    ),
     *("context", "allowed_formats", "format", "transformation", "eager", "eager_async"),
 )
 # With these, the application expects that the picture, or a part of it, is kept from the public.
@@ -23,10 +30,43 @@ _REFUSED = ("access_control", "moderation", "eval", "background_removal")
 # These ask for analyses, notifications and the like. The same picture is stored without them.
 _IGNORED = (
     *("accessibility_analysis", "async", "auto_chaptering", "auto_tagging", "auto_transcription", "backup", "batch_id"),
-    *("callback", "categorization", "cinemagraph_analysis", "clear_invalid", "colors", "custom_coordinates", "detection"),
-    *("discard_original_filename", "display_name", "eager_notification_url", "exif", "face_coordinates", "faces", "headers"),
-    *("image_metadata", "invalidate", "media_metadata", "metadata", "notification_url", "ocr", "on_success", "phash", "proxy"),
-    *("quality_analysis", "quality_override", "raw_convert", "regions", "responsive_breakpoints", "return_delete_token"),
+    *(
+        "callback",
+        "categorization",
+        "cinemagraph_analysis",
+        "clear_invalid",
+        "colors",
+        "custom_coordinates",
+        "detection",
+    ),
+    *(
+        "discard_original_filename",
+        "display_name",
+        "eager_notification_url",
+        "exif",
+        "face_coordinates",
+        "faces",
+        "headers",
+    ),
+    *(
+        "image_metadata",
+        "invalidate",
+        "media_metadata",
+        "metadata",
+        "notification_url",
+        "ocr",
+        "on_success",
+        "phash",
+        "proxy",
+    ),
+    *(
+        "quality_analysis",
+        "quality_override",
+        "raw_convert",
+        "regions",
+        "responsive_breakpoints",
+        "return_delete_token",
+    ),
     *("similarity_search", "source", "unique_display_name", "use_filename_as_display_name", "visual_search"),
 )
 SIGNED_NAMES = frozenset((*_TAKEN, *_REFUSED, *_IGNORED))
@@ -37,7 +77,8 @@ class CloudUploadOptions:
     """What an upload asks for.
 
     `is_named`: the sender chose the public id, so another picture may have it. `filename` replaces that of the file.
-    `allowed_formats` and `format` are extensions in lower case. `eager`: transformations, each maybe with `/FORMAT`."""
+    `allowed_formats` and `format` are extensions in lower case. `eager`: transformations, each maybe with `/FORMAT`.
+    """
 
     public_id: str
     is_named: bool = False
@@ -53,7 +94,10 @@ class CloudUploadOptions:
 
 
 def unsigned_preset(cloud: Cloud, fields: Fields) -> UploadPreset | None:
-    """Returns the preset that allows an unsigned upload, or None if the upload is signed. Raises BadRequest and Unauthorized."""
+    """Returns the preset that allows an unsigned upload, or None if the upload is signed.
+
+    Raises BadRequest and Unauthorized.
+    """
     if fields.text("signature"):
         check_signature(cloud, fields, SIGNED_NAMES)
         return None
@@ -65,7 +109,10 @@ def unsigned_preset(cloud: Cloud, fields: Fields) -> UploadPreset | None:
 
 
 def check_supported(fields: Fields, *, is_signed: bool) -> None:
-    """Refuses what would become public by accident, and what an unsigned upload may not do. Raises InvalidParameter."""
+    """Refuses what would become public by accident, and what an unsigned upload may not do.
+
+    Raises InvalidParameter.
+    """
     fields.refuse_private_types()
     if fields.text("access_mode") not in ("", "public"):
         raise InvalidParameter("access_mode", "only public is supported. This server has no authenticated pictures")
@@ -75,12 +122,17 @@ def check_supported(fields: Fields, *, is_signed: bool) -> None:
 
 
 def read_upload(cloud: Cloud, fields: Fields, preset: UploadPreset | None, filename: str | None) -> CloudUploadOptions:
-    """Reads the fields. `preset`: that of an unsigned upload. `filename`: the file's. Raises InvalidParameter and BadRequest."""
+    """Reads the fields.
+
+    `preset`: that of an unsigned upload. `filename`: the file's. Raises InvalidParameter and BadRequest.
+    """
     filename = fields.text("filename_override") or filename
     name, is_named = (_random(20), False) if preset else _name(fields, filename)
     eager = tuple(filter(None, fields.text("eager").split("|")))
     if len(eager) > MAX_EAGER:
-        raise InvalidParameter("eager", f"may have {MAX_EAGER} transformations. Any other is made when its URL is first shown")
+        raise InvalidParameter(
+            "eager", f"may have {MAX_EAGER} transformations. Any other is made when its URL is first shown"
+        )
     return CloudUploadOptions(
         public_id=checked_public_id("public_id", preset.folder if preset else _folder(cloud, fields), name),
         is_named=is_named,

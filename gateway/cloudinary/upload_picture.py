@@ -1,4 +1,7 @@
-"""Accept an upload in Cloudinary's form. Once this returns, the image is as safe as after a 202, and its URL shows it."""
+"""Accept an upload in Cloudinary's form.
+
+Once this returns, the image is as safe as after a 202, and its URL shows it.
+"""
 
 import asyncio
 import hashlib
@@ -15,7 +18,15 @@ from common.domain.image import Image, Priority, Upload
 from common.domain.job import Account
 from common.domain.rendition import ImageStatus
 from common.domain.upload_options import UploadOptions
-from common.errors import BadRequest, IdempotencyMismatch, ImageNotFound, InvalidParameter, KeyTaken, Unavailable, UnsupportedMedia
+from common.errors import (
+    BadRequest,
+    IdempotencyMismatch,
+    ImageNotFound,
+    InvalidParameter,
+    KeyTaken,
+    Unavailable,
+    UnsupportedMedia,
+)
 from common.formats import Format, opt_ins_of
 from common.ports import Ports
 from common.ports.renderer import Measured
@@ -25,7 +36,13 @@ from gateway.cloudinary.fields import Fields
 from gateway.cloudinary.manage_pictures import CloudPictures
 from gateway.cloudinary.signatures import is_signed
 from gateway.cloudinary.transform_file import EagerVariant, Transformer
-from gateway.cloudinary.upload_options import SIGNED_NAMES, CloudUploadOptions, check_supported, read_upload, unsigned_preset
+from gateway.cloudinary.upload_options import (
+    SIGNED_NAMES,
+    CloudUploadOptions,
+    check_supported,
+    read_upload,
+    unsigned_preset,
+)
 from gateway.images.delete_image import delete_image
 from gateway.images.get_image import get_image, wait_until_final
 from gateway.rate_limit import check_rate
@@ -50,17 +67,24 @@ class UploadBody(Protocol):
     fields: Fields
 
     def receive(self, account: str) -> AbstractAsyncContextManager[None]:
-        """Reads the rest, and adds its fields. The file is discarded on exit."""
+        """Reads the rest, and adds its fields.
+
+        The file is discarded on exit.
+        """
 
     async def file(self) -> ReceivedFile | str:
-        """Returns the file, or the address that was sent in its place. Decodes a data URI. Raises BadRequest and TooLarge."""
+        """Returns the file, or the address that was sent in its place.
+
+        Decodes a data URI. Raises BadRequest and TooLarge.
+        """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Uploaded:
     """The result of an upload.
 
-    `existing`: nothing was stored, because `image` has the public id and may not be overwritten."""
+    `existing`: nothing was stored, because `image` has the public id and may not be overwritten.
+    """
 
     image: Upload
     public_id: str
@@ -75,27 +99,36 @@ class CloudUploads:
     def __init__(
         self, ports: Ports, limits: WorkLimits, policy: UploadPolicy, pictures: CloudPictures, transformer: Transformer
     ) -> None:
-        self._ports, self._limits, self._policy = ports, limits, policy
-        self._pictures, self._transformer = pictures, transformer
-        self._anonymous, self._owner = AnonymousLimits(ports, limits, pictures.source), pictures.source.owner
+        self._ports = ports
+        self._limits = limits
+        self._policy = policy
+        self._pictures = pictures
+        self._transformer = transformer
+        self._anonymous = AnonymousLimits(ports, limits, pictures.source)
+        self._owner = pictures.source.owner
 
     async def upload(self, client: Client, body: UploadBody, request_id: str) -> Uploaded:
         """Stores the picture, and returns once its URL shows it.
 
-        Raises Unauthorized, BadRequest, InvalidParameter, RateLimited, ImportFailed, and what `accept_upload` does."""
+        Raises Unauthorized, BadRequest, InvalidParameter, RateLimited, ImportFailed, and what `accept_upload` does.
+        """
         async with AsyncExitStack() as stack:
             preset = await self._admit(client, body, stack)
             file = await body.file()
             if isinstance(file, str):
                 if preset:
                     raise InvalidParameter("file", "can be an address only in a signed upload. Send the picture itself")
-                file = await stack.enter_async_context(downloaded(self._ports, self._limits, self._policy, self._owner, file))
+                file = await stack.enter_async_context(
+                    downloaded(self._ports, self._limits, self._policy, self._owner, file)
+                )
             asked = read_upload(self._pictures.cloud, body.fields, preset, file.filename)
             holder = await self._pictures.find(asked.public_id) if asked.is_named else None
             if holder and not asked.overwrite:
                 if holder.sha256 == file.sha256:
                     new_slot = partial(self._limits.transfers.slot, self._sender(preset))
-                    await restore_original(self._ports, holder, file.content, self._policy.renditions.stale_after, new_slot)
+                    await restore_original(
+                        self._ports, holder, file.content, self._policy.renditions.stale_after, new_slot
+                    )
                 return Uploaded(image=holder, public_id=asked.public_id, existing=True)
             if holder:
                 await _wait_for_next_version(holder)
@@ -111,7 +144,9 @@ class CloudUploads:
             except KeyTaken:
                 if not asked.is_named:
                     raise BadRequest("The random public_id is taken. Try again.") from None
-                return Uploaded(image=await self._pictures.get(asked.public_id), public_id=asked.public_id, existing=True)
+                return Uploaded(
+                    image=await self._pictures.get(asked.public_id), public_id=asked.public_id, existing=True
+                )
         if image.id != new.id and not asked.overwrite:
             return Uploaded(image=image, public_id=asked.public_id, existing=True)
         is_overwrite = holder is not None or (image.id == new.id and image.replaces is not None)
@@ -121,7 +156,10 @@ class CloudUploads:
         return Uploaded(image=image, public_id=asked.public_id, overwritten=is_overwrite, eager=tuple(made))
 
     async def _admit(self, client: Client, body: UploadBody, stack: AsyncExitStack) -> UploadPreset | None:
-        """Receives the body in a slot. Returns the preset of an unsigned upload. The SDKs sign before the file; pages may not."""
+        """Receives the body in a slot.
+
+        Returns the preset of an unsigned upload. The SDKs sign before the file; pages may not.
+        """
         if is_proven := is_signed(self._pictures.cloud, body.fields, SIGNED_NAMES):
             await check_rate(self._ports, self._limits, self._owner)
         await stack.enter_async_context(
@@ -137,7 +175,12 @@ class CloudUploads:
         return preset
 
     async def _checked(
-        self, file: ReceivedFile, asked: CloudUploadOptions, preset: UploadPreset | None, request_id: str, stack: AsyncExitStack
+        self,
+        file: ReceivedFile,
+        asked: CloudUploadOptions,
+        preset: UploadPreset | None,
+        request_id: str,
+        stack: AsyncExitStack,
     ) -> tuple[Image, ReceivedFile]:
         """Returns the new image and its file, after its transformation."""
         new = await self._new_image(file, asked, preset, request_id)
@@ -146,14 +189,19 @@ class CloudUploads:
             raise BadRequest(_NOT_UNSIGNED)
         extension = _new_extension(kind, asked)
         if asked.transformation or extension:
-            file = await stack.enter_async_context(self._transformer.transformed(file, new, asked.transformation, extension))
+            file = await stack.enter_async_context(
+                self._transformer.transformed(file, new, asked.transformation, extension)
+            )
             new = await self._new_image(file, asked, preset, request_id)
         return new, file
 
     async def _new_image(
         self, file: ReceivedFile, asked: CloudUploadOptions, preset: UploadPreset | None, request_id: str
     ) -> Image:
-        """Returns an image that isn't stored yet. Its version is the current second."""
+        """Returns an image that isn't stored yet.
+
+        Its version is the current second.
+        """
         options = UploadOptions(
             renditions={},
             priority=Priority.NORMAL,
@@ -163,9 +211,12 @@ class CloudUploads:
             replace=asked.overwrite,
             opt_ins=opt_ins_of(pdf=self._pictures.source.pdf and not preset),
         )
-        sender, rules = self._sender(preset), self._policy.renditions
+        sender = self._sender(preset)
+        rules = self._policy.renditions
         measure = partial(self._measure, file, preset)
-        upload = UploadRequest(owner=self._owner, file=file, options=options, request_id=request_id, sender=sender, measure=measure)
+        upload = UploadRequest(
+            owner=self._owner, file=file, options=options, request_id=request_id, sender=sender, measure=measure
+        )
         return await check_upload(self._ports, self._limits, rules, upload)
 
     def _sender(self, preset: UploadPreset | None) -> str:
@@ -174,7 +225,9 @@ class CloudUploads:
 
     async def _measure(self, file: ReceivedFile, preset: UploadPreset | None, _: UUID, kind: Format) -> Measured:
         if kind.needs_extra:
-            raise UnsupportedMedia(f"The file is a {kind.noun}, which is not supported in this API. Send a JPEG or PNG.")
+            raise UnsupportedMedia(
+                f"The file is a {kind.noun}, which is not supported in this API. Send a JPEG or PNG."
+            )
         if preset or not self._pictures.source.pdf:
             raise BadRequest(_NOT_UNSIGNED if preset else refusal_for(kind))
         return await measure_file(self._ports, self._limits, file.content, self._owner, Account(self._owner))
@@ -182,9 +235,12 @@ class CloudUploads:
     async def _store_version(
         self, new: Image, file: ReceivedFile, asked: CloudUploadOptions, preset: UploadPreset | None
     ) -> tuple[Image, Image]:
-        """Stores the file under a version that no other file of its public id has. Returns the new image and the stored one.
+        """Stores the file under a version that no other file of its public id has.
 
-        The version is the idempotency key, so the database gives it to one upload, whichever gateways take them."""
+        Returns the new image and the stored one.
+
+        The version is the idempotency key, so the database gives it to one upload, whichever gateways take them.
+        """
         if not asked.is_named:
             return new, await self._store(new, file, preset)
         name = hashlib.sha256(f"{new.key}".encode()).hexdigest()
@@ -196,14 +252,20 @@ class CloudUploads:
                     return new, image
             await _wait_for_next_version(new)
             new = await self._new_image(file, asked, preset, new.request_id)
-        raise Unavailable("database", "a picture keeps changing", "Too many uploads have this public_id at once. Try again.")
+        raise Unavailable(
+            "database", "a picture keeps changing", "Too many uploads have this public_id at once. Try again."
+        )
 
-    async def _store(self, new: Image, file: ReceivedFile, preset: UploadPreset | None, key: str | None = None) -> Image:
+    async def _store(
+        self, new: Image, file: ReceivedFile, preset: UploadPreset | None, key: str | None = None
+    ) -> Image:
         rules = self._policy.renditions
         new_slot = partial(self._limits.transfers.slot, self._sender(preset))
         async with self._anonymous.within_budget(preset, new.size_bytes) if preset else nullcontext():
             store = partial(store_upload, actor=self._pictures.principal.actor, working=self._limits.uploads.working)
-            image = await store(self._ports, new, file.content, rules.stale_after, key, rules.max_stored_bytes, new_slot)
+            image = await store(
+                self._ports, new, file.content, rules.stale_after, key, rules.max_stored_bytes, new_slot
+            )
         if preset:
             await count_for_owner(self._ports, self._limits, self._owner)
         count_accepted(image)
@@ -232,7 +294,9 @@ class CloudUploads:
         if image.status is ImageStatus.FAILED:
             with suppress(ImageNotFound, Unavailable):
                 await delete_image(self._ports, owner, image.id)
-            raise UnsupportedMedia(f"{image.failure.detail if image.failure else ''} The earlier picture stays.".strip())
+            raise UnsupportedMedia(
+                f"{image.failure.detail if image.failure else ''} The earlier picture stays.".strip()
+            )
         if not image.status.is_final:
             detail = "The picture is stored, and replaces the earlier one once a worker has read it. It is safe to send it again."
             raise Unavailable("workers", "no worker has read an overwriting upload", detail)
@@ -245,7 +309,10 @@ async def _wait_for_next_version(image: Upload) -> None:
 
 
 def _new_extension(kind: Format, asked: CloudUploadOptions) -> str:
-    """Returns the format to convert to, or "". With `allowed_formats`, only a file that it would refuse is converted."""
+    """Returns the format to convert to, or "".
+
+    With `allowed_formats`, only a file that it would refuse is converted.
+    """
     names = {kind.label, *kind.traits.extensions}
     if names & {*(asked.allowed_formats or [asked.format])}:
         return ""

@@ -45,13 +45,19 @@ class DescribedEvent:
 
 
 def _visible_owner(principal: Principal) -> str | None:
-    """Returns whose events the caller gets. None means everybody's."""
+    """Returns whose events the caller gets.
+
+    None means everybody's.
+    """
     return None if principal.is_admin else principal.subject
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EncodedPage:
-    """Events as a stream sends them. `last`: the position after them."""
+    """Events as a stream sends them.
+
+    `last`: the position after them.
+    """
 
     text: bytes
     count: int
@@ -62,7 +68,12 @@ class EventFeed:
     """The new events of all streams in this process."""
 
     def __init__(
-        self, ports: Ports, describe: Callable[[Event], Awaitable[str]], keep_for: timedelta, reads: Slots, stopping: asyncio.Event
+        self,
+        ports: Ports,
+        describe: Callable[[Event], Awaitable[str]],
+        keep_for: timedelta,
+        reads: Slots,
+        stopping: asyncio.Event,
     ) -> None:
         self.stopping = stopping
         self._ports = ports
@@ -78,9 +89,12 @@ class EventFeed:
     async def first_page(
         self, caller: Principal, after: UUID | None, types: frozenset[EventType]
     ) -> tuple[UUID, list[DescribedEvent]]:
-        """Returns where the caller starts, by default after the latest event, and the events since. Raises EventsExpired.
+        """Returns where the caller starts, by default after the latest event, and the events since.
 
-        Call this before a stream starts, too: afterwards, the response can't report that the position has expired."""
+        Raises EventsExpired.
+
+        Call this before a stream starts, too: afterwards, the response can't report that the position has expired.
+        """
         if after is None:
             return await self._ports.events.latest_event(_visible_owner(caller), types), []
         return after, await self._read(caller, after, types)
@@ -93,7 +107,10 @@ class EventFeed:
         return self._streams.waiting_for(_visible_owner(caller))
 
     async def after(self, caller: Principal, position: UUID, types: frozenset[EventType]) -> EncodedPage | None:
-        """Returns the caller's next events, if any, for a stream that is `following`. Raises EventsExpired and Unavailable."""
+        """Returns the caller's next events, if any, for a stream that is `following`.
+
+        Raises EventsExpired and Unavailable.
+        """
         key = _visible_owner(caller), position, types
         # Of the streams at one position, the first reads for all.
         async with self._reading.setdefault(key, asyncio.Lock()):
@@ -108,10 +125,15 @@ class EventFeed:
             return shared[key]
 
     async def _read(self, caller: Principal, position: UUID, types: frozenset[EventType]) -> list[DescribedEvent]:
-        """Returns the next events, as many as fit into a page. Raises EventsExpired if some may be gone."""
+        """Returns the next events, as many as fit into a page.
+
+        Raises EventsExpired if some may be gone.
+        """
         page: list[DescribedEvent] = []
         size = 0
-        for event in await self._ports.events.events_after(position, _visible_owner(caller), PAGE_EVENTS, self._keep_for, types):
+        for event in await self._ports.events.events_after(
+            position, _visible_owner(caller), PAGE_EVENTS, self._keep_for, types
+        ):
             text = await self._describe(event)
             page.append(DescribedEvent(id=event.id, type=event.type, text=text))
             size += len(page[-1].text)
@@ -133,7 +155,9 @@ class EventFeed:
                     if position is None:
                         position = await self._ports.events.latest_event(None, ALL_TYPES)
                         owners = self._streams.keys
-                    elif events := await self._ports.events.events_after(position, None, PAGE_EVENTS, self._keep_for, ALL_TYPES):
+                    elif events := await self._ports.events.events_after(
+                        position, None, PAGE_EVENTS, self._keep_for, ALL_TYPES
+                    ):
                         position, is_behind = events[-1].id, len(events) == PAGE_EVENTS
                         owners = {None, *(event.owner for event in events)}
                 except EventsExpired:
@@ -162,7 +186,10 @@ async def is_set_within(event: asyncio.Event, seconds: float) -> bool:
 
 
 def _page(events: list[DescribedEvent]) -> EncodedPage:
-    """Writes server-sent events. Their data must be one line."""
+    """Writes server-sent events.
+
+    Their data must be one line.
+    """
     text = "".join(f"id: {event.id}\nevent: {event.type}\ndata: {event.text}\n\n" for event in events)
     return EncodedPage(text=text.encode(), count=len(events), last=events[-1].id)
 

@@ -35,7 +35,9 @@ RESPONSES: dict[int | str, dict[str, Any]] = {
 }
 After = Annotated[
     str | None,
-    Query(description="`id` of the last event that you have, or `next` of a page", json_schema_extra={"format": "uuid"}),
+    Query(
+        description="`id` of the last event that you have, or `next` of a page", json_schema_extra={"format": "uuid"}
+    ),
 ]
 Types = Annotated[
     list[str] | None,
@@ -57,7 +59,14 @@ class EventPage(BaseModel):
 def events_router() -> APIRouter:
     router = APIRouter(tags=["Events"], responses=DOCUMENTED)
     last_seen = {"name": LAST_SEEN, "in": "header", "schema": {"type": "string"}, "description": "as `after`"}
-    add_read(router, EVENTS, read_events, response_model=EventPage, responses=RESPONSES, openapi_extra={"parameters": [last_seen]})
+    add_read(
+        router,
+        EVENTS,
+        read_events,
+        response_model=EventPage,
+        responses=RESPONSES,
+        openapi_extra={"parameters": [last_seen]},
+    )
     return router
 
 
@@ -67,12 +76,15 @@ async def read_events(
     """What became final or was deleted since the position, or from now on. Your images; with the role `admin`, everybody's.
 
     With `Accept: application/json`, a page of the events that there are now."""
-    as_stream, wanted = wants_stream(request.headers), _types(types)
+    as_stream = wants_stream(request.headers)
+    wanted = _types(types)
     async with AsyncExitStack() as opening:
         if as_stream:
             await opening.enter_async_context(gateway.limits.streams.slot(caller.subject))
         async with gateway.limits.reads.slot(caller.subject):
-            position, events = await gateway.events.first_page(caller, _position(request.headers.get(LAST_SEEN) or after), wanted)
+            position, events = await gateway.events.first_page(
+                caller, _position(request.headers.get(LAST_SEEN) or after), wanted
+            )
         if as_stream and request.method == "GET":
             headers = NOT_CACHED | {"X-Accel-Buffering": "no"}
             revoked = partial(watch_api_key, gateway.ports, bearer_of(request)) if caller.key_name else None
@@ -95,7 +107,10 @@ def _position(text: str | None) -> UUID | None:
 
 
 def _types(lists: list[str] | None) -> frozenset[EventType]:
-    """Reads the event types from lists that are separated by commas. Raises InvalidParameter."""
+    """Reads the event types from lists that are separated by commas.
+
+    Raises InvalidParameter.
+    """
     if lists is None:
         return frozenset(DEFAULT_TYPES)
     names = {name.strip() for each in lists for name in each.split(",")}
@@ -117,18 +132,26 @@ class EventStream(Response):
         headers: Mapping[str, str],
         revoked: Callable[[], Coroutine[None, None, None]] | None = None,
     ) -> None:
-        """`opening` is closed at the end. `revoked` returns when the caller's API key has stopped working."""
+        """`opening` is closed at the end.
+
+        `revoked` returns when the caller's API key has stopped working.
+        """
         super().__init__(headers=headers, media_type=EVENT_STREAM)
         del self.headers["Content-Length"]
-        self._feed, self._caller, self._position, self._opening = feed, caller, position, opening
-        self._types, self._revoked = types, revoked
+        self._feed = feed
+        self._caller = caller
+        self._position = position
+        self._opening = opening
+        self._types = types
+        self._revoked = revoked
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         started = time.perf_counter()
         with EVENT_STREAMS.track_inprogress():
             try:
                 await send({"type": "http.response.start", "status": self.status_code, "headers": self.raw_headers})
-                # A reader that loses the connection before its first event goes on from here. Without data, this is no event.
+                # A reader that loses the connection before its first event goes on from here. Without data, this is no
+                # event.
                 await _send_pieces(send, f"id: {self._position}\n\n".encode())
                 await self._send_events(receive, send)
                 await send({"type": "http.response.body", "body": b""})

@@ -20,12 +20,17 @@ _READ_PREFLIGHT = {
 
 
 class AnyOrigin:
-    """Opens the paths that begin with a prefix. A preflight always succeeds, so that the page can read the error that follows.
+    """Opens the paths that begin with a prefix.
 
-    `read_only`: further prefixes, whose routes set their own CORS headers. Only their preflights are handled here."""
+    A preflight always succeeds, so that the page can read the error that follows.
+
+    `read_only`: further prefixes, whose routes set their own CORS headers. Only their preflights are handled here.
+    """
 
     def __init__(self, app: ASGIApp, *prefixes: str, read_only: tuple[str, ...] = ()) -> None:
-        self._app, self._prefixes, self._read_only = app, prefixes, read_only
+        self._app = app
+        self._prefixes = prefixes
+        self._read_only = read_only
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http" or not scope["path"].startswith(self._prefixes):

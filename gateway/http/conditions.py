@@ -21,22 +21,32 @@ _ONE_RANGE = re.compile(r"bytes=[ \t]*([0-9]{0,1000})-([0-9]{0,1000})[ \t]*", re
 
 
 def is_known(headers: Headers, tag: str) -> bool:
-    """Returns whether the client has this version already. If-None-Match compares weakly."""
+    """Returns whether the client has this version already.
+
+    If-None-Match compares weakly.
+    """
     given = ",".join(headers.getlist("If-None-Match"))
     return given.strip() == "*" or tag.removeprefix("W/") in _weak_tags(given)
 
 
 def _weak_tags(given: str) -> list[str]:
-    """Returns each tag as it was sent, and as it was before a proxy compressed the response. Not for ranges: the bytes differ."""
+    """Returns each tag as it was sent, and as it was before a proxy compressed the response.
+
+    Not for ranges: the bytes differ.
+    """
     tags = _ENTITY_TAG.findall(given)
     return tags + [plain for tag in tags if (plain := _COMPRESSION.sub('"', tag)) != tag]
 
 
 def last_modified(headers: Headers, made_at: datetime) -> tuple[str, bool]:
-    """Returns Last-Modified, and whether If-Modified-Since shows that the client has this version. If-None-Match overrules that.
+    """Returns Last-Modified, and whether If-Modified-Since shows that the client has this version.
 
-    Only the same date matches, because a URL can return to an older picture. A date has whole seconds, so a newer picture could
-    still get the same one. Until that is impossible, the date is an odd second, which never matches; then it is an even one."""
+    If-None-Match overrules that.
+
+    Only the same date matches, because a URL can return to an older picture. A date has whole seconds, so a newer
+    picture could still get the same one. Until that is impossible, the date is an odd second, which never matches; then
+    it is an even one.
+    """
     seconds = int(made_at.timestamp()) // 2 * 2
     if time() < seconds + 2:
         return formatdate(seconds - 1, usegmt=True), False
@@ -51,14 +61,19 @@ def tags_to_match(headers: Headers) -> list[str] | None:
 
 
 def matches_strongly(headers: Headers, tag: str) -> bool:
-    """Returns whether If-Match allows this version. A weak tag never matches, because it doesn't promise the same bytes."""
+    """Returns whether If-Match allows this version.
+
+    A weak tag never matches, because it doesn't promise the same bytes.
+    """
     given = ",".join(headers.getlist("If-Match"))
     return given.strip() == "*" or any(found[0] == found[1] == tag for found in _ENTITY_TAG.finditer(given))
 
 
 def part_asked(request: Request, tag: str, size: int) -> range | None:
-    """Returns the bytes to send, or None for all: if there is no range, several, an unknown form, or one of other content
-    (If-Range). Raises HTTPException (416, RFC 9110, section 15.5.17)."""
+    """Returns the bytes to send, or None for all: if there is no range, several, an unknown form, or one of other content (If-Range).
+
+    Raises HTTPException (416, RFC 9110, section 15.5.17).
+    """
     asked = range_asked(request)
     if asked is None or (request.headers.getlist("If-Range") or [tag]) != [tag]:
         return None
@@ -68,7 +83,10 @@ def part_asked(request: Request, tag: str, size: int) -> range | None:
 
 
 def range_asked(request: Request) -> ByteRange | None:
-    """Returns the range of a GET. Returns None if it has none, several, or one of an unknown form."""
+    """Returns the range of a GET.
+
+    Returns None if it has none, several, or one of an unknown form.
+    """
     given = _ONE_RANGE.fullmatch(",".join(request.headers.getlist("Range")))
     if request.method != "GET" or given is None:
         return None

@@ -13,7 +13,9 @@ from common.domain.filenames import fitting_name
 
 _CHARSET = r"utf-?8|us-ascii|iso-8859-[0-9]+|windows-125[0-8]"
 # RFC 8187. The first alternative skips quoted text, which may look like a parameter.
-_EXTENDED = re.compile(rf""""(?:\\.|[^"\\])*"?|;\s*filename\*\s*=\s*"?({_CHARSET})'[\w-]*'([^\s;"]+)""", re.IGNORECASE | re.ASCII)
+_EXTENDED = re.compile(
+    rf""""(?:\\.|[^"\\])*"?|;\s*filename\*\s*=\s*"?({_CHARSET})'[\w-]*'([^\s;"]+)""", re.IGNORECASE | re.ASCII
+)
 # RFC 2047.
 _ENCODED_WORDS = re.compile(rf"(?:=\?(?:{_CHARSET})\?[bq]\?[!->@-~]+\?= *)+", re.IGNORECASE | re.ASCII)
 # RFC 7578, section 2. An encoder leaves no space, no lone percent sign, and nothing but ASCII.
@@ -29,10 +31,13 @@ def header_text(raw: str) -> str:
 
 
 def sent_filename(disposition: str, plain: str | None, *, decodes_percent: bool = True) -> str | None:
-    """Returns the file's name. `plain`: the parameter `filename`. A variant that can't be decoded is skipped.
+    """Returns the file's name.
+
+    `plain`: the parameter `filename`. A variant that can't be decoded is skipped.
 
     RFC 7578 rules out `filename*`, but .NET sends it, and puts an encoded word into `filename`.
-    A name is decoded only once, so our clients send a name such as `a%20b.jpg` as an encoded word."""
+    A name is decoded only once, so our clients send a name such as `a%20b.jpg` as an encoded word.
+    """
     for charset, escaped in _EXTENDED.findall(disposition):
         if charset:
             with suppress(LookupError, UnicodeError):
@@ -49,7 +54,8 @@ def sent_filename(disposition: str, plain: str | None, *, decodes_percent: bool 
 def content_disposition(name: str, content_type: str, *, is_attachment: bool = False, is_brief: bool = False) -> str:
     """Returns the header's value (RFC 6266), with the name in ASCII and in UTF-8 (RFC 8187).
 
-    `is_brief`: a name that both forms write alike comes only once."""
+    `is_brief`: a name that both forms write alike comes only once.
+    """
     fitting = fitting_name(name, content_type)
     ascii_only = "".join(char if " " <= char <= "~" and char not in '"\\%' else "_" for char in fitting)
     extended = quote(fitting, safe="!#$&+-.^_`|~")

@@ -11,14 +11,25 @@ from starlette.types import Scope
 MAX_CHARACTERS = 500
 _WITH_PORT = re.compile(r"\[(.*)\](?::[0-9]+)?|([0-9.]+):[0-9]+")
 _OF_PROXIES = frozenset(
-    (b"forwarded", b"via", b"x-forwarded-for", b"x-forwarded-host", b"x-forwarded-proto", b"x-real-ip", b"cf-connecting-ip")
+    (
+        b"forwarded",
+        b"via",
+        b"x-forwarded-for",
+        b"x-forwarded-host",
+        b"x-forwarded-proto",
+        b"x-real-ip",
+        b"cf-connecting-ip",
+    )
 )
 
 
 def client_address(peer: str, forwarded_for: str, proxies: tuple[IPv4Network | IPv6Network, ...]) -> str:
-    """Returns the last address that isn't a proxy's, or its /64 network for IPv6. `peer`: the other end of the connection.
+    """Returns the last address that isn't a proxy's, or its /64 network for IPv6.
 
-    Returns "" if no proxies are named, or if they name no client. Many clients would otherwise count as one."""
+    `peer`: the other end of the connection.
+
+    Returns "" if no proxies are named, or if they name no client. Many clients would otherwise count as one.
+    """
     if not proxies:
         return ""
     entries = forwarded_for[-MAX_CHARACTERS:].split(",")
@@ -44,6 +55,9 @@ def _unless_proxy(entry: str, proxies: tuple[IPv4Network | IPv6Network, ...]) ->
 
 
 def is_forwarded_to(scope: Scope, paths: Container[str]) -> bool:
-    """Tells whether a proxy asks for one of the paths. `serve` hides its probes by this, as the full stack's nginx does."""
+    """Tells whether a proxy asks for one of the paths.
+
+    `serve` hides its probes by this, as the full stack's nginx does.
+    """
     # A route also matches its path with a line break at the end.
     return scope["path"].removesuffix("\n") in paths and any(name in _OF_PROXIES for name, _ in scope["headers"])

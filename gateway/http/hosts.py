@@ -7,12 +7,17 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 
 class HostRoots:
-    """Puts a prefix before the path of requests to these hosts. `roots`: the prefix of each name, which ends with a slash.
+    """Puts a prefix before the path of requests to these hosts.
 
-    `except_path` stays as it is."""
+    `roots`: the prefix of each name, which ends with a slash.
+
+    `except_path` stays as it is.
+    """
 
     def __init__(self, app: ASGIApp, roots: Mapping[str, str], except_path: str) -> None:
-        self._app, self._roots, self._except_path = app, roots, except_path
+        self._app = app
+        self._roots = roots
+        self._except_path = except_path
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         prefix = self._roots.get(host_name(scope)) if scope["type"] == "http" else None
@@ -31,7 +36,9 @@ class SharedRoot:
     """Puts `prefix` before the paths that match `shape`, unless a route of the application begins with the same segment."""
 
     def __init__(self, app: ASGIApp, prefix: str, shape: Pattern[str]) -> None:
-        self._app, self._prefix, self._shape = app, prefix, shape
+        self._app = app
+        self._prefix = prefix
+        self._shape = shape
         self._taken: set[str] = set()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:

@@ -44,4 +44,6 @@ async def json_body(request: Request, model: type[M], max_bytes: int = MAX_JSON_
 
 def describes_json(model: type[BaseModel], *, is_required: bool = True) -> dict[str, object]:
     """Describes the body for OpenAPI."""
-    return {"requestBody": {"required": is_required, "content": {"application/json": {"schema": model.model_json_schema()}}}}
+    return {
+        "requestBody": {"required": is_required, "content": {"application/json": {"schema": model.model_json_schema()}}}
+    }

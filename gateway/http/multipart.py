@@ -1,6 +1,7 @@
 """Reads a form as a stream: its one file into a spool, and the few text fields into memory.
 
-Memory use is bounded whatever the body's size. A bad body is refused as soon as possible. This module doesn't look into the file.
+Memory use is bounded whatever the body's size. A bad body is refused as soon as possible. This module doesn't look into
+the file.
 """
 
 import asyncio
@@ -18,7 +19,15 @@ from multipart import (  # type: ignore[import-untyped] # it ships no types
     parse_options_header,
 )
 
-from common.errors import SEND_SMALLER, BadMultipart, InvalidParameter, StalledBody, TooLarge, UnsupportedMedia, too_large
+from common.errors import (
+    SEND_SMALLER,
+    BadMultipart,
+    InvalidParameter,
+    StalledBody,
+    TooLarge,
+    UnsupportedMedia,
+    too_large,
+)
 from common.ports.work_limits import ReceivedFile
 from gateway.http.filenames import header_text, readable, sent_filename
 from gateway.http.list_names import json_list, list_name
@@ -46,10 +55,12 @@ _UNQUOTED_BOUNDARY = re.compile(r""""(?:\\.|[^"\\])*"?|; *boundary=([^\s;,"]+)""
 class FormFields:
     """What a form may contain.
 
-    `file`: the names of the file's field; messages call the file by the first. `texts`: how often each text field may be given.
-    `is_ignored` says which other fields are dropped instead of refused. `takes_any_file`: the file may be in any field, and
-    text in the file's fields is dropped; see `_rank`. `if_too_large`: the advice for a file over the limit.
-    `send_to`: the route that this advice names."""
+    `file`: the names of the file's field; messages call the file by the first. `texts`: how often each text field may
+    be given.
+    `is_ignored` says which other fields are dropped instead of refused. `takes_any_file`: the file may be in any field,
+    and text in the file's fields is dropped; see `_rank`. `if_too_large`: the advice for a file over the limit.
+    `send_to`: the route that this advice names.
+    """
 
     file: tuple[str, ...]
     texts: Mapping[str, int]
@@ -77,14 +88,19 @@ async def receive_form(
     fields: FormFields,
     spool: BudgetedSpool,
 ) -> ReceivedForm:
-    """Reads the form, and its file into the spool. `content_type` and `content_length`: the request's headers.
+    """Reads the form, and its file into the spool.
 
-    Raises UnsupportedMedia, TooLarge, BadMultipart, StalledBody and InvalidParameter, and Unavailable if the disk is full."""
+    `content_type` and `content_length`: the request's headers.
+
+    Raises UnsupportedMedia, TooLarge, BadMultipart, StalledBody and InvalidParameter, and Unavailable if the disk is
+    full.
+    """
     boundary = boundary_of(content_type, fields.file[0])
     limit = max_file_bytes + FORM_ALLOWANCE_BYTES
     if content_length is not None and content_length > limit:
         raise fields.too_large(max_file_bytes)
-    reader, received = _FormReader(spool, max_file_bytes, fields), 0
+    reader = _FormReader(spool, max_file_bytes, fields)
+    received = 0
     try:
         parser = PushMultipartParser(boundary, max_segment_count=MAX_PARTS, header_charset="latin-1")
         async for chunk in with_min_rate(body):
@@ -109,10 +125,14 @@ def max_pause_seconds(received_bytes: int, waited_seconds: float) -> float:
 
 
 async def with_min_rate(body: AsyncIterable[bytes]) -> AsyncIterator[bytes]:
-    """Raises StalledBody if the client is too slow. Only the time that it keeps us waiting counts, not the time that our disk
-    takes."""
+    """Raises StalledBody if the client is too slow.
+
+    Only the time that it keeps us waiting counts, not the time that our disk takes.
+    """
     clock = asyncio.get_running_loop().time
-    chunks, received, waited = aiter(body), 0, 0.0
+    chunks = aiter(body)
+    received = 0
+    waited = 0.0
     while True:
         began = clock()
         try:
@@ -131,13 +151,18 @@ async def with_min_rate(body: AsyncIterable[bytes]) -> AsyncIterator[bytes]:
 
 
 def boundary_of(content_type: str, field: str) -> str:
-    """Returns a form's boundary. `field`: that of its file. Raises UnsupportedMedia and BadMultipart."""
+    """Returns a form's boundary.
+
+    `field`: that of its file. Raises UnsupportedMedia and BadMultipart.
+    """
     media_type, options = parse_options_header(content_type)
     # Some Java code leaves out the quotes that a boundary such as ===123=== needs.
     unquoted = next(filter(None, _UNQUOTED_BOUNDARY.findall(content_type)), "")
     boundary: str = unquoted or options.get("boundary", "")
     if media_type != "multipart/form-data" or not boundary:
-        raise UnsupportedMedia(f"Send the {field} as multipart/form-data, in the field {field}, with the boundary in Content-Type.")
+        raise UnsupportedMedia(
+            f"Send the {field} as multipart/form-data, in the field {field}, with the boundary in Content-Type."
+        )
     if len(boundary) > LONGEST_BOUNDARY:
         raise BadMultipart(f"The boundary may have {LONGEST_BOUNDARY} characters.")
     return boundary
@@ -152,9 +177,11 @@ class _FormReader:
         self._header_bytes = 0
         self._max_file_bytes = max_file_bytes
         self._file_part: MultipartSegment | None = None
-        # For `takes_any_file`: the part whose content comes next, the rank of the file's part, and whether another has it too.
+        # For `takes_any_file`: the part whose content comes next, the rank of the file's part, and whether another has
+        # it too.
         self._candidate: MultipartSegment | None = None
-        self._best_rank, self._is_tied = 0, False
+        self._best_rank = 0
+        self._is_tied = False
         self._texts: defaultdict[str, list[tuple[MultipartSegment, bytearray]]] = defaultdict(list)
         self._bracketed: set[str] = set()
         self._unknown: str | None = None
@@ -163,7 +190,10 @@ class _FormReader:
         self._text: tuple[str, bytearray] | None = None
 
     def feed(self, events: Iterator[MultipartSegment | bytes | None], max_header_bytes: float = math.inf) -> bool:
-        """Returns whether it has read all events. Stops after a part's headers if the form has had more than `max_header_bytes`."""
+        """Returns whether it has read all events.
+
+        Stops after a part's headers if the form has had more than `max_header_bytes`.
+        """
         for event in events:
             if isinstance(event, MultipartSegment):
                 self._begin(event)
@@ -199,16 +229,19 @@ class _FormReader:
         )
 
     def _begin(self, segment: MultipartSegment) -> None:
-        name, self._is_dropped = header_text(segment.name or ""), False
+        name = header_text(segment.name or "")
+        self._is_dropped = False
         if name != list_name(name) and self._fields.texts.get(list_name(name), 0) > 1:
             name = list_name(name)
             self._bracketed.add(name)
         if self._fields.takes_any_file and name not in self._fields.texts:
-            self._candidate, self._text = segment, None
+            self._candidate = segment
+            self._text = None
         elif name in self._fields.file:
             if self._file_part is not None:
                 raise self._several()
-            self._file_part, self._text = segment, None
+            self._file_part = segment
+            self._text = None
         elif name not in self._fields.texts:
             self._is_dropped = True
             if not self._fields.is_ignored(name):
@@ -216,7 +249,8 @@ class _FormReader:
                 self._unknown = name
         elif len(self._texts[name]) == (maximum := self._fields.texts[name]):
             raise InvalidParameter(
-                name, "may be given once" if maximum == 1 else f"may be given {maximum} times; add more after the upload"
+                name,
+                "may be given once" if maximum == 1 else f"may be given {maximum} times; add more after the upload",
             )
         else:
             self._text = name, bytearray()
@@ -227,7 +261,9 @@ class _FormReader:
         rank = _rank(segment, beginning, self._fields)
         self._candidate, self._is_dropped = None, rank <= self._best_rank
         if rank > self._best_rank:
-            self._file_part, self._best_rank, self._is_tied = segment, rank, False
+            self._file_part = segment
+            self._best_rank = rank
+            self._is_tied = False
             self._spool.clear()
         elif rank == self._best_rank:
             self._is_tied = True
@@ -251,19 +287,26 @@ class _FormReader:
 
 
 def _rank(segment: MultipartSegment, beginning: bytes, fields: FormFields) -> int:
-    """A file in one of the usual fields comes first, then any other file. Empty files and text only serve for a fitting error.
+    """A file in one of the usual fields comes first, then any other file.
 
-    Programs may send a file without a name. Unlike text, it has NULs. Browsers send an empty part for an unused file input."""
+    Empty files and text only serve for a fitting error.
+
+    Programs may send a file without a name. Unlike text, it has NULs. Browsers send an empty part for an unused file
+    input.
+    """
     is_usual = header_text(segment.name or "") in fields.file
     if beginning and (segment.filename is not None or b"\0" in beginning):
         return 3 if is_usual else 2
     return 1 if is_usual or segment.filename else 0
 
 
-def _values(name: str, parts: list[tuple[MultipartSegment, bytearray]], maximum: int, *, has_brackets: bool) -> list[str]:
+def _values(
+    name: str, parts: list[tuple[MultipartSegment, bytearray]], maximum: int, *, has_brackets: bool
+) -> list[str]:
     """Returns a field's values, from the headers and contents of its parts.
 
-    Generated Java clients send a list whole, as JSON, and repeat it for each item. Node-RED sends it once, as text."""
+    Generated Java clients send a list whole, as JSON, and repeat it for each item. Node-RED sends it once, as text.
+    """
     values = []
     is_whole = len(parts) == 1 and not has_brackets
     texts = [(part.content_type, _decoded(name, part, content)) for part, content in parts]

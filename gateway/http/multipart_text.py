@@ -8,11 +8,26 @@ from encodings.aliases import aliases
 from multipart import MultipartSegment  # type: ignore[import-untyped] # it ships no types
 
 # By Python's names. It has more codecs, but some of those are slow, or are no charsets.
-_CHARSETS = ("iso8859_2", "iso8859_15", "cp1250", "cp1251", "cp1252", "shift_jis", "cp932", "euc_kr", "gb2312", "gbk", "big5")
+_CHARSETS = (
+    "iso8859_2",
+    "iso8859_15",
+    "cp1250",
+    "cp1251",
+    "cp1252",
+    "shift_jis",
+    "cp932",
+    "euc_kr",
+    "gb2312",
+    "gbk",
+    "big5",
+)
 
 
 def field_text(part: MultipartSegment, content: bytes | bytearray) -> str:
-    """Returns the text of a field. The caller limits the size of `content`. Raises UnicodeDecodeError."""
+    """Returns the text of a field.
+
+    The caller limits the size of `content`. Raises UnicodeDecodeError.
+    """
     if is_quoted_printable(part):
         content = binascii.a2b_qp(content)
     try:
@@ -31,7 +46,10 @@ def is_quoted_printable(part: MultipartSegment) -> bool:
 
 
 async def unquoted(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
-    """Decodes a quoted-printable text that may be too long for memory. The caller limits its size."""
+    """Decodes a quoted-printable text that may be too long for memory.
+
+    The caller limits its size.
+    """
     rest = b""
     async for chunk in chunks:
         # An escape has three bytes, so one that begins in the last two goes on in the next chunk.
@@ -44,7 +62,10 @@ async def unquoted(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
 
 
 def _codec(charset: str) -> str:
-    """Returns Python's name for a charset. `codecs.lookup` would keep every unknown name in memory."""
+    """Returns Python's name for a charset.
+
+    `codecs.lookup` would keep every unknown name in memory.
+    """
     name = encodings.normalize_encoding(charset.lower())
     codec = aliases.get(name, name)
     # As in browsers: text that is called Latin-1 often has the quotation marks and the euro sign of Windows.

@@ -10,8 +10,12 @@ EVENT_STREAM = "text/event-stream"
 
 
 def wants_content(headers: Headers, content_type: str) -> bool:
-    """Returns whether the client prefers content of that type to JSON. Raises NotAcceptable if it accepts neither."""
-    json_quality, content_quality = _quality(headers, JSON), _quality(headers, content_type)
+    """Returns whether the client prefers content of that type to JSON.
+
+    Raises NotAcceptable if it accepts neither.
+    """
+    json_quality = _quality(headers, JSON)
+    content_quality = _quality(headers, content_type)
     if content_quality > json_quality:
         return True
     if json_quality > 0:
@@ -25,10 +29,12 @@ def prefers_json(headers: Headers, content_type: str) -> bool:
 
 
 def wants_stream(headers: Headers) -> bool:
-    """Returns whether the client wants events as a stream, which it gets by default, or as JSON. Raises NotAcceptable if it accepts
-    neither.
+    """Returns whether the client wants events as a stream, which it gets by default, or as JSON.
 
-    Many clients send `application/json, */*`. So of two that are equally welcome, the one that is named counts."""
+    Raises NotAcceptable if it accepts neither.
+
+    Many clients send `application/json, */*`. So of two that are equally welcome, the one that is named counts.
+    """
     ranges = media_ranges(",".join(headers.getlist("Accept")))
     json, stream = ((best_match(ranges, kind), kind in ranges) for kind in (JSON, EVENT_STREAM))
     if not json[0] and not stream[0]:

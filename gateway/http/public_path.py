@@ -8,18 +8,26 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 
 def path_of(url: str) -> str:
-    """Returns the percent-encoded path without a last slash. It never begins with two slashes, which would name a host."""
+    """Returns the percent-encoded path without a last slash.
+
+    It never begins with two slashes, which would name a host.
+    """
     path = quote(urlsplit(url).path.strip("/"), safe="/%:@!$&'()*+,;=")
     return f"/{path}" if path else ""
 
 
 class PublicPath:
-    """Puts `path` before a Location that has no host. Removes it from a request, unless the request fits a route as it is.
+    """Puts `path` before a Location that has no host.
 
-    `only_at_root`: routes that proxies hide by their path, and which therefore must not get a second one."""
+    Removes it from a request, unless the request fits a route as it is.
+
+    `only_at_root`: routes that proxies hide by their path, and which therefore must not get a second one.
+    """
 
     def __init__(self, app: ASGIApp, path: str, only_at_root: tuple[str, ...]) -> None:
-        self._app, self._path, self._only_at_root = app, path, only_at_root
+        self._app = app
+        self._path = path
+        self._only_at_root = only_at_root
         self._decoded = unquote(path)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:

@@ -8,15 +8,21 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 
 class RouterBypass:
-    """The innermost middleware. Each route's endpoint takes only the request, and returns a response.
+    """The innermost middleware.
 
-    Errors go to the application's exception handlers, which must be asynchronous. Paths below `except_prefix` go the usual way."""
+    Each route's endpoint takes only the request, and returns a response.
+
+    Errors go to the application's exception handlers, which must be asynchronous. Paths below `except_prefix` go the
+    usual way.
+    """
 
     def __init__(self, app: ASGIApp, routes: Sequence[APIRoute], except_prefix: str | tuple[str, ...] = ()) -> None:
         for route in routes:
             if route.dependant.dependencies:
                 raise TypeError(f"{route.path} has dependencies, which the bypass would skip")
-        self._app, self._routes, self._except_prefix = app, routes, except_prefix
+        self._app = app
+        self._routes = routes
+        self._except_prefix = except_prefix
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         for route in () if scope.get("path", "").startswith(self._except_prefix) else self._routes:

@@ -23,7 +23,10 @@ InThread = Callable[[Callable[[], object]], Awaitable[object]]
 
 @dataclass(slots=True)
 class MemoryBudget:
-    """The memory that all spools of a process share. Use it on the event loop only."""
+    """The memory that all spools of a process share.
+
+    Use it on the event loop only.
+    """
 
     free_bytes: int
 
@@ -31,13 +34,18 @@ class MemoryBudget:
 class BudgetedSpool:
     """Implements the port `Spool`.
 
-    The file stays in memory, and needs no thread, while it has at most IN_MEMORY_BYTES and it fits into the budget. Only bytes
-    that have arrived count against the budget. `expected_bytes`: the announced size, so that a large file takes none of it."""
+    The file stays in memory, and needs no thread, while it has at most IN_MEMORY_BYTES and it fits into the budget.
+    Only bytes that have arrived count against the budget. `expected_bytes`: the announced size, so that a large file
+    takes none of it.
+    """
 
-    def __init__(self, budget: MemoryBudget, in_thread: InThread = asyncio.to_thread, expected_bytes: int | None = None) -> None:
+    def __init__(
+        self, budget: MemoryBudget, in_thread: InThread = asyncio.to_thread, expected_bytes: int | None = None
+    ) -> None:
         self.size_bytes = 0
         self.in_thread = in_thread
-        self._budget, self._charged_bytes = budget, 0
+        self._budget = budget
+        self._charged_bytes = 0
         self._in_memory = (expected_bytes or 0) <= IN_MEMORY_BYTES
         self._chunks: list[bytes] = []
         self._file: IO[bytes] | None = None
@@ -53,11 +61,17 @@ class BudgetedSpool:
 
     @property
     def content(self) -> bytes | Path:
-        """The file, after `finish`. Don't keep it beyond the `with` block, where the budget no longer counts it."""
+        """The file, after `finish`.
+
+        Don't keep it beyond the `with` block, where the budget no longer counts it.
+        """
         return b"".join(self._chunks) if self._file is None else Path(self._file.name)
 
     def write(self, chunk: bytes) -> None:
-        """Keeps long chunks without a copy. Joins short ones, because each takes memory and time."""
+        """Keeps long chunks without a copy.
+
+        Joins short ones, because each takes memory and time.
+        """
         self.size_bytes += len(chunk)
         if self._chunks and len(self._chunks[-1]) < SHORT_BYTES:
             self._chunks[-1] += chunk
@@ -74,7 +88,10 @@ class BudgetedSpool:
         self.size_bytes = self._written_bytes = 0
 
     async def drain(self) -> None:
-        """Charges the new bytes to the budget, or writes them to the disk. Raises Unavailable if the disk is full."""
+        """Charges the new bytes to the budget, or writes them to the disk.
+
+        Raises Unavailable if the disk is full.
+        """
         if self._in_memory:
             more = self.size_bytes - self._charged_bytes
             if self.size_bytes <= IN_MEMORY_BYTES and more <= self._budget.free_bytes:
@@ -98,9 +115,12 @@ class BudgetedSpool:
     async def _flush(self) -> None:
         try:
             restore_scratch_folder()
-            # Created on the event loop: a thread could do that after the request was cancelled, and leave the file behind.
-            file = self._file = self._file or tempfile.NamedTemporaryFile(prefix="upload-")  # noqa: SIM115 - `clear` closes it
-            chunks, digest = self._chunks, self._hash
+            # Created on the event loop: a thread could do that after the request was cancelled, and leave the file
+            # behind.
+            # `clear` closes it
+            file = self._file = self._file or tempfile.NamedTemporaryFile(prefix="upload-")  # noqa: SIM115
+            chunks = self._chunks
+            digest = self._hash
 
             def write() -> None:
                 for chunk in chunks:

@@ -1,7 +1,10 @@
-"""Writes a ZIP while it is sent, with a size that is known beforehand. The format is PKWARE's APPNOTE.TXT, section 4.3.
+"""Writes a ZIP while it is sent, with a size that is known beforehand.
 
-A file's checksum is known only after its bytes. Readers of streams, such as Java's ZipInputStream, accept that only for deflated
-files. So each file is deflated, in blocks without compression (RFC 1951, section 3.2.4). `zipfile` can't predict their size.
+The format is PKWARE's APPNOTE.TXT, section 4.3.
+
+A file's checksum is known only after its bytes. Readers of streams, such as Java's ZipInputStream, accept that only for
+deflated files. So each file is deflated, in blocks without compression (RFC 1951, section 3.2.4). `zipfile` can't
+predict their size.
 """
 
 import struct
@@ -16,7 +19,9 @@ _SEE_ZIP64 = 0xFFFFFFFF
 ZIP64_FROM = _SEE_ZIP64
 _BLOCK_BYTES = 0xFFFF
 _BLOCK_HEAD = struct.Struct("<BHH")
-_VERSION, _ZIP64_VERSION, _MADE_ON_UNIX = 20, 45, 3 << 8
+_VERSION = 20
+_ZIP64_VERSION = 45
+_MADE_ON_UNIX = 3 << 8
 # The checksum and the sizes follow the file, and names are in UTF-8.
 _FLAGS = 1 << 3 | 1 << 11
 # A regular file that everybody may read.
@@ -30,7 +35,10 @@ class ZipEntry(NamedTuple):
 
     @property
     def deflated_bytes(self) -> int:
-        """The file's size with its blocks' headers. The last block is never full, and may be empty."""
+        """The file's size with its blocks' headers.
+
+        The last block is never full, and may be empty.
+        """
         return self.size_bytes + (self.size_bytes // _BLOCK_BYTES + 1) * _BLOCK_HEAD.size
 
     @property
@@ -48,8 +56,10 @@ class _Records:
 
     def after(self, entry: ZipEntry, checksum: int) -> bytes:
         """Returns what follows a file, and adds the file to the directory."""
-        sizes, is_far = (entry.deflated_bytes, entry.size_bytes), entry.is_large or self.position >= ZIP64_FROM
-        name, extra = entry.name.encode(), _timestamp(entry)
+        sizes = (entry.deflated_bytes, entry.size_bytes)
+        is_far = entry.is_large or self.position >= ZIP64_FROM
+        name = entry.name.encode()
+        extra = _timestamp(entry)
         numbers = (*sizes, self.position)
         if is_far:
             extra += struct.pack("<HHQQQ", 1, 24, entry.size_bytes, entry.deflated_bytes, self.position)
@@ -67,21 +77,30 @@ class _Records:
 
     def end(self) -> bytes:
         """Returns the directory, and the records that lead to it."""
-        directory, count = b"".join(self._directory), len(self._directory)
-        size_bytes, start, zip64 = len(directory), self.position, b""
+        directory = b"".join(self._directory)
+        count = len(self._directory)
+        size_bytes = len(directory)
+        start = self.position
+        zip64 = b""
         if start + size_bytes >= ZIP64_FROM or count >= 0xFFFF:
             versions = _MADE_ON_UNIX | _ZIP64_VERSION, _ZIP64_VERSION
             zip64 = struct.pack("<4sQHH8xQQQQ", b"PK\6\6", 44, *versions, count, count, size_bytes, start)
             zip64 += struct.pack("<4s4xQL", b"PK\6\7", start + size_bytes, 1)
-            count, size_bytes, start = min(count, 0xFFFF), min(size_bytes, _SEE_ZIP64), _SEE_ZIP64
+            count = min(count, 0xFFFF)
+            size_bytes = min(size_bytes, _SEE_ZIP64)
+            start = _SEE_ZIP64
         return directory + zip64 + struct.pack("<4s4xHHLL2x", b"PK\5\6", count, count, size_bytes, start)
 
 
 async def zip_chunks(
     entries: Sequence[ZipEntry], read: Callable[[int], AsyncGenerator[bytes, None]]
 ) -> AsyncGenerator[bytes, None]:
-    """Yields the ZIP. `read` yields the content of the entry with that index. If it raises, the ZIP gets no directory."""
-    records, pending = _Records(), b""
+    """Yields the ZIP.
+
+    `read` yields the content of the entry with that index. If it raises, the ZIP gets no directory.
+    """
+    records = _Records()
+    pending = b""
     for index, entry in enumerate(entries):
         pending += _header(entry) + _block_head(entry.size_bytes)
         checksum = read_bytes = 0
@@ -117,9 +136,12 @@ def _block_head(left_bytes: int) -> bytes:
 
 
 def _header(entry: ZipEntry) -> bytes:
-    name, extra, size = entry.name.encode(), _timestamp(entry), 0
+    name = entry.name.encode()
+    extra = _timestamp(entry)
+    size = 0
     if entry.is_large:
-        extra, size = extra + struct.pack("<HH16x", 1, 16), _SEE_ZIP64
+        extra = extra + struct.pack("<HH16x", 1, 16)
+        size = _SEE_ZIP64
     lengths = struct.pack("<4xLLHH", size, size, len(name), len(extra))
     return b"PK\3\4" + _description(entry, has_zip64=entry.is_large) + lengths + name + extra
 
@@ -127,10 +149,14 @@ def _header(entry: ZipEntry) -> bytes:
 def _description(entry: ZipEntry, *, has_zip64: bool) -> bytes:
     """The fields that a file's header shares with the directory: version, flags, method, and the time as MS-DOS writes it."""
     at = entry.modified_at
-    time, date = at.hour << 11 | at.minute << 5 | at.second // 2, (at.year - 1980) << 9 | at.month << 5 | at.day
+    time = at.hour << 11 | at.minute << 5 | at.second // 2
+    date = (at.year - 1980) << 9 | at.month << 5 | at.day
     return struct.pack("<5H", _ZIP64_VERSION if has_zip64 else _VERSION, _FLAGS, zlib.DEFLATED, time, date)
 
 
 def _timestamp(entry: ZipEntry) -> bytes:
-    """MS-DOS's time has no zone. Info-ZIP's "extended timestamp" is in UTC."""
+    """MS-DOS's time has no zone.
+
+    Info-ZIP's "extended timestamp" is in UTC.
+    """
     return struct.pack("<HHBL", 0x5455, 5, 1, int(entry.modified_at.timestamp()))

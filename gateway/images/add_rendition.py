@@ -27,9 +27,11 @@ from gateway.images.legacy_variants import owners_rendition
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RenditionPolicy:
     """`max_renditions`: how many renditions an image may have.
+
     `max_stored_bytes`: how much its owner may have stored, unless it has its own quota; None for no limit.
     `auto_jxl`: `format:auto` may choose JPEG XL.
-    `has_face_models`: says whether the worker has them. None if workers run elsewhere, where only they know."""
+    `has_face_models`: says whether the worker has them. None if workers run elsewhere, where only they know.
+    """
 
     limits: Limits
     render_seconds: float
@@ -43,11 +45,13 @@ class RenditionPolicy:
 def check_models(steps: Processing, policy: RenditionPolicy) -> None:
     """Checks that the face models are there if they are needed.
 
-    Raises InvalidProcessing if a rendition would have to wait for models that are known to be missing."""
+    Raises InvalidProcessing if a rendition would have to wait for models that are known to be missing.
+    """
     if policy.has_face_models and steps.needs_faces and not policy.has_face_models():
         name, instead = ("redact:faces", "name an area") if steps.hides_faces else ("fill:face", "use fill:auto")
         raise InvalidProcessing(
-            f"{name} needs models that this server lacks. Run `{INSTALL_MODELS}` on it, or {instead}.", code="missing-face-models"
+            f"{name} needs models that this server lacks. Run `{INSTALL_MODELS}` on it, or {instead}.",
+            code="missing-face-models",
         )
 
 
@@ -63,7 +67,8 @@ def expected_bytes(
 ) -> int:
     """Returns how large the result may become, for an upload of that format, size, and number of frames or pages.
 
-    Raises InvalidProcessing if the processing isn't possible, is over a limit, or takes too long."""
+    Raises InvalidProcessing if the processing isn't possible, is over a limit, or takes too long.
+    """
     frames = max(1, frames)
     steps.check_page(kind, pages)
     if (steps.page or 1) == 1:  # only a worker learns the size of a later page
@@ -72,7 +77,9 @@ def expected_bytes(
     return min(result_bytes(steps, kind, size, frames), policy.limits.result_bytes)
 
 
-def expected_bytes_of(upload: Upload, steps: Processing, policy: RenditionPolicy, marks: MarkSizes | None = None) -> int:
+def expected_bytes_of(
+    upload: Upload, steps: Processing, policy: RenditionPolicy, marks: MarkSizes | None = None
+) -> int:
     """Does what `expected_bytes` does, for an image."""
     size = upload.width, upload.height
     return expected_bytes(steps, Format(upload.content_type), size, upload.frames, policy, marks, pages=upload.pages)
@@ -83,8 +90,13 @@ async def check_with_marks(ports: Ports, upload: Upload, steps: Processing, poli
     expected_bytes_of(upload, steps, policy, sizes_of(await check_marks(ports, upload.owner, [steps])))
 
 
-def further_rendition(upload: Upload, steps: Processing, policy: RenditionPolicy, priority: Priority, asked_by: AskedBy) -> Job:
-    """Returns the new job of a further rendition. Raises InvalidProcessing."""
+def further_rendition(
+    upload: Upload, steps: Processing, policy: RenditionPolicy, priority: Priority, asked_by: AskedBy
+) -> Job:
+    """Returns the new job of a further rendition.
+
+    Raises InvalidProcessing.
+    """
     check_models(steps, policy)
     now = datetime.now(UTC)
     rendition = Rendition(
@@ -112,15 +124,22 @@ async def add_named_rendition(
 
 
 async def add_rendition(
-    ports: Ports, requested: Job, name: str | None, policy: RenditionPolicy, slot: AbstractAsyncContextManager[None] | None = None
+    ports: Ports,
+    requested: Job,
+    name: str | None,
+    policy: RenditionPolicy,
+    slot: AbstractAsyncContextManager[None] | None = None,
 ) -> Rendition:
-    """Makes a further rendition of a stored upload, and returns it. `name`: from now on, it means this rendition.
+    """Makes a further rendition of a stored upload, and returns it.
 
-    Nothing is made twice: if the upload has a rendition with the same processing, this returns that one. If it has failed, and is
-    asked for by name, it is tried again. Without a name, call `owners_rendition` first.
+    `name`: from now on, it means this rendition.
+
+    Nothing is made twice: if the upload has a rendition with the same processing, this returns that one. If it has
+    failed, and is asked for by name, it is tried again. Without a name, call `owners_rendition` first.
     It holds the `slot` while it writes, but not while it waits for the broker.
     Raises ImageNotFound if the upload is gone or trashed, TooManyRenditions, QuotaExceeded, and Unavailable.
-    Raises InvalidProcessing if one of its marks is missing or too large, unless the picture is made already."""
+    Raises InvalidProcessing if one of its marks is missing or too large, unless the picture is made already.
+    """
     before = None if name is None else await owners_rendition(ports, requested.image_id, requested.processing)
     async with slot or nullcontext():
         if Watermark.name in requested.processing:

@@ -1,4 +1,7 @@
-"""Have a worker render, read or measure a file while a client waits. This is the gateway's side of `RenderCalls`."""
+"""Have a worker render, read or measure a file while a client waits.
+
+This is the gateway's side of `RenderCalls`.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator, Collection
@@ -42,18 +45,28 @@ class Bill(Protocol):
     """Pays for one call from a budget."""
 
     async def admit(self, size_bytes: int) -> None:
-        """Pays the estimate for a picture of about this size. Raises RateLimited."""
+        """Pays the estimate for a picture of about this size.
+
+        Raises RateLimited.
+        """
 
     async def charge(self, cpu_seconds: float) -> None:
-        """Pays the rest of what the call has cost. Raises nothing."""
+        """Pays the rest of what the call has cost.
+
+        Raises nothing.
+        """
 
 
 @dataclass(frozen=True, slots=True)
 class WorkerCall:
-    """Who pays for a call, and what it may take. It takes the gateway's slots of `sender`, and the workers charge `account`.
+    """Who pays for a call, and what it may take.
 
-    `wait_seconds` includes the wait for a slot. Without it, only the port's own timeout applies. `was_admitted`: see `Slots`.
-    `is_quick`, `cpu_seconds`, `leeway`: as for `Renderer.render`. A worker that lacks the `edition` renders a stand-in."""
+    It takes the gateway's slots of `sender`, and the workers charge `account`.
+
+    `wait_seconds` includes the wait for a slot. Without it, only the port's own timeout applies. `was_admitted`: see
+    `Slots`.
+    `is_quick`, `cpu_seconds`, `leeway`: as for `Renderer.render`. A worker that lacks the `edition` renders a stand-in.
+    """
 
     sender: str
     account: Account
@@ -67,9 +80,13 @@ class WorkerCall:
 
 
 class Render(NamedTuple):
-    """A worker's reply. `key`: where a large picture is stored. `unpinned_marks`: the watermarks that a 404 would still delete.
+    """A worker's reply.
 
-    `steps` are those that were rendered. They have `fill:auto` in place of `fill:face` if the worker lacks the face models."""
+    `key`: where a large picture is stored. `unpinned_marks`: the watermarks that a 404 would still delete.
+
+    `steps` are those that were rendered. They have `fill:auto` in place of `fill:face` if the worker lacks the face
+    models.
+    """
 
     reply: RenderReply
     steps: Processing
@@ -93,7 +110,8 @@ async def render_on_worker(
 
     `content`: the image's file, if the caller has it. `key_prefix` keeps a large picture from being found as a variant.
     `operators_marks`: as for `check_marks`. The call's bill is paid after the checks.
-    Raises InvalidProcessing, RateLimited, Unavailable, and what `located_original` does."""
+    Raises InvalidProcessing, RateLimited, Unavailable, and what `located_original` does.
+    """
     marks: list[Upload] = []
     if steps.marks:
         async with limits.reads.slot(call.sender):
@@ -126,7 +144,11 @@ async def render_on_worker(
             )
             reply = await ports.renders.call(request)
             await _charge(call, reply)
-            used = stand_in if stand_in and isinstance(reply, RenderedPicture) and reply.edition < call.edition else request
+            used = (
+                stand_in
+                if stand_in and isinstance(reply, RenderedPicture) and reply.edition < call.edition
+                else request
+            )
             return Render(reply, made, used.large_key, unpinned)
 
         try:
@@ -141,7 +163,10 @@ async def render_on_worker(
 async def read_on_worker(
     ports: Ports, limits: WorkLimits, call: WorkerCall, image: Upload, content: bytes | Path | None = None
 ) -> Failure | None:
-    """Has a worker decode the whole file. Returns why it couldn't, if so. Raises Unavailable."""
+    """Has a worker decode the whole file.
+
+    Returns why it couldn't, if so. Raises Unavailable.
+    """
     reply = (await render_on_worker(ports, limits, call, image, _VALIDATION, None, content=content)).reply
     return reply if isinstance(reply, Failure) else None
 
@@ -149,7 +174,10 @@ async def read_on_worker(
 async def measure_on_worker(
     ports: Ports, limits: WorkLimits, call: WorkerCall, pdf: Upload | bytes | Path, page: int = 1
 ) -> MeasureReply:
-    """Has a worker measure a PDF's page. Raises Unavailable, and what `located_original` does."""
+    """Has a worker measure a PDF's page.
+
+    Raises Unavailable, and what `located_original` does.
+    """
     located = located_original(ports, pdf) if isinstance(pdf, Upload) else nullcontext(pdf)
     async with _in_slot(ports, limits, call) as if_passed_on, located as original:
         request = MeasureRequest(account=call.account, original=original, page=page, if_passed_on=if_passed_on)
@@ -182,8 +210,13 @@ async def _in_slot(ports: Ports, limits: WorkLimits, call: WorkerCall) -> AsyncI
         raise Unavailable("workers", f"no reply to a render call in {call.wait_seconds} s", detail) from None
 
 
-async def _store_marks(ports: Ports, limits: WorkLimits, sender: str, marks: list[Upload]) -> tuple[UUID, ...] | Failure:
-    """Puts the files of copies into the store, where workers read watermarks. Returns the ids of those that aren't pinned."""
+async def _store_marks(
+    ports: Ports, limits: WorkLimits, sender: str, marks: list[Upload]
+) -> tuple[UUID, ...] | Failure:
+    """Puts the files of copies into the store, where workers read watermarks.
+
+    Returns the ids of those that aren't pinned.
+    """
     unpinned = []
     for mark in (each for each in marks if each.copy):
         async with limits.changes.slot(sender):

@@ -21,14 +21,20 @@ WAIT_SECONDS = 10.0
 
 
 async def change_image(ports: Ports, limits: WorkLimits, principal: Principal, found: Image, change: Change) -> Image:
-    """Returns the changed image. `found`: the image as the caller has read it.
+    """Returns the changed image.
 
-    Raises ImageNotFound if the caller can't see it, and what `keep_original`, `read_on_worker` and `ImageStore.change` do."""
+    `found`: the image as the caller has read it.
+
+    Raises ImageNotFound if the caller can't see it, and what `keep_original`, `read_on_worker` and `ImageStore.change`
+    do.
+    """
     async with limits.changes.slot(principal.subject):
         if not await needs_decode_check(ports, found, change):
             return await _apply(ports, principal, found, change)
     # Only a readable file may take the key of a source's copy. Other changes go on while a worker reads it.
-    failure = await read_on_worker(ports, limits, WorkerCall(principal.subject, Account(found.owner), WAIT_SECONDS), found)
+    failure = await read_on_worker(
+        ports, limits, WorkerCall(principal.subject, Account(found.owner), WAIT_SECONDS), found
+    )
     async with limits.changes.slot(principal.subject):
         return await _apply(ports, principal, found, replace(change, is_readable=failure is None))
 
@@ -37,7 +43,9 @@ async def _apply(ports: Ports, principal: Principal, found: Image, change: Chang
     if change.tags or change.metadata or change.focus:
         await keep_original(ports, found)
     try:
-        changed = await ports.images.change(found.id, None if principal.may_see(found.owner) else principal.subject, change)
+        changed = await ports.images.change(
+            found.id, None if principal.may_see(found.owner) else principal.subject, change
+        )
     except PreconditionFailed:
         # The caller reads the image again, and the cache may not have its newest version.
         if current := await ports.images.get(found.id):
@@ -46,7 +54,10 @@ async def _apply(ports: Ports, principal: Principal, found: Image, change: Chang
     if changed is None:
         raise ImageNotFound
     image = changed.image
-    writes = [record_image_action(ports, principal.actor, each, image, changed.before) for each in _actions(changed.before, image)]
+    writes = [
+        record_image_action(ports, principal.actor, each, image, changed.before)
+        for each in _actions(changed.before, image)
+    ]
     # Started together, so that a cancelled request doesn't lose the second entry.
     await asyncio.shield(asyncio.gather(*writes))
     if change.sets_focus or change.may_change_key:

@@ -18,9 +18,10 @@ async def check_marks(
 ) -> list[Upload]:
     """Returns the watermarks of these processings, each once.
 
-    Raises InvalidProcessing unless each is an image of this owner, or one of `operators_marks`. Somebody else's looks like
-    one that doesn't exist.
-    A trashed mark is refused here, but still serves the jobs that wait, so that none has failed when it is restored."""
+    Raises InvalidProcessing unless each is an image of this owner, or one of `operators_marks`. Somebody else's looks
+    like one that doesn't exist.
+    A trashed mark is refused here, but still serves the jobs that wait, so that none has failed when it is restored.
+    """
     marks = []
     for mark_id in dict.fromkeys(mark_id for steps in processings for mark_id in steps.marks):
         if (mark := await find_mark(ports, None if mark_id in operators_marks else owner, mark_id)) is None:
@@ -29,13 +30,18 @@ async def check_marks(
                 "Upload the mark with the same account, and use the id of that upload."
             )
         if mark.is_trashed:
-            raise InvalidProcessing(f"watermark:{mark_id}: this image is in the trash. Restore it, or use another mark.")
+            raise InvalidProcessing(
+                f"watermark:{mark_id}: this image is in the trash. Restore it, or use another mark."
+            )
         marks.append(mark)
     return marks
 
 
 def sizes_of(marks: Iterable[Upload]) -> MarkSizes:
-    """Returns the sizes that count for a render's cost. An SVG is drawn only as large as it is needed."""
+    """Returns the sizes that count for a render's cost.
+
+    An SVG is drawn only as large as it is needed.
+    """
     return {mark.id: (mark.width, mark.height) for mark in marks if not Format(mark.content_type).is_drawn}
 
 
@@ -47,7 +53,10 @@ async def keep_marks(ports: Ports, owner: str, processings: Iterable[Processing]
 
 
 async def keep_mark(ports: Ports, mark: Upload) -> None:
-    """Makes a copy durable and pins it, so that no 404 or eviction deletes it. Raises what `keep_original` does."""
+    """Makes a copy durable and pins it, so that no 404 or eviction deletes it.
+
+    Raises what `keep_original` does.
+    """
     if mark.copy:
         await keep_original(ports, mark)
         if not await ports.keys.mark_linked(mark.id):

@@ -1,7 +1,7 @@
 """Find, keep and discard the file of a source's copy.
 
-That file is a cache entry. A folder's file is read in place. Any other is stored without waiting for the disk, so a power loss
-may have removed it or cut it short. It is made durable before the copy is pinned.
+That file is a cache entry. A folder's file is read in place. Any other is stored without waiting for the disk, so a
+power loss may have removed it or cut it short. It is made durable before the copy is pinned.
 """
 
 import asyncio
@@ -36,7 +36,10 @@ NO_SOURCE = f"This copy's file isn't stored, and no source in this program's set
 
 
 async def discard_copy(ports: Ports, image_id: UUID) -> None:
-    """Deletes a copy, or hides it if it is pinned. The next request for its path fetches the file again."""
+    """Deletes a copy, or hides it if it is pinned.
+
+    The next request for its path fetches the file again.
+    """
     if image := await ports.keys.discard_copy(image_id):
         await announce_discarded(ports, image)
 
@@ -60,8 +63,9 @@ async def needs_decode_check(ports: Ports, image: Image, change: Change) -> bool
 async def located_original(ports: Ports, upload: Upload) -> AsyncIterator[bytes | Path | RawObject]:
     """Yields where an image's file is: in memory while it is being stored, in its folder, or else in the store.
 
-    Raises FileLost if the folder's file is gone or has other bytes. Raises OriginFailed if the folder is unavailable, and also
-    at the end of the block if the file has changed meanwhile."""
+    Raises FileLost if the folder's file is gone or has other bytes. Raises OriginFailed if the folder is unavailable,
+    and also at the end of the block if the file has changed meanwhile.
+    """
     if new := NEW_FILES.get(upload.id):
         yield new.content
         return
@@ -87,7 +91,10 @@ async def located_original(ports: Ports, upload: Upload) -> AsyncIterator[bytes 
 
 
 async def read_start(ports: Ports, upload: Upload, count: int) -> bytes:
-    """Returns the first bytes of an image's file. Raises FileLost, and what `located_original` does."""
+    """Returns the first bytes of an image's file.
+
+    Raises FileLost, and what `located_original` does.
+    """
     async with located_original(ports, upload) as file:
         if isinstance(file, bytes):
             return file[:count]
@@ -103,9 +110,12 @@ async def read_start(ports: Ports, upload: Upload, count: int) -> bytes:
 
 
 async def prepare_download(ports: Ports, upload: Upload) -> bool:
-    """Returns whether the file is to be sent with `opened_in_folder`. Otherwise it is in the store afterwards.
+    """Returns whether the file is to be sent with `opened_in_folder`.
 
-    Raises what `keep_original` does."""
+    Otherwise it is in the store afterwards.
+
+    Raises what `keep_original` does.
+    """
     if not upload.is_copy or await _is_whole(ports, upload):
         return False
     source_path = path_of_copy(ports.sources.values(), upload)
@@ -118,9 +128,13 @@ async def prepare_download(ports: Ports, upload: Upload) -> bool:
 
 @asynccontextmanager
 async def opened_in_folder(ports: Ports, copy: Upload, part: range) -> AsyncIterator[Blob]:
-    """Checks the hash of a folder's file, and opens a part of it. Raises what `keep_original` does.
+    """Checks the hash of a folder's file, and opens a part of it.
 
-    Somebody may write to the file while it is sent. So each chunk is checked again, and reading raises FileLost if it differs."""
+    Raises what `keep_original` does.
+
+    Somebody may write to the file while it is sent. So each chunk is checked again, and reading raises FileLost if it
+    differs.
+    """
     async with AsyncExitStack() as stack:
         async with _in_folder(ports, copy) as path:
             file = stack.enter_context(await _in_thread(FileIO, path))
@@ -140,7 +154,10 @@ async def opened_in_folder(ports: Ports, copy: Upload, part: range) -> AsyncIter
 
 @asynccontextmanager
 async def _in_folder(ports: Ports, copy: Upload) -> AsyncIterator[Path]:
-    """Yields the file of a copy that isn't whole in the store. Discards the copy after FileLost, also from the block."""
+    """Yields the file of a copy that isn't whole in the store.
+
+    Discards the copy after FileLost, also from the block.
+    """
     try:
         async with located_original(ports, copy) as file:
             if not isinstance(file, Path):
@@ -152,9 +169,12 @@ async def _in_folder(ports: Ports, copy: Upload) -> AsyncIterator[Path]:
 
 
 async def keep_original(ports: Ports, upload: Upload) -> None:
-    """Makes a copy's original durable. Fetches it if the store lacks it. Makes no call for an upload.
+    """Makes a copy's original durable.
 
-    Raises Unavailable, OriginFailed and FileLost. A lost copy is discarded, so that its path fetches the file again."""
+    Fetches it if the store lacks it. Makes no call for an upload.
+
+    Raises Unavailable, OriginFailed and FileLost. A lost copy is discarded, so that its path fetches the file again.
+    """
     if upload.is_copy:
         if not await _is_whole(ports, upload):
             await _fetch_again(ports, upload)
@@ -165,7 +185,10 @@ async def keep_original(ports: Ports, upload: Upload) -> None:
 
 
 async def is_stored(ports: Ports, upload: Upload) -> bool:
-    """Returns whether the store has the image's file in its full length. Waits if this process is still storing it."""
+    """Returns whether the store has the image's file in its full length.
+
+    Waits if this process is still storing it.
+    """
     if (new := NEW_FILES.get(upload.id)) and new.storing:
         await asyncio.wait([new.storing])
     try:
@@ -176,7 +199,10 @@ async def is_stored(ports: Ports, upload: Upload) -> bool:
 
 
 async def _is_whole(ports: Ports, copy: Upload) -> bool:
-    """Reads the file only until pinning has made it durable. Before, a power loss may have left zeros anywhere."""
+    """Reads the file only until pinning has made it durable.
+
+    Before, a power loss may have left zeros anywhere.
+    """
     if not await is_stored(ports, copy):
         return False
     return await ports.keys.is_pinned(copy.id) or await matches_checksum(ports, copy)
@@ -198,7 +224,10 @@ async def _fetch_again(ports: Ports, copy: Upload) -> bytes:
 
 
 async def _read_at_origin(ports: Ports, source_path: SourcePath, max_bytes: int) -> bytes:
-    """Reads a file from the origin. Returns no bytes if the file is missing, or longer than `max_bytes`."""
+    """Reads a file from the origin.
+
+    Returns no bytes if the file is missing, or longer than `max_bytes`.
+    """
     content = bytearray()
     with suppress(ImageNotFound):
         async with ports.origins[source_path.source.name].open(source_path.path) as file:
@@ -216,7 +245,8 @@ async def _in_thread(call: Callable[..., T], *arguments: object) -> T:
 
 def _digests_of(file: FileIO, size_bytes: int) -> tuple[str, list[bytes]]:
     """Returns the hexadecimal SHA-256 of the file's first bytes, and the digest of each chunk of them."""
-    whole, digests = hashlib.sha256(), []
+    whole = hashlib.sha256()
+    digests = []
     for start in range(0, size_bytes, CHUNK_BYTES):
         chunk = os.pread(file.fileno(), min(CHUNK_BYTES, size_bytes - start), start)
         whole.update(chunk)

@@ -1,12 +1,14 @@
 """Delete an image, whatever its status, or one of its renditions.
 
-An image's row is marked as deleted first. From then on, readers and workers don't find it. The row stays due until all else is
-gone, so `finish_due_deletions`, which every worker calls in a loop, removes what couldn't be removed at once. A worker that is
-rendering the image stores a result, finds no row for it, and removes it.
+An image's row is marked as deleted first. From then on, readers and workers don't find it. The row stays due until all
+else is gone, so `finish_due_deletions`, which every worker calls in a loop, removes what couldn't be removed at once. A
+worker that is rendering the image stores a result, finds no row for it, and removes it.
 
 Two things may remain for a moment:
-- The cache may show the image for a few seconds if it is unavailable, or if this process ends before it tells the cache.
-- A worker that is killed right after it stored the result of a deleted image leaves that object behind. The sweep removes it.
+- The cache may show the image for a few seconds if it is unavailable, or if this process ends before it tells the
+  cache.
+- A worker that is killed right after it stored the result of a deleted image leaves that object behind. The sweep
+  removes it.
 """
 
 from contextlib import suppress
@@ -34,9 +36,13 @@ _END_OF_TIME = datetime(9999, 1, 1, tzinfo=UTC)
 
 
 async def delete_image(ports: Ports, principal: Principal, image_id: UUID) -> None:
-    """Deletes an image. If only the object store is unavailable, the image is still hidden, and a worker removes its objects later.
+    """Deletes an image.
 
-    Raises ImageNotFound if the caller can't see the image, and Unavailable if the database or the object store is unavailable."""
+    If only the object store is unavailable, the image is still hidden, and a worker removes its objects later.
+
+    Raises ImageNotFound if the caller can't see the image, and Unavailable if the database or the object store is
+    unavailable.
+    """
     owner = None if principal.is_admin else principal.subject
     if principal.also_sees:
         owner = (await get_image(ports, principal, image_id)).owner
@@ -55,7 +61,10 @@ async def delete_image(ports: Ports, principal: Principal, image_id: UUID) -> No
 
 
 async def delete_trashed_image(ports: Ports, principal: Principal, image_id: UUID) -> None:
-    """Does what `delete_image` does, but raises PreconditionFailed unless the image is in the trash. A concurrent restore wins."""
+    """Does what `delete_image` does, but raises PreconditionFailed unless the image is in the trash.
+
+    A concurrent restore wins.
+    """
     await get_image(ports, principal, image_id)
     if not (jobs := await ports.upkeep.purge(image_id, _END_OF_TIME)):
         if await ports.images.job(image_id) is None:
@@ -67,11 +76,15 @@ async def delete_trashed_image(ports: Ports, principal: Principal, image_id: UUI
 
 
 async def delete_rendition(ports: Ports, image_id: UUID, name: str, policy: RenditionPolicy) -> None:
-    """Deletes a rendition's name, and its picture if nothing else needs that. A worker removes the object a few seconds later.
+    """Deletes a rendition's name, and its picture if nothing else needs that.
+
+    A worker removes the object a few seconds later.
     The caller has checked who may see the image.
 
-    The owner wants this very picture gone. So it stays only if a lost watermark or today's limits would break its links.
-    Raises ImageNotFound, also if no rendition has the name, RenditionOfUpload and Unavailable."""
+    The owner wants this very picture gone. So it stays only if a lost watermark or today's limits would break its
+    links.
+    Raises ImageNotFound, also if no rendition has the name, RenditionOfUpload and Unavailable.
+    """
     if (image := await ports.images.get(image_id)) is None:
         raise ImageNotFound
     if image.is_trashed:

@@ -37,12 +37,15 @@ PART_BYTES = 256 * 1024
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Content:
-    """Describes an object without asking the object store. It leaves out the image, which can take half a megabyte.
+    """Describes an object without asking the object store.
+
+    It leaves out the image, which can take half a megabyte.
 
     `job_id`: of the row that names the object. A variant has none.
     `is_variant`: the object may go at any time, and has a trailer after these bytes.
     `is_disposable`: it was stored without waiting for the disk, and is made again if it is deleted.
-    `in_folder`: there is no object, and this copy's file is read from its source's folder. Such a copy has no labels."""
+    `in_folder`: there is no object, and this copy's file is read from its source's folder. Such a copy has no labels.
+    """
 
     owner: str
     filename: str
@@ -63,14 +66,20 @@ class Content:
 
 
 async def find_content(ports: Ports, principal: Principal, image_id: UUID) -> Content:
-    """Finds the processed picture. Raises ImageNotFound, ResultNotReady or ProcessingFailed."""
+    """Finds the processed picture.
+
+    Raises ImageNotFound, ResultNotReady or ProcessingFailed.
+    """
     # A caller who has just seen the status `completed` must get the picture.
     image = await get_image(ports, principal, image_id, lambda image: first_of(image).status.is_final)
     return content_of(first_of(image))
 
 
 async def find_rendition(ports: Ports, principal: Principal, image_id: UUID, name: str) -> Rendition:
-    """Returns the rendition with this name. Raises ImageNotFound."""
+    """Returns the rendition with this name.
+
+    Raises ImageNotFound.
+    """
 
     def is_final(image: Image) -> bool:
         rendition = image.named().get(name)
@@ -78,12 +87,17 @@ async def find_rendition(ports: Ports, principal: Principal, image_id: UUID, nam
 
     rendition = (await get_image(ports, principal, image_id, is_final)).named().get(name)
     if rendition is None:
-        raise ImageNotFound("The image has no rendition with this name. Choose one of its `renditions`, or make it with PUT.")
+        raise ImageNotFound(
+            "The image has no rendition with this name. Choose one of its `renditions`, or make it with PUT."
+        )
     return rendition
 
 
 async def reread_rendition(ports: Ports, limits: WorkLimits, caller: Principal, rendition: Rendition) -> Rendition:
-    """Returns a rendition that the caller may see, as it is now. Raises ImageNotFound."""
+    """Returns a rendition that the caller may see, as it is now.
+
+    Raises ImageNotFound.
+    """
     async with limits.reads.slot(caller.subject):
         found = await ports.images.job(rendition.id)
     if found is None:
@@ -91,8 +105,13 @@ async def reread_rendition(ports: Ports, limits: WorkLimits, caller: Principal, 
     return found.rendition
 
 
-async def reread_by_name(ports: Ports, limits: WorkLimits, caller: Principal, image_id: UUID, name: str | None) -> Rendition:
-    """Reads the rows, because a remake may have given the name to another rendition. None: the first one. Raises ImageNotFound."""
+async def reread_by_name(
+    ports: Ports, limits: WorkLimits, caller: Principal, image_id: UUID, name: str | None
+) -> Rendition:
+    """Reads the rows, because a remake may have given the name to another rendition.
+
+    None: the first one. Raises ImageNotFound.
+    """
     async with limits.reads.slot(caller.subject):
         image = await get_image(ports, caller, image_id, lambda _: False)
     if (rendition := first_of(image) if name is None else image.named().get(name)) is None:
@@ -101,7 +120,10 @@ async def reread_by_name(ports: Ports, limits: WorkLimits, caller: Principal, im
 
 
 def first_of(image: Image) -> Rendition:
-    """Returns the first rendition that the upload asked for. Raises ImageNotFound if there is none."""
+    """Returns the first rendition that the upload asked for.
+
+    Raises ImageNotFound if there is none.
+    """
     if image.first is None:
         raise ImageNotFound("The upload asked for no rendition. Fetch its original, or make a rendition with PUT.")
     return image.first
@@ -112,7 +134,10 @@ def processing_failed(code: FailureCode, detail: str) -> ProcessingFailed:
 
 
 def content_of(rendition: Rendition) -> Content:
-    """Finds the picture of a rendition. Raises ResultNotReady or ProcessingFailed."""
+    """Finds the picture of a rendition.
+
+    Raises ResultNotReady or ProcessingFailed.
+    """
     if rendition.failure is not None:
         raise processing_failed(rendition.failure.code, rendition.failure.detail)
     result = rendition.result
@@ -131,12 +156,18 @@ def content_of(rendition: Rendition) -> Content:
 
 
 async def find_original(ports: Ports, principal: Principal, image_id: UUID) -> Content:
-    """Finds the file as it was uploaded. Raises ImageNotFound, and what `prepare_download` does."""
+    """Finds the file as it was uploaded.
+
+    Raises ImageNotFound, and what `prepare_download` does.
+    """
     return await original_of(ports, await get_image(ports, principal, image_id))
 
 
 async def original_of(ports: Ports, image: Image) -> Content:
-    """Finds the file of an image that the caller may see. Raises what `prepare_download` does."""
+    """Finds the file of an image that the caller may see.
+
+    Raises what `prepare_download` does.
+    """
     return Content(
         owner=image.owner,
         filename=image.filename,
@@ -159,15 +190,22 @@ async def _loss_of(ports: Ports, content: Content) -> Exception:
 
 
 @asynccontextmanager
-async def opened(ports: Ports, content: Content, part: range | None = None, read_bytes: int = CHUNK_BYTES) -> AsyncIterator[Blob]:
+async def opened(
+    ports: Ports, content: Content, part: range | None = None, read_bytes: int = CHUNK_BYTES
+) -> AsyncIterator[Blob]:
     """Opens the object, or the given part of it.
 
-    If it is missing or damaged, raises VariantLost, ResultLost, or for an original FileLost, Unreadable or ImageNotFound."""
+    If it is missing or damaged, raises VariantLost, ResultLost, or for an original FileLost, Unreadable or
+    ImageNotFound.
+    """
     if content.is_variant:
         part = part or range(content.size_bytes)
     try:
         async with ports.blobs.open(content.bucket, content.key, part, read_bytes) as blob:
-            if not content.is_variant and (blob.whole_bytes if part else blob.size_bytes) not in (None, content.size_bytes):
+            if not content.is_variant and (blob.whole_bytes if part else blob.size_bytes) not in (
+                None,
+                content.size_bytes,
+            ):
                 raise await _loss_of(ports, content)
             yield blob
     except BlobNotFound:
@@ -186,12 +224,16 @@ async def opened(ports: Ports, content: Content, part: range | None = None, read
 
 
 @asynccontextmanager
-async def opened_in_parts(ports: Ports, content: Content, part: range | None, read_bytes: int = CHUNK_BYTES) -> AsyncIterator[Blob]:
-    """Does what `opened` does, but asks the store for only one large read, or a few small ones, at a time. Reading raises
-    the same errors, also at the end of a whole variant or result with a wrong checksum.
+async def opened_in_parts(
+    ports: Ports, content: Content, part: range | None, read_bytes: int = CHUNK_BYTES
+) -> AsyncIterator[Blob]:
+    """Does what `opened` does, but asks the store for only one large read, or a few small ones, at a time.
 
-    All that the store is asked for waits in the system's buffers while the client doesn't read. If it doesn't fit there, MinIO
-    waits, too, and can't delete the object."""
+    Reading raises the same errors, also at the end of a whole variant or result with a wrong checksum.
+
+    All that the store is asked for waits in the system's buffers while the client doesn't read. If it doesn't fit
+    there, MinIO waits, too, and can't delete the object.
+    """
     part_bytes = max(PART_BYTES, read_bytes)
     whole = part or range(content.size_bytes)
     if content.in_folder:
@@ -202,13 +244,18 @@ async def opened_in_parts(ports: Ports, content: Content, part: range | None, re
         is_small = len(whole) <= PART_BYTES
         is_hashed = content.bucket is Bucket.PROCESSED and len(whole) == content.size_bytes
         # The first part is small, because the client may not read it for a long time.
-        first = await current.enter_async_context(opened(ports, content, part if is_small else whole[:PART_BYTES], read_bytes))
+        first = await current.enter_async_context(
+            opened(ports, content, part if is_small else whole[:PART_BYTES], read_bytes)
+        )
 
         async def chunks() -> AsyncGenerator[bytes, None]:
-            blob, digest = first, hashlib.sha256() if is_hashed else None
+            blob = first
+            digest = hashlib.sha256() if is_hashed else None
             for start in (0, *range(PART_BYTES, len(whole), part_bytes)):
                 if start:
-                    blob = await current.enter_async_context(opened(ports, content, whole[start : start + part_bytes], read_bytes))
+                    blob = await current.enter_async_context(
+                        opened(ports, content, whole[start : start + part_bytes], read_bytes)
+                    )
                 async with current:  # so that `opened` sees an error in the body
                     async for chunk in blob.chunks:
                         if digest:
@@ -231,7 +278,10 @@ async def _replay(chunks: list[bytes]) -> AsyncIterator[bytes]:
 
 
 async def damaged_variant(ports: Ports, content: Content) -> VariantLost:
-    """Returns the error for a variant with a wrong hash. Deletes its object, if a request can make it again."""
+    """Returns the error for a variant with a wrong hash.
+
+    Deletes its object, if a request can make it again.
+    """
     if content.is_disposable:
         await ports.blobs.delete(content.bucket, content.key)
     return VariantLost("object store", f"the object {content.key} is damaged")

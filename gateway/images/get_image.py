@@ -25,11 +25,14 @@ Awaited = TypeVar("Awaited", Image, Rendition)
 async def get_image(
     ports: Ports, principal: Principal, image_id: UUID, is_enough: Callable[[Image], bool] = lambda _: True
 ) -> Image:
-    """Returns the image. Raises ImageNotFound if there is none, or if the caller may not see it.
+    """Returns the image.
+
+    Raises ImageNotFound if there is none, or if the caller may not see it.
 
     The cache may be a few seconds old. `is_enough` says whether what it knows is enough for the caller.
 
-    Both cases take the same steps, so that the time they take doesn't tell them apart."""
+    Both cases take the same steps, so that the time they take doesn't tell them apart.
+    """
     cached = await _cached(ports, image_id)
     if cached is not None and principal.may_see(cached.owner) and not cached.deleted and is_enough(cached):
         return cached
@@ -62,7 +65,10 @@ async def _remember(ports: Ports, image: Image) -> None:
 
 
 def image_id_of(image_id: str) -> UUID:
-    """Reads an id, with or without dashes. An id that isn't a UUID can't belong to an image, so this raises ImageNotFound."""
+    """Reads an id, with or without dashes.
+
+    An id that isn't a UUID can't belong to an image, so this raises ImageNotFound.
+    """
     if not _UUID.fullmatch(image_id):
         raise ImageNotFound
     return UUID(image_id)
@@ -80,8 +86,11 @@ async def wait_until_final(
     is_final: Callable[[Awaited], bool] = has_final_status,
     known: Awaited | None = None,
 ) -> Awaited:
-    """Returns the image as soon as it is final, or after `seconds` as it is then. `read` returns the image as it is now, or one
-    of its renditions, and may raise ImageNotFound. `known`: what the caller has just written or read."""
+    """Returns the image as soon as it is final, or after `seconds` as it is then.
+
+    `read` returns the image as it is now, or one of its renditions, and may raise ImageNotFound. `known`: what the
+    caller has just written or read.
+    """
     now = asyncio.get_running_loop().time
     deadline = now() + seconds
     with ports.notifier.subscribe(image_id) as notified:
@@ -106,7 +115,10 @@ async def wait_until_final(
 
 
 async def _cached_version(ports: Ports, image_id: UUID) -> int | None:
-    """Asks only the cache, because thousands of readers may wait. Without the cache, it reads the row."""
+    """Asks only the cache, because thousands of readers may wait.
+
+    Without the cache, it reads the row.
+    """
     try:
         return await ports.cache.version(image_id)
     except Unavailable:

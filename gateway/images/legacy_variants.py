@@ -1,6 +1,7 @@
 """Serve *legacy variants*: a source's pictures that releases up to 0.20 stored as renditions, without waiting for the disk.
 
-They aren't the owner's until a link or a name takes one over. common/adapters/sql/sources/eviction.py counts and evicts them.
+They aren't the owner's until a link or a name takes one over. common/adapters/sql/sources/eviction.py counts and evicts
+them.
 """
 
 from contextlib import suppress
@@ -17,7 +18,8 @@ from common.ports.blob_store import Bucket
 async def owners_rendition(ports: Ports, image_id: UUID, processing: str) -> Rendition | None:
     """Returns the owner's rendition with this processing.
 
-    For a legacy variant, it makes that durable and returns None. `RenditionStore.add_rendition` then takes it over."""
+    For a legacy variant, it makes that durable and returns None. `RenditionStore.add_rendition` then takes it over.
+    """
     rendition = await ports.renditions.rendition(image_id, processing)
     if rendition is None or not rendition.by_source:
         return rendition
@@ -30,11 +32,15 @@ async def owners_rendition(ports: Ports, image_id: UUID, processing: str) -> Ren
 
 
 async def as_variant(ports: Ports, rendition: Rendition) -> Variant | None:
-    """Returns a rendition's picture, or None if it has none. Evicts a legacy variant whose object is lost or damaged."""
+    """Returns a rendition's picture, or None if it has none.
+
+    Evicts a legacy variant whose object is lost or damaged.
+    """
     if (result := rendition.result) is None:
         return None
     variant = Variant.of(result.key, result, rendition.completed_at or rendition.updated_at)
-    variant, is_small = replace(variant, is_rendition=not rendition.by_source), result.size_bytes <= SMALL_BYTES
+    variant = replace(variant, is_rendition=not rendition.by_source)
+    is_small = result.size_bytes <= SMALL_BYTES
     with suppress(BlobNotFound):
         head = await ports.blobs.head(Bucket.PROCESSED, result.key, result.size_bytes if is_small else 16)
         if head.size_bytes == result.size_bytes and variant.begins_with(head.content):

@@ -19,9 +19,13 @@ class Page:
     last: UUID | None
 
 
-async def list_images(ports: Ports, principal: Principal, wanted: ListFilter, *, after: UUID | None, limit: int) -> Page:
-    """Lists the caller's own images. An admin can list everybody's, or one owner's. Raises Forbidden when anybody else names
-    another owner."""
+async def list_images(
+    ports: Ports, principal: Principal, wanted: ListFilter, *, after: UUID | None, limit: int
+) -> Page:
+    """Lists the caller's own images.
+
+    An admin can list everybody's, or one owner's. Raises Forbidden when anybody else names another owner.
+    """
     wanted = replace(wanted, owner=_listed_owner(principal, wanted.owner))
     found = await ports.catalog.page(wanted, before=after, limit=limit + 1)
     items = found[:limit]
@@ -33,15 +37,25 @@ async def list_images(ports: Ports, principal: Principal, wanted: ListFilter, *,
 async def list_tags(
     ports: Ports, principal: Principal, *, owner: str | None, after: str | None, limit: int, earlier: bool = True
 ) -> Sequence[tuple[str, int]]:
-    """Lists the tags of the images that `list_images` finds, each with its number of images. Raises Forbidden as that does."""
-    return await ports.catalog.tag_counts(owner=_listed_owner(principal, owner), after=after, limit=limit, earlier=earlier)
+    """Lists the tags of the images that `list_images` finds, each with its number of images.
+
+    Raises Forbidden as that does.
+    """
+    return await ports.catalog.tag_counts(
+        owner=_listed_owner(principal, owner), after=after, limit=limit, earlier=earlier
+    )
 
 
 async def list_folders(
     ports: Ports, principal: Principal, *, owner: str | None, key_prefix: str, after: str | None, limit: int
 ) -> Sequence[str]:
-    """Lists the next level of the keys that `list_images` finds with `key_prefix`. Raises Forbidden as that does."""
-    return await ports.catalog.folders(owner=_listed_owner(principal, owner), key_prefix=key_prefix, after=after, limit=limit)
+    """Lists the next level of the keys that `list_images` finds with `key_prefix`.
+
+    Raises Forbidden as that does.
+    """
+    return await ports.catalog.folders(
+        owner=_listed_owner(principal, owner), key_prefix=key_prefix, after=after, limit=limit
+    )
 
 
 def _listed_owner(principal: Principal, owner: str | None) -> str | None:
@@ -53,8 +67,10 @@ def _listed_owner(principal: Principal, owner: str | None) -> str | None:
 
 
 async def get_usage(ports: Ports, principal: Principal, owner: str | None) -> Usage:
-    """Returns what `owner` has stored; None means the caller. Raises Forbidden for somebody else's usage, unless the caller is an
-    admin."""
+    """Returns what `owner` has stored; None means the caller.
+
+    Raises Forbidden for somebody else's usage, unless the caller is an admin.
+    """
     if owner not in (None, principal.subject) and not principal.is_admin:
         raise Forbidden("Only the role admin may see somebody else's usage; leave out owner to see your own.")
     return await ports.catalog.usage(owner or principal.subject)

@@ -15,13 +15,19 @@ READ_SECONDS = 2.0
 
 
 class PassedCall:
-    """A PassedCallPolicy. It exchanges the render slot in `slot` for one of `passed_calls`.
+    """A PassedCallPolicy.
 
-    Only a worker knows what the call needs. So the call is resent when any kind of worker is gone or unfit. A worker then passes
-    it on again, or replies with the usual error."""
+    It exchanges the render slot in `slot` for one of `passed_calls`.
+
+    Only a worker knows what the call needs. So the call is resent when any kind of worker is gone or unfit. A worker
+    then passes it on again, or replies with the usual error.
+    """
 
     def __init__(self, ports: Ports, limits: WorkLimits, sender: str, slot: AsyncExitStack) -> None:
-        self._ports, self._limits, self._sender, self._slot = ports, limits, sender, slot
+        self._ports = ports
+        self._limits = limits
+        self._sender = sender
+        self._slot = slot
         self._has_exchanged = False
         self._check_at = 0.0
         self._fit_kinds: set[str | None] | None = None
@@ -49,7 +55,8 @@ class PassedCall:
         self._check_at = asyncio.get_running_loop().time() + CHECK_SECONDS
         if kinds is None:
             return False
-        before, self._fit_kinds = self._fit_kinds, kinds
+        before = self._fit_kinds
+        self._fit_kinds = kinds
         # The first check can't know which kinds the worker saw when it passed the call on.
         return before is None or bool(before - kinds)
 
@@ -57,6 +64,8 @@ class PassedCall:
         """Returns the abilities of each live, fit worker, or None if the database doesn't tell them soon."""
         try:
             async with asyncio.timeout(READ_SECONDS), self._limits.reads.slot(self._sender):
-                return {each.abilities for each in await self._ports.reports.live_reports(GONE_AFTER) if not each.why_unfit}
+                return {
+                    each.abilities for each in await self._ports.reports.live_reports(GONE_AFTER) if not each.why_unfit
+                }
         except (Unavailable, TimeoutError):
             return None

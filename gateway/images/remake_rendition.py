@@ -1,4 +1,7 @@
-"""Ask for a remake of a rendition, or free one. common/domain/remake.py decides what that does to the image's jobs."""
+"""Ask for a remake of a rendition, or free one.
+
+common/domain/remake.py decides what that does to the image's jobs.
+"""
 
 from collections.abc import Callable
 from datetime import timedelta
@@ -31,10 +34,13 @@ async def remake_rendition(
     policy: RenditionPolicy,
     check: Callable[[Image], None] = lambda _: None,
 ) -> Rendition:
-    """Has the named rendition made again, with these steps or its own. A name that has no picture just gets the steps.
+    """Has the named rendition made again, with these steps or its own.
+
+    A name that has no picture just gets the steps.
 
     `check` sees the locked image, and may refuse by raising.
-    Raises RateLimited, RemakePending, and what `add_named_rendition` does."""
+    Raises RateLimited, RemakePending, and what `add_named_rendition` does.
+    """
     quota = await ports.quotas.quota_of(upload.owner, policy.max_stored_bytes)
     old = await _named(ports, upload.id, name) if steps is None else None
     keeps_steps = steps is None
@@ -60,7 +66,11 @@ async def remake_rendition(
     if job and job.remake:
         return job.rendition
     # The name has no picture yet.
-    rendition = edit.queued.rendition if edit.queued else await add_named_rendition(ports, upload, name, steps, priority, policy)
+    rendition = (
+        edit.queued.rendition
+        if edit.queued
+        else await add_named_rendition(ports, upload, name, steps, priority, policy)
+    )
     if await is_lost(ports, rendition):
         return await remake_rendition(ports, upload, name, None, priority, policy)
     if edit.is_content(name):
@@ -74,9 +84,13 @@ async def remake_rendition(
 async def repair_result(
     ports: Ports, rendition: Rendition, stale_after: timedelta, *, is_request: bool, is_for_link: bool = False
 ) -> None:
-    """Has a lost result made again, whatever the quota. `is_request`: somebody waits for it. See `request_repair`.
+    """Has a lost result made again, whatever the quota.
 
-    Raises ImageNotFound, Unavailable, and FileLost if the original is lost too. A wrong store looks so too, so no row changes."""
+    `is_request`: somebody waits for it. See `request_repair`.
+
+    Raises ImageNotFound, Unavailable, and FileLost if the original is lost too. A wrong store looks so too, so no row
+    changes.
+    """
     if (first := await ports.images.job(rendition.image_id)) is None:
         raise ImageNotFound
     try:
@@ -85,21 +99,31 @@ async def repair_result(
             raise FileLost
     except Archived as error:
         raise FileLost(error.detail) from error
-    edit = await _edit(ports, first.id, partial(request_repair, lost=rendition, is_request=is_request, is_for_link=is_for_link))
+    edit = await _edit(
+        ports, first.id, partial(request_repair, lost=rendition, is_request=is_request, is_for_link=is_for_link)
+    )
     if edit.queued:
         await publish(ports, edit.queued, stale_after)
 
 
 async def free_rendition(ports: Ports, upload: Upload, name: str, policy: RenditionPolicy) -> int:
-    """Removes a name, and frees its picture if that can be made again. Returns the freed bytes. Raises what `remove_name` does."""
+    """Removes a name, and frees its picture if that can be made again.
+
+    Returns the freed bytes. Raises what `remove_name` does.
+    """
     old = await _named(ports, upload.id, name)
     may_free = old and await _is_freeable(ports, upload, old, policy)
-    edit = await _edit(ports, upload.id, partial(remove_name, name=name, freeable=old.processing if old and may_free else None))
+    edit = await _edit(
+        ports, upload.id, partial(remove_name, name=name, freeable=old.processing if old and may_free else None)
+    )
     return sum(result.size_bytes for result in edit.retired)
 
 
 async def _is_freeable(ports: Ports, upload: Upload, old: Rendition, policy: RenditionPolicy) -> bool:
-    """Whether a picture may be freed when its last name is removed. Raises what `matches_checksum` does."""
+    """Whether a picture may be freed when its last name is removed.
+
+    Raises what `matches_checksum` does.
+    """
     has_models = bool(policy.has_face_models and policy.has_face_models())
     return (
         not old.is_first
@@ -114,7 +138,9 @@ async def _named(ports: Ports, image_id: UUID, name: str) -> Rendition | None:
     return image.named().get(name) if image else None
 
 
-async def _edit(ports: Ports, image_id: UUID, decide: Callable[[ImageEdit], None], quota: int | None = None) -> ImageEdit:
+async def _edit(
+    ports: Ports, image_id: UUID, decide: Callable[[ImageEdit], None], quota: int | None = None
+) -> ImageEdit:
     if (edit := await ports.remakes.edit(image_id, decide, FIRST_DISPATCH, quota)) is None:
         raise ImageNotFound
     if edit.jobs != edit.before:

@@ -1,4 +1,7 @@
-"""Has a result made again when a request finds it lost. Concurrent requests share one start, and then one wait for the worker."""
+"""Has a result made again when a request finds it lost.
+
+Concurrent requests share one start, and then one wait for the worker.
+"""
 
 import asyncio
 import time
@@ -33,7 +36,10 @@ Sent = TypeVar("Sent")
 
 
 class Loss(NamedTuple):
-    """`key`: of the lost object. `account`: who the limits charge."""
+    """`key`: of the lost object.
+
+    `account`: who the limits charge.
+    """
 
     job_id: UUID
     key: str
@@ -42,7 +48,10 @@ class Loss(NamedTuple):
 
 class ResultRepairs:
     def __init__(self, ports: Ports, limits: WorkLimits, stale_after: timedelta, stopping: asyncio.Event) -> None:
-        self._ports, self._limits, self._stale_after, self._stopping = ports, limits, stale_after, stopping
+        self._ports = ports
+        self._limits = limits
+        self._stale_after = stale_after
+        self._stopping = stopping
         self._starts = Coalescer(self._start)
         self._waits = Coalescer(self._wait_for_end, cancel_abandoned=True)
         # All by the object's key.
@@ -54,7 +63,8 @@ class ResultRepairs:
     async def repair(self, client: Client, account: str, lost: ResultLost, send: Callable[[], Awaitable[Sent]]) -> Sent:
         """Waits for a new result, and then calls `send`, which must look it up in the rows.
 
-        Raises FileLost if the original is lost too, ProcessingFailed, and Unavailable."""
+        Raises FileLost if the original is lost too, ProcessingFailed, and Unavailable.
+        """
         async with waiting_client(client, self._stopping, LONGEST_WAIT_SECONDS) as waiting:
             for _ in range(MAX_ROUNDS):
                 loss = Loss(lost.job_id, lost.key, account)
@@ -128,7 +138,11 @@ class ResultRepairs:
         if rendition and has_same_steps and (failure := rendition.remake_failure):
             if failure.is_unreadable:
                 raise Unreadable("a repair couldn't read its original or watermark")
-            raise FileLost if failure.code is FailureCode.SOURCE_MISSING else processing_failed(failure.code, failure.detail)
+            raise (
+                FileLost
+                if failure.code is FailureCode.SOURCE_MISSING
+                else processing_failed(failure.code, failure.detail)
+            )
 
     async def _rendition_of(self, loss: Loss) -> Rendition | None:
         """Returns None if the object was deleted or replaced, which is no loss."""

@@ -20,10 +20,13 @@ from gateway.images.get_image import get_image
 
 
 async def retry_image(ports: Ports, caller: Principal, image_id: UUID, policy: RenditionPolicy) -> tuple[Image, bool]:
-    """Queues the image's failed renditions again, and ends its pauses. Returns the image, and whether a failed one was queued.
+    """Queues the image's failed renditions again, and ends its pauses.
 
-    Leaves out those that can't be made any more, as without their watermark. Raises what `add_named_rendition` does if that
-    leaves none, or if the others exceed the quota."""
+    Returns the image, and whether a failed one was queued.
+
+    Leaves out those that can't be made any more, as without their watermark. Raises what `add_named_rendition` does if
+    that leaves none, or if the others exceed the quota.
+    """
     image = await _uncached(ports, caller, image_id)
     if image.is_trashed:
         raise ImageTrashed
@@ -56,10 +59,17 @@ async def retry_image(ports: Ports, caller: Principal, image_id: UUID, policy: R
     return image, bool(jobs)
 
 
-async def retry_all(ports: Ports, caller: Principal, selection: JobSelection, before: UUID | None) -> tuple[int, UUID | None]:
-    """Does what `retry_page` does. Raises Forbidden unless the caller is an admin."""
+async def retry_all(
+    ports: Ports, caller: Principal, selection: JobSelection, before: UUID | None
+) -> tuple[int, UUID | None]:
+    """Does what `retry_page` does.
+
+    Raises Forbidden unless the caller is an admin.
+    """
     if not caller.is_admin:
-        raise Forbidden("Only the role admin may retry for all accounts. `POST /api/v1/images/{id}/retry` retries one image.")
+        raise Forbidden(
+            "Only the role admin may retry for all accounts. `POST /api/v1/images/{id}/retry` retries one image."
+        )
     return await retry_page(ports, selection, before)
 
 

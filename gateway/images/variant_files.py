@@ -1,8 +1,8 @@
 """Send large variants from temporary files, whose hash is checked before a response begins.
 
-A variant's object may be purged, evicted or replaced at any time, and only its whole hash shows whether a range is right. Downloads
-share a file, and no file is removed early to make room. So requests for single bytes can't make a gateway read more than MAX_BYTES
-in KEEP_SECONDS.
+A variant's object may be purged, evicted or replaced at any time, and only its whole hash shows whether a range is
+right. Downloads share a file, and no file is removed early to make room. So requests for single bytes can't make a
+gateway read more than MAX_BYTES in KEEP_SECONDS.
 """
 
 import asyncio
@@ -33,7 +33,10 @@ KEEP_SECONDS = 30.0
 
 @dataclass(slots=True)
 class _File:
-    """`filling` returns whether the file could be written. `remove` also runs when the process ends."""
+    """`filling` returns whether the file could be written.
+
+    `remove` also runs when the process ends.
+    """
 
     path: Path
     account: str
@@ -47,7 +50,8 @@ class VariantFiles:
     """The temporary files of one gateway process."""
 
     def __init__(self, ports: Ports, limits: WorkLimits) -> None:
-        self._ports, self._limits = ports, limits
+        self._ports = ports
+        self._limits = limits
         self._files: dict[tuple[str, str], _File] = {}
         self._used_bytes: Counter[str] = Counter()
 
@@ -57,7 +61,8 @@ class VariantFiles:
     ) -> AsyncIterator[AsyncIterator[bytes] | None]:
         """Yields the chunks of the variant or of its part, or None if there is no room for its file.
 
-        Raises Unavailable, which is a VariantLost if the object is gone or damaged."""
+        Raises Unavailable, which is a VariantLost if the object is gone or damaged.
+        """
         file = self._files.get((content.key, content.sha256)) or self._add(account, content)
         if file is None:
             yield None
@@ -72,7 +77,9 @@ class VariantFiles:
             file.downloads -= 1
 
     def _add(self, account: str, content: Content) -> _File | None:
-        name, size_bytes, free_bytes = (content.key, content.sha256), content.size_bytes, 0
+        name = (content.key, content.sha256)
+        size_bytes = content.size_bytes
+        free_bytes = 0
         with suppress(OSError):
             restore_scratch_folder()
             free_bytes = shutil.disk_usage(tempfile.gettempdir()).free
@@ -97,7 +104,8 @@ class VariantFiles:
         return file
 
     async def _fill(self, account: str, content: Content, path: Path) -> bool:
-        digest, batch = hashlib.sha256(), bytearray()
+        digest = hashlib.sha256()
+        batch = bytearray()
         async with self._limits.transfers.slot(account), opened(self._ports, content, None, PART_BYTES) as blob:
             left_bytes = content.size_bytes
             async for chunk in blob.chunks:
@@ -134,7 +142,8 @@ async def _chunks(path: Path, part: range, read_bytes: int) -> AsyncGenerator[by
             yield read[at : at + CHUNK_BYTES]
 
 
-# A file is open only within one call. So thousands of them need no descriptors, and a cancellation closes none under a thread.
+# A file is open only within one call. So thousands of them need no descriptors, and a cancellation closes none under a
+# thread.
 def _read(path: Path, part: range) -> bytes:
     with path.open("rb") as file:
         file.seek(part.start)

@@ -23,8 +23,13 @@ def check_may_cancel(caller: Principal) -> None:
         raise Forbidden("Only the role admin may cancel jobs. Deleting an image ends its jobs, too.")
 
 
-def jobs_to_cancel(owner: str, tag: str | None, since: datetime | None, until: datetime | None, start: datetime) -> JobSelection:
-    """Returns the selection for a pass that began at `start`. Raises InvalidParameter."""
+def jobs_to_cancel(
+    owner: str, tag: str | None, since: datetime | None, until: datetime | None, start: datetime
+) -> JobSelection:
+    """Returns the selection for a pass that began at `start`.
+
+    Raises InvalidParameter.
+    """
     if since and until and since >= until:
         raise InvalidParameter("until", "must be later than since")
     tag = None if tag is None else checked_tags([tag], "tag")[0]
@@ -34,7 +39,10 @@ def jobs_to_cancel(owner: str, tag: str | None, since: datetime | None, until: d
 async def cancel_page(
     ports: Ports, selection: JobSelection, before: UUID | None, *, actor: Actor, dry_run: bool = False
 ) -> tuple[int, UUID | None]:
-    """Cancels or only counts a page of jobs. Returns their number, and the next call's `before` if more may follow."""
+    """Cancels or only counts a page of jobs.
+
+    Returns their number, and the next call's `before` if more may follow.
+    """
     ids, last = await ports.catalog.job_ids(selection, before=before, limit=MAX_COUNTED if dry_run else MAX_JOBS)
     if dry_run:
         return len(ids), last

@@ -1,4 +1,7 @@
-"""List jobs, for the API and for `image-processor jobs list`. The names and types of a job are part of the contract."""
+"""List jobs, for the API and for `image-processor jobs list`.
+
+The names and types of a job are part of the contract.
+"""
 
 from datetime import datetime
 from uuid import UUID
@@ -32,7 +35,9 @@ class JobResource(BaseModel):
 
 def check_may_list(caller: Principal) -> None:
     if not caller.is_admin:
-        raise Forbidden("Only the role admin may list jobs. `GET /api/v1/images?status=queued` lists your own waiting images.")
+        raise Forbidden(
+            "Only the role admin may list jobs. `GET /api/v1/images?status=queued` lists your own waiting images."
+        )
 
 
 async def list_jobs(

@@ -51,14 +51,18 @@ class CancellationResource(RetriesResource):
     """Says how many `jobs` this call has cancelled or counted. `next_cursor` is null at the end."""
 
     started_at: datetime = Field(description="when the first call began; a retry takes it as `failed_since`")
-    ended_at: datetime = Field(description="when this call ended; a retry takes that of the last call as `failed_until`")
+    ended_at: datetime = Field(
+        description="when this call ended; a retry takes that of the last call as `failed_until`"
+    )
 
 
 def jobs_router() -> APIRouter:
     router = APIRouter(tags=["System"], responses=DOCUMENTED)
     add_read(router, JOBS, job_page, response_model=JobPage)
     body = describes_json(CancellationRequest)
-    router.post("/api/v1/cancellations", status_code=202, response_model=CancellationResource, openapi_extra=body)(cancel_jobs)
+    router.post("/api/v1/cancellations", status_code=202, response_model=CancellationResource, openapi_extra=body)(
+        cancel_jobs
+    )
     return router
 
 
@@ -68,13 +72,17 @@ async def cancel_jobs(caller: Caller, gateway: InGateway, request: Request) -> R
     body = await json_body(request, CancellationRequest)
     query = body.model_dump_json(exclude={"cursor"})
     async with gateway.limits.searches.slot(caller.subject):
-        start, before = (await gateway.ports.upkeep.now(), None) if body.cursor is None else json_in(body.cursor, _PASS, query)
+        start, before = (
+            (await gateway.ports.upkeep.now(), None) if body.cursor is None else json_in(body.cursor, _PASS, query)
+        )
         selection = jobs_to_cancel(body.owner, body.tag, body.since, body.until, start)
         jobs, last = await cancel_page(gateway.ports, selection, before, actor=caller.actor, dry_run=body.dry_run)
         end = await gateway.ports.upkeep.now()  # failures have the database's time, and this gateway's may differ
     gateway.overview.invalidate()
     cursor = cursor_of_text(_PASS.dump_json((start, last)).decode(), query) if last else None
-    return json_response(CancellationResource(jobs=jobs, next_cursor=cursor, started_at=start, ended_at=end), status=202)
+    return json_response(
+        CancellationResource(jobs=jobs, next_cursor=cursor, started_at=start, ended_at=end), status=202
+    )
 
 
 async def job_page(
@@ -92,4 +100,6 @@ async def job_page(
     start = None if cursor is None else job_in(cursor, JOBS, state, owner)
     async with gateway.limits.searches.slot(caller.subject):
         items, following = await list_jobs(gateway.ports, state, owner, start, limit)
-    return json_response(JobPage(items=items, next_cursor=cursor_of_job(following, JOBS, state, owner) if following else None))
+    return json_response(
+        JobPage(items=items, next_cursor=cursor_of_job(following, JOBS, state, owner) if following else None)
+    )

@@ -24,8 +24,9 @@ MODERN = (Format.JXL, Format.AVIF, Format.WEBP)
 class Choice:
     """Processings between which only stored data can decide.
 
-    `legacy` counts if its rendition `is_legacy`: the link may have shown that, and links keep their bytes. Otherwise `for_photo`
-    counts if the upload `is_photo`, and else `usual`."""
+    `legacy` counts if its rendition `is_legacy`: the link may have shown that, and links keep their bytes. Otherwise
+    `for_photo` counts if the upload `is_photo`, and else `usual`.
+    """
 
     usual: Processing
     for_photo: Processing | None
@@ -35,8 +36,9 @@ class Choice:
 def picture_formats(accept: str, usual: Format, *, with_jxl: bool = False) -> list[Format]:
     """Returns AVIF, WebP and the usual format, as far as the client takes them, the one that it likes best first.
 
-    `with_jxl` puts JPEG XL first. These formats have to be named, because programs that accept `image/*` or everything often
-    can't show them."""
+    `with_jxl` puts JPEG XL first. These formats have to be named, because programs that accept `image/*` or everything
+    often can't show them.
+    """
     return ranked_types(accept, [kind for kind in MODERN if with_jxl or kind is not Format.JXL], usual)
 
 
@@ -44,7 +46,8 @@ def picture_formats(accept: str, usual: Format, *, with_jxl: bool = False) -> li
 def choices(steps: Processing, upload: Upload, accept: str, policy: RenditionPolicy) -> tuple[Processing | Choice, ...]:
     """Returns the processing in each format that the client takes and this picture can have: the best first, and at least one.
 
-    Cached, because to check twenty steps takes milliseconds."""
+    Cached, because to check twenty steps takes milliseconds.
+    """
     own = steps.output_format(Format(upload.content_type))
     fallback, photo_fallback = _fallbacks(steps, upload, accept, own)
 
@@ -65,7 +68,9 @@ def choices(steps: Processing, upload: Upload, accept: str, policy: RenditionPol
 
 
 @lru_cache(maxsize=512)
-def link_choices(steps: Processing, upload: Upload, accept: str, policy: RenditionPolicy) -> tuple[Processing | Choice, ...]:
+def link_choices(
+    steps: Processing, upload: Upload, accept: str, policy: RenditionPolicy
+) -> tuple[Processing | Choice, ...]:
     """Like `choices`, but an SVG that is only scaled is sent as a cleaned file, if the client takes that."""
     if (
         upload.content_type == Format.SVG
@@ -77,7 +82,10 @@ def link_choices(steps: Processing, upload: Upload, accept: str, policy: Renditi
 
 
 async def is_photo(ports: Ports, upload: Upload) -> bool:
-    """Returns whether JPEG suits the upload, from the first bytes of its file. Raises what `read_start` does."""
+    """Returns whether JPEG suits the upload, from the first bytes of its file.
+
+    Raises what `read_start` does.
+    """
     return is_opaque_and_lossy(await read_start(ports, upload, HEAD_BYTES))
 
 
@@ -91,7 +99,10 @@ def _fallbacks(steps: Processing, upload: Upload, accept: str, own: Format) -> t
         return own, own
     if _moves(steps, upload):
         return Format.GIF, Format.GIF
-    taken = [kind for kind in (Format.PNG, Format.JPEG) if kind in picture_formats(accept, kind)] or [Format.PNG, Format.JPEG]
+    taken = [kind for kind in (Format.PNG, Format.JPEG) if kind in picture_formats(accept, kind)] or [
+        Format.PNG,
+        Format.JPEG,
+    ]
     gets_alpha = steps.background is None and any(step.adds_alpha for step in steps.steps)
     return taken[0], taken[-1 if own in MODERN and not gets_alpha else 0]
 

@@ -1,4 +1,7 @@
-"""Check a link: whether it may be made, and later its signature and expiry. Making one pins the copies that it shows."""
+"""Check a link: whether it may be made, and later its signature and expiry.
+
+Making one pins the copies that it shows.
+"""
 
 from functools import lru_cache
 
@@ -17,9 +20,12 @@ from gateway.images.get_image import image_id_of
 async def check_link(
     ports: Ports, limits: WorkLimits, policy: RenditionPolicy, caller: Principal, image: Image, processing: str
 ) -> None:
-    """Raises InvalidProcessing if the picture can't be made, and ImageNotFound. `processing`: the link's canonical text.
+    """Raises InvalidProcessing if the picture can't be made, and ImageNotFound.
 
-    A stored picture needs no watermark any more, so it can still be linked after that was deleted."""
+    `processing`: the link's canonical text.
+
+    A stored picture needs no watermark any more, so it can still be linked after that was deleted.
+    """
     if image.is_trashed:
         raise ImageTrashed
     steps, picks_format = parse_linked(processing)
@@ -42,9 +48,12 @@ async def check_link(
 
 @lru_cache(maxsize=512)
 def verify_link(keys: tuple[bytes, ...], path: str) -> Link:
-    """Checks the signature first, and raises InvalidLink. Then raises LinkExpired, InvalidProcessing or ImageNotFound.
+    """Checks the signature first, and raises InvalidLink.
 
-    Only valid links are cached. They may expire later, so the caller has to check that again."""
+    Then raises LinkExpired, InvalidProcessing or ImageNotFound.
+
+    Only valid links are cached. They may expire later, so the caller has to check that again.
+    """
     signature, slash, signed = path.removeprefix(PREFIX).partition("/")
     has_old_key = not is_signed(keys[:1], signature, slash + signed)
     if has_old_key and not is_signed(keys[1:], signature, slash + signed):

@@ -1,10 +1,10 @@
 """Finds the picture that a link shows, and adds its rendition on the first request.
 
-Links are public, so thousands of clients may request the same picture at once. A cache holds recent rows and small pictures. On a
-miss, concurrent requests share one query, and then one wait for the worker.
+Links are public, so thousands of clients may request the same picture at once. A cache holds recent rows and small
+pictures. On a miss, concurrent requests share one query, and then one wait for the worker.
 
-Workers take jobs in their order, so a new link waits here while they have enough to do. Once it is a job, its picture is made even
-if its clients leave.
+Workers take jobs in their order, so a new link waits here while they have enough to do. Once it is a job, its picture
+is made even if its clients leave.
 """
 
 import asyncio
@@ -52,9 +52,12 @@ Key = tuple[UUID, Processing | Choice | None]
 
 @dataclass(frozen=True, slots=True)
 class LinkedPicture:
-    """A rendition, with its bytes if it is small. Only the key of an upload has `upload`.
+    """A rendition, with its bytes if it is small.
 
-    `is_lost`: it is small, and its object is missing or damaged. `key`: where the cache has it."""
+    Only the key of an upload has `upload`.
+
+    `is_lost`: it is small, and its object is missing or damaged. `key`: where the cache has it.
+    """
 
     rendition: Rendition
     body: bytes | None = None
@@ -86,7 +89,10 @@ class _RenditionNeeded(Exception):
 
 class LinkedPictures:
     def __init__(self, ports: Ports, limits: WorkLimits, policy: RenditionPolicy, stopping: asyncio.Event) -> None:
-        self._ports, self._limits, self._policy, self._stopping = ports, limits, policy, stopping
+        self._ports = ports
+        self._limits = limits
+        self._policy = policy
+        self._stopping = stopping
         self._cache: Cache[Key, LinkedPicture] = Cache(CACHE_BYTES, CACHED_SECONDS, LinkedPicture.size_bytes)
         self._queries = Coalescer(self._load)
         self._additions = Coalescer(self._add_and_wait, queues=[limits.new_links])
@@ -95,7 +101,9 @@ class LinkedPictures:
     async def find(self, client: Client, link: Link) -> LinkedPicture:
         """Returns the link's picture once its rendition is final.
 
-        Raises LinkExpired, ImageNotFound, InvalidProcessing, TooManyRenditions, QuotaExceeded, and Unavailable after too long."""
+        Raises LinkExpired, ImageNotFound, InvalidProcessing, TooManyRenditions, QuotaExceeded, and Unavailable after
+        too long.
+        """
         if link.expires_at:
             seconds_left(link.expires_at)
         picture = await self._find(client, link)
@@ -148,8 +156,12 @@ class LinkedPictures:
             return await waiting.wait_for(self._waits, key)
 
     async def _add_and_wait(self, link: _NewLink) -> LinkedPicture:
-        """Adds the link's job, and returns when it ends or pauses. Until then it counts as work, also if the clients leave."""
-        job, limit = self._new_job(link.upload, link.steps), self._limits.new_links
+        """Adds the link's job, and returns when it ends or pauses.
+
+        Until then it counts as work, also if the clients leave.
+        """
+        job = self._new_job(link.upload, link.steps)
+        limit = self._limits.new_links
         async with limit.slot(visitors_of(job.owner), estimated_seconds=estimated_seconds(job)):
             if link.upload.is_copy:
                 async with self._limits.fetches.slot(visitors_of(job.owner)):
@@ -161,7 +173,9 @@ class LinkedPictures:
 
     async def _follow_job(self, key: Key, added: LinkedPicture) -> LinkedPicture:
         """Returns the picture when its job has ended, pauses or lacks the broker, or after LONGEST_WAIT_SECONDS."""
-        picture, seconds, is_unpublished = added, FIRST_POLL_SECONDS, False
+        picture = added
+        seconds = FIRST_POLL_SECONDS
+        is_unpublished = False
         with suppress(TimeoutError, _RenditionNeeded):
             async with asyncio.timeout(LONGEST_WAIT_SECONDS):
                 while not (picture.is_final or picture.rendition.delay or is_unpublished):
@@ -177,7 +191,10 @@ class LinkedPictures:
         return picture
 
     async def _wait_until_final(self, key: Key) -> LinkedPicture:
-        """Repeats the query whenever the image changes. The clients wake only once, when this returns."""
+        """Repeats the query whenever the image changes.
+
+        The clients wake only once, when this returns.
+        """
         while not (picture := await self._get(key)).is_final:
             await self._cache.wait_until_stale(key, picture)
         return picture
@@ -194,7 +211,9 @@ class LinkedPictures:
             return await self._query_upload(image_id)
         stale = self._cache.get_stale(key)
         if isinstance(steps, Choice):
-            steps = parse(stale.rendition.processing, keeps_unknown=True) if stale else await self._choose(image_id, steps)
+            steps = (
+                parse(stale.rendition.processing, keeps_unknown=True) if stale else await self._choose(image_id, steps)
+            )
         async with self._limits.reads.slot(VISITORS):
             rendition = await owners_rendition(self._ports, image_id, steps.canonical)
         # A named rendition is its owner's to retry.
@@ -229,7 +248,10 @@ class LinkedPictures:
                 yield
 
     async def _with_body(self, rendition: Rendition, known: LinkedPicture | None) -> LinkedPicture:
-        """Returns the picture, with its bytes if it is small. `known`: an earlier state, whose bytes may still be right."""
+        """Returns the picture, with its bytes if it is small.
+
+        `known`: an earlier state, whose bytes may still be right.
+        """
         result = rendition.result
         if result is None or result.size_bytes > SMALL_BYTES:
             return LinkedPicture(rendition)
@@ -244,7 +266,10 @@ class LinkedPictures:
         return LinkedPicture(rendition, is_lost=True)
 
     async def _query_upload(self, image_id: UUID) -> LinkedPicture:
-        """Reads only the first of the image's rows. Drops names and labels, which can take 100 kilobytes."""
+        """Reads only the first of the image's rows.
+
+        Drops names and labels, which can take 100 kilobytes.
+        """
         async with self._limits.reads.slot(VISITORS):
             job = await self._ports.images.job(image_id)
         if job is None or not job.is_first or job.upload.is_trashed:

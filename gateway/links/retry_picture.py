@@ -14,13 +14,18 @@ from gateway.images.add_rendition import RenditionPolicy, expected_bytes_of
 from gateway.images.check_watermarks import check_marks
 from gateway.images.copy_files import is_stored
 
-# A damaged file may have the right length. So after this many claims and retries, visitors get only one retry in REPAIR_EVERY.
+# A damaged file may have the right length. So after this many claims and retries, visitors get only one retry in
+# REPAIR_EVERY.
 QUICK_ATTEMPTS = 6
 
 
 async def retry_picture(ports: Ports, job_id: UUID, policy: RenditionPolicy) -> Rendition | None:
-    """Returns the queued rendition, or None if the failure stands. Raises Unavailable."""
-    job, now = await ports.images.job(job_id), datetime.now(UTC)
+    """Returns the queued rendition, or None if the failure stands.
+
+    Raises Unavailable.
+    """
+    job = await ports.images.job(job_id)
+    now = datetime.now(UTC)
     if job is None or (job.fence > QUICK_ATTEMPTS and now - job.updated_at < REPAIR_EVERY):
         return None
     with suppress(InvalidProcessing, QuotaExceeded, Unreadable, Archived):

@@ -29,7 +29,9 @@ class LinkRequest(BaseModel):
     model_config = ConfigDict(extra="forbid", title="WantedLink")  # as published in /openapi.json
 
     processing: str = Field(json_schema_extra=DESCRIBED)
-    expires_in: int | None = Field(None, ge=1, le=LONGEST_SECONDS, description="seconds; without it, the link has no end")
+    expires_in: int | None = Field(
+        None, ge=1, le=LONGEST_SECONDS, description="seconds; without it, the link has no end"
+    )
     private: StrictBool = Field(
         False, description="only the browser may cache the picture, and no CDN or proxy; needs `expires_in`"
     )
@@ -44,17 +46,22 @@ class LinkResource(BaseModel):
 
 def links_router() -> APIRouter:
     router = APIRouter(tags=["Links"], responses=DOCUMENTED)
-    router.post(f"{IMAGE}/links", status_code=201, response_model=LinkResource, openapi_extra=describes_json(LinkRequest))(
-        make_link
-    )
+    router.post(
+        f"{IMAGE}/links", status_code=201, response_model=LinkResource, openapi_extra=describes_json(LinkRequest)
+    )(make_link)
     return router
 
 
 def shown_router() -> APIRouter:
     router = APIRouter(tags=["Links"], responses=DOCUMENTED)
-    names = {"signature": {}, "id": {"format": "uuid"}, "steps": {"description": "of a processing, with / between them"}}
+    names = {
+        "signature": {},
+        "id": {"format": "uuid"},
+        "steps": {"description": "of a processing, with / between them"},
+    }
     parameters = [
-        {"name": name, "in": "path", "required": True, "schema": {"type": "string", **kind}} for name, kind in names.items()
+        {"name": name, "in": "path", "required": True, "schema": {"type": "string", **kind}}
+        for name, kind in names.items()
     ]
     add_read(
         router,
@@ -75,7 +82,11 @@ async def make_link(caller: Caller, gateway: InGateway, image_id: ImageId, reque
     body = await json_body(request, LinkRequest)
     settings = gateway.settings
     text = linked(body.processing, settings)
-    ends = None if body.expires_in is None else datetime.now(UTC).replace(microsecond=0) + timedelta(seconds=body.expires_in)
+    ends = (
+        None
+        if body.expires_in is None
+        else datetime.now(UTC).replace(microsecond=0) + timedelta(seconds=body.expires_in)
+    )
     # Signing comes first, because it may refuse the request, and the check pins copies.
     url = settings.link(image.id, text, ends, private=body.private)
     await check_link(gateway.ports, gateway.limits, gateway.renditions, caller, image, text)
@@ -86,7 +97,8 @@ async def show_picture(request: Request) -> Response:
     """The picture, for anybody who has the link. It is made on the first request, and kept."""
     gateway = await gateway_of(request)
     # The server has removed the percent-encoding, which proxies may change.
-    link, client = verify_link(gateway.settings.signing_keys, request.scope["path"]), HttpClient(request)
+    link = verify_link(gateway.settings.signing_keys, request.scope["path"])
+    client = HttpClient(request)
     if link.has_old_key:
         OLD_KEY_LINKS.inc()
 
@@ -106,7 +118,11 @@ async def show_picture(request: Request) -> Response:
 async def _send(request: Request, gateway: Gateway, link: Link, picture: LinkedPicture) -> Response:
     private = is_private(request.scope["path"])
     headers = public_headers(
-        gateway.settings.link_max_age, link.expires_at, picks_format=link.picks_format, is_immutable=True, private=private
+        gateway.settings.link_max_age,
+        link.expires_at,
+        picks_format=link.picks_format,
+        is_immutable=True,
+        private=private,
     )
     headers |= tag_headers([str(link.image_id), *map(str, link.steps.marks)])
     try:

@@ -1,4 +1,7 @@
-"""Read the overview, for the API and for `image-processor status`. Its names and types are part of the contract."""
+"""Read the overview, for the API and for `image-processor status`.
+
+Its names and types are part of the contract.
+"""
 
 import asyncio
 from dataclasses import asdict
@@ -64,7 +67,10 @@ class Overview(BaseModel):
 
 
 async def read_overview(ports: Ports, *, is_one_process: bool) -> Overview:
-    """Reads the overview from the database. Raises Unavailable."""
+    """Reads the overview from the database.
+
+    Raises Unavailable.
+    """
     figures = await ports.reports.figures()
     names = worker_names(running_workers(figures))
     return Overview(
@@ -91,12 +97,17 @@ class SharedOverview:
 
     def __init__(self, ports: Ports, dependencies: Dependencies, *, is_one_process: bool) -> None:
         self._dependencies = dependencies
-        self._ports, self._is_one_process = ports, is_one_process
+        self._ports = ports
+        self._is_one_process = is_one_process
         self._cache: Cache[int, Overview] = Cache(1, CACHE_SECONDS)
-        self._reads, self._generation = Coalescer(self._read), 0
+        self._reads = Coalescer(self._read)
+        self._generation = 0
 
     async def get(self, caller: Principal) -> Overview:
-        """Returns the overview. Raises Forbidden unless the caller is an admin, and Unavailable without the database."""
+        """Returns the overview.
+
+        Raises Forbidden unless the caller is an admin, and Unavailable without the database.
+        """
         if not caller.is_admin:
             raise Forbidden("Only the role admin may see the overview. `GET /api/v1/usage` describes your own account.")
         overview, services = await asyncio.gather(self._figures(), self._dependencies.latest_checks(SERVICES_SECONDS))

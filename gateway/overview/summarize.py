@@ -15,7 +15,8 @@ BACKLOG_PER_PROCESS = 10
 # `busy` needs two reports to show new work, so a shorter wait says nothing about idle workers.
 STALLED_AFTER = 4 * REPORT_EVERY
 LONG_DELAY = LONG_WAIT = timedelta(minutes=1)
-# A large import needs hundreds of workers, and people paste commands. So one names at most this many, or twice the running ones.
+# A large import needs hundreds of workers, and people paste commands. So one names at most this many, or twice the
+# running ones.
 MAX_ADVISED = 8
 
 _DOCTOR = "Check the services with `image-processor doctor`, and read the log."
@@ -42,7 +43,9 @@ class Summary:
 
 def running_workers(figures: Figures) -> dict[Report, datetime]:
     """Returns the last reports of the workers that have neither stopped nor gone silent."""
-    return {each: at for each, at in figures.reports.items() if not each.has_stopped and abs(figures.now - at) < GONE_AFTER}
+    return {
+        each: at for each, at in figures.reports.items() if not each.has_stopped and abs(figures.now - at) < GONE_AFTER
+    }
 
 
 def workers_wanted(figures: Figures) -> int | None:
@@ -80,7 +83,8 @@ def summarize(figures: Figures, *, is_one_process: bool) -> Summary:
 
 def _summarize_jobs(figures: Figures, *, is_one_process: bool) -> Summary:
     """Tells busy workers from idle ones and from none, with advice that suits the installation."""
-    jobs, workers = figures.jobs, running_workers(figures)
+    jobs = figures.jobs
+    workers = running_workers(figures)
     long_delay = _delay(figures, LONG_DELAY)
     also = f"; {long_delay}" if long_delay else ""
     if not workers:
@@ -118,7 +122,10 @@ def _clears_soon(figures: Figures) -> bool:
 
 
 def _has_lasting_backlog(figures: Figures) -> bool:
-    """Whether work has waited for a minute, and isn't nearly done. No render call waits that long, so their queue's age counts."""
+    """Whether work has waited for a minute, and isn't nearly done.
+
+    No render call waits that long, so their queue's age counts.
+    """
     calls_since = min((each.calls_since for each in running_workers(figures) if each.calls_since), default=figures.now)
     have_jobs_waited = figures.jobs.oldest_wait_seconds >= LONG_WAIT.total_seconds()
     return figures.now - calls_since >= LONG_WAIT or (have_jobs_waited and not _clears_soon(figures))
@@ -126,11 +133,16 @@ def _has_lasting_backlog(figures: Figures) -> bool:
 
 def _with_shortage(summary: Summary, figures: Figures, *, is_one_process: bool) -> Summary:
     """Adds how many workers are needed, or on one server how many processes, if fewer run."""
-    workers, need = running_workers(figures), _need(figures)
+    workers = running_workers(figures)
+    need = _need(figures)
     if is_one_process:
-        unit, running, needed = "processes", sum(each.processes for each in workers), math.ceil(need.processes)
+        unit = "processes"
+        running = sum(each.processes for each in workers)
+        needed = math.ceil(need.processes)
     else:
-        unit, running, needed = "workers", len(workers), math.ceil(need.workers)
+        unit = "workers"
+        running = len(workers)
+        needed = math.ceil(need.workers)
     if needed <= running or _busy_share(workers) < IDLE_BELOW:
         return summary
     text = "New pictures are waiting" if summary.state == "keeping-up" else summary.text

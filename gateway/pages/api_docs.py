@@ -1,4 +1,6 @@
-"""/docs: a page with the API's description. Its button *Authorize* takes an API key, or logs in at the issuer of tokens.
+"""/docs: a page with the API's description.
+
+Its button *Authorize* takes an API key, or logs in at the issuer of tokens.
 
 The page works without the internet, because its script and style sheet come from the package fastapi-offline.
 """
@@ -22,8 +24,8 @@ DOCS = "/docs"
 OPENAPI = "/openapi.json"
 REDIRECT = f"{DOCS}/oauth2-redirect"
 ASSETS = f"{DOCS}/assets"
-# To resolve the references in one part of the description, Swagger UI converts all of it, which blocks the page for seconds. This
-# plugin leaves out the other paths. No reference leads into a path, and the security schemes have none.
+# To resolve the references in one part of the description, Swagger UI converts all of it, which blocks the page for
+# seconds. This plugin leaves out the other paths. No reference leads into a path, and the security schemes have none.
 _PLUGINS = b"""plugins: [({ fn: { resolveSubtree } }) => ({ fn: {
     resolveSubtree(spec, part, options) {
         const [section, name] = part
@@ -44,7 +46,10 @@ def realm_scheme(settings: Settings, endpoints: Endpoints) -> dict[str, Any]:
 
 
 def _flows(settings: Settings, endpoints: Endpoints) -> dict[str, Any]:
-    """Says how to get a token. The Python client reads this too. Auth0 gives a JWT only to those who name the audience."""
+    """Says how to get a token.
+
+    The Python client reads this too. Auth0 gives a JWT only to those who name the audience.
+    """
     if not endpoints.token:
         return {}
     person: dict[str, Any] = {"tokenUrl": endpoints.token, "scopes": {}}
@@ -52,14 +57,19 @@ def _flows(settings: Settings, endpoints: Endpoints) -> dict[str, Any]:
     if settings.oidc_issuer:
         for flow, scopes in ((person, settings.oidc_scopes), (backend, settings.oidc_backend_scopes)):
             flow.update({"scopes": dict.fromkeys(scopes, ""), "x-audience": settings.oidc_audience[0]})
-    by_page = {"authorizationCode": person | {"authorizationUrl": endpoints.authorization}} if endpoints.authorization else {}
+    by_page = (
+        {"authorizationCode": person | {"authorizationUrl": endpoints.authorization}} if endpoints.authorization else {}
+    )
     return by_page | {"password": person, "clientCredentials": backend}
 
 
 def _authorize_button(settings: Settings) -> dict[str, Any]:
     options: dict[str, Any] = {"clientId": settings.login_client_id, "usePkceWithAuthorizationCodeGrant": True}
     if settings.oidc_issuer:
-        options |= {"scopes": settings.oidc_scopes, "additionalQueryStringParams": {"audience": settings.oidc_audience[0]}}
+        options |= {
+            "scopes": settings.oidc_scopes,
+            "additionalQueryStringParams": {"audience": settings.oidc_audience[0]},
+        }
     return options
 
 

@@ -70,8 +70,12 @@ def router(issuer: DevIssuer) -> APIRouter:
 
     @routes.post(f"{endpoints}/auth")
     async def authorize(request: Request) -> Response:
-        """RFC 6749, section 4.1.2. Codes are sent to pages on this machine only."""
-        asked, form = request.query_params, await _form(request)
+        """RFC 6749, section 4.1.2.
+
+        Codes are sent to pages on this machine only.
+        """
+        asked = request.query_params
+        form = await _form(request)
         if asked.get("client_id") != issuer.client_id:
             return _unknown_client(issuer, 400)
         page = asked.get("redirect_uri", "")
@@ -80,7 +84,9 @@ def router(issuer: DevIssuer) -> APIRouter:
         if not issuer.authenticate(form.get("username", ""), form.get("password", "")):
             return HTMLResponse(LOGIN, headers=NO_STORE)
         code = issuer.new_code(form["username"], page, asked.get("code_challenge", ""))
-        return RedirectResponse(f"{page}?{urlencode({'code': code, 'state': asked.get('state', '')})}", 302, headers=NO_STORE)
+        return RedirectResponse(
+            f"{page}?{urlencode({'code': code, 'state': asked.get('state', '')})}", 302, headers=NO_STORE
+        )
 
     return routes
 
@@ -137,7 +143,10 @@ def _unknown_client(issuer: DevIssuer, status: int) -> Response:
 
 
 async def _form(request: Request) -> dict[str, str]:
-    """Raises TooLarge and StalledBody. Any page can send a form here."""
+    """Raises TooLarge and StalledBody.
+
+    Any page can send a form here.
+    """
     body = bytearray()
     async for chunk in with_min_rate(request.stream()):
         body += chunk

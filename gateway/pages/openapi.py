@@ -1,6 +1,7 @@
 """Adds each operation's errors and headers to /openapi.json, so that generated clients know them.
 
-Most follow from what FastAPI says of the operation: that it needs a token, has a body, or serves ranges. `OWN` has the rest.
+Most follow from what FastAPI says of the operation: that it needs a token, has a body, or serves ranges. `OWN` has the
+rest.
 """
 
 from collections.abc import Iterator
@@ -53,7 +54,15 @@ OWN = {
     "create_api_v1_webhooks": "quota-exceeded",
 }
 WITH_LOCATION = ("upload_", "complete_upload_", "create_api_v1_webhooks")
-WAITING = ("read_image_", "read_status_", "read_rendition_", "make_rendition_", "upload_", "complete_upload_", "read_by_ticket_")
+WAITING = (
+    "read_image_",
+    "read_status_",
+    "read_rendition_",
+    "make_rendition_",
+    "upload_",
+    "complete_upload_",
+    "read_by_ticket_",
+)
 
 HEADERS = {
     "Accept-Ranges": "`bytes`, if the response is a picture",
@@ -86,11 +95,15 @@ OF_STATUS = {
     "502": ["Retry-After"],
     "503": ["Retry-After"],
 }
-# Generators of TypeScript join an operation's successful responses into one type, and have no field of "resource or string". So
-# beside JSON, other media types get a schema that no JSON value matches, which is `never` in TypeScript. An empty `enum` would
-# do that too, but openapi-python-client refuses it. For `null`, OpenAPI Generator imports a model that doesn't exist.
+# Generators of TypeScript join an operation's successful responses into one type, and have no field of "resource or
+# string". So beside JSON, other media types get a schema that no JSON value matches, which is `never` in TypeScript. An
+# empty `enum` would do that too, but openapi-python-client refuses it. For `null`, OpenAPI Generator imports a model
+# that doesn't exist.
 BINARY = {"type": "string", "format": "binary"}
-NO_JSON = {"allOf": [{"type": "string"}, {"type": "boolean"}], "description": "Not JSON. Read the body as bytes or as a stream."}
+NO_JSON = {
+    "allOf": [{"type": "string"}, {"type": "boolean"}],
+    "description": "Not JSON. Read the body as bytes or as a stream.",
+}
 
 # What /docs begins with: the method, the path, the summary and the aliases.
 # This upload takes only a form. Where JSON is allowed too, most generated clients send that, without the file.
@@ -99,7 +112,8 @@ FIRST_STEPS = (
     ("get", "/api/v1/images/{id}/status", "Read its status", ("/status/{id}",)),
     ("get", "/api/v1/images/{id}/content", "Download the result", ("/image/{id}",)),
 )
-# A summary is the name of the route's function, as a sentence. These names say too little, but are part of published ids.
+# A summary is the name of the route's function, as a sentence. These names say too little, but are part of published
+# ids.
 SUMMARIES = {
     "upload_api_v1_images": "Import from a URL, or upload",
     "list_page_": "List images",
@@ -135,8 +149,10 @@ class DescribedApi(FastAPI):
         if self.openapi_schema:
             return self.openapi_schema
         document = super().openapi()
-        paths, schemas = document["paths"], document["components"]["schemas"]
-        settings, components = self.state.gateway.settings, document["components"]
+        paths = document["paths"]
+        schemas = document["components"]["schemas"]
+        settings = self.state.gateway.settings
+        components = document["components"]
         if public_path := path_of(settings.base_url):
             document["servers"] = [{"url": public_path}]
         if settings.has_issuer:
@@ -167,7 +183,9 @@ class DescribedApi(FastAPI):
 def _arrange(document: Json) -> None:
     """Puts the first steps first, and their aliases last."""
     paths = document["paths"]
-    tags = dict.fromkeys(tag for operations in paths.values() for each in operations.values() for tag in each.get("tags", ()))
+    tags = dict.fromkeys(
+        tag for operations in paths.values() for each in operations.values() for tag in each.get("tags", ())
+    )
     paths["/api/v1/upload"]["post"]["tags"] = ["Aliases"]  # as published: generators name modules and classes after it
     for method, path, summary, aliases in FIRST_STEPS:
         # Only /docs makes a tag of this. With a second tag, generators declare the operation twice.
@@ -175,7 +193,9 @@ def _arrange(document: Json) -> None:
         for alias in aliases:
             paths[alias][method] |= {"summary": f"Alias of {path}", "tags": ["Aliases"]}
     document["paths"] = {path: paths[path] for _, path, _, _ in FIRST_STEPS} | paths
-    document["tags"] = [{"name": name} for name in dict.fromkeys(("First steps", "Uploads", "Images", *tags, "Aliases"))]
+    document["tags"] = [
+        {"name": name} for name in dict.fromkeys(("First steps", "Uploads", "Images", *tags, "Aliases"))
+    ]
 
 
 def _mark_downloads(operation: Json) -> None:
@@ -192,7 +212,9 @@ def _leave_json_the_only_value(operation: Json) -> None:
     if JSON not in content or len(content) == 1:
         return
     # JSON comes first, because OpenAPI Generator reads only the first schema.
-    responses["200"]["content"] = {JSON: content[JSON]} | {kind: {"schema": NO_JSON} for kind in content if kind != JSON}
+    responses["200"]["content"] = {JSON: content[JSON]} | {
+        kind: {"schema": NO_JSON} for kind in content if kind != JSON
+    }
     if "206" in responses:
         # With JSON, because openapi-fetch doesn't skip a response whose every type is `never`.
         responses["206"]["content"] = responses["200"]["content"]
@@ -235,7 +257,8 @@ def _problems(method: str, path: str, operation: Json) -> Iterator[str]:
 
 
 def _headers(method: str, operation: Json, status: str) -> Iterator[str]:
-    responses, name = operation["responses"], operation["operationId"]
+    responses = operation["responses"]
+    name = operation["operationId"]
     yield from OF_STATUS.get(status, ())
     if name.startswith(("show_picture_", "show_by_path_")) and (status[0] in "23" or status == "404"):
         yield from ("Cache-Tag", "Surrogate-Key")

@@ -1,4 +1,7 @@
-"""/: the web page. It is a client of the public API like any other, and `static/` has its files, which need no build."""
+"""/: the web page.
+
+It is a client of the public API like any other, and `static/` has its files, which need no build.
+"""
 
 import html
 import json
@@ -26,7 +29,8 @@ CLIENT = Path(__file__).parents[2] / "client/js"
 # After an upgrade, a page must not run with files of two versions.
 NOT_REUSED = {"Cache-Control": "no-cache"}
 # Browsers look for the tab's icon whenever the page's address changes, also while the service is unavailable.
-TAB_ICON, REUSED = "/icon.svg", {"Cache-Control": "max-age=86400"}
+TAB_ICON = "/icon.svg"
+REUSED = {"Cache-Control": "max-age=86400"}
 _FORMAT_LISTS = {
     "format_names": ", ".join(kind.noun for kind in Format if not kind.traits.is_measured),
     "extensions": ",".join(f".{extension}" for kind in Format for extension in kind.traits.extensions),
@@ -55,13 +59,19 @@ def add_page(app: FastAPI, settings: Settings, example_url: str | None = None) -
 
 
 async def endpoints_of(request: Request, settings: Settings) -> Endpoints:
-    """Returns where clients log in. Raises Unavailable if OIDC_ISSUER has never responded."""
+    """Returns where clients log in.
+
+    Raises Unavailable if OIDC_ISSUER has never responded.
+    """
     discovery: IssuerDiscovery | None = request.app.state.gateway.ports.discovery
     return await discovery.endpoints() if discovery else Endpoints.of_realm(settings.issuer)
 
 
 def _known_before_login(settings: Settings, endpoints: Endpoints) -> dict[str, Any]:
-    """Anybody can read this. The embedded mode's issuer is at the page's own address, by whichever name the browser knows it."""
+    """Anybody can read this.
+
+    The embedded mode's issuer is at the page's own address, by whichever name the browser knows it.
+    """
     is_embedded = settings.mode == "embedded"
     known: dict[str, Any] = {
         "embedded": is_embedded,
@@ -85,8 +95,9 @@ def _known_before_login(settings: Settings, endpoints: Endpoints) -> dict[str, A
 def _security_policy(issuer_url: str, own_origin: str, store: str | None) -> str:
     """Allows nothing but the gateway, the issuer of tokens, and the `store` that takes direct uploads.
 
-    Links and upload addresses begin with `own_origin`, also if the page was opened by another name. The page shows pictures that
-    were just chosen as `blob:`."""
+    Links and upload addresses begin with `own_origin`, also if the page was opened by another name. The page shows
+    pictures that were just chosen as `blob:`.
+    """
     issuer = urlsplit(issuer_url)
     reached = dict.fromkeys(["'self'", f"{issuer.scheme}://{issuer.netloc}", own_origin, store or own_origin])
     rules = {
@@ -102,8 +113,10 @@ def _security_policy(issuer_url: str, own_origin: str, store: str | None) -> str
 
 
 class KnownFiles(StaticFiles):
-    """Serves the files that a folder had at the start. Starlette would look for any path on the disk, in a thread, and a path with
-    thousands of parts takes 70 ms."""
+    """Serves the files that a folder had at the start.
+
+    Starlette would look for any path on the disk, in a thread, and a path with thousands of parts takes 70 ms.
+    """
 
     def __init__(self, folder: Path, headers: dict[str, str] | None = None) -> None:
         super().__init__(directory=folder)

@@ -20,8 +20,12 @@ from gateway.responses.reading import NOT_CACHED, add_read, json_response
 from gateway.state import InGateway
 
 PROCESSING = "/api/v1/processing"
-Text = Annotated[str | None, Query(description="as in an upload; with `image`, as in a link", json_schema_extra=DESCRIBED_IN_QUERY)]
-Url = Annotated[str | None, Query(description="a link or a source's URL to read, or with `image`, only a query such as ?w=400")]
+Text = Annotated[
+    str | None, Query(description="as in an upload; with `image`, as in a link", json_schema_extra=DESCRIBED_IN_QUERY)
+]
+Url = Annotated[
+    str | None, Query(description="a link or a source's URL to read, or with `image`, only a query such as ?w=400")
+]
 Image = Annotated[str | None, Query(description="the id of an image, for which you want the `source_url`")]
 
 
@@ -45,20 +49,32 @@ class StepResource(BaseModel):
     description: str
     examples: list[str]
     is_plugin: bool
-    arguments: list[ArgumentResource] | None = Field(description="in their order; null if the step has a grammar of its own")
+    arguments: list[ArgumentResource] | None = Field(
+        description="in their order; null if the step has a grammar of its own"
+    )
 
 
 class ProcessingResource(BaseModel):
     processing: str = Field(description="the canonical text of what was asked about, or of an empty processing")
-    default_processing: str = Field(description="the steps of an upload that names no processing and no rendition, or `none`")
+    default_processing: str = Field(
+        description="the steps of an upload that names no processing and no rendition, or `none`"
+    )
     presets: dict[str, str] = Field(description="what clients may write as @name")
     presets_only: bool = Field(description="whether presets are all that clients may ask for")
     steps: list[StepResource] = Field(description="all steps, with those of plugins")
     image_id: UUID | None = Field(description="with `url`: the image that it shows")
-    source_url: str | None = Field(description="with `image`: the URL by path of the same picture, if a source shows it")
-    ignored: list[str] = Field(description="with `url`: its parameters that are ignored, as in the header Ignored-Parameters")
-    needs_signature: bool = Field(description="whether `url` or `source_url` is a source's URL that needs one in production")
-    remarks: list[str] = Field(description="with `url`: why a parameter is ignored or a width isn't reached, in words for people")
+    source_url: str | None = Field(
+        description="with `image`: the URL by path of the same picture, if a source shows it"
+    )
+    ignored: list[str] = Field(
+        description="with `url`: its parameters that are ignored, as in the header Ignored-Parameters"
+    )
+    needs_signature: bool = Field(
+        description="whether `url` or `source_url` is a source's URL that needs one in production"
+    )
+    remarks: list[str] = Field(
+        description="with `url`: why a parameter is ignored or a width isn't reached, in words for people"
+    )
 
 
 def processing_router() -> APIRouter:
@@ -68,13 +84,20 @@ def processing_router() -> APIRouter:
 
 
 async def check_processing(
-    caller: CallerOrReader, gateway: InGateway, request: Request, processing: Text = None, url: Url = None, image: Image = None
+    caller: CallerOrReader,
+    gateway: InGateway,
+    request: Request,
+    processing: Text = None,
+    url: Url = None,
+    image: Image = None,
 ) -> Response:
     """List the steps, and check a processing. `422` says what is wrong with it.
 
     Some steps also depend on the picture's size. Those are checked only with `image`."""
     require_json(request.headers)
-    settings, image_id, source_url = gateway.settings, None, None
+    settings = gateway.settings
+    image_id = None
+    source_url = None
     ignored: tuple[str, ...] = ()
     remarks: tuple[str, ...] = ()
     must_sign = False
@@ -83,15 +106,19 @@ async def check_processing(
         image_id, text, ignored, must_sign, remarks = read_query(settings.url_parser, found, url[1:])
     elif url is not None:
         if processing is not None or image is not None:
-            raise InvalidParameter("url", "names the image and the processing itself; leave `image` and `processing` out")
+            raise InvalidParameter(
+                "url", "names the image and the processing itself; leave `image` and `processing` out"
+            )
         client = HttpClient(request, settings.proxy_networks)
         translation = await gateway.urls.read(client, caller, settings.url_parser, settings.base_url, url)
         image_id, text, ignored, must_sign, remarks = translation
     elif image is not None:
-        found, text = await gateway.image(caller, image_id_of(image)), linked(processing, settings)
+        found = await gateway.image(caller, image_id_of(image))
+        text = linked(processing, settings)
         if written := await gateway.urls.write(caller, settings.url_parser, found, text):
             path, _, query = written.partition("?")
-            source_url, must_sign = settings.base_url + written, needs_signature(settings.url_parser, path, query)
+            source_url = settings.base_url + written
+            must_sign = needs_signature(settings.url_parser, path, query)
     else:
         text = resolved(processing, settings).canonical
     content = ProcessingResource(

@@ -39,9 +39,12 @@ NOT_YOURS = "You have no image at this URL. Log in as the source's owner or as a
 
 
 class Translation(NamedTuple):
-    """What a URL shows. `processing` is as a link would have it. `ignored`: the names in `Ignored-Parameters`.
+    """What a URL shows.
 
-    `remarks`: sentences that say why the picture isn't what the URL seems to ask for."""
+    `processing` is as a link would have it. `ignored`: the names in `Ignored-Parameters`.
+
+    `remarks`: sentences that say why the picture isn't what the URL seems to ask for.
+    """
 
     image_id: UUID
     processing: str
@@ -52,13 +55,20 @@ class Translation(NamedTuple):
 
 class UrlTranslator:
     def __init__(self, ports: Ports, limits: WorkLimits, policy: RenditionPolicy, pictures: SourcePictures) -> None:
-        self._ports, self._limits, self._policy = ports, limits, policy
-        self._pictures, self._facts = pictures, pictures.facts
+        self._ports = ports
+        self._limits = limits
+        self._policy = policy
+        self._pictures = pictures
+        self._facts = pictures.facts
 
     async def read(self, client: Client, caller: Principal, parser: UrlParser, base_url: str, url: str) -> Translation:
-        """Returns what a link or a source's URL shows. It fetches the source's file, as a visit of the URL would.
+        """Returns what a link or a source's URL shows.
 
-        Raises ImageNotFound, also if the caller may not see the image, and the errors that a visitor of the URL would get."""
+        It fetches the source's file, as a visit of the URL would.
+
+        Raises ImageNotFound, also if the caller may not see the image, and the errors that a visitor of the URL would
+        get.
+        """
         path, query = _own_path(parser, base_url, url)
         if path.startswith(link.PREFIX):
             found = verify_link(parser.link_keys, unquote(path))
@@ -69,7 +79,8 @@ class UrlTranslator:
         if not caller.may_see(request.source.owner):
             raise ImageNotFound(NOT_YOURS)
         upload, marks = await self._pictures.originals(client, request)
-        options, visitor = request.options, Visitor(request.source, True)
+        options = request.options
+        visitor = Visitor(request.source, True)
         if options.auto_formats and not options.as_stored:
             steps = request.processing(Original.of(await self._facts.at_page(upload, options.page, visitor)), marks)
         else:  # the steps may depend on what only the file tells, such as its orientation
@@ -78,12 +89,16 @@ class UrlTranslator:
         text = link.linked_text(replace(steps, format=None) if picks_format else steps, picks_format=picks_format)
         reasons = ignored_reasons(options, _fit_in(query), None if request.is_signed else request.source.unsigned)
         remarks = *reasons, *_width_remarks(request, Original.of(upload), steps)
-        return Translation(upload.id, text, tuple(ignored_names(options)), needs_signature(parser, path, query), remarks)
+        return Translation(
+            upload.id, text, tuple(ignored_names(options)), needs_signature(parser, path, query), remarks
+        )
 
     async def write(self, caller: Principal, parser: UrlParser, upload: Upload, processing: str) -> str | None:
         """Returns the path and query by which a source shows what a link with this processing does, or None if there is none.
 
-        It is signed only if it has to be, and never for a reader. Raises InvalidProcessing if the picture can't be made."""
+        It is signed only if it has to be, and never for a reader. Raises InvalidProcessing if the picture can't be
+        made.
+        """
         steps, picks_format = link.parse_linked(processing)
         async with self._limits.reads.slot(caller.subject):
             await check_with_marks(self._ports, upload, link.checkable(steps, picks_format=picks_format), self._policy)
@@ -104,11 +119,15 @@ class UrlTranslator:
 
 
 def read_query(parser: UrlParser, upload: Upload, query: str) -> Translation:
-    """Returns what a signed URL's parameters would make of any image. Raises InvalidParameter and InvalidProcessing."""
+    """Returns what a signed URL's parameters would make of any image.
+
+    Raises InvalidParameter and InvalidProcessing.
+    """
     options = imgix.parse(query, parser.presets)
     if options.marks:
         raise InvalidParameter("mark", "names a file of a source, so it needs the picture's whole URL")
-    steps, picks_format = options.processing(Original.of(upload)), bool(options.auto_formats)
+    steps = options.processing(Original.of(upload))
+    picks_format = bool(options.auto_formats)
     text = link.linked_text(replace(steps, format=None) if picks_format else steps, picks_format=picks_format)
     remarks = tuple(ignored_reasons(options, _fit_in(query), None))
     return Translation(upload.id, text, tuple(ignored_names(options)), remarks=remarks)
@@ -127,7 +146,9 @@ def _width_remarks(request: ParsedRequest, original: Original, made: Processing)
         return []
     with suppress(InvalidParameter, InvalidProcessing):  # a simpler request may have made the picture
         asked = request.options.processing(original)
-        width, *bounded = (each.size_after(original.size)[0] for each in (asked, within_sizes(asked, original, ()), made))
+        width, *bounded = (
+            each.size_after(original.size)[0] for each in (asked, within_sizes(asked, original, ()), made)
+        )
         if max(bounded) < width:
             return [f"The width of {width} pixels isn't reached, because unsigned URLs never enlarge a picture."]
     return []
@@ -143,7 +164,10 @@ def needs_signature(parser: UrlParser, path: str, query: str) -> bool:
 
 
 def _own_path(parser: UrlParser, base_url: str, url: str) -> tuple[str, str]:
-    """Returns the path and the query as a gateway's routes would get them. Any host will do, since a CDN has its own name."""
+    """Returns the path and the query as a gateway's routes would get them.
+
+    Any host will do, since a CDN has its own name.
+    """
     with suppress(ValueError):
         parts = urlsplit(url.strip())
         if prefix := parser.hosts.get(parts.hostname or ""):
@@ -153,7 +177,9 @@ def _own_path(parser: UrlParser, base_url: str, url: str) -> tuple[str, str]:
                 return path, parts.query
         if parser.imgproxy_shape.match(parts.path):
             return IMGPROXY + parts.path.removeprefix("/"), parts.query
-    raise InvalidParameter("url", f"takes a link or a source's URL, whose path begins with {', '.join((link.PREFIX, *PREFIXES))}")
+    raise InvalidParameter(
+        "url", f"takes a link or a source's URL, whose path begins with {', '.join((link.PREFIX, *PREFIXES))}"
+    )
 
 
 def _paths_of(parser: UrlParser, upload: Upload) -> Iterator[tuple[Source, str]]:
@@ -171,8 +197,12 @@ def _paths_of(parser: UrlParser, upload: Upload) -> Iterator[tuple[Source, str]]
 def _proposals(
     parser: UrlParser, source: Source, original: Original, steps: Processing, wanted: Processing, picks_format: bool
 ) -> Iterator[Parameters]:
-    """Yields parameters that may show the picture, the plainest first. None of them replaces one of the source's protections."""
-    has_focus, protections = original.focus is not None, protections_of(source.defaults)
+    """Yields parameters that may show the picture, the plainest first.
+
+    None of them replaces one of the source's protections.
+    """
+    has_focus = original.focus is not None
+    protections = protections_of(source.defaults)
     kept = {name for name, each in (("mark", protections.marks), ("steps", protections.steps)) if each}
     if protections.steps:  # the source adds them
         steps, wanted = (
@@ -193,11 +223,19 @@ def _proposals(
 
 
 def _shows(
-    parser: UrlParser, path: str, query: str, original: Original, wanted: Processing, picks_format: bool, *, any_look: bool
+    parser: UrlParser,
+    path: str,
+    query: str,
+    original: Original,
+    wanted: Processing,
+    picks_format: bool,
+    *,
+    any_look: bool,
 ) -> bool:
     """Whether this URL gives the wanted picture.
 
-    `any_look`: the processing names no quality, so the source's default may take the place of a link's."""
+    `any_look`: the processing names no quality, so the source's default may take the place of a link's.
+    """
     try:
         request = parser.parse(path, query)
         made = (request.literal if any_look else request).processing(original)

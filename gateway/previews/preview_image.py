@@ -1,4 +1,7 @@
-"""Render the picture that a link would show, without keeping it. So it costs no rendition and no quota."""
+"""Render the picture that a link would show, without keeping it.
+
+So it costs no rendition and no quota.
+"""
 
 import asyncio
 from dataclasses import replace
@@ -28,13 +31,21 @@ from gateway.links.auto_format import is_photo, link_choices
 
 class Previews:
     def __init__(self, ports: Ports, limits: WorkLimits, policy: RenditionPolicy, stopping: asyncio.Event) -> None:
-        self._ports, self._limits, self._policy, self._stopping = ports, limits, policy, stopping
+        self._ports = ports
+        self._limits = limits
+        self._policy = policy
+        self._stopping = stopping
 
-    async def render(self, client: Client, caller: Principal, upload: Upload, processing: str) -> tuple[Content, bytes | None]:
-        """Returns the picture, with its bytes if it is small. A large one is in the store: call `discard` after sending it.
+    async def render(
+        self, client: Client, caller: Principal, upload: Upload, processing: str
+    ) -> tuple[Content, bytes | None]:
+        """Returns the picture, with its bytes if it is small.
+
+        A large one is in the store: call `discard` after sending it.
 
         `processing`: a link's canonical text. The render is dropped if the client leaves.
-        Raises InvalidProcessing, ProcessingFailed, what `located_original` does, and Unavailable after too long."""
+        Raises InvalidProcessing, ProcessingFailed, what `located_original` does, and Unavailable after too long.
+        """
         if upload.is_trashed:
             raise ImageTrashed
 
@@ -77,8 +88,11 @@ class Previews:
 
     async def _render(self, caller: Principal, upload: Upload, steps: Processing) -> Render:
         # No row records a large preview, so the sweep removes what a crash leaves.
-        call, prefix = WorkerCall(caller.subject, Account(upload.owner)), f"preview {uuid4()} "
-        render = partial(render_on_worker, self._ports, self._limits, call, upload, steps, self._policy, key_prefix=prefix)
+        call = WorkerCall(caller.subject, Account(upload.owner))
+        prefix = f"preview {uuid4()} "
+        render = partial(
+            render_on_worker, self._ports, self._limits, call, upload, steps, self._policy, key_prefix=prefix
+        )
         made = await render()
         if not isinstance(made.reply, Failure) or made.reply.code is not FailureCode.SOURCE_MISSING:
             return made

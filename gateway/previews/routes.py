@@ -13,7 +13,9 @@ from gateway.responses.pictures import download, policy_of
 from gateway.responses.reading import BYTES, IMAGE, add_read
 from gateway.state import InGateway
 
-Text = Annotated[str | None, Query(description="as in a link, with | between the steps", json_schema_extra=DESCRIBED_IN_QUERY)]
+Text = Annotated[
+    str | None, Query(description="as in a link, with | between the steps", json_schema_extra=DESCRIBED_IN_QUERY)
+]
 
 
 def previews_router() -> APIRouter:
@@ -27,7 +29,9 @@ async def preview_image(
 ) -> Response:
     """The picture that a link with this processing would show. It isn't kept, so it costs no rendition and no quota."""
     image = await gateway.image(caller, image_id)
-    content, body = await gateway.previews.render(HttpClient(request), caller, image, linked(processing, gateway.settings))
+    content, body = await gateway.previews.render(
+        HttpClient(request), caller, image, linked(processing, gateway.settings)
+    )
     headers = {
         **policy_of(content),
         "Cache-Control": "private",
@@ -40,4 +44,6 @@ async def preview_image(
     if request.method == "HEAD":
         await gateway.previews.discard(content)
         return Response(headers=headers)
-    return await download(gateway, caller.subject, content, None, headers, afterwards=partial(gateway.previews.discard, content))
+    return await download(
+        gateway, caller.subject, content, None, headers, afterwards=partial(gateway.previews.discard, content)
+    )

@@ -1,7 +1,7 @@
 """Cursors: opaque text that says where the next page of a list begins.
 
-A cursor only works for the caller and query that it was made for. That prevents mistakes; it needs no secret, because a cursor
-shows nothing that its caller may not see.
+A cursor only works for the caller and query that it was made for. That prevents mistakes; it needs no secret, because a
+cursor shows nothing that its caller may not see.
 """
 
 import hashlib
@@ -24,12 +24,18 @@ _TIME = "%Y%m%dT%H%M%S%f"
 
 
 def cursor_of(position: UUID | str, *query: str | None) -> str:
-    """Returns the cursor for the page after `position`. `query`: the caller and what they asked for."""
+    """Returns the cursor for the page after `position`.
+
+    `query`: the caller and what they asked for.
+    """
     return f"{position}.{hashlib.sha256(json.dumps([str(position), *query]).encode()).hexdigest()[:32]}"
 
 
 def position_in(cursor: str, *query: str | None) -> UUID:
-    """Returns the position in a cursor. Raises InvalidParameter if `cursor_of` didn't make the cursor for this query."""
+    """Returns the position in a cursor.
+
+    Raises InvalidParameter if `cursor_of` didn't make the cursor for this query.
+    """
     return _read(cursor, UUID, query)
 
 
@@ -39,12 +45,18 @@ def cursor_of_text(text: str, *query: str | None) -> str:
 
 
 def tag_in(cursor: str, *query: str | None) -> str:
-    """Returns the tag in a cursor. Raises InvalidParameter."""
+    """Returns the tag in a cursor.
+
+    Raises InvalidParameter.
+    """
     return checked_tags([_read(cursor, _from_hex, query)], "cursor")[0]
 
 
 def account_in(cursor: str, *query: str | None) -> str:
-    """Returns the account in a cursor. Raises InvalidParameter."""
+    """Returns the account in a cursor.
+
+    Raises InvalidParameter.
+    """
     if is_subject(account := _read(cursor, _from_hex, query)):
         return account
     raise InvalidParameter("cursor", "names no account; begin again without a cursor")
@@ -56,7 +68,10 @@ def cursor_of_folder(folder: str, key_prefix: str, *query: str | None) -> str:
 
 
 def folder_in(cursor: str, key_prefix: str, *query: str | None) -> str | None:
-    """Returns the folder in a cursor. Raises InvalidParameter."""
+    """Returns the folder in a cursor.
+
+    Raises InvalidParameter.
+    """
     return checked_key(key_prefix + _read(cursor, _from_hex, (*query, key_prefix)), "cursor")
 
 
@@ -65,7 +80,10 @@ def cursor_of_job(position: JobPosition, *query: str | None) -> str:
 
 
 def job_in(cursor: str, *query: str | None) -> JobPosition:
-    """Returns the position in a cursor of jobs. Raises InvalidParameter."""
+    """Returns the position in a cursor of jobs.
+
+    Raises InvalidParameter.
+    """
     return _read(cursor, _job_position, query)
 
 
@@ -75,7 +93,10 @@ def _job_position(text: str) -> JobPosition:
 
 
 def json_in(cursor: str, shape: TypeAdapter[T], *query: str | None) -> T:
-    """Returns the value whose JSON `cursor_of_text` was given. Raises InvalidParameter."""
+    """Returns the value whose JSON `cursor_of_text` was given.
+
+    Raises InvalidParameter.
+    """
     return _read(cursor, lambda text: shape.validate_json(_from_hex(text)), query)
 
 

@@ -28,9 +28,12 @@ DESCRIBED: dict[str, Any] = {**DESCRIBED_IN_QUERY, "examples": EXAMPLES}
 
 
 def only_known_parameters(request: Request) -> None:
-    """Allows only the operation's parameters, each once unless it is a list. Raises InvalidParameter.
+    """Allows only the operation's parameters, each once unless it is a list.
 
-    A misspelt one would otherwise be ignored."""
+    Raises InvalidParameter.
+
+    A misspelt one would otherwise be ignored.
+    """
     if not request.scope["query_string"]:
         return
     known = {field.alias: field.field_info.annotation for field in request.scope["route"].dependant.query_params}
@@ -45,17 +48,26 @@ def only_known_parameters(request: Request) -> None:
 
 
 def bracketed_items(request: Request, name: str) -> list[str]:
-    """Returns the query's values of `name[]`, `name[0]` and so on. A route with a list must add them, because FastAPI doesn't."""
+    """Returns the query's values of `name[]`, `name[0]` and so on.
+
+    A route with a list must add them, because FastAPI doesn't.
+    """
     return [value for sent, value in request.query_params.multi_items() if sent != name and list_name(sent) == name]
 
 
 def resolved(text: str | None, settings: Settings) -> Processing:
-    """Returns the processing, or the preset for `@name`. Raises InvalidProcessing."""
+    """Returns the processing, or the preset for `@name`.
+
+    Raises InvalidProcessing.
+    """
     return processing.resolve(text, settings.named_processings, presets_only=settings.presets_only)
 
 
 def linked(text: str | None, settings: Settings) -> str:
-    """Returns the canonical text of a link's processing, which may have `format:auto`. Raises InvalidProcessing."""
+    """Returns the canonical text of a link's processing, which may have `format:auto`.
+
+    Raises InvalidProcessing.
+    """
     if text and len(text) <= processing.MAX_WITH_TEXTS and asks_for_auto(text) and not settings.presets_only:
         return canonical_linked(text)
     return resolved(text, settings).canonical

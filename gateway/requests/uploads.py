@@ -56,9 +56,13 @@ def form_fields(settings: Settings) -> FormFields:
 async def received_form(
     request: Request, gateway: Gateway, owner: str, fields: FormFields, max_bytes: int
 ) -> AsyncIterator[ReceivedForm]:
-    """Reads the request's form, as `receive_form` does. Its file is discarded on exit. `max_bytes`: of the picture."""
+    """Reads the request's form, as `receive_form` does.
+
+    Its file is discarded on exit. `max_bytes`: of the picture.
+    """
     declared = request.headers.get("Content-Length", "")
-    content_type, length = request.headers.get("Content-Type", ""), int(declared) if declared.isdecimal() else None
+    content_type = request.headers.get("Content-Type", "")
+    length = int(declared) if declared.isdecimal() else None
     with gateway.limits.spool(owner, length) as spool:
         async with body_in_time(request, gateway) as body:
             form = await receive_form(body, content_type, length, max_bytes, fields, spool)
@@ -67,7 +71,10 @@ async def received_form(
 
 
 async def check_client_stayed(request: Request, gateway: Gateway) -> None:
-    """Raises ClientDisconnect if the client left while its upload was queued. That shows only behind the body."""
+    """Raises ClientDisconnect if the client left while its upload was queued.
+
+    That shows only behind the body.
+    """
     if gateway.limits.uploads.has_waited():
         gone = asyncio.create_task(disconnected(request.receive))
         try:
@@ -82,7 +89,10 @@ async def check_client_stayed(request: Request, gateway: Gateway) -> None:
 
 @asynccontextmanager
 async def body_in_time(request: Request, gateway: Gateway) -> AsyncIterator[AsyncIterator[bytes]]:
-    """Yields the request's body. Raises StalledBody if the block takes longer than UPLOAD_SECONDS."""
+    """Yields the request's body.
+
+    Raises StalledBody if the block takes longer than UPLOAD_SECONDS.
+    """
     async with aclosing(request.stream()) as body, upload_deadline(gateway):
         yield body
 
@@ -99,7 +109,10 @@ async def upload_deadline(gateway: Gateway) -> AsyncIterator[None]:
 
 
 def options_of(form: ReceivedForm, caller: Principal, settings: Settings) -> UploadOptions:
-    """Reads the text fields of a form. Raises what `checked_priority` and `checked_renditions` do."""
+    """Reads the text fields of a form.
+
+    Raises what `checked_priority` and `checked_renditions` do.
+    """
     priority = checked_priority(form.texts.get("priority", [Priority.NORMAL])[0], caller, settings.high_priority_role)
     asked = [(DEFAULT_NAME, text) for text in form.texts.get("processing", []) if text.strip()]
     for text in _items(form, "rendition"):
@@ -117,12 +130,18 @@ def options_of(form: ReceivedForm, caller: Principal, settings: Settings) -> Upl
 
 
 def _items(form: ReceivedForm, name: str) -> list[str]:
-    """Returns a list's items. An empty field is no item: /docs sends one for an empty list, and a browser for an unused input."""
+    """Returns a list's items.
+
+    An empty field is no item: /docs sends one for an empty list, and a browser for an unused input.
+    """
     return [text for text in form.texts.get(name, []) if text]
 
 
 def _is_on(name: str, text: str) -> bool:
-    """Reads true, yes, on, 1 and their opposites in any letter case. An empty field is off, as if it were left out."""
+    """Reads true, yes, on, 1 and their opposites in any letter case.
+
+    An empty field is off, as if it were left out.
+    """
     try:
         return _SWITCH.validate_python(text.strip() or False)
     except ValidationError:
@@ -130,9 +149,12 @@ def _is_on(name: str, text: str) -> bool:
 
 
 def checked_renditions(asked: Sequence[tuple[str, str]], settings: Settings) -> dict[str, Processing]:
-    """Parses pairs of a name and a processing. Without any, this returns DEFAULT_PROCESSING's. `default` with `none` is left out.
+    """Parses pairs of a name and a processing.
 
-    Raises InvalidParameter, InvalidProcessing and TooManyRenditions."""
+    Without any, this returns DEFAULT_PROCESSING's. `default` with `none` is left out.
+
+    Raises InvalidParameter, InvalidProcessing and TooManyRenditions.
+    """
     if not asked:
         return dict(settings.default_renditions)
     names: dict[str, Processing] = {}

@@ -22,7 +22,8 @@ from gateway.state import Gateway
 
 # An SVG that is opened directly is a document of this origin. The middleware adds `nosniff`.
 _SVG_POLICY = {"Content-Security-Policy": "default-src 'none'; style-src 'unsafe-inline'; img-src data:; sandbox"}
-# Large reads are faster, but stay in memory while the client is slow. So only the first few downloads read this much at a time.
+# Large reads are faster, but stay in memory while the client is slow. So only the first few downloads read this much at
+# a time.
 AHEAD_BYTES = 1024 * 1024
 AHEAD_AT_ONCE = 32
 
@@ -43,10 +44,17 @@ async def picture_response(
 
     `body`: the picture, if it is in memory. `as_missing`: send all of it with the status 404, whatever the conditions.
     `is_lost`: raise ResultLost if bytes have to be sent.
-    `made_at`: the time for Last-Modified. `account`: who the limits charge, if not the visitors of the owner's links."""
+    `made_at`: the time for Last-Modified. `account`: who the limits charge, if not the visitors of the owner's links.
+    """
     if as_missing:
-        status, part = 404, None
-        headers = {**headers, **policy_of(content), "Content-Type": content.content_type, "Content-Length": str(content.size_bytes)}
+        status = 404
+        part = None
+        headers = {
+            **headers,
+            **policy_of(content),
+            "Content-Type": content.content_type,
+            "Content-Length": str(content.size_bytes),
+        }
     else:
         status, headers, part = _head_of(request, content, headers, made_at)
     if status == 304 or request.method == "HEAD":
@@ -76,11 +84,19 @@ def tagged_not_found(request: Request, error: ImageNotFound, tag: str) -> Respon
 
 
 def public_headers(
-    max_age_seconds: int, expires_at: datetime | None, *, picks_format: bool, is_immutable: bool = False, private: bool = False
+    max_age_seconds: int,
+    expires_at: datetime | None,
+    *,
+    picks_format: bool,
+    is_immutable: bool = False,
+    private: bool = False,
 ) -> dict[str, str]:
-    """Returns the caching headers of a picture that needs no token. Raises LinkExpired after `expires_at`.
+    """Returns the caching headers of a picture that needs no token.
 
-    `private`: only the browser may keep the picture."""
+    Raises LinkExpired after `expires_at`.
+
+    `private`: only the browser may keep the picture.
+    """
     left = seconds_left(expires_at)
     seconds = max_age_seconds if left is None else min(max_age_seconds, left)
     cache_control = f"{'private' if private else 'public'}, max-age={seconds}"
@@ -94,9 +110,12 @@ def public_headers(
 async def content_response(
     request: Request, gateway: Gateway, caller: Principal, content: Content, headers: Mapping[str, str]
 ) -> Response:
-    """Responds with the bytes of a file, or the part that the client asked for. Asks the object store only if bytes will be sent.
+    """Responds with the bytes of a file, or the part that the client asked for.
 
-    Raises HTTPException (416), ImageNotFound and Unavailable."""
+    Asks the object store only if bytes will be sent.
+
+    Raises HTTPException (416), ImageNotFound and Unavailable.
+    """
     name = content_disposition(content.filename, content.content_type, is_attachment=content.is_attachment)
     status, headers, part = _head_of(request, content, {**headers, "Content-Disposition": name})
     if status == 304 or request.method == "HEAD":
@@ -134,10 +153,14 @@ def policy_of(content: Content) -> Mapping[str, str]:
 def _head_of(
     request: Request, content: Content, headers: Mapping[str, str], made_at: datetime | None = None
 ) -> tuple[int, dict[str, str], range | None]:
-    """Returns the status and headers with which to respond, and the bytes to send; None for all. Raises HTTPException (416).
+    """Returns the status and headers with which to respond, and the bytes to send; None for all.
 
-    `made_at`: the time for Last-Modified, if the response has that header."""
-    tag, size = f'"{content.sha256}"', content.size_bytes
+    Raises HTTPException (416).
+
+    `made_at`: the time for Last-Modified, if the response has that header.
+    """
+    tag = f'"{content.sha256}"'
+    size = content.size_bytes
     headers = {**headers, **policy_of(content), "ETag": tag}
     is_unmodified = False
     if made_at:
@@ -162,9 +185,12 @@ async def download(
     *,
     afterwards: Callable[[], Awaitable[None]] | None = None,
 ) -> Streamed:
-    """Opens the file, or a part of it, and returns the response that sends it. Raises ImageNotFound and Unavailable.
+    """Opens the file, or a part of it, and returns the response that sends it.
 
-    `afterwards` is called when the download is over, however it ends."""
+    Raises ImageNotFound and Unavailable.
+
+    `afterwards` is called when the download is over, however it ends.
+    """
     limits = gateway.limits
     if content.job_id and gateway.repairs.is_damaged(content.key):
         raise ResultLost(content.job_id, content.key)
@@ -183,10 +209,15 @@ async def download(
 async def _download_variant(
     gateway: Gateway, account: str, content: Content, part: range | None, headers: Mapping[str, str]
 ) -> Streamed:
-    """Does what `download` does, from a checked temporary file. Also raises VariantLost."""
+    """Does what `download` does, from a checked temporary file.
+
+    Also raises VariantLost.
+    """
     async with AsyncExitStack() as opening:
         await opening.enter_async_context(gateway.limits.downloads.slot(account))
-        if chunks := await opening.enter_async_context(gateway.variant_files.open(account, content, part, _read_bytes(gateway))):
+        if chunks := await opening.enter_async_context(
+            gateway.variant_files.open(account, content, part, _read_bytes(gateway))
+        ):
             return Streamed(chunks, opening.pop_all(), 206 if part else 200, headers)
     # Without a file, only all bytes can be checked. A server may ignore a range (RFC 9110, 14.2).
     whole = {name: value for name, value in headers.items() if name != "Content-Range"}

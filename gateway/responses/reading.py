@@ -1,6 +1,7 @@
 """Responses in JSON, and what all routes that read share: HEAD beside GET, and caching headers.
 
-Clients may keep a response for themselves (`private`), and have to ask each time whether it is still current (`no-cache`).
+Clients may keep a response for themselves (`private`), and have to ask each time whether it is still current
+(`no-cache`).
 """
 
 import asyncio
@@ -43,7 +44,10 @@ NO_STORE = {"Cache-Control": "no-store"}
 
 
 def add_read(router: APIRouter, path: str, endpoint: Callable[..., Any], **documentation: Any) -> None:
-    """Adds GET and HEAD. HEAD isn't repeated in the description."""
+    """Adds GET and HEAD.
+
+    HEAD isn't repeated in the description.
+    """
     router.add_api_route(path, endpoint, methods=["GET"], **documentation)
     router.add_api_route(path, endpoint, methods=["HEAD"], include_in_schema=False)
 
@@ -53,7 +57,8 @@ def json_response(content: BaseModel, headers: Mapping[str, str] = NO_STORE, sta
 
 
 def addresses(gateway: Gateway, rendition: Rendition) -> Addresses:
-    result, link = rendition.result, gateway.settings.link(rendition.image_id, rendition.processing)
+    result = rendition.result
+    link = gateway.settings.link(rendition.image_id, rendition.processing)
     # The object store can't send an SVG's policy.
     if result is None or result.content_type == Format.SVG:
         return Addresses(None, link)
@@ -62,7 +67,10 @@ def addresses(gateway: Gateway, rendition: Rendition) -> Addresses:
 
 
 async def image_resource(gateway: Gateway, image: Image) -> ImageResource:
-    """Signing a link can take most of a millisecond. If the image has many renditions, this lets other requests run in between."""
+    """Signing a link can take most of a millisecond.
+
+    If the image has many renditions, this lets other requests run in between.
+    """
     if len(image.names) <= FEW_RENDITIONS:
         return ImageResource.of(image, partial(addresses, gateway), gateway.settings.retention)
     signed = {}
@@ -75,8 +83,9 @@ async def image_resource(gateway: Gateway, image: Image) -> ImageResource:
 def entity_tag(image: Image, *, has_link: bool) -> str:
     """Returns the ETag of an image's JSON.
 
-    The entity tag is weak: for the same version, the meaning is the same, but not every byte. With a presigned link in the resource
-    (`has_link`), the tag changes every few minutes, so that no client keeps a link that has expired."""
+    The entity tag is weak: for the same version, the meaning is the same, but not every byte. With a presigned link in
+    the resource (`has_link`), the tag changes every few minutes, so that no client keeps a link that has expired.
+    """
     suffix = str(int(time.time()) // LINK_WINDOW_SECONDS) if has_link else ""
     if image.delay:  # it ends without a new version
         suffix += f"{image.delay.until:%H%M%S%f}"
@@ -86,7 +95,8 @@ def entity_tag(image: Image, *, has_link: bool) -> str:
 def versions_matched(request: Request) -> frozenset[int] | None:
     """Returns the versions that If-Match names, or None if any will do.
 
-    RFC 9110 lets no weak tag match. These do, because they name the version exactly, and clients have no others."""
+    RFC 9110 lets no weak tag match. These do, because they name the version exactly, and clients have no others.
+    """
     tags = tags_to_match(request.headers)
     return None if tags is None else frozenset(int(found[1]) for tag in tags if (found := _VERSION_TAG.fullmatch(tag)))
 

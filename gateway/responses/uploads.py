@@ -17,8 +17,13 @@ from gateway.responses.waiting import awaited, will_wait
 from gateway.state import MAX_HELD_RENDITIONS, Gateway
 
 
-async def accepted(request: Request, gateway: Gateway, caller: Principal, accept: Callable[[], Awaitable[Image]]) -> Response:
-    """Calls `accept` in one of the uploads' slots, and responds with its image. A wait begins after the slot is released."""
+async def accepted(
+    request: Request, gateway: Gateway, caller: Principal, accept: Callable[[], Awaitable[Image]]
+) -> Response:
+    """Calls `accept` in one of the uploads' slots, and responds with its image.
+
+    A wait begins after the slot is released.
+    """
     async with gateway.limits.uploads.slot(caller.subject):
         image = await accept()
         if gateway.limits.uploads.has_waited() and await request.is_disconnected():

@@ -1,7 +1,7 @@
 """`Prefer: wait=N` (RFC 7240): the gateway responds as soon as the image is final, or after N seconds.
 
-A wait also ends when the gateway stops or the client disconnects. When too many clients wait already, the gateway responds at once
-and without Preference-Applied, as RFC 7240 allows, and the client asks again.
+A wait also ends when the gateway stops or the client disconnects. When too many clients wait already, the gateway
+responds at once and without Preference-Applied, as RFC 7240 allows, and the client asks again.
 """
 
 import asyncio
@@ -26,15 +26,21 @@ _WAIT = re.compile(r'(?:^|,)\s*wait\s*=\s*"?([0-9]{1,1000})"?\s*(?=[,;]|$)', re.
 
 
 def wait_seconds(headers: Headers) -> int | None:
-    """Returns how long the client wants to wait, at most LONGEST_WAIT_SECONDS, or None without a valid `wait`. The first valid one
-    counts."""
+    """Returns how long the client wants to wait, at most LONGEST_WAIT_SECONDS, or None without a valid `wait`.
+
+    The first valid one counts.
+    """
     found = _WAIT.search(",".join(headers.getlist("Prefer")))
     return min(LONGEST_WAIT_SECONDS, int(found[1])) if found else None
 
 
 def will_wait(request: Request, gateway: Gateway, caller: Principal, image: Awaited) -> bool:
     """Returns whether `awaited` would wait, if it were called now."""
-    return bool(wait_seconds(request.headers)) and not image.status.is_final and gateway.limits.waits.is_free_for(caller.subject)
+    return (
+        bool(wait_seconds(request.headers))
+        and not image.status.is_final
+        and gateway.limits.waits.is_free_for(caller.subject)
+    )
 
 
 async def awaited(
@@ -45,9 +51,12 @@ async def awaited(
     read: Callable[[], Awaitable[Awaited]],
     is_final: Callable[[Awaited], bool] = has_final_status,
 ) -> tuple[Awaited, dict[str, str]]:
-    """Waits if the request asks for it. Returns the image as it is then, and the headers to respond with. Raises ImageNotFound.
+    """Waits if the request asks for it.
 
-    `image` may also be one rendition. `read` returns it as it is now."""
+    Returns the image as it is then, and the headers to respond with. Raises ImageNotFound.
+
+    `image` may also be one rendition. `read` returns it as it is now.
+    """
     seconds = wait_seconds(request.headers)
     if seconds is None:
         return image, {}
@@ -93,7 +102,10 @@ async def _wait(
 
 
 async def _uninterrupted(read: Callable[[], Awaitable[Awaited]]) -> Awaited:
-    """Lets a running query end if the wait is cancelled. Otherwise clients could close connections to the database by leaving."""
+    """Lets a running query end if the wait is cancelled.
+
+    Otherwise clients could close connections to the database by leaving.
+    """
     reading = asyncio.ensure_future(read())
     try:
         return await asyncio.shield(reading)

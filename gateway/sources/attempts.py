@@ -9,20 +9,31 @@ from common.domain.source import SourcePath
 from gateway.sources.records import PathImage
 from gateway.sources.send_file import advise_files
 
-_UNFITTING = errors.InvalidParameter, errors.InvalidProcessing, errors.ProcessingFailed, errors.SignatureNeeded, errors.RateLimited
+_UNFITTING = (
+    errors.InvalidParameter,
+    errors.InvalidProcessing,
+    errors.ProcessingFailed,
+    errors.SignatureNeeded,
+    errors.RateLimited,
+)
 
 
 class FileNeeded(Exception):
     """The origin must be asked again for the file of the picture, or of a watermark."""
 
     def __init__(self, file: PathImage, *, is_watermark: bool) -> None:
-        self.file, self.is_watermark = file, is_watermark
+        self.file = file
+        self.is_watermark = is_watermark
 
 
 class Attempt:
-    """What is tried for `url`: the options of `request`, on the image at `path`. They differ from the URL's for a fallback.
+    """What is tried for `url`: the options of `request`, on the image at `path`.
 
-    `needed`: the file to fetch first. `refetched`: the images whose files were, and whether the origin's bytes were usable."""
+    They differ from the URL's for a fallback.
+
+    `needed`: the file to fetch first. `refetched`: the images whose files were, and whether the origin's bytes were
+    usable.
+    """
 
     def __init__(self, url: ParsedRequest) -> None:
         self.needed: tuple[PathImage, bool] | None = None
@@ -30,8 +41,12 @@ class Attempt:
         self._start(url)
 
     def advance(self, error: Exception) -> None:
-        """Turns this into the next attempt. Raises the visitor's error if there is none."""
-        url, is_missing = self.url, isinstance(error, errors.ImageNotFound)
+        """Turns this into the next attempt.
+
+        Raises the visitor's error if there is none.
+        """
+        url = self.url
+        is_missing = isinstance(error, errors.ImageNotFound)
         if isinstance(error, FileNeeded):
             self.needed = error.file, error.is_watermark
         elif isinstance(error, errors.VariantLost) and not self._has_lost_variant:
@@ -52,7 +67,9 @@ class Attempt:
             raise error
 
     def _start(self, url: ParsedRequest) -> None:
-        self.url, self.is_missing, self.is_fallback = url, False, False
+        self.url = url
+        self.is_missing = False
+        self.is_fallback = False
         self._aim(url, url.source_path, url.version)
 
     def _aim(self, request: ParsedRequest, path: SourcePath, version: str = "") -> None:

@@ -34,9 +34,12 @@ async def choose_processing(
     marks: tuple[Upload, ...],
     accept: str,
 ) -> list[Processing]:
-    """Returns the canonical processings that may serve a request, the best first. `accept`: the client's header.
+    """Returns the canonical processings that may serve a request, the best first.
 
-    Raises InvalidProcessing, InvalidParameter, and what `FileFacts.at_page` does."""
+    `accept`: the client's header.
+
+    Raises InvalidProcessing, InvalidParameter, and what `FileFacts.at_page` does.
+    """
     upload = await facts.at_page(upload, request.options.page, visitor)
     orientation = await facts.orientation(upload) if request.options.as_stored else 1
 
@@ -54,8 +57,10 @@ def choose_leeway(request: ParsedRequest, upload: Upload, steps: Processing, acc
     """Returns the part of the URL's leeway that may change this variant, so that other variants keep their plain names."""
     if upload.frames > 1:
         return Leeway.NONE
-    given, offered = Format(upload.content_type), request.options.auto_formats
-    output, leeway = steps.output_format(given), Leeway.NONE
+    given = Format(upload.content_type)
+    offered = request.options.auto_formats
+    output = steps.output_format(given)
+    leeway = Leeway.NONE
 
     def may_get(kind: Format) -> bool:
         if kind in MODERN:
@@ -82,9 +87,15 @@ def _lossless_if_webp(steps: Processing, upload: Upload, policy: RenditionPolicy
 
 @lru_cache(maxsize=512)
 def _options(
-    request: ParsedRequest, upload: Upload, marks: tuple[Upload, ...], orientation: int, accept: str, policy: RenditionPolicy
+    request: ParsedRequest,
+    upload: Upload,
+    marks: tuple[Upload, ...],
+    orientation: int,
+    accept: str,
+    policy: RenditionPolicy,
 ) -> Sequence[Processing | Choice]:
-    original, offered = replace(Original.of(upload), orientation=orientation), request.options.auto_formats
+    original = replace(Original.of(upload), orientation=orientation)
+    offered = request.options.auto_formats
     steps = request.processing(original, marks)
     if not offered:
         for_photo = request.processing(replace(original, is_photo=True), marks) if original.kind in MODERN else steps
@@ -92,7 +103,8 @@ def _options(
     if steps.format is Format.SVG:
         return [steps]
     if Format.JXL in offered or (policy.auto_jxl and Format.AVIF in offered):
-        offered, policy = offered | {Format.JXL}, replace(policy, auto_jxl=True)
+        offered = offered | {Format.JXL}
+        policy = replace(policy, auto_jxl=True)
     withheld = [kind for kind in MODERN if kind not in offered]
     accept = ",".join(part for part in accept.lower().split(",") if not any(kind in part for kind in withheld))
     options = choices(steps, upload, accept, policy)
@@ -101,7 +113,10 @@ def _options(
 
 
 def _canonical(option: Processing | Choice, original: Original) -> Processing | Choice:
-    """Returns the canonical processing, as if the URL had named the format. So both URLs share a variant."""
+    """Returns the canonical processing, as if the URL had named the format.
+
+    So both URLs share a variant.
+    """
     if isinstance(option, Processing):
         return canonical(option, original)
     usual = canonical(option.usual, original)

@@ -19,9 +19,11 @@ from common.runtime.cache import Cache
 from gateway.sources.find_variant import VariantRequest, Variants
 from gateway.sources.unsigned_budget import Visitor
 
-# The image's own placeholder may be that of a crop or a marked picture, so a description has a small variant made for it.
+# The image's own placeholder may be that of a crop or a marked picture, so a description has a small variant made for
+# it.
 _WHOLE = parse("resize:100x100:down|frame:1|format:png")
-# Reading a copy's pixels takes tens of milliseconds, which no budget pays for. So a gateway keeps the results, of 20 kB each.
+# Reading a copy's pixels takes tens of milliseconds, which no budget pays for. So a gateway keeps the results, of 20 kB
+# each.
 MAX_THUMBNAILS = 512
 Thumbnails = Cache[tuple[str, str], Thumbnail]
 
@@ -38,7 +40,10 @@ async def describe_picture(
     is_first: bool,
     orientation: int,
 ) -> Variant:
-    """Returns the description in place of a picture. Only its small variants are stored. Raises what `Variants.find` does."""
+    """Returns the description in place of a picture.
+
+    Only its small variants are stored. Raises what `Variants.find` does.
+    """
     original = Original.of(upload)
     used: list[Variant] = []
 
@@ -56,7 +61,9 @@ async def describe_picture(
         frames=original.frames,
         pages=upload.pages,
         focus=original.focus,
-        placeholder=(await protected(_WHOLE, for_placeholder=True)).placeholder if description.needs_placeholder else None,
+        placeholder=(await protected(_WHOLE, for_placeholder=True)).placeholder
+        if description.needs_placeholder
+        else None,
         result_size=lambda: request.processing(original).size_after(original.size),
         orientation=orientation,
     )
@@ -71,8 +78,11 @@ async def describe_picture(
     else:
         written = description.write(facts)
     body, kind = (
-        (written.encode(), "text/plain") if isinstance(written, str) else (json.dumps(written).encode(), "application/json")
+        (written.encode(), "text/plain")
+        if isinstance(written, str)
+        else (json.dumps(written).encode(), "application/json")
     )
-    sha256, made_at = hashlib.sha256(body).hexdigest(), datetime.fromtimestamp(time_of(upload.id), UTC)
+    sha256 = hashlib.sha256(body).hexdigest()
+    made_at = datetime.fromtimestamp(time_of(upload.id), UTC)
     described = Variant(key="", content_type=kind, size_bytes=len(body), sha256=sha256, made_at=made_at, body=body)
     return replace(described, is_provisional=any(each.is_provisional for each in used))

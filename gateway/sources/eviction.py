@@ -1,7 +1,7 @@
 """The bookkeeping behind a source's responses: it counts uses, keeps each source within its `max_bytes`, and lends placeholders.
 
-No request waits for it. It is written in batches, and the bytes are added up only when they may be too many. What a crash or an
-outage loses is counted at its next use, or removed by the sweep.
+No request waits for it. It is written in batches, and the bytes are added up only when they may be too many. What a
+crash or an outage loses is counted at its next use, or removed by the sweep.
 """
 
 import asyncio
@@ -36,7 +36,8 @@ T = TypeVar("T")
 WRITE_SECONDS = 1.0
 # Other gateways add bytes too.
 MEASURE_SECONDS = 30.0
-BATCH_ROWS, MAX_BATCHES = 500, 10
+BATCH_ROWS = 500
+MAX_BATCHES = 10
 # While this many entries wait to be written, further ones are dropped.
 MAX_WAITING = 10_000
 # This share of `max_bytes` is freed in advance, so that a full source isn't measured for each batch.
@@ -45,7 +46,10 @@ HEADROOM = 0.01
 
 @dataclass(slots=True)
 class _Batch:
-    """What one source has used since the last write. `rows`: copies by query, and renditions. `new_bytes`: of what is new."""
+    """What one source has used since the last write.
+
+    `rows`: copies by query, and renditions. `new_bytes`: of what is new.
+    """
 
     variants: dict[VariantId, VariantUse] = field(default_factory=dict)
     rows: set[UUID] = field(default_factory=set)
@@ -53,10 +57,14 @@ class _Batch:
 
 
 class SourceStorage:
-    """Keeps each source within its `max_bytes`, for one process. An image keeps about `max_per_image` variants."""
+    """Keeps each source within its `max_bytes`, for one process.
+
+    An image keeps about `max_per_image` variants.
+    """
 
     def __init__(self, ports: Ports, max_per_image: int) -> None:
-        self._ports, self._max_per_image = ports, max_per_image
+        self._ports = ports
+        self._max_per_image = max_per_image
         self._batches: dict[Source, _Batch] = defaultdict(_Batch)
         # For each image: whether the picture shows all of it, and the picture.
         self._placeholders: dict[UUID, tuple[bool, Rendered]] = {}
@@ -74,7 +82,10 @@ class SourceStorage:
                 batch.new_bytes[variant_id] = variant.size_bytes
 
     def count_row(self, source: Source, job_id: UUID) -> None:
-        """Counts the use of a rendition. Only a size of an earlier release is charged to the source."""
+        """Counts the use of a rendition.
+
+        Only a size of an earlier release is charged to the source.
+        """
         if len(rows := self._batch_of(source).rows) < MAX_WAITING:
             rows.add(job_id)
 
@@ -86,11 +97,18 @@ class SourceStorage:
                 self._batch_of(source).new_bytes[upload.id] = upload.size_bytes
 
     def lend_placeholder(self, upload: Upload, steps: Processing, rendered: Rendered) -> None:
-        """Offers a new picture's placeholder to its image. That counts as proof that the whole file is readable."""
+        """Offers a new picture's placeholder to its image.
+
+        That counts as proof that the whole file is readable.
+        """
         if upload.content_type == Format.JPEG and isinstance(steps.leading_step, Crop):
             return  # decoding may have stopped below the crop
         is_whole = shows_whole_picture(upload, steps, rendered)
-        if rendered.color and (is_whole or upload.id not in self._placeholders) and len(self._placeholders) < MAX_WAITING:
+        if (
+            rendered.color
+            and (is_whole or upload.id not in self._placeholders)
+            and len(self._placeholders) < MAX_WAITING
+        ):
             self._placeholders[upload.id] = is_whole, rendered
             self._write_soon()
 
@@ -114,8 +132,10 @@ class SourceStorage:
         while self._batches or self._placeholders:
             with suppress(TimeoutError):
                 await asyncio.wait_for(self._is_urgent.wait(), WRITE_SECONDS)
-            batches, placeholders = self._batches, self._placeholders
-            self._batches, self._placeholders = defaultdict(_Batch), {}
+            batches = self._batches
+            placeholders = self._placeholders
+            self._batches = defaultdict(_Batch)
+            self._placeholders = {}
             try:
                 for source, batch in batches.items():
                     await self._write(source, batch)
@@ -126,9 +146,12 @@ class SourceStorage:
                 log.warning("sources' bookkeeping not written", service=error.service, reason=error.reason)
 
     async def _write(self, source: Source, batch: _Batch) -> None:
-        store, today = self._ports.variants, day_of(datetime.now(UTC))
+        store = self._ports.variants
+        today = day_of(datetime.now(UTC))
         for ids in _parts(list(batch.variants)):
-            recorded = await store.record(source.name, {each: batch.variants[each] for each in ids}, today, self._max_per_image)
+            recorded = await store.record(
+                source.name, {each: batch.variants[each] for each in ids}, today, self._max_per_image
+            )
             SOURCE_EVICTIONS.labels(source.name).inc(len(recorded.evicted))
             await self._delete([*recorded.orphans, *recorded.evicted])
         for job_ids in _parts(list(batch.rows)):

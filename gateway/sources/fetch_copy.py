@@ -1,7 +1,10 @@
-"""Fetch a file from a source's origin and record it as an image, the *copy*. Later, ask the origin whether the file has changed.
+"""Fetch a file from a source's origin and record it as an image, the *copy*.
 
-A copy can be fetched again, so its first fetch never waits for the disk, and a folder's file isn't stored at all. A file that fits
-into memory is stored while its first picture is rendered. If another gateway misses it meanwhile, it fetches it like any lost file.
+Later, ask the origin whether the file has changed.
+
+A copy can be fetched again, so its first fetch never waits for the disk, and a folder's file isn't stored at all. A
+file that fits into memory is stored while its first picture is rendered. If another gateway misses it meanwhile, it
+fetches it like any lost file.
 """
 
 import asyncio
@@ -61,19 +64,32 @@ class _Download(NamedTuple):
 
 
 def is_shown(path: SourcePath, upload: Upload) -> bool:
-    """Whether the path shows its key's holder. It shows no copy that is hidden, or that another origin has supplied."""
-    return upload.copy is None or (path.source.origin is not None and upload.copy.validator.startswith(path.fingerprint))
+    """Whether the path shows its key's holder.
+
+    It shows no copy that is hidden, or that another origin has supplied.
+    """
+    return upload.copy is None or (
+        path.source.origin is not None and upload.copy.validator.startswith(path.fingerprint)
+    )
 
 
 def keeps_changing() -> Unavailable:
-    """Returns the error for a path whose image was replaced again. Caches would keep a 404, although the path has a picture."""
-    return Unavailable("workers", "a path's image changed again", "The picture is changing; try again in a few seconds.")
+    """Returns the error for a path whose image was replaced again.
+
+    Caches would keep a 404, although the path has a picture.
+    """
+    return Unavailable(
+        "workers", "a path's image changed again", "The picture is changing; try again in a few seconds."
+    )
 
 
 class Fetch(NamedTuple):
-    """One request to an origin. `holder`: the copy that had the path's key when it `began`, by the database's clock.
+    """One request to an origin.
 
-    `needs_file`: no copy can be shown as it is, so the request has no condition, and the same bytes repair the copy."""
+    `holder`: the copy that had the path's key when it `began`, by the database's clock.
+
+    `needs_file`: no copy can be shown as it is, so the request has no condition, and the same bytes repair the copy.
+    """
 
     path: SourcePath
     holder: Upload | None
@@ -82,7 +98,10 @@ class Fetch(NamedTuple):
 
 
 class Fetched(NamedTuple):
-    """The image that has the path's key after a fetch. `content`: a new copy's file, if it is small."""
+    """The image that has the path's key after a fetch.
+
+    `content`: a new copy's file, if it is small.
+    """
 
     holder: Upload | None
     content: bytes | None = None
@@ -96,7 +115,9 @@ class CopyFetcher:
     """Asks sources' origins, and applies what they respond by the rule in common/domain/fetch.py."""
 
     def __init__(self, ports: Ports, limits: WorkLimits, policy: UploadPolicy) -> None:
-        self._ports, self._limits, self._policy = ports, limits, policy
+        self._ports = ports
+        self._limits = limits
+        self._policy = policy
         self._storing: set[asyncio.Task[None]] = set()
 
     async def flush(self, seconds: float) -> None:
@@ -105,8 +126,12 @@ class CopyFetcher:
             await asyncio.wait(self._storing, timeout=seconds)
 
     async def fetch(self, fetch: Fetch) -> Fetched:
-        """Adds, keeps, replaces or withdraws the path's copy. Raises Overtaken, and one of REFUSALS unless the copy stays."""
-        path, holder = fetch.path, fetch.holder
+        """Adds, keeps, replaces or withdraws the path's copy.
+
+        Raises Overtaken, and one of REFUSALS unless the copy stays.
+        """
+        path = fetch.path
+        holder = fetch.holder
         counter = SOURCE_REVALIDATIONS if holder else SOURCE_FETCHES
         try:
             fetched, result = await (self._renew(fetch, holder) if holder else self._add(fetch))
@@ -123,12 +148,20 @@ class CopyFetcher:
         return fetched
 
     async def _add(self, fetch: Fetch) -> tuple[Fetched, str]:
-        ports, source, account = self._ports, fetch.path.source, fetch_account(fetch.path.source.owner)
+        ports = self._ports
+        source = fetch.path.source
+        account = fetch_account(fetch.path.source.owner)
         async with self._download(fetch, "", in_place=source.is_folder) as download:
             file, options, measure = cast(_Download, download)
-            rules, content = self._policy.renditions, file.content
+            rules = self._policy.renditions
+            content = file.content
             upload = UploadRequest(
-                owner=source.owner, file=file, options=options, request_id=_request_id(), sender=account, measure=measure
+                owner=source.owner,
+                file=file,
+                options=options,
+                request_id=_request_id(),
+                sender=account,
+                measure=measure,
             )
             image = await check_upload(ports, self._limits, rules, upload)
             new = NEW_FILES.hold(image.id, content) if isinstance(content, bytes) and not source.is_folder else None
@@ -138,7 +171,9 @@ class CopyFetcher:
             count_accepted(image)
             if new:
                 self._store_later(image, new)
-            return Fetched(image, content if isinstance(content, bytes) and len(content) <= SMALL_BYTES else None), "stored"
+            return Fetched(
+                image, content if isinstance(content, bytes) and len(content) <= SMALL_BYTES else None
+            ), "stored"
         holder = await self._commit(fetch, image.sha256, cast(OriginCopy, image.copy).validator)
         # Another gateway has just added the same file, and may not have stored it yet.
         if new and holder and holder.copy and holder.sha256 == image.sha256 and holder.id not in NEW_FILES:
@@ -164,8 +199,11 @@ class CopyFetcher:
     async def _finish_storing(self, copy: Upload, file: NewFile, attempt: asyncio.Task[bool]) -> None:
         """Tries again until a copy's file is stored, and deletes it if the copy has gone meanwhile.
 
-        A failure alone deletes nothing, because another gateway may have stored and pinned the file."""
-        ports, account, pauses = self._ports, fetch_account(copy.owner), list(STORE_AGAIN_SECONDS)
+        A failure alone deletes nothing, because another gateway may have stored and pinned the file.
+        """
+        ports = self._ports
+        account = fetch_account(copy.owner)
+        pauses = list(STORE_AGAIN_SECONDS)
         while not await attempt and pauses:
             await asyncio.sleep(pauses.pop(0) * random.uniform(0.5, 1))  # noqa: S311 - not for security
             attempt = file.storing = asyncio.create_task(self._put(copy, file.content))
@@ -176,7 +214,9 @@ class CopyFetcher:
                 await ports.blobs.delete(Bucket.RAW, copy.raw_key)
 
     async def _renew(self, fetch: Fetch, holder: Upload) -> tuple[Fetched, str]:
-        sha256, validator, new = holder.sha256, cast(OriginCopy, holder.copy).validator, None
+        sha256 = holder.sha256
+        validator = cast(OriginCopy, holder.copy).validator
+        new = None
         async with self._download(fetch, "" if fetch.needs_file else validator) as download:
             if download:
                 sha256, validator = download.file.sha256, cast(OriginCopy, download.options.copy).validator
@@ -194,10 +234,19 @@ class CopyFetcher:
         return Fetched(after), "changed" if new else "unchanged"
 
     async def _commit(self, fetch: Fetch, sha256: str, validator: str) -> Upload | None:
-        """Returns the image that has the key afterwards. Raises Overtaken."""
-        path, known_id = fetch.path, fetch.holder.id if fetch.holder else None
+        """Returns the image that has the key afterwards.
+
+        Raises Overtaken.
+        """
+        path = fetch.path
+        known_id = fetch.holder.id if fetch.holder else None
         finding = Finding(
-            owner=path.source.owner, key=path.key, began=fetch.began, sha256=sha256, validator=validator, known_id=known_id
+            owner=path.source.owner,
+            key=path.key,
+            began=fetch.began,
+            sha256=sha256,
+            validator=validator,
+            known_id=known_id,
         )
         if (committed := await self._ports.paths.commit(finding)) is None:
             raise Overtaken
@@ -213,15 +262,26 @@ class CopyFetcher:
     async def _add_replacement(self, path: SourcePath, download: _Download) -> Image:
         """Adds the new bytes as an image, which takes the key once a worker has decoded it.
 
-        It is stored durably, because it also takes the owner's labels."""
-        owner, options, sender = path.source.owner, replace(download.options, replace=True), fetch_account(path.source.owner)
+        It is stored durably, because it also takes the owner's labels.
+        """
+        owner = path.source.owner
+        options = replace(download.options, replace=True)
+        sender = fetch_account(path.source.owner)
         upload = UploadRequest(
-            owner=owner, file=download.file, options=options, request_id=_request_id(), sender=sender, measure=download.measure
+            owner=owner,
+            file=download.file,
+            options=options,
+            request_id=_request_id(),
+            sender=sender,
+            measure=download.measure,
         )
         return await accept_upload(self._ports, self._limits, self._policy, upload, actor=None)
 
     async def _wait_for_check(self, new: Image) -> None:
-        """Returns when the new copy has the key, or is deleted because it can't be decoded. Raises Unavailable after too long."""
+        """Returns when the new copy has the key, or is deleted because it can't be decoded.
+
+        Raises Unavailable after too long.
+        """
 
         async def read() -> Image:
             if (image := await self._ports.images.get(new.id)) is None:
@@ -233,22 +293,35 @@ class CopyFetcher:
                 raise Unavailable("workers", "no worker has checked an origin's new bytes")
 
     @asynccontextmanager
-    async def _download(self, fetch: Fetch, validator: str, *, in_place: bool = False) -> AsyncIterator[_Download | None]:
-        """Yields the origin's file, or None if it still has this validator. The file is discarded on exit.
+    async def _download(
+        self, fetch: Fetch, validator: str, *, in_place: bool = False
+    ) -> AsyncIterator[_Download | None]:
+        """Yields the origin's file, or None if it still has this validator.
 
-        `in_place`: a folder's large file is only hashed, and not copied. It may change, so it must not be stored."""
-        path, source, max_bytes, download = fetch.path, fetch.path.source, self._policy.max_file_bytes, None
-        origin, condition = self._ports.origins[source.name], validator.removeprefix(path.fingerprint)
+        The file is discarded on exit.
+
+        `in_place`: a folder's large file is only hashed, and not copied. It may change, so it must not be stored.
+        """
+        path = fetch.path
+        source = fetch.path.source
+        max_bytes = self._policy.max_file_bytes
+        download = None
+        origin = self._ports.origins[source.name]
+        condition = validator.removeprefix(path.fingerprint)
         async with self._limits.fetches.slot(source.name), AsyncExitStack() as stack:
             async with origin.open(path.path, condition, path.target) as opened:
                 if opened is not None:
                     file: ReceivedFile | StoredFile
                     if (size_bytes := opened.size_bytes or 0) > max_bytes:
                         if source.can_draw(path.path):
-                            raise too_large("file", max_bytes, "To get a picture of it, the operator can raise MAX_FILE_BYTES.")
+                            raise too_large(
+                                "file", max_bytes, "To get a picture of it, the operator can raise MAX_FILE_BYTES."
+                            )
                         raise too_large("image", max_bytes)
                     if in_place and size_bytes > IN_PLACE_BYTES:
-                        file = await stack.enter_async_context(_hashed_in_place(cast(LocalOrigin, origin), path, opened))
+                        file = await stack.enter_async_context(
+                            _hashed_in_place(cast(LocalOrigin, origin), path, opened)
+                        )
                     else:
                         spool = stack.enter_context(self._limits.spool(fetch_account(source.owner), opened.size_bytes))
                         file = await receive_file(spool, opened.chunks, path.path, max_bytes)
@@ -270,7 +343,9 @@ async def _hashed_in_place(folder: LocalOrigin, path: SourcePath, opened: Origin
         if local.validator != opened.validator:
             raise OriginFailed("the file changed while it was read")
         sha256 = await folder.sha256_of(local)
-        yield StoredFile(key="", content=local.path, filename=path.path, size_bytes=opened.size_bytes or 0, sha256=sha256)
+        yield StoredFile(
+            key="", content=local.path, filename=path.path, size_bytes=opened.size_bytes or 0, sha256=sha256
+        )
 
 
 def _options(path: SourcePath, validator: str, began: datetime) -> UploadOptions:
@@ -283,7 +358,10 @@ def _request_id() -> str:
 
 
 def _label_of(path: SourcePath, error: Exception) -> str:
-    """Returns the metrics' label for an error. Logs a failure of the origin, whose reason visitors don't get."""
+    """Returns the metrics' label for an error.
+
+    Logs a failure of the origin, whose reason visitors don't get.
+    """
     if isinstance(error, OriginFailed):
         log.warning("origin failed", source=path.source.name, reason=error.reason)
         return "failed"

@@ -32,21 +32,34 @@ class FileFacts:
     """Reads each fact once, and keeps it in the image's record."""
 
     def __init__(self, ports: Ports, limits: WorkLimits, records: Records, policy: RenditionPolicy) -> None:
-        self._ports, self._limits, self._records, self._policy = ports, limits, records, policy
+        self._ports = ports
+        self._limits = limits
+        self._records = records
+        self._policy = policy
         self._reads, self._measurements = Coalescer(self._read), Coalescer(self._measure)
 
     async def orientation(self, upload: Upload) -> int:
-        """Returns EXIF's orientation, from 1 to 8. Raises FileLost, and what `located_original` does."""
+        """Returns EXIF's orientation, from 1 to 8.
+
+        Raises FileLost, and what `located_original` does.
+        """
         return await self._fact(upload, "orientation") if upload.content_type in _TURNED_BY_EXIF else 1
 
     async def is_photo(self, upload: Upload) -> bool:
-        """Returns whether a JPEG can take the file's place. Raises FileLost, and what `located_original` does."""
+        """Returns whether a JPEG can take the file's place.
+
+        Raises FileLost, and what `located_original` does.
+        """
         return bool(await self._fact(upload, "is photo"))
 
     async def at_page(self, upload: Upload, page: int, visitor: Visitor) -> Upload:
-        """Returns a PDF with the size of that page, and any other upload as it is. Measuring counts as a new variant.
+        """Returns a PDF with the size of that page, and any other upload as it is.
 
-        Raises InvalidProcessing if the page isn't there, ProcessingFailed, RateLimited, and what `measure_on_worker` does."""
+        Measuring counts as a new variant.
+
+        Raises InvalidProcessing if the page isn't there, ProcessingFailed, RateLimited, and what `measure_on_worker`
+        does.
+        """
         if page == 1 or upload.content_type != Format.PDF:
             return upload
         Processing(page=page).check_page(Format.PDF, upload.pages)
@@ -77,7 +90,9 @@ class FileFacts:
         upload, name = key
         account = fetch_account(upload.owner)
         async with self._limits.transfers.slot(account):
-            fact = await (self._read_orientation(upload, account) if name == "orientation" else is_photo(self._ports, upload))
+            fact = await (
+                self._read_orientation(upload, account) if name == "orientation" else is_photo(self._ports, upload)
+            )
         with self._records.changing_image(upload.id) as record:
             record.facts[name] = fact
         return fact
@@ -89,7 +104,9 @@ class FileFacts:
                     content = await fetch_file(self._ports, file, new_path) if isinstance(file, RawObject) else file
                 except (BlobNotFound, RenderInterrupted):
                     raise FileLost from None
-                return (await self._limits.in_thread(account, partial(inspect, content, self._policy.limits))).orientation
+                return (
+                    await self._limits.in_thread(account, partial(inspect, content, self._policy.limits))
+                ).orientation
 
     async def _measure(self, key: tuple[Upload, int, Visitor]) -> Measured | Failure:
         upload, page, visitor = key

@@ -1,4 +1,7 @@
-"""Finds the image that a source's path shows: in a cache, by its key, or at the origin. Concurrent requests share each step."""
+"""Finds the image that a source's path shows: in a cache, by its key, or at the origin.
+
+Concurrent requests share each step.
+"""
 
 import asyncio
 import time
@@ -30,7 +33,8 @@ from gateway.uploads.accept_upload import UploadPolicy
 
 # How long requests wait for a revalidation. Then they get the copy, and the revalidation goes on.
 REVALIDATION_SECONDS = 3.0
-# After a revalidation that failed or is slow, the copy is shown without asking for this long, or for `max_age` if that is less.
+# After a revalidation that failed or is slow, the copy is shown without asking for this long, or for `max_age` if that
+# is less.
 PAUSE_SECONDS = 10
 # How often a request looks its path up, if its fetches are overtaken.
 MAX_LOOKUPS = 4
@@ -65,11 +69,17 @@ class PathImages:
         stopping: asyncio.Event,
     ) -> None:
         """`fetch_seconds`: the timeout of a fetch from an origin."""
-        self._ports, self._limits, self._records, self._stopping = ports, limits, records, stopping
+        self._ports = ports
+        self._limits = limits
+        self._records = records
+        self._stopping = stopping
         self._timeout_seconds = fetch_seconds + LONGEST_WAIT_SECONDS
-        self._resolver, self.fetcher = PathResolver(ports, limits, records), CopyFetcher(ports, limits, policy)
+        self._resolver = PathResolver(ports, limits, records)
+        self.fetcher = CopyFetcher(ports, limits, policy)
         self._lookups, self._fetches = Coalescer(self._look_up, queues=[limits.path_lookups]), Coalescer(self._fetch)
-        self._admissions = Coalescer(self._admit, queues=[limits.renders, limits.signed_fetches, limits.unsigned_fetches])
+        self._admissions = Coalescer(
+            self._admit, queues=[limits.renders, limits.signed_fetches, limits.unsigned_fetches]
+        )
         # How far the database's clock is ahead of this one, at least.
         self._skew_seconds = 0.0
 
@@ -77,7 +87,8 @@ class PathImages:
         """Returns the first file that the path may mean and that is there, with its image.
 
         A `version` that is new to this gateway asks the origin again, within the budget.
-        Raises ImageNotFound, UnsupportedMedia, TooLarge, OriginFailed, RateLimited and Unavailable."""
+        Raises ImageNotFound, UnsupportedMedia, TooLarge, OriginFailed, RateLimited and Unavailable.
+        """
         if self._resolver.is_unambiguous(asked, version) and (upload := self._cached(asked, version)):
             return PathImage(asked, upload)
         async with waiting_client(client, self._stopping, self._timeout_seconds) as waiting:
@@ -98,10 +109,15 @@ class PathImages:
         raise keeps_changing()
 
     async def restore_file(self, client: Client, path: SourcePath, upload: Upload) -> bool:
-        """Asks the origin for a file that is lost or damaged, or that has changed in its folder. Raises what `find` does.
+        """Asks the origin for a file that is lost or damaged, or that has changed in its folder.
 
-        Returns False if the new bytes can't be used, but the store has the copy's own."""
-        shared = _Shared(path, "", (state := await self._read_state(path, VISITORS)).purged_at, state, restores_file=True)
+        Raises what `find` does.
+
+        Returns False if the new bytes can't be used, but the store has the copy's own.
+        """
+        shared = _Shared(
+            path, "", (state := await self._read_state(path, VISITORS)).purged_at, state, restores_file=True
+        )
         if shared.shown is None or shared.shown.id != upload.id or shared.shown.copy is None:
             return True
         try:
@@ -118,7 +134,10 @@ class PathImages:
         return True
 
     def note_damage(self, path: SourcePath) -> bool:
-        """Returns whether to ask the origin again for a damaged copy. The first damage starts a pause, as each such fetch does."""
+        """Returns whether to ask the origin again for a damaged copy.
+
+        The first damage starts a pause, as each such fetch does.
+        """
         with self._records.changing_path(path) as record:
             record.refetched_until = record.refetched_until or time.monotonic() + FAILURE_SECONDS
         return time.monotonic() >= record.refetched_until
@@ -131,11 +150,14 @@ class PathImages:
 
     def _is_due(self, path: SourcePath, upload: Upload, version: str) -> bool:
         """Whether this is a copy that needs a revalidation now."""
-        copy, record = upload.copy, self._records.path(path)
+        copy = upload.copy
+        record = self._records.path(path)
         if copy is None or (time.monotonic() < record.paused_until and not record.is_untried(version)):
             return False
         now = self._database_time()
-        is_stale = (now - copy.checked_at).total_seconds() >= path.source.max_age_seconds or is_far_ahead(copy.checked_at, now)
+        is_stale = (now - copy.checked_at).total_seconds() >= path.source.max_age_seconds or is_far_ahead(
+            copy.checked_at, now
+        )
         return is_stale or copy.purged_at is not None or record.is_new(version)
 
     def _database_time(self) -> datetime:
@@ -166,7 +188,13 @@ class PathImages:
         return state._replace(holder=self._records.set_image(path, state.holder))
 
     async def _image_at(
-        self, waiting: WaitingClient, timings: Timings, path: SourcePath, state: PathState, visitor: Visitor, version: str
+        self,
+        waiting: WaitingClient,
+        timings: Timings,
+        path: SourcePath,
+        state: PathState,
+        visitor: Visitor,
+        version: str,
     ) -> PathImage:
         """Raises Overtaken, and what `find` does."""
         record = self._records.path(path)
@@ -175,7 +203,9 @@ class PathImages:
             return PathImage(path, shown)
         if path.source.origin is None:
             raise ImageNotFound(NO_PICTURE)
-        failure = unraised(record.failure.reason) if not shown and record.failure and record.failure.is_current else None
+        failure = (
+            unraised(record.failure.reason) if not shown and record.failure and record.failure.is_current else None
+        )
         if failure and not record.is_untried(version):
             raise failure
         # Signed requests have their own admission, so they don't share the refusal of an unsigned one.
@@ -188,12 +218,16 @@ class PathImages:
                 raise failure or error from None
 
     async def _admit(self, key: tuple[_Shared, Visitor]) -> PathImage:
-        """Pays for a fetch, and waits for it. A revalidation is free unless it is for a new version."""
+        """Pays for a fetch, and waits for it.
+
+        A revalidation is free unless it is for a new version.
+        """
         shared, visitor = key
         if shared.shown and not shared.version:
             return await self._fetches.run(shared)
         fetches = self._limits.signed_fetches if visitor.is_signed else self._limits.unsigned_fetches
-        # A first fetch leads to a render. It waits for the workers now, so that a request that is shed has stored nothing.
+        # A first fetch leads to a render. It waits for the workers now, so that a request that is shed has stored
+        # nothing.
         render_slot = nullcontext() if shared.shown else self._limits.renders.slot(visitor.source_account)
         try:
             async with spending_on_fetch(self._ports, visitor), render_slot, fetches.slot(visitor.source.name):
@@ -213,14 +247,20 @@ class PathImages:
             if task.done():
                 return task.result()
         except Unavailable as error:
-            log.warning("revalidation postponed", source=shared.path.source.name, service=error.service, reason=error.reason)
+            log.warning(
+                "revalidation postponed", source=shared.path.source.name, service=error.service, reason=error.reason
+            )
         except OriginFailed:
             pass
-        self._remember(shared, has_responded=False, pause_seconds=max(1, min(PAUSE_SECONDS, shared.path.source.max_age_seconds)))
+        self._remember(
+            shared, has_responded=False, pause_seconds=max(1, min(PAUSE_SECONDS, shared.path.source.max_age_seconds))
+        )
         return PathImage(shared.path, shown)
 
     async def _fetch(self, shared: _Shared) -> PathImage:
-        path, holder, after = shared.path, shared.state.holder, None
+        path = shared.path
+        holder = shared.state.holder
+        after = None
         if not shared.version and self._records.path(path).fresh_image not in (None, holder):
             raise Overtaken  # another fetch has ended since the lookup
         copy = shared.shown and shared.shown.copy
@@ -241,17 +281,29 @@ class PathImages:
         self._remember(shared, has_responded=True)
         if shared.restores_file and holder and after.id == holder.id:
             with self._records.changing_path(path) as record:
-                record.refetched_until = time.monotonic() + FAILURE_SECONDS  # no budget pays for it, so it isn't repeated at once
+                # no budget pays for it, so it isn't repeated at once
+                record.refetched_until = time.monotonic() + FAILURE_SECONDS
         return PathImage(path, after, content)
 
     def _remember(
         self, shared: _Shared, *, has_responded: bool, failure: PathFailure | None = None, pause_seconds: float = 0
     ) -> None:
-        """Notes how a fetch has ended. Its failure or pause counts only if no later fetch or purge is known."""
+        """Notes how a fetch has ended.
+
+        Its failure or pause counts only if no later fetch or purge is known.
+        """
         with self._records.changing_path(shared.path) as record:
             if has_responded:
                 record.versions = with_version(record.versions, shared.version)
             else:
                 record.tried_versions = with_version(record.tried_versions, shared.version)
-            if record.known_at is None or record.known_at <= shared.state.now or is_far_ahead(record.known_at, shared.state.now):
-                record.known_at, record.failure, record.paused_until = shared.state.now, failure, time.monotonic() + pause_seconds
+            if (
+                record.known_at is None
+                or record.known_at <= shared.state.now
+                or is_far_ahead(record.known_at, shared.state.now)
+            ):
+                record.known_at, record.failure, record.paused_until = (
+                    shared.state.now,
+                    failure,
+                    time.monotonic() + pause_seconds,
+                )

@@ -1,6 +1,9 @@
-"""Finds a variant: in memory, in the store, or by one call to a render process. A new one is stored in the background.
+"""Finds a variant: in memory, in the store, or by one call to a render process.
 
-Concurrent requests share each step. A render that has begun ends even if its clients leave, so the next request finds the picture.
+A new one is stored in the background.
+
+Concurrent requests share each step. A render that has begun ends even if its clients leave, so the next request finds
+the picture.
 """
 
 import asyncio
@@ -38,13 +41,15 @@ from gateway.sources.file_facts import FileFacts
 from gateway.sources.pace_lookups import note_lookup, wait_to_look_up
 from gateway.sources.unsigned_budget import Visitor, VisitorBill, is_half_spent
 
-CACHE_BYTES, OVERHEAD_BYTES = 32 * 1024 * 1024, 4096
+CACHE_BYTES = 32 * 1024 * 1024
+OVERHEAD_BYTES = 4096
 # While this many pictures wait to be stored, further ones aren't stored.
 MAX_UNSTORED = 128
 # How long a gateway that stops waits for its pictures to be stored.
 FLUSH_SECONDS = 2.0
 # A drawing's size says little about its cost. Unsigned, it gets this much CPU time, and this multiple of its estimate.
-DRAWING_SECONDS, DRAWING_FACTOR = 2.0, 4
+DRAWING_SECONDS = 2.0
+DRAWING_FACTOR = 4
 Substitute = Callable[[], Awaitable[Variant | None]]
 
 
@@ -54,9 +59,11 @@ class VariantRequest:
 
     `steps` are canonical. `operators_marks`: the images that it may draw as watermarks, whoever owns them.
 
-    `is_first`: the image was added while this request ran, so the store has no variant of it. `content`: its file, if at hand.
+    `is_first`: the image was added while this request ran, so the store has no variant of it. `content`: its file, if
+    at hand.
     `for_placeholder`: the variant keeps its placeholder. It has a name of its own, so no URL shows its picture.
-    `leeway` and `edition` are part of the name too, so a plain name always means exactly its processing."""
+    `leeway` and `edition` are part of the name too, so a plain name always means exactly its processing.
+    """
 
     upload: Upload = field(compare=False)
     steps: Processing = field(compare=False)
@@ -77,7 +84,9 @@ class VariantRequest:
     @property
     def key_prefix(self) -> str:
         kind = "placeholder of " if self.for_placeholder else f"leeway {self.leeway.value} for " if self.leeway else ""
-        return f"{STAND_IN_PREFIX if self.is_stand_in else ''}edition {self.edition} of {kind}" if self.edition else kind
+        return (
+            f"{STAND_IN_PREFIX if self.is_stand_in else ''}edition {self.edition} of {kind}" if self.edition else kind
+        )
 
 
 class Variants:
@@ -86,7 +95,10 @@ class Variants:
     def __init__(
         self, ports: Ports, limits: WorkLimits, facts: FileFacts, policy: RenditionPolicy, stopping: asyncio.Event
     ) -> None:
-        self._ports, self._limits, self._policy, self._stopping = ports, limits, policy, stopping
+        self._ports = ports
+        self._limits = limits
+        self._policy = policy
+        self._stopping = stopping
         self._memory: Cache[VariantId, Variant] = Cache(
             CACHE_BYTES, CACHED_SECONDS, lambda each: OVERHEAD_BYTES + len(each.body or b"")
         )
@@ -97,7 +109,10 @@ class Variants:
         self.storage = SourceStorage(ports, policy.max_renditions)
 
     async def find_best(self, client: Client, choices: list[VariantRequest], substitute: Substitute | None) -> Variant:
-        """Returns the first variant that is stored or can be made, or else the substitute. Raises what `find` does."""
+        """Returns the first variant that is stored or can be made, or else the substitute.
+
+        Raises what `find` does.
+        """
         try:
             for request in choices[:-1]:
                 with suppress(InvalidProcessing):  # its watermark is deleted, and this format isn't stored
@@ -111,9 +126,11 @@ class Variants:
     async def find(self, client: Client, request: VariantRequest, substitute: Substitute | None = None) -> Variant:
         """Returns the variant, and makes it if it isn't stored.
 
-        `substitute` may find a picture that will do for now. The second half of the budget is kept for requests that have none.
+        `substitute` may find a picture that will do for now. The second half of the budget is kept for requests that
+        have none.
 
-        Raises RenderFailed, InvalidProcessing, RateLimited, what `located_original` does, and Unavailable on a timeout."""
+        Raises RenderFailed, InvalidProcessing, RateLimited, what `located_original` does, and Unavailable on a timeout.
+        """
         if (variant := self._memory.get(request.id)) and variant.body:
             return variant
         async with waiting_client(client, self._stopping, LONGEST_WAIT_SECONDS) as waiting:
@@ -121,7 +138,8 @@ class Variants:
                 return variant
             if substitute and await is_half_spent(self._ports, request.visitor) and (variant := await substitute()):
                 return variant
-            began, rendering = time.perf_counter(), 0.0
+            began = time.perf_counter()
+            rendering = 0.0
             try:
                 async with self._limits.waits.slot(request.visitor.account):
                     made, rendering = await waiting.wait_for(self._renders, request)
@@ -133,7 +151,10 @@ class Variants:
             return made
 
     async def stored(self, client: Client, request: VariantRequest) -> Variant | None:
-        """Returns the variant if it is stored. Raises Unavailable."""
+        """Returns the variant if it is stored.
+
+        Raises Unavailable.
+        """
         if (variant := self._memory.get(request.id)) and variant.body:
             return variant
         async with waiting_client(client, self._stopping, LONGEST_WAIT_SECONDS) as waiting:
@@ -152,7 +173,8 @@ class Variants:
 
     async def _read(self, request: VariantRequest) -> Variant | None:
         """Returns the stored variant, or else a rendition with the same processing."""
-        ports, visitor = self._ports, request.visitor
+        ports = self._ports
+        visitor = request.visitor
         if self._memory.get_stale(request.id) is None:
             await wait_to_look_up(self._limits.variant_lookups, visitor, self._limits.transfers, self._limits.reads)
         try:
@@ -200,9 +222,12 @@ class Variants:
         SOURCE_HANDOVERS.labels("taken" if reply.content else "missed").inc()
         SOURCE_RENDER_SECONDS.labels(request.visitor.source.name).inc(reply.seconds)
         served = stand_in if reply.edition < request.edition else request
-        # A large picture has to pass through the store. It gets the key of what it shows, so it is never found as `fill:face`.
+        # A large picture has to pass through the store. It gets the key of what it shows, so it is never found as
+        # `fill:face`.
         made = served if steps == request.steps else replace(served, steps=steps)
-        variant = replace(Variant.of(key, reply.rendered, reply.made_at, reply.content), is_provisional=made is not request)
+        variant = replace(
+            Variant.of(key, reply.rendered, reply.made_at, reply.content), is_provisional=made is not request
+        )
         if request.for_placeholder and reply.rendered.color and reply.rendered.thumbhash:
             variant = replace(variant, placeholder=(reply.rendered.color, reply.rendered.thumbhash))
         self._memory.put(served.id, variant)
@@ -215,8 +240,13 @@ class Variants:
 
     async def _call(self, request: VariantRequest) -> Render:
         """Has a worker render the variant, and pays for that from the budget."""
-        ports, upload, steps, visitor = self._ports, request.upload, request.steps, request.visitor
-        kind, source, account = Format(upload.content_type), visitor.source, visitor.workers_account(upload.owner)
+        ports = self._ports
+        upload = request.upload
+        steps = request.steps
+        visitor = request.visitor
+        kind = Format(upload.content_type)
+        source = visitor.source
+        account = visitor.workers_account(upload.owner)
         seconds = render_seconds(steps, kind, (upload.width, upload.height), max(1, upload.frames))
         cpu_seconds = DRAWING_SECONDS + DRAWING_FACTOR * seconds if kind.is_drawn and not visitor.is_signed else None
         call = WorkerCall(
@@ -228,29 +258,45 @@ class Variants:
             edition=request.edition,
             was_admitted=request.is_first,
         )
-        if not (source.cloud and is_free(source.cloud, (upload.key or "").removeprefix(source.key_prefix), upload, steps)):
-            call = replace(call, bill=VisitorBill(ports, visitor, seconds + upload.size_bytes / FETCHED_BYTES_PER_SECOND))
+        if not (
+            source.cloud and is_free(source.cloud, (upload.key or "").removeprefix(source.key_prefix), upload, steps)
+        ):
+            call = replace(
+                call, bill=VisitorBill(ports, visitor, seconds + upload.size_bytes / FETCHED_BYTES_PER_SECOND)
+            )
         render = partial(render_on_worker, ports, self._limits, call, upload, steps, self._policy)
-        async with self._limits.unsigned_videos.slot(source.name) if kind.is_video and not visitor.is_signed else nullcontext():
-            made = await render(content=request.content, key_prefix=request.key_prefix, operators_marks=request.operators_marks)
+        async with (
+            self._limits.unsigned_videos.slot(source.name) if kind.is_video and not visitor.is_signed else nullcontext()
+        ):
+            made = await render(
+                content=request.content, key_prefix=request.key_prefix, operators_marks=request.operators_marks
+            )
         if isinstance(made.reply, RenderedPicture):
-            # Pins the watermarks, so that a 404 at the origin doesn't delete them. A new id would outdate every variant.
+            # Pins the watermarks, so that a 404 at the origin doesn't delete them. A new id would outdate every
+            # variant.
             for mark_id in made.unpinned_marks:
                 async with self._limits.changes.slot(visitor.account):
                     await ports.keys.mark_linked(mark_id)
         return made
 
     async def _store(self, request: VariantRequest, variant: Variant) -> None:
-        """Stores a small picture, and counts a picture of any size. The worker has already stored a large one."""
+        """Stores a small picture, and counts a picture of any size.
+
+        The worker has already stored a large one.
+        """
         try:
             if variant.body:
                 async with self._limits.transfers.slot(request.visitor.account):
                     with stage("put"):
                         whole = variant.body + variant.trailer
-                        await self._ports.blobs.put(Bucket.PROCESSED, variant.key, whole, variant.content_type, durable=False)
+                        await self._ports.blobs.put(
+                            Bucket.PROCESSED, variant.key, whole, variant.content_type, durable=False
+                        )
             self.storage.count_variant(request.visitor.source, request.id, variant, is_new=True)
         except Unavailable as error:
-            log.warning("variant not stored", image_id=str(request.upload.id), service=error.service, reason=error.reason)
+            log.warning(
+                "variant not stored", image_id=str(request.upload.id), service=error.service, reason=error.reason
+            )
 
 
 async def _is_stored(ports: Ports, variant: Variant) -> bool:
@@ -262,7 +308,10 @@ async def _is_stored(ports: Ports, variant: Variant) -> bool:
 
 
 async def _stored_variant(ports: Ports, key: str) -> Variant | None:
-    """Reads a variant from the store. Returns None if the object is missing, cut short or damaged."""
+    """Reads a variant from the store.
+
+    Returns None if the object is missing, cut short or damaged.
+    """
     try:
         head = await ports.blobs.head(Bucket.PROCESSED, key, SMALL_BYTES + TRAILER_BYTES)
         size_bytes = head.size_bytes - TRAILER_BYTES
@@ -275,5 +324,7 @@ async def _stored_variant(ports: Ports, key: str) -> Variant | None:
         return None
     variant = Variant.from_trailer(key, trailer)
     return (
-        replace(variant, body=body) if variant and variant.size_bytes == size_bytes and variant.begins_with(head.content) else None
+        replace(variant, body=body)
+        if variant and variant.size_bytes == size_bytes and variant.begins_with(head.content)
+        else None
     )

@@ -24,10 +24,16 @@ GRACE_SECONDS = 600
 
 class Watermarks:
     def __init__(self, ports: Ports, limits: WorkLimits, records: Records, images: PathImages) -> None:
-        self._ports, self._limits, self._records, self._images = ports, limits, records, images
+        self._ports = ports
+        self._limits = limits
+        self._records = records
+        self._images = images
 
     async def find(self, client: Client, asked: SourcePath) -> PathImage:
-        """Returns the watermark at a path. Raises InvalidParameter if there is none that can be used, and Unavailable."""
+        """Returns the watermark at a path.
+
+        Raises InvalidParameter if there is none that can be used, and Unavailable.
+        """
         with for_a_watermark():
             try:
                 # A visitor can't choose the watermark, so a spent budget must not keep it from all pictures.
@@ -47,7 +53,8 @@ class Watermarks:
     async def check_formats(self, visitor: Visitor, mark_ids: Iterable[UUID], known: Iterable[Upload]) -> None:
         """Raises InvalidParameter if the source lacks the opt-in for a watermark's format, also for a stored variant.
 
-        `known`: watermarks that need no query."""
+        `known`: watermarks that need no query.
+        """
         by_id = {each.id: each for each in known}
         for mark_id in mark_ids:
             if (content_type := self._records.image(mark_id).content_type) is None:
@@ -76,7 +83,8 @@ class Watermarks:
 def for_a_watermark() -> Iterator[None]:
     """Turns a missing or unusable watermark into InvalidParameter.
 
-    Caches would keep an ImageNotFound, and it would lead to the source's fallback."""
+    Caches would keep an ImageNotFound, and it would lead to the source's fallback.
+    """
     try:
         yield
     except (ImageNotFound, OriginRefused):

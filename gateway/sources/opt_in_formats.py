@@ -28,19 +28,26 @@ def _not_shown(kind: Format) -> UnsupportedMedia:
 def check_shown(source: Source, upload: Upload) -> None:
     """Refuses a file whose opt-in the source lacks.
 
-    A copy gets the same error as the origin's file would. An upload is treated as missing."""
+    A copy gets the same error as the origin's file would. An upload is treated as missing.
+    """
     if (kind := MEASURED.get(upload.content_type)) and not kind.is_taken(source.opt_ins):
         raise _not_shown(kind) if upload.is_copy else ImageNotFound(NO_PICTURE)
 
 
-async def measure_for_source(ports: Ports, limits: WorkLimits, source: Source, content: bytes | Path, kind: Format) -> Measured:
-    """Measures an origin's file. A refused one costs the budget too. Raises what `measure_file` does.
+async def measure_for_source(
+    ports: Ports, limits: WorkLimits, source: Source, content: bytes | Path, kind: Format
+) -> Measured:
+    """Measures an origin's file.
 
-    All visitors share a fetch, so in a public source this is unsigned work."""
+    A refused one costs the budget too. Raises what `measure_file` does.
+
+    All visitors share a fetch, so in a public source this is unsigned work.
+    """
     if not kind.is_taken(source.opt_ins):
         raise _not_shown(kind)
     visitor = Visitor(source, is_signed=not source.public)
-    account, bill = visitor.workers_account(source.owner), VisitorBill(ports, visitor, paid=1)
+    account = visitor.workers_account(source.owner)
+    bill = VisitorBill(ports, visitor, paid=1)
     try:
         return await measure_file(ports, limits, content, visitor.account, account, bill=bill)
     except (UnsupportedMedia, TooLarge):

@@ -12,10 +12,14 @@ MAX_TOGETHER = 16
 
 
 async def wait_to_look_up(entrance: Slots, visitor: Visitor, *needed: Slots) -> None:
-    """Returns when the gateway has time for a lookup, and the `needed` limits have room. Raises Unavailable.
+    """Returns when the gateway has time for a lookup, and the `needed` limits have room.
 
-    A source's requests pass the `entrance` one by one, and each first lets the event loop serve all that have begun. That takes
-    microseconds on an idle gateway. The lookup itself holds no slot of the entrance, so those in a far store still overlap."""
+    Raises Unavailable.
+
+    A source's requests pass the `entrance` one by one, and each first lets the event loop serve all that have begun.
+    That takes microseconds on an idle gateway. The lookup itself holds no slot of the entrance, so those in a far store
+    still overlap.
+    """
     async with entrance.slot(visitor.source_account):
         await asyncio.sleep(0)
         for limit in needed:
@@ -28,8 +32,9 @@ async def wait_to_look_up(entrance: Slots, visitor: Visitor, *needed: Slots) -> 
 def note_lookup(limits: WorkLimits, visitor: Visitor, *, is_stored: bool) -> None:
     """Each stored picture lets one more of its source's lookups begin together, until a picture is new.
 
-    One by one, a page of stored pictures would wait for all busy connections at each picture. But new pictures must keep that
-    pace, or more would be fetched than the workers can render."""
+    One by one, a page of stored pictures would wait for all busy connections at each picture. But new pictures must
+    keep that pace, or more would be fetched than the workers can render.
+    """
     for entrance in (limits.path_lookups, limits.variant_lookups):
         if is_stored:
             entrance.widen(visitor.source_account, MAX_TOGETHER)

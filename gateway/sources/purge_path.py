@@ -1,8 +1,8 @@
 """Purge a source's path: forget its variants and failures, and have the next request ask the origin.
 
-A copy is only marked as stale, so its labels, renditions and links stay, and it is still shown while the origin is unavailable.
-Other gateways need no notification. They keep images and pictures for CACHED_SECONDS, and each lookup of a path
-tells them its last purge. records.py has the states of a path.
+A copy is only marked as stale, so its labels, renditions and links stay, and it is still shown while the origin is
+unavailable. Other gateways need no notification. They keep images and pictures for CACHED_SECONDS, and each lookup of a
+path tells them its last purge. records.py has the states of a path.
 """
 
 import asyncio
@@ -38,7 +38,8 @@ COPIES_AT_ONCE = 4
 class Target(NamedTuple):
     """A plain path, and the key that was asked for, which may be that of a copy by query or by spelling.
 
-    `is_one_of_many`: the query says which picture is meant, so the path's other copies are other pictures."""
+    `is_one_of_many`: the query says which picture is meant, so the path's other copies are other pictures.
+    """
 
     path: SourcePath
     key: str
@@ -46,16 +47,24 @@ class Target(NamedTuple):
 
 
 def targets_of_file(caller: Principal, file: SourcePath) -> list[Target]:
-    """Returns the targets to purge for a URL. Raises ImageNotFound if the source is somebody else's."""
+    """Returns the targets to purge for a URL.
+
+    Raises ImageNotFound if the source is somebody else's.
+    """
     if not caller.may_see(file.source.owner):
         raise ImageNotFound(NO_SOURCE.format("URL"))
     return [Target(file.plain, file.key, is_chosen_by_query(f"{file.path}?{file.query}"))]
 
 
 def targets_of_key(ports: Ports, caller: Principal, key: str) -> list[Target]:
-    """Returns the key's path in each source that the caller may purge. Raises ImageNotFound if there is none."""
+    """Returns the key's path in each source that the caller may purge.
+
+    Raises ImageNotFound if there is none.
+    """
     plain = key.partition(DIGEST_MARK)[0]
-    sources = [each for each in ports.sources.values() if caller.may_see(each.owner) and plain.startswith(each.key_prefix)]
+    sources = [
+        each for each in ports.sources.values() if caller.may_see(each.owner) and plain.startswith(each.key_prefix)
+    ]
     if not sources:
         raise ImageNotFound(NO_SOURCE.format("key"))
     return [Target(SourcePath(each, plain.removeprefix(each.key_prefix)), key) for each in sources]
@@ -64,9 +73,12 @@ def targets_of_key(ports: Ports, caller: Principal, key: str) -> list[Target]:
 async def purge_path(
     ports: Ports, pictures: SourcePictures, link_keys: Sequence[bytes], targets: list[Target]
 ) -> tuple[list[str], bool]:
-    """Purges the paths, and returns their cache tags and those of their images, and whether any had an image. It is safe to repeat.
+    """Purges the paths, and returns their cache tags and those of their images, and whether any had an image.
 
-    Raises InvalidParameter if a path has too many copies, or stands for many files."""
+    It is safe to repeat.
+
+    Raises InvalidParameter if a path has too many copies, or stands for many files.
+    """
     # Variants that this gateway has just made aren't recorded before that.
     await pictures.flush()
     tags: list[str] = []
@@ -96,8 +108,10 @@ async def purge_path(
 
 async def _check_is_one_file(ports: Ports, target: Target) -> None:
     """Refuses a wildcard or a folder, which CDNs would take, unless an image or a file of the origin has that very name."""
-    source, path = target.path.source, target.path.path
-    origin, has_name = ports.origins.get(source.name), bool(path.rpartition("/")[2])
+    source = target.path.source
+    path = target.path.path
+    origin = ports.origins.get(source.name)
+    has_name = bool(path.rpartition("/")[2])
     if await ports.keys.by_key(source.owner, target.key):
         return
     if has_name and "*" not in path and not (origin and await origin.has_folder(decoded_path(quote(path)))):
@@ -106,11 +120,16 @@ async def _check_is_one_file(ports: Ports, target: Target) -> None:
         with suppress(ImageNotFound, OriginRefused):
             async with origin.open(decoded_path(quote(path))):
                 return
-    raise InvalidParameter("url", "names no file. A purge takes no wildcard and no folder, so purge each picture by its own URL")
+    raise InvalidParameter(
+        "url", "names no file. A purge takes no wildcard and no folder, so purge each picture by its own URL"
+    )
 
 
 async def _in_folder(ports: Ports, asked: SourcePath) -> tuple[SourcePath, bool]:
-    """Returns the path that a folder's link leads to, and whether the folder is available. Other origins aren't asked."""
+    """Returns the path that a folder's link leads to, and whether the folder is available.
+
+    Other origins aren't asked.
+    """
     source: Source = asked.source
     if not source.is_folder:
         return asked, True
@@ -124,7 +143,8 @@ async def _in_folder(ports: Ports, asked: SourcePath) -> tuple[SourcePath, bool]
 
 async def _images_of(ports: Ports, target: Target, keys: list[str]) -> list[Upload]:
     """Returns the images that hold or wait for the plain keys and the target's own, and the path's other copies."""
-    owner, own_keys = target.path.source.owner, dict.fromkeys([*keys, target.key])
+    owner = target.path.source.owner
+    own_keys = dict.fromkeys([*keys, target.key])
     # Before the holders, so that a copy which takes its key meanwhile is found as one or the other.
     holders = [copy for key in own_keys for copy in await ports.keys.waiting_copies(owner, key)]
     holders += [holder for key in own_keys if (holder := await ports.keys.by_key(owner, key))]
@@ -136,7 +156,9 @@ async def _images_of(ports: Ports, target: Target, keys: list[str]) -> list[Uplo
         others |= {each.id: each for each in page}
     if len(others) > MAX_COPIES:
         if DIGEST_MARK not in target.key:
-            raise InvalidParameter("url", f"this path has over {MAX_COPIES} copies by query. Purge each by its URL, with the query")
+            raise InvalidParameter(
+                "url", f"this path has over {MAX_COPIES} copies by query. Purge each by its URL, with the query"
+            )
         others = {}
     return list(({each.id: each for each in holders} | others).values())
 

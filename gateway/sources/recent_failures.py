@@ -1,4 +1,7 @@
-"""Decides how long a gateway remembers a failure, and what visitors get. A purge makes it forget (see records.py)."""
+"""Decides how long a gateway remembers a failure, and what visitors get.
+
+A purge makes it forget (see records.py).
+"""
 
 import time
 from typing import Generic, NamedTuple, TypeVar
@@ -30,7 +33,10 @@ PathFailure = RecentFailure[ImageProcessorError]
 
 
 def path_failure(source: Source, error: ImageProcessorError, *, is_brief: bool) -> PathFailure:
-    """Returns what to remember of a path's error, as visitors get it. `is_brief`: for FAILURE_SECONDS at most."""
+    """Returns what to remember of a path's error, as visitors get it.
+
+    `is_brief`: for FAILURE_SECONDS at most.
+    """
     shown = _for_visitors(source, error) if isinstance(error, OriginRefused) else error
     seconds = min(MISSING_SECONDS, source.max_age_seconds) if isinstance(shown, ImageNotFound | TooLarge) else 0
     if not isinstance(error, ImageNotFound):
@@ -45,7 +51,10 @@ def render_failure(source: Source, failure: Failure) -> RecentFailure[Failure]:
 
 
 def unraised(error: ImageProcessorError) -> ImageProcessorError:
-    """Returns a new error of the same kind. One that was raised keeps its traceback in memory."""
+    """Returns a new error of the same kind.
+
+    One that was raised keeps its traceback in memory.
+    """
     if isinstance(error, UnsupportedMedia):
         return UnsupportedMedia(error.detail, needs_opt_in=error.needs_opt_in)
     return type(error)(error.reason if isinstance(error, OriginFailed) else error.detail)

@@ -1,4 +1,6 @@
-"""What one gateway remembers of paths and images, in a record for each. `Records.forget` drops them after a purge.
+"""What one gateway remembers of paths and images, in a record for each.
+
+`Records.forget` drops them after a purge.
 
 The database holds a path's state, as the image that has the path's key:
 
@@ -13,8 +15,8 @@ The database holds a path's state, as the image that has the path's key:
 
 A purge turns copied into purged. An upload makes any state uploaded, and deleting the image makes it unknown.
 
-A record only saves work. While it has a failure, an unknown or hidden path doesn't ask the origin. While it has a pause, a copied
-or purged path doesn't. tests/unit/sources/test_path_model.py holds the code to these rules.
+A record only saves work. While it has a failure, an unknown or hidden path doesn't ask the origin. While it has a
+pause, a copied or purged path doesn't. tests/unit/sources/test_path_model.py holds the code to these rules.
 """
 
 import asyncio
@@ -39,15 +41,20 @@ from gateway.sources.recent_failures import PathFailure, RecentFailure
 # A path with an image takes up to 4 KiB.
 MAX_IMAGES = 4096
 # For all other paths, at about RECORD_BYTES each: the missing ones, and those of which only the versions are left.
-OTHER_BYTES, RECORD_BYTES = 16 * 1024 * 1024, 500
+OTHER_BYTES = 16 * 1024 * 1024
+RECORD_BYTES = 500
 # For each path. A forgotten version costs a revalidation.
 MAX_VERSIONS = 64
 # The images' records, with their pages and failures. A failure takes as much memory as five of those.
-MAX_FACTS, FAILURE_WEIGHT = 40_000, 5
+MAX_FACTS = 40_000
+FAILURE_WEIGHT = 5
 
 
 class PathImage(NamedTuple):
-    """An image, and the path whose key it has. `content`: its file, if this request has just fetched it."""
+    """An image, and the path whose key it has.
+
+    `content`: its file, if this request has just fetched it.
+    """
 
     path: SourcePath
     upload: Upload
@@ -63,12 +70,16 @@ class _CachedImage(NamedTuple):
 
 @dataclass(slots=True)
 class PathRecord:
-    """What a gateway knows of a path. Each `until` is by the monotonic clock, and says how long its field counts.
+    """What a gateway knows of a path.
 
-    `known_at`: the last purge, or when the fetch that ended last began, whichever is later. It is by the database's clock.
+    Each `until` is by the monotonic clock, and says how long its field counts.
+
+    `known_at`: the last purge, or when the fetch that ended last began, whichever is later. It is by the database's
+    clock.
     `versions`: the hashes of those that the origin has responded to. `tried_versions`: those that it has failed at.
     `target_versions`: those for which the folder was asked.
-    `target`: where a folder's links lead. `watermark`: what the path last gave when it was used as one."""
+    `target`: where a folder's links lead. `watermark`: what the path last gave when it was used as one.
+    """
 
     image: _CachedImage | None = None
     failure: PathFailure | None = None
@@ -106,7 +117,8 @@ class PathRecord:
 class ImageRecord:
     """What a gateway has learnt of an image's file, which never changes, and what workers have lately failed to make of it.
 
-    `facts` are by name. `failures` are by page number or by variant."""
+    `facts` are by name. `failures` are by page number or by variant.
+    """
 
     facts: dict[str, int] = field(default_factory=dict)
     content_type: str | None = None
@@ -119,7 +131,10 @@ def with_version(versions: tuple[int, ...], version: str) -> tuple[int, ...]:
 
 
 class Records:
-    """Holds the records. Paths with an image have a cache of their own, so that missing paths can't evict them."""
+    """Holds the records.
+
+    Paths with an image have a cache of their own, so that missing paths can't evict them.
+    """
 
     def __init__(self, ports: Ports) -> None:
         self._notifier = ports.notifier
@@ -140,7 +155,10 @@ class Records:
 
     @contextmanager
     def changing_path(self, path: SourcePath) -> Iterator[PathRecord]:
-        """Yields the path's record, and keeps it afterwards. The block must not await anything."""
+        """Yields the path's record, and keeps it afterwards.
+
+        The block must not await anything.
+        """
         yield (record := self.path(path))
         self._with_image.pop(path, None)
         self._others.discard(path)
@@ -160,12 +178,18 @@ class Records:
 
     @contextmanager
     def changing_image(self, image_id: UUID) -> Iterator[ImageRecord]:
-        """Yields the image's record, and keeps it afterwards. The block must not await anything."""
+        """Yields the image's record, and keeps it afterwards.
+
+        The block must not await anything.
+        """
         yield (record := self.image(image_id))
         self._images.put(image_id, record)
 
     def set_image(self, path: SourcePath, upload: Upload | None) -> Upload | None:
-        """Notes which image has the path's key. Returns it without its names and labels, which can take 100 kilobytes."""
+        """Notes which image has the path's key.
+
+        Returns it without its names and labels, which can take 100 kilobytes.
+        """
         with self.changing_path(path) as record:
             record.drop_image()
             if upload:
@@ -178,14 +202,17 @@ class Records:
         """Forgets the failures from before the path's last purge, which any gateway may have made."""
         with self.changing_path(path) as record:
             if record.known_at is None or record.known_at < purged_at or is_far_ahead(record.known_at, now):
-                record.known_at, record.failure, record.paused_until = purged_at, None, 0
+                record.known_at = purged_at
+                record.failure = None
+                record.paused_until = 0
                 if holder:
                     self._images.discard(holder.id)
 
     def forget(self, paths: Collection[SourcePath], image_ids: Collection[UUID]) -> None:
         """Forgets these plain paths, in any spelling and with any query, and these images.
 
-        Only a link's last target stays, in case its folder is unavailable when it is asked again."""
+        Only a link's last target stays, in case its folder is unavailable when it is asked again.
+        """
         names = {each.path for each in paths}
         for path in [each for each in (*self._with_image, *self._others) if each.path in names and each.plain in paths]:
             record = self.path(path)

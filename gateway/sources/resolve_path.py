@@ -15,8 +15,8 @@ from common.ports.status_cache import CACHED_SECONDS
 from common.ports.work_limits import WorkLimits
 from gateway.sources.records import Records, with_version
 
-# How long a path's resolution is used, or for `max_age` if that is less. One that leads to another path is only used for
-# CACHED_SECONDS, so that every gateway soon follows a link that was changed.
+# How long a path's resolution is used, or for `max_age` if that is less. One that leads to another path is only used
+# for CACHED_SECONDS, so that every gateway soon follows a link that was changed.
 RESOLVED_SECONDS = 60
 # A drive that hangs must not hold up the copies.
 TIMEOUT_SECONDS = 3.0
@@ -24,18 +24,24 @@ TIMEOUT_SECONDS = 3.0
 
 class PathResolver:
     def __init__(self, ports: Ports, limits: WorkLimits, records: Records) -> None:
-        self._ports, self._limits, self._records = ports, limits, records
+        self._ports = ports
+        self._limits = limits
+        self._records = records
 
     def is_unambiguous(self, asked: SourcePath, version: str) -> bool:
         """Whether the path is known to mean only the file that it spells.
 
-        A web server may treat `a+b.jpg` and `a%2Bb.jpg` as different files, so `candidates` tries both."""
+        A web server may treat `a+b.jpg` and `a%2Bb.jpg` as different files, so `candidates` tries both.
+        """
         if asked.source.is_folder:
             return self._known_target(asked, version) == asked.path
         return asked.written.replace("+", "%2B") != quote(asked.path)
 
     async def candidates(self, asked: SourcePath, version: str) -> tuple[SourcePath, ...]:
-        """Returns the files that the path may mean, the likeliest first. Raises ImageNotFound if it leads into a private source."""
+        """Returns the files that the path may mean, the likeliest first.
+
+        Raises ImageNotFound if it leads into a private source.
+        """
         if self.is_unambiguous(asked, version):
             return (asked,)
         if asked.source.is_folder:
@@ -46,13 +52,18 @@ class PathResolver:
         return (literal, asked) if holder and _is_owners(holder) else (asked, literal)
 
     async def _in_folder(self, asked: SourcePath, version: str) -> SourcePath:
-        source, real = asked.source, self._known_target(asked, version) or await self._resolve(asked, version)
+        source = asked.source
+        real = self._known_target(asked, version) or await self._resolve(asked, version)
         if real == asked.path:
             return asked
         holder = await self._holder(asked)
         if source.hides(real) and (holder is None or holder.is_copy):
             raise ImageNotFound(NO_PICTURE)
-        return asked if (holder and _is_owners(holder)) or not _is_usable(real, source.key_prefix) else SourcePath(source, real)
+        return (
+            asked
+            if (holder and _is_owners(holder)) or not _is_usable(real, source.key_prefix)
+            else SourcePath(source, real)
+        )
 
     def _known_target(self, asked: SourcePath, version: str) -> str:
         record = self._records.path(asked)
@@ -61,7 +72,8 @@ class PathResolver:
 
     async def _resolve(self, asked: SourcePath, version: str) -> str:
         """While the folder is unavailable, the last result stays."""
-        real, seconds = self._records.path(asked).target or asked.path, RESOLVED_SECONDS
+        real = self._records.path(asked).target or asked.path
+        seconds = RESOLVED_SECONDS
         with suppress(OriginFailed, TimeoutError):
             async with asyncio.timeout(TIMEOUT_SECONDS):
                 real = await self._ports.origins[asked.source.name].resolve(asked.path)

@@ -1,4 +1,7 @@
-"""Open one of a source's `files` at its origin, for a visitor. Such a file has no row and no copy."""
+"""Open one of a source's `files` at its origin, for a visitor.
+
+Such a file has no row and no copy.
+"""
 
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
@@ -9,7 +12,15 @@ from common.domain.byte_range import ByteRange
 from common.domain.file_types import FILE_TYPES, extension_of
 from common.domain.link import seconds_left
 from common.domain.source import SourcePath
-from common.errors import ImageNotFound, ImageProcessorError, OriginFailed, OriginRefused, RateLimited, TooLarge, UnsupportedMedia
+from common.errors import (
+    ImageNotFound,
+    ImageProcessorError,
+    OriginFailed,
+    OriginRefused,
+    RateLimited,
+    TooLarge,
+    UnsupportedMedia,
+)
 from common.formats import MEASURED_EXTENSIONS, Format
 from common.observability.telemetry import log
 from common.ports import Ports
@@ -24,25 +35,35 @@ KNOWN_PATHS = 10_000
 
 
 class SourceFiles:
-    """Opens the files that sources send unchanged. A gateway has one."""
+    """Opens the files that sources send unchanged.
+
+    A gateway has one.
+    """
 
     def __init__(self, ports: Ports, limits: WorkLimits) -> None:
-        self._ports, self._limits = ports, limits
-        # Whether the origin had the file, by a hash of its path. It only decides who pays, so the origin is asked every time.
+        self._ports = ports
+        self._limits = limits
+        # Whether the origin had the file, by a hash of its path. It only decides who pays, so the origin is asked every
+        # time.
         self._was_found: Cache[int, bool] = Cache(KNOWN_PATHS, MISSING_SECONDS)
 
     @asynccontextmanager
     async def open(
         self, client: Client, request: ParsedRequest, part: ByteRange | None, piece_bytes: int
     ) -> AsyncIterator[FilePart]:
-        """Yields the part, or the whole file if the origin gives no such part. It holds a slot for downloads meanwhile.
+        """Yields the part, or the whole file if the origin gives no such part.
 
-        Raises ImageNotFound, LinkExpired, OriginFailed, RateLimited and Unavailable."""
-        path, source = request.source_path, request.source
+        It holds a slot for downloads meanwhile.
+
+        Raises ImageNotFound, LinkExpired, OriginFailed, RateLimited and Unavailable.
+        """
+        path = request.source_path
+        source = request.source
         seconds_left(request.options.expires_at)
         if not source.sends(path.path):
             raise ImageNotFound(NO_FILE)
-        visitor, known_as = Visitor(source, request.is_signed, client.address), hash(path)
+        visitor = Visitor(source, request.is_signed, client.address)
+        known_as = hash(path)
         # So requests for missing paths can't lock visitors out of the files that they were getting.
         if self._was_found.get_stale(known_as) is None:
             await spend_on_path(self._ports, visitor, 0)
@@ -63,9 +84,12 @@ class SourceFiles:
             self._was_found.put(known_as, True)
             yield file
 
-    async def _opened(self, stack: AsyncExitStack, path: SourcePath, part: ByteRange | None, piece_bytes: int) -> FilePart:
+    async def _opened(
+        self, stack: AsyncExitStack, path: SourcePath, part: ByteRange | None, piece_bytes: int
+    ) -> FilePart:
         source = path.source
-        origin, request = self._ports.origins[source.name], PartRequest(path.path, path.target, part, piece_bytes, source.sends)
+        origin = self._ports.origins[source.name]
+        request = PartRequest(path.path, path.target, part, piece_bytes, source.sends)
         # The origin may read `+` as a space, while the file's name has a plus sign.
         if path.written.replace("+", "%2B") == quote(path.path):
             with suppress(ImageNotFound):
@@ -84,8 +108,12 @@ def _for_visitors(path: SourcePath, error: ImageNotFound | OriginFailed) -> Imag
 
 
 def advise_files(path: SourcePath, error: UnsupportedMedia | TooLarge) -> ImageProcessorError:
-    """Returns the error for a path that has no picture. If the source could send it as a file, the error says how."""
-    source, extension = path.source, extension_of(path.path)
+    """Returns the error for a path that has no picture.
+
+    If the source could send it as a file, the error says how.
+    """
+    source = path.source
+    extension = extension_of(path.path)
     if extension not in FILE_TYPES or source.origin is None or source.can_draw(path.path):
         return error
     kind = MEASURED_EXTENSIONS.get(extension)

@@ -1,4 +1,7 @@
-"""Show the picture that a source's URL asks for. `SourcePictures._find` has the stages, and `show` tries again."""
+"""Show the picture that a source's URL asks for.
+
+`SourcePictures._find` has the stages, and `show` tries again.
+"""
 
 import asyncio
 import time
@@ -45,9 +48,11 @@ T = TypeVar("T")
 class ShownPicture(NamedTuple):
     """The picture that a source's URL shows.
 
-    `body`: the picture, if it is in memory. `max_age_seconds`: how long caches may keep it. `account`: who the limits charge.
+    `body`: the picture, if it is in memory. `max_age_seconds`: how long caches may keep it. `account`: who the limits
+    charge.
 
-    `image_ids`: the images that it is made of, which are its own and its watermarks."""
+    `image_ids`: the images that it is made of, which are its own and its watermarks.
+    """
 
     content: Content
     body: bytes | None
@@ -59,23 +64,30 @@ class ShownPicture(NamedTuple):
 
 
 class SourcePictures:
-    """Finds the pictures that sources' URLs show. A gateway has one."""
+    """Finds the pictures that sources' URLs show.
+
+    A gateway has one.
+    """
 
     def __init__(
         self, ports: Ports, limits: WorkLimits, policy: UploadPolicy, fetch_seconds: float, stopping: asyncio.Event
     ) -> None:
         """`fetch_seconds`: the timeout of a fetch from an origin."""
-        self._policy, self.records = policy.renditions, Records(ports)
+        self._policy = policy.renditions
+        self.records = Records(ports)
         self.facts = FileFacts(ports, limits, self.records, self._policy)
         self._images = PathImages(ports, limits, self.records, policy, fetch_seconds, stopping)
         self._watermarks = Watermarks(ports, limits, self.records, self._images)
         self._variants = Variants(ports, limits, self.facts, self._policy, stopping)
         self._thumbnails = Thumbnails(MAX_THUMBNAILS, max_age_seconds=3600)
 
-    async def show(self, client: Client, url: ParsedRequest, respond: Callable[[ParsedRequest, ShownPicture], Awaitable[T]]) -> T:
+    async def show(
+        self, client: Client, url: ParsedRequest, respond: Callable[[ParsedRequest, ShownPicture], Awaitable[T]]
+    ) -> T:
         """Calls `respond` with the request that is served and its picture, and returns the result.
 
-        Raises LinkExpired, ProcessingFailed, and what `PathImages.find` and `Variants.find` do."""
+        Raises LinkExpired, ProcessingFailed, and what `PathImages.find` and `Variants.find` do.
+        """
         attempt = Attempt(url)
         while True:
             seconds_left(attempt.url.options.expires_at)
@@ -87,18 +99,22 @@ class SourcePictures:
                 attempt.advance(error)  # to the same picture again, a fallback or a simpler URL; or it raises
 
     async def _find(self, client: Client, attempt: Attempt) -> ShownPicture:
-        request, variants = attempt.request, self._variants
+        request = attempt.request
+        variants = self._variants
         visitor = Visitor(request.source, attempt.url.is_signed, client.address)
 
-        # 1. The image at the path, and its watermarks. A first request pays for a fetch from the origin, which adds a copy.
+        # 1. The image at the path, and its watermarks. A first request pays for a fetch from the origin, which adds a
+        #    copy.
         file = path, upload, content = await self._images.find(client, attempt.path, visitor, attempt.version)
         check_shown(path.source, upload)
         mark_files = [await self._watermarks.find(client, each) for each in request.mark_paths]
         if attempt.refetched.get(upload.id) is False:
-            upload = replace(upload, key=None)  # without its key, the file is read from the store, and not from its folder
+            # without its key, the file is read from the store, and not from its folder
+            upload = replace(upload, key=None)
         if path.target:  # a copy by query counts in the source's `max_bytes`
             variants.storage.count_copy(path.source, upload)
-        marks, is_first = tuple(each.upload for each in mark_files), attempt.began <= time_of(upload.id) <= time.time()
+        marks = tuple(each.upload for each in mark_files)
+        is_first = attempt.began <= time_of(upload.id) <= time.time()
         try:
             if description := request.options.description:
                 orientation = await self.facts.orientation(upload) if description.needs_orientation else 1
@@ -116,13 +132,15 @@ class SourcePictures:
                 )
                 return self._shown(attempt, visitor, file, variant, [])
 
-            # 2. The processing, from the URL's options, the source's protections, the image's size and the accepted formats.
+            # 2. The processing, from the URL's options, the source's protections, the image's size and the accepted
+            #    formats.
             choose = partial(self._choose, client, visitor, PathImage(path, upload, content), marks, is_first)
             choices = await choose(request)
             if mark_ids := choices[-1].steps.marks:  # all choices have the same
                 await self._watermarks.check_formats(visitor, mark_ids, marks)
 
-            # 3. The variant: from memory, from the store, or paid for and rendered by a worker. It is stored behind the response.
+            # 3. The variant: from memory, from the store, or paid for and rendered by a worker. It is stored behind the
+            #    response.
             substitute = None if is_first else partial(earlier_variant, variants, client, request, choose)
             variant = await variants.find_best(client, choices, substitute)
         except (FileLost, RenderFailed) as error:
@@ -132,7 +150,10 @@ class SourcePictures:
         return self._shown(attempt, visitor, file, variant, mark_ids)
 
     async def originals(self, client: Client, request: ParsedRequest) -> tuple[Upload, tuple[Upload, ...]]:
-        """Returns the image at the URL's path, and its watermarks. It fetches and raises as `show` does, but renders nothing."""
+        """Returns the image at the URL's path, and its watermarks.
+
+        It fetches and raises as `show` does, but renders nothing.
+        """
         visitor = Visitor(request.source, request.is_signed, client.address)
         path, upload, _ = await self._images.find(client, request.source_path, visitor, request.version)
         check_shown(path.source, upload)
@@ -144,26 +165,51 @@ class SourcePictures:
         self._variants.forget(image_ids)
 
     async def flush(self) -> None:
-        """Finishes the background work. Call it before the gateway stops."""
+        """Finishes the background work.
+
+        Call it before the gateway stops.
+        """
         await asyncio.gather(self._images.fetcher.flush(FLUSH_SECONDS), self._variants.flush())
 
     async def _choose(
-        self, client: Client, visitor: Visitor, file: PathImage, marks: tuple[Upload, ...], is_first: bool, request: ParsedRequest
+        self,
+        client: Client,
+        visitor: Visitor,
+        file: PathImage,
+        marks: tuple[Upload, ...],
+        is_first: bool,
+        request: ParsedRequest,
     ) -> list[VariantRequest]:
         """Returns the variants that may serve the request, the best first."""
-        operators = frozenset(image.id for mark, image in zip(request.options.marks, marks, strict=True) if mark.is_operators)
+        operators = frozenset(
+            image.id for mark, image in zip(request.options.marks, marks, strict=True) if mark.is_operators
+        )
         chosen = await choose_processing(self.facts, self._policy, request, visitor, file.upload, marks, client.accept)
-        new = partial(VariantRequest, visitor=visitor, operators_marks=operators, is_first=is_first, content=file.content)
-        return [new(file.upload, steps, leeway=choose_leeway(request, file.upload, steps, client.accept)) for steps in chosen]
+        new = partial(
+            VariantRequest, visitor=visitor, operators_marks=operators, is_first=is_first, content=file.content
+        )
+        return [
+            new(file.upload, steps, leeway=choose_leeway(request, file.upload, steps, client.accept))
+            for steps in chosen
+        ]
 
-    def _shown(self, attempt: Attempt, visitor: Visitor, file: PathImage, variant: Variant, mark_ids: list[UUID]) -> ShownPicture:
+    def _shown(
+        self, attempt: Attempt, visitor: Visitor, file: PathImage, variant: Variant, mark_ids: list[UUID]
+    ) -> ShownPicture:
         (path, upload, _), seconds = file, attempt.url.max_age_seconds
         if attempt.is_missing or attempt.is_over_budget or variant.is_provisional:
             seconds = min(seconds, MISSING_SECONDS)
-        if upload.copy and not attempt.is_missing and (upload.copy.purged_at or self.records.path(path).is_new(attempt.version)):
+        if (
+            upload.copy
+            and not attempt.is_missing
+            and (upload.copy.purged_at or self.records.path(path).is_new(attempt.version))
+        ):
             seconds = min(seconds, PAUSE_SECONDS)  # the origin couldn't be asked
-        content, image_ids = _content_of(upload, variant), (upload.id, *mark_ids)
-        return ShownPicture(content, variant.body, variant.made_at, seconds, attempt.is_fallback, visitor.account, image_ids)
+        content = _content_of(upload, variant)
+        image_ids = (upload.id, *mark_ids)
+        return ShownPicture(
+            content, variant.body, variant.made_at, seconds, attempt.is_fallback, visitor.account, image_ids
+        )
 
     async def _refetch(self, client: Client, attempt: Attempt, file: PathImage, is_watermark: bool) -> None:
         with for_a_watermark() if is_watermark else nullcontext():
@@ -171,11 +217,14 @@ class SourcePictures:
         if len(attempt.refetched) > MAX_REFETCHES:
             raise keeps_changing()
 
-    def _error_for(self, error: FileLost | RenderFailed, attempt: Attempt, file: PathImage, marks: list[PathImage]) -> Exception:
+    def _error_for(
+        self, error: FileLost | RenderFailed, attempt: Attempt, file: PathImage, marks: list[PathImage]
+    ) -> Exception:
         """Returns FileNeeded if the origin may mend the file that a failure concerns, and else the visitor's error."""
         failure = error.failure if isinstance(error, RenderFailed) else None
         cause_id = failure.mark_id if failure and failure.mark_id else file.upload.id
-        cause = next((each for each in (file, *marks) if each.upload.id == cause_id), None)  # a watermark by id has no path
+        # a watermark by id has no path
+        cause = next((each for each in (file, *marks) if each.upload.id == cause_id), None)
         if cause and (failure is None or failure.code is FailureCode.SOURCE_MISSING):
             if cause_id not in attempt.refetched:
                 return FileNeeded(cause, is_watermark=cause is not file)

@@ -1,7 +1,9 @@
-"""Count unsigned work against a public source's budgets. Signed requests, and all while Redis is unavailable, are admitted.
+"""Count unsigned work against a public source's budgets.
 
-A source has two budgets of `new_per_minute`: one for what is stored, and one for the paths that its origin is asked for. So missing
-paths can't use up the first. One client's address gets half of each.
+Signed requests, and all while Redis is unavailable, are admitted.
+
+A source has two budgets of `new_per_minute`: one for what is stored, and one for the paths that its origin is asked
+for. So missing paths can't use up the first. One client's address gets half of each.
 """
 
 import math
@@ -17,15 +19,20 @@ from common.observability.telemetry import RATE_UNKNOWN, log
 from common.ports import Ports
 
 # A unit of the budget stands for up to this much CPU time, and for this many bytes.
-UNIT_SECONDS, UNIT_BYTES = 0.5, 4 * 1024 * 1024
-_STORED, _PATHS = "source", "paths of"
+UNIT_SECONDS = 0.5
+UNIT_BYTES = 4 * 1024 * 1024
+_STORED = "source"
+_PATHS = "paths of"
 
 
 @dataclass(frozen=True, slots=True)
 class Visitor:
-    """Who asks a source for a picture. `address`: the client's, or "" if it is unknown.
+    """Who asks a source for a picture.
 
-    Visitors that differ only in the address are equal, so they share tasks."""
+    `address`: the client's, or "" if it is unknown.
+
+    Visitors that differ only in the address are equal, so they share tasks.
+    """
 
     source: Source
     is_signed: bool
@@ -38,7 +45,10 @@ class Visitor:
 
     @property
     def source_account(self) -> str:
-        """The account in limits whose holders wait for the origin. So a stalled origin holds up no other source of its owner."""
+        """The account in limits whose holders wait for the origin.
+
+        So a stalled origin holds up no other source of its owner.
+        """
         return f"source:{self.source.name}/{self.account}"
 
     def workers_account(self, owner: str) -> Account:
@@ -47,13 +57,19 @@ class Visitor:
 
 
 def fetch_account(owner: str) -> str:
-    """Returns the account that the limits charge for an owner's fetches. Anybody can cause one, so links don't share it."""
+    """Returns the account that the limits charge for an owner's fetches.
+
+    Anybody can cause one, so links don't share it.
+    """
     return f"fetches for {owner}"
 
 
 @asynccontextmanager
 async def spending_on_fetch(ports: Ports, visitor: Visitor) -> AsyncIterator[None]:
-    """Wraps a request to the origin. If the block raises an error, it counts only as a missing path. Raises RateLimited."""
+    """Wraps a request to the origin.
+
+    If the block raises an error, it counts only as a missing path. Raises RateLimited.
+    """
     await _spend(ports, visitor, _STORED, 0)
     await spend_on_path(ports, visitor, 1)
     yield
@@ -62,13 +78,19 @@ async def spending_on_fetch(ports: Ports, visitor: Visitor) -> AsyncIterator[Non
 
 
 async def spend_on_path(ports: Ports, visitor: Visitor, units: int) -> None:
-    """Counts missing paths. With 0 units, it only checks that one is left. Raises RateLimited."""
+    """Counts missing paths.
+
+    With 0 units, it only checks that one is left. Raises RateLimited.
+    """
     await _spend(ports, visitor, _PATHS, units)
 
 
 @dataclass(slots=True)
 class VisitorBill:
-    """The `Bill` of a visitor's call to a worker. `seconds`: its estimate. `paid`: the units that were paid in advance."""
+    """The `Bill` of a visitor's call to a worker.
+
+    `seconds`: its estimate. `paid`: the units that were paid in advance.
+    """
 
     ports: Ports
     visitor: Visitor
@@ -82,7 +104,8 @@ class VisitorBill:
         await _spend(self.ports, self.visitor, _STORED, self.paid)
 
     async def charge(self, cpu_seconds: float) -> None:
-        units, name = math.ceil(cpu_seconds / UNIT_SECONDS) - self.paid, self.visitor.source.name
+        units = math.ceil(cpu_seconds / UNIT_SECONDS) - self.paid
+        name = self.visitor.source.name
         if units > 0 and not self.visitor.is_signed:
             with suppress(Unavailable):
                 await self.ports.budgets[name].charge(f"{_STORED} {name}", units)
@@ -106,8 +129,11 @@ async def _spend(ports: Ports, visitor: Visitor, budget: str, units: int) -> Non
     """With 0 units, only checks that one is left."""
     if visitor.is_signed:
         return
-    name, address = visitor.source.name, visitor.address
-    limiter, whole, own = ports.budgets[name], f"{budget} {name}", f"{budget} {name} for {address}"
+    name = visitor.source.name
+    address = visitor.address
+    limiter = ports.budgets[name]
+    whole = f"{budget} {name}"
+    own = f"{budget} {name} for {address}"
     # An address pays double from a budget of the same size, which makes it half.
     doubled = min(2 * max(1, units), visitor.source.new_per_minute)
     try:
@@ -122,7 +148,9 @@ async def _spend(ports: Ports, visitor: Visitor, budget: str, units: int) -> Non
         await (limiter.admit if units else limiter.check)(whole, max(1, units))
     except RateLimited as error:
         share = ", and half of them for one client" if error.address else ""
-        error.detail = f"This source makes {error.limit} new pictures a minute{share}; try again in {error.reset_seconds} seconds."
+        error.detail = (
+            f"This source makes {error.limit} new pictures a minute{share}; try again in {error.reset_seconds} seconds."
+        )
         raise
     except Unavailable as error:
         RATE_UNKNOWN.inc()

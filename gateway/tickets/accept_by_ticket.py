@@ -18,7 +18,14 @@ from common.ports import Ports
 from common.ports.renderer import Measured
 from common.ports.work_limits import ReceivedFile, WorkLimits
 from gateway.rate_limit import check_rate
-from gateway.tickets.check_ticket import check_owners_rate, count_for_owner, holders_of, own_account, upload_slot, valid_ticket
+from gateway.tickets.check_ticket import (
+    check_owners_rate,
+    count_for_owner,
+    holders_of,
+    own_account,
+    upload_slot,
+    valid_ticket,
+)
 from gateway.uploads.accept_upload import UploadPolicy, UploadRequest, accept_upload, check_taken
 from gateway.uploads.measure_file import measure_file
 
@@ -27,11 +34,20 @@ ReceiveFile = Callable[[str, int], AbstractAsyncContextManager[ReceivedFile]]
 
 
 async def accept_by_ticket(
-    ports: Ports, limits: WorkLimits, policy: UploadPolicy, secret: str, receive: ReceiveFile, key: str | None, request_id: str
+    ports: Ports,
+    limits: WorkLimits,
+    policy: UploadPolicy,
+    secret: str,
+    receive: ReceiveFile,
+    key: str | None,
+    request_id: str,
 ) -> tuple[Ticket, Image]:
-    """Receives the file only once the ticket and the rates allow it. `key`: the idempotency key.
+    """Receives the file only once the ticket and the rates allow it.
 
-    Raises InvalidTicket, TicketExpired, RateLimited, and what `accept_upload` does."""
+    `key`: the idempotency key.
+
+    Raises InvalidTicket, TicketExpired, RateLimited, and what `accept_upload` does.
+    """
     ticket = await valid_ticket(ports, limits, secret)
     sender = holders_of(ticket.owner)
     if key is None:
@@ -42,7 +58,8 @@ async def accept_by_ticket(
     # No header's key has a tab, so this can't be one of the owner's keys, or another ticket's.
     own_key = key and f"{ticket.id}\t{key}"
     async with upload_slot(limits, ticket), receive(sender, min(ticket.max_bytes, policy.max_file_bytes)) as file:
-        options, count = stored_options(ticket), partial(count_for_owner, ports, limits, ticket.owner)
+        options = stored_options(ticket)
+        count = partial(count_for_owner, ports, limits, ticket.owner)
         measure = partial(_measure_for_holder, ports, limits, ticket, file)
         upload = UploadRequest(
             owner=ticket.owner,
@@ -54,7 +71,9 @@ async def accept_by_ticket(
             sender=sender,
             measure=measure,
         )
-        image = await accept_upload(ports, limits, policy, upload, actor=Actor(f"ticket:{ticket.id}", ticket.owner), on_new=count)
+        image = await accept_upload(
+            ports, limits, policy, upload, actor=Actor(f"ticket:{ticket.id}", ticket.owner), on_new=count
+        )
     # The ticket was read before the upload, so it lacks this name.
     return replace(ticket, sent_names={image.id: safe_name(file.filename, image.content_type)}), image
 
@@ -64,11 +83,14 @@ async def _measure_for_holder(
 ) -> Measured:
     """Measures a file for a ticket's holder.
 
-    Uses up an upload first, so that a holder can't keep the workers busy with files that are refused. An outage releases it.
+    Uses up an upload first, so that a holder can't keep the workers busy with files that are refused. An outage
+    releases it.
 
-    A file that came by this ticket isn't measured again, so a page can repeat its upload even on a used-up ticket."""
+    A file that came by this ticket isn't measured again, so a page can repeat its upload even on a used-up ticket.
+    """
     check_taken(stored_options(ticket), kind)
-    sender, filename = holders_of(ticket.owner), safe_name(file.filename, kind)
+    sender = holders_of(ticket.owner)
+    filename = safe_name(file.filename, kind)
     for earlier_id in (each for each, name in ticket.sent_names.items() if name == filename):
         async with limits.reads.slot(sender):
             earlier = await ports.images.get(earlier_id)

@@ -1,6 +1,9 @@
-"""Finds the ticket whose secret is in a request's path, and keeps its holder within a budget. Secrets are never logged.
+"""Finds the ticket whose secret is in a request's path, and keeps its holder within a budget.
 
-A holder is anonymous. They take none of the owner's slots, and only the images that they add count against the owner's rate.
+Secrets are never logged.
+
+A holder is anonymous. They take none of the owner's slots, and only the images that they add count against the owner's
+rate.
 """
 
 from collections.abc import AsyncIterator, Iterator
@@ -24,7 +27,10 @@ from gateway.rate_limit import check_rate
 
 
 async def valid_ticket(ports: Ports, limits: WorkLimits, secret: str, *, is_direct: bool = False) -> Ticket:
-    """Returns the ticket, also if its uploads are used up. Raises InvalidTicket and TicketExpired."""
+    """Returns the ticket, also if its uploads are used up.
+
+    Raises InvalidTicket and TicketExpired.
+    """
     async with limits.reads.slot(holders_of("*")):
         with confirmed_reads(enabled=False):  # anybody can ask, and must not cause a write
             ticket = await ports.tickets.ticket_with(hash_of(secret))
@@ -41,7 +47,10 @@ def own_account(ticket: Ticket) -> str:
 
 
 def holders_of(owner: str) -> str:
-    """The account for the gateway's slots. All holders share it, because a shop gives anybody as many tickets as they ask for."""
+    """The account for the gateway's slots.
+
+    All holders share it, because a shop gives anybody as many tickets as they ask for.
+    """
     return f"ticket holders of {owner}"
 
 
@@ -68,7 +77,10 @@ def hiding_the_owner() -> Iterator[None]:
 
 
 async def check_owners_rate(ports: Ports, limits: WorkLimits, owner: str) -> None:
-    """Raises RateLimited if the owner has no request left for an upload. Counts nothing."""
+    """Raises RateLimited if the owner has no request left for an upload.
+
+    Counts nothing.
+    """
     if ports.limiter is None:
         return
     try:
@@ -81,7 +93,10 @@ async def check_owners_rate(ports: Ports, limits: WorkLimits, owner: str) -> Non
 
 
 async def count_for_owner(ports: Ports, limits: WorkLimits, owner: str) -> None:
-    """Counts an upload against the owner's rate. It is accepted already, so nothing can refuse it."""
+    """Counts an upload against the owner's rate.
+
+    It is accepted already, so nothing can refuse it.
+    """
     if ports.limiter is not None:
         with suppress(RateLimited, Unavailable):
             async with limits.reads.slot(holders_of(owner)):
@@ -89,7 +104,10 @@ async def count_for_owner(ports: Ports, limits: WorkLimits, owner: str) -> None:
 
 
 async def admit_reader(ports: Ports, limits: WorkLimits, secret: str, image_id: UUID) -> Ticket:
-    """Returns the ticket by which the image came. Raises ImageNotFound, RateLimited, and what `valid_ticket` does."""
+    """Returns the ticket by which the image came.
+
+    Raises ImageNotFound, RateLimited, and what `valid_ticket` does.
+    """
     ticket = await valid_ticket(ports, limits, secret)
     await check_rate(ports, limits, own_account(ticket))
     if image_id not in ticket.image_ids:
@@ -98,7 +116,10 @@ async def admit_reader(ports: Ports, limits: WorkLimits, secret: str, image_id: 
 
 
 async def get_ticket_image(ports: Ports, limits: WorkLimits, ticket: Ticket, image_id: UUID) -> Image:
-    """Reads an image in the holders' slots. Raises ImageNotFound, also for a trashed image."""
+    """Reads an image in the holders' slots.
+
+    Raises ImageNotFound, also for a trashed image.
+    """
     async with limits.reads.slot(holders_of(ticket.owner)):
         image = await get_image(ports, Principal(subject=ticket.owner), image_id)
     if image.is_trashed:

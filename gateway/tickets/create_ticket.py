@@ -18,7 +18,10 @@ DIRECT_UPLOAD_SECONDS = 3600
 
 
 class NewTicket(NamedTuple):
-    """Only the hash of `secret` is stored. `upload_link`: the URL and headers with which the object store takes a direct upload."""
+    """Only the hash of `secret` is stored.
+
+    `upload_link`: the URL and headers with which the object store takes a direct upload.
+    """
 
     ticket: Ticket
     secret: str
@@ -75,9 +78,15 @@ async def create_direct_upload(
     content_type: str,
     filename: str | None,
 ) -> NewTicket:
-    """Call `check_announced_size` first. The secret works only if there is no `upload_link`. Raises what `create_ticket` does."""
-    upload_id, secret = uuid7(), new_secret()
-    link = ports.blobs.upload_link(Bucket.RAW, f"{INCOMING}{upload_id}", size_bytes, sha256, DIRECT_UPLOAD_SECONDS, content_type)
+    """Call `check_announced_size` first.
+
+    The secret works only if there is no `upload_link`. Raises what `create_ticket` does.
+    """
+    upload_id = uuid7()
+    secret = new_secret()
+    link = ports.blobs.upload_link(
+        Bucket.RAW, f"{INCOMING}{upload_id}", size_bytes, sha256, DIRECT_UPLOAD_SECONDS, content_type
+    )
     ticket = Ticket(
         id=upload_id,
         owner=owner,
@@ -96,4 +105,6 @@ async def _add(ports: Ports, limits: WorkLimits, policy: UploadPolicy, ticket: T
     async with limits.changes.slot(ticket.owner):
         await check_marks(ports, ticket.owner, options.renditions.values())
         await keep_marks(ports, ticket.owner, options.renditions.values())
-        await ports.tickets.add_ticket(ticket, await ports.quotas.quota_of(ticket.owner, policy.renditions.max_stored_bytes))
+        await ports.tickets.add_ticket(
+            ticket, await ports.quotas.quota_of(ticket.owner, policy.renditions.max_stored_bytes)
+        )

@@ -1,7 +1,7 @@
 """Complete a direct upload, and take its file where clients can't reach the object store.
 
-The client can write only to the upload's incoming key, and the image gets a copy. So an address that is used again can't change an
-image, or bring a deleted one back.
+The client can write only to the upload's incoming key, and the image gets a copy. So an address that is used again
+can't change an image, or bring a deleted one back.
 """
 
 from collections.abc import AsyncIterable, AsyncIterator, Callable
@@ -40,7 +40,8 @@ from gateway.uploads.restore_original import restore_original
 from gateway.watch_erasures import admit_writer
 
 # The checks of a JPEG end where its pixels begin. That is within the first of these, unless it has much metadata.
-HEAD_BYTES, LONG_HEAD_BYTES = 96 * 1024, 1024 * 1024
+HEAD_BYTES = 96 * 1024
+LONG_HEAD_BYTES = 1024 * 1024
 READ_BYTES = 256 * 1024
 OpenBody = Callable[[], AbstractAsyncContextManager[AsyncIterable[bytes]]]
 
@@ -54,7 +55,10 @@ async def complete_direct_upload(
     idempotency_key: str | None,
     request_id: str,
 ) -> Image:
-    """Returns the upload's image, the same each time. Raises ImageNotFound, NotUploaded, and what `accept_upload` does."""
+    """Returns the upload's image, the same each time.
+
+    Raises ImageNotFound, NotUploaded, and what `accept_upload` does.
+    """
     ticket = await _find(ports, limits, caller, upload_id)
     if ticket.is_used_up:
         return await _complete_again(ports, limits, policy, ticket, await _image_of(ports, limits, caller, ticket))
@@ -79,7 +83,9 @@ async def _find(ports: Ports, limits: WorkLimits, caller: Principal, upload_id: 
         ticket = await ports.tickets.ticket(upload_id)
     is_alive = ticket and (ticket.is_used_up or ticket.expires_at > datetime.now(UTC))
     if not (ticket and is_alive and ticket.is_direct and caller.may_see(ticket.owner)):
-        raise ImageNotFound("There is no upload with this id, or it wasn't completed within an hour. Announce the file again.")
+        raise ImageNotFound(
+            "There is no upload with this id, or it wasn't completed within an hour. Announce the file again."
+        )
     return ticket
 
 
@@ -88,13 +94,17 @@ async def _image_of(ports: Ports, limits: WorkLimits, caller: Principal, ticket:
         return await get_image(ports, caller, ticket.image_ids[0])
 
 
-async def _complete_again(ports: Ports, limits: WorkLimits, policy: UploadPolicy, ticket: Ticket, image: Image) -> Image:
+async def _complete_again(
+    ports: Ports, limits: WorkLimits, policy: UploadPolicy, ticket: Ticket, image: Image
+) -> Image:
     """If the incoming file is still there, an earlier request may have ended before it had restored the original."""
     with suppress(BlobNotFound, TooLarge):
         async with _fetched(ports, limits, policy, ticket, None) as file:
             if file.sha256 == image.sha256:
                 new_slot = partial(limits.transfers.slot, ticket.owner)
-                image = await restore_original(ports, image, file.content, policy.renditions.stale_after, new_slot) or image
+                image = (
+                    await restore_original(ports, image, file.content, policy.renditions.stale_after, new_slot) or image
+                )
         await _remove_incoming(ports, limits, ticket)
     return image
 
@@ -108,7 +118,9 @@ async def _accept(
     request_id: str,
     actor: Actor,
 ) -> Image:
-    key, size_bytes, sha256 = ticket.incoming_key, ticket.max_bytes, str(ticket.sha256)
+    key = ticket.incoming_key
+    size_bytes = ticket.max_bytes
+    sha256 = str(ticket.sha256)
 
     async def accept(file: ReceivedFile | StoredFile) -> Image:
         upload = UploadRequest(
@@ -140,7 +152,9 @@ async def _accept(
                     return await accept(stored(file.content))
     async with _fetched(ports, limits, policy, ticket, None) as file:
         if (file.size_bytes, file.sha256) != (size_bytes, sha256):
-            raise NotUploaded("The file that was sent isn't the announced one. Send that one, and then complete the upload.")
+            raise NotUploaded(
+                "The file that was sent isn't the announced one. Send that one, and then complete the upload."
+            )
         return await accept(stored(file.content) if is_verified else file)
 
 
@@ -148,7 +162,8 @@ async def _accept(
 async def _fetched(
     ports: Ports, limits: WorkLimits, policy: UploadPolicy, ticket: Ticket, part: range | None
 ) -> AsyncIterator[ReceivedFile]:
-    owner, max_bytes = ticket.owner, policy.max_file_bytes
+    owner = ticket.owner
+    max_bytes = policy.max_file_bytes
     with limits.spool(owner, len(part) if part else ticket.max_bytes) as spool:
         async with (
             limits.transfers.slot(owner),
@@ -167,14 +182,20 @@ async def _remove_incoming(ports: Ports, limits: WorkLimits, ticket: Ticket) -> 
 async def store_announced_file(
     ports: Ports, limits: WorkLimits, secret: str, open_body: OpenBody, declared_length: str | None
 ) -> Ticket:
-    """Stores the file under the ticket's incoming key. `declared_length`: its size as the client has written it, if at all.
+    """Stores the file under the ticket's incoming key.
 
-    Raises InvalidTicket, TicketExpired, RateLimited, and BadRequest if it isn't the announced file."""
+    `declared_length`: its size as the client has written it, if at all.
+
+    Raises InvalidTicket, TicketExpired, RateLimited, and BadRequest if it isn't the announced file.
+    """
     ticket = await valid_ticket(ports, limits, secret, is_direct=True)
     await admit_writer(ports, limits, ticket.owner)
-    sender, size_bytes = holders_of(ticket.owner), ticket.max_bytes
+    sender = holders_of(ticket.owner)
+    size_bytes = ticket.max_bytes
     await check_rate(ports, limits, own_account(ticket))
-    wrong = BadRequest(f"This isn't the announced file. Send its {size_bytes} bytes as the body, without a form around them.")
+    wrong = BadRequest(
+        f"This isn't the announced file. Send its {size_bytes} bytes as the body, without a form around them."
+    )
     if declared_length not in (None, str(size_bytes)):
         raise wrong
     async with upload_slot(limits, ticket):

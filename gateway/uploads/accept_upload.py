@@ -1,4 +1,7 @@
-"""Check a picture and store it. Every way in which a picture arrives ends here."""
+"""Check a picture and store it.
+
+Every way in which a picture arrives ends here.
+"""
 
 from collections.abc import AsyncIterable, Awaitable, Callable
 from dataclasses import dataclass
@@ -45,7 +48,10 @@ class UploadPolicy:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StoredFile:
-    """A file that is in the raw bucket already. `content`: as much of it as the checks need, in memory or in a file."""
+    """A file that is in the raw bucket already.
+
+    `content`: as much of it as the checks need, in memory or in a file.
+    """
 
     key: str
     content: bytes | Path
@@ -56,10 +62,14 @@ class StoredFile:
 
 @dataclass(slots=True, kw_only=True)
 class UploadRequest:
-    """A picture that is to become an image of `owner`. `store_upload` explains `idempotency_key` and `ticket_id`.
+    """A picture that is to become an image of `owner`.
+
+    `store_upload` explains `idempotency_key` and `ticket_id`.
 
     `sender`: whose slots the work takes, if not the owner's.
-    `measure`: for a format that is measured in the sandbox, if the owner doesn't pay for that, or it may lack its opt-in."""
+    `measure`: for a format that is measured in the sandbox, if the owner doesn't pay for that, or it may lack its
+    opt-in.
+    """
 
     owner: str
     file: ReceivedFile | StoredFile
@@ -80,18 +90,31 @@ async def accept_upload(
     actor: Actor | None,
     on_new: Callable[[], Awaitable[None]] | None = None,
 ) -> Image:
-    """Checks the picture against the limits and the options, and stores it. `store_upload` explains `actor`.
+    """Checks the picture against the limits and the options, and stores it.
+
+    `store_upload` explains `actor`.
     `on_new` is called if the image is stored, and isn't an earlier one that the upload repeats.
 
-    Raises UnsupportedMedia, TooLarge, InvalidProcessing, and what `store_upload` does."""
-    rules, owner, file, options = policy.renditions, request.owner, request.file, request.options
+    Raises UnsupportedMedia, TooLarge, InvalidProcessing, and what `store_upload` does.
+    """
+    rules = policy.renditions
+    owner = request.owner
+    file = request.file
+    options = request.options
     new = await check_upload(ports, limits, rules, request)
     await keep_marks(ports, owner, options.renditions.values())
     new_slot = partial(limits.transfers.slot, request.sender or owner)
     source = file.key if isinstance(file, StoredFile) else file.content
     store = partial(store_upload, actor=actor, is_default=options.is_default, working=limits.uploads.working)
     image = await store(
-        ports, new, source, rules.stale_after, request.idempotency_key, rules.max_stored_bytes, new_slot, request.ticket_id
+        ports,
+        new,
+        source,
+        rules.stale_after,
+        request.idempotency_key,
+        rules.max_stored_bytes,
+        new_slot,
+        request.ticket_id,
     )
     if on_new and image.id == new.id:
         await on_new()
@@ -100,20 +123,30 @@ async def accept_upload(
 
 
 async def check_upload(ports: Ports, limits: WorkLimits, rules: RenditionPolicy, request: UploadRequest) -> Image:
-    """Returns the new image, which isn't stored yet. Raises UnsupportedMedia, TooLarge, InvalidProcessing and Unavailable."""
-    owner, options, measure = request.owner, request.options, request.measure
+    """Returns the new image, which isn't stored yet.
+
+    Raises UnsupportedMedia, TooLarge, InvalidProcessing and Unavailable.
+    """
+    owner = request.owner
+    options = request.options
+    measure = request.measure
     sender = request.sender or owner
     marks = sizes_of(await check_marks(ports, owner, options.renditions.values()))
-    image_id, content = uuid7(), request.file.content
+    image_id = uuid7()
+    content = request.file.content
     check = partial(_checked_image, image_id, request, rules, marks)
     is_short = sum(len(each.steps) for each in options.renditions.values()) <= QUICK_PROCESSING_STEPS
     if is_short and isinstance(content, bytes) and (header := inspect_quickly(content, rules.limits)):
         return check(header)
     with allowing(options.allowed_formats):
-        checked = await limits.in_thread(sender, lambda: measured_format(content) or check(inspect(content, rules.limits)))
+        checked = await limits.in_thread(
+            sender, lambda: measured_format(content) or check(inspect(content, rules.limits))
+        )
     if isinstance(checked, Image):
         return checked
-    found = await (measure(image_id, checked) if measure else measure_file(ports, limits, content, sender, Account(owner)))
+    found = await (
+        measure(image_id, checked) if measure else measure_file(ports, limits, content, sender, Account(owner))
+    )
     return await limits.in_thread(sender, partial(check, Header(kind=checked, size=(found.width, found.height)), found))
 
 
@@ -140,9 +173,12 @@ def _checked_image(
     header: Header,
     measured: Measured | None = None,
 ) -> Image:
-    file, options = request.file, request.options
+    file = request.file
+    options = request.options
     check_taken(options, header.kind)
-    size, names, pages = header.upright_size, options.renditions, measured.pages if measured else None
+    size = header.upright_size
+    names = options.renditions
+    pages = measured.pages if measured else None
     for steps in names.values():
         check_models(steps, policy)
     # Two names for the same processing share a rendition.
@@ -175,8 +211,13 @@ def _checked_image(
     return Image.new(upload, expected, options.priority, datetime.now(UTC))
 
 
-async def receive_file(spool: Spool, chunks: AsyncIterable[bytes], filename: str | None, max_bytes: int) -> ReceivedFile:
-    """Streams a picture that comes without a form into the spool. Raises TooLarge, and Unavailable if the disk is full."""
+async def receive_file(
+    spool: Spool, chunks: AsyncIterable[bytes], filename: str | None, max_bytes: int
+) -> ReceivedFile:
+    """Streams a picture that comes without a form into the spool.
+
+    Raises TooLarge, and Unavailable if the disk is full.
+    """
     async for chunk in chunks:
         if spool.size_bytes + len(chunk) > max_bytes:
             raise too_large("image", max_bytes)

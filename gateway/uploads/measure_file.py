@@ -1,4 +1,7 @@
-"""Have a worker measure a file whose format is too complex for the gateway to parse. Only a sandboxed process does that."""
+"""Have a worker measure a file whose format is too complex for the gateway to parse.
+
+Only a sandboxed process does that.
+"""
 
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -14,7 +17,10 @@ from common.ports.work_limits import WorkLimits
 from gateway.images.call_worker import Bill, WorkerCall, measure_on_worker
 
 Measure = Callable[[UUID, Format], Awaitable[Measured]]
-"""Measures the file that will become the image with this id, or refuses it. Tickets and sources have their own rules for that."""
+"""Measures the file that will become the image with this id, or refuses it.
+
+Tickets and sources have their own rules for that.
+"""
 
 
 async def measure_file(
@@ -29,8 +35,9 @@ async def measure_file(
     """Returns the size of the file's picture, or of a PDF's page.
 
     It takes a gateway slot of `sender`, and the workers charge `account`.
-    Raises UnsupportedMedia if it is damaged, needs a password or an extra that the worker lacks. Raises TooLarge,
-    and Unavailable if no worker replies in time."""
+    Raises UnsupportedMedia if it is damaged, needs a password or an extra that the worker lacks. Raises TooLarge, and
+    Unavailable if no worker replies in time.
+    """
     reply = await measure_on_worker(ports, limits, WorkerCall(sender, account, bill=bill), content, page)
     if isinstance(reply, Failure):
         raise (UnsupportedMedia if reply.code is FailureCode.CORRUPT_IMAGE else TooLarge)(reply.detail)

@@ -35,7 +35,8 @@ async def restore_original(
     """Stores the file again unless the original is whole, and queues the renditions that failed without it.
 
     `source` must have the image's checksum. Returns the image if anything was done, and it still exists.
-    Raises Unavailable, and is then safe to repeat."""
+    Raises Unavailable, and is then safe to repeat.
+    """
     async with new_slot():
         try:
             is_lost = not await matches_checksum(ports, stored)
@@ -48,11 +49,14 @@ async def restore_original(
                 await ports.blobs.delete(Bucket.RAW, stored.raw_key)
                 return None
             log.warning("original restored", image_id=str(stored.id))
-    # Also for a whole file, because an earlier request may have ended here. But a deleted watermark fails with the same code.
+    # Also for a whole file, because an earlier request may have ended here. But a deleted watermark fails with the same
+    # code.
     failed = [
         job.id
         for job in await ports.catalog.failures(owner=None, before=None, limit=MAX_JOBS, of_id=stored.id)
-        if job.failure and job.failure.code is FailureCode.SOURCE_MISSING and (is_lost or Watermark.name not in job.processing)
+        if job.failure
+        and job.failure.code is FailureCode.SOURCE_MISSING
+        and (is_lost or Watermark.name not in job.processing)
     ]
     if not (is_lost or failed):
         return None

@@ -42,15 +42,21 @@ async def upload(caller: Caller, request: Request, key: KeyHeader = None) -> Res
     With an `Idempotency-Key`, the same upload can be repeated for 24 hours, and returns the first one's image.
     `Prefer: wait=N` waits for the results."""
     gateway = await gateway_of(request)  # cheaper than the dependency
-    ports, limits, policy, settings = gateway.ports, gateway.limits, gateway.uploads, gateway.settings
-    owner, request_id = caller.subject, request.state.request_id
+    ports = gateway.ports
+    limits = gateway.limits
+    policy = gateway.uploads
+    settings = gateway.settings
+    owner = caller.subject
+    request_id = request.state.request_id
 
     async def accept() -> Image:
         if request.scope["route"].path == IMAGES and is_json(request):
             body = await _read_import(request)
             options = body.checked(caller, settings)
             async with downloaded(ports, limits, policy, owner, body.url, body.filename) as file:
-                sent = UploadRequest(owner=owner, file=file, options=options, request_id=request_id, idempotency_key=key)
+                sent = UploadRequest(
+                    owner=owner, file=file, options=options, request_id=request_id, idempotency_key=key
+                )
                 return await accept_upload(ports, limits, policy, sent, actor=caller.actor)
         async with received_form(request, gateway, owner, form_fields(settings), policy.max_form_bytes) as form:
             options = options_of(form, caller, settings)
@@ -62,7 +68,10 @@ async def upload(caller: Caller, request: Request, key: KeyHeader = None) -> Res
 
 
 async def _read_import(request: Request) -> ImportRequest:
-    """Reads an import's JSON. If the body may be meant as a file, the refusal says how to send one."""
+    """Reads an import's JSON.
+
+    If the body may be meant as a file, the refusal says how to send one.
+    """
     try:
         return await read_json(request, ImportRequest)
     except TooLarge as error:
@@ -81,7 +90,10 @@ def _suggests_a_file(error: dict[str, Any]) -> bool:
 
 
 def _form_documentation() -> dict[str, Any]:
-    """Describes the form. It names only the usual one of the picture's fields, so that /docs shows a form that works."""
+    """Describes the form.
+
+    It names only the usual one of the picture's fields, so that /docs shows a form that works.
+    """
     picture = {"type": "string", "contentMediaType": "application/octet-stream", "format": "binary"}
     # Postman makes up a value for each text field that has no default.
     fields = {
@@ -109,8 +121,17 @@ def _form_documentation() -> dict[str, Any]:
             "examples": [["example"]],
             "description": f"Up to {labels.MAX_TAGS} tags of up to {labels.LONGEST_TAG} characters. Repeat the field for each.",
         },
-        "metadata": {"type": "string", "default": "{}", "description": "A JSON object of up to 4 KiB, which is only kept."},
-        "key": {"type": "string", "default": "", "maxLength": labels.LONGEST_KEY, "description": "Your own, unique name for it."},
+        "metadata": {
+            "type": "string",
+            "default": "{}",
+            "description": "A JSON object of up to 4 KiB, which is only kept.",
+        },
+        "key": {
+            "type": "string",
+            "default": "",
+            "maxLength": labels.LONGEST_KEY,
+            "description": "Your own, unique name for it.",
+        },
         "replace": {"type": "boolean", "default": False, "description": REPLACE},
     }
     schema = {"type": "object", "properties": fields, "required": ["image"], "additionalProperties": False}

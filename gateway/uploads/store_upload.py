@@ -1,4 +1,7 @@
-"""Accept an upload. Once this returns, the image ends as completed or failed, whatever crashes or is unavailable meanwhile."""
+"""Accept an upload.
+
+Once this returns, the image ends as completed or failed, whatever crashes or is unavailable meanwhile.
+"""
 
 import asyncio
 import hashlib
@@ -44,23 +47,30 @@ async def store_upload(
     is_default: bool = False,
     working: Callable[[], AbstractContextManager[None]] = nullcontext,
 ) -> Image:
-    """Stores a new image with its renditions, whose file was checked, and returns it as `uploaded`. Order: object,
-    rows, message. Each transfer holds a `new_slot`. An image without renditions is `completed`, and needs no message.
+    """Stores a new image with its renditions, whose file was checked, and returns it as `uploaded`.
+
+    Order: object, rows, message. Each transfer holds a `new_slot`. An image without renditions is `completed`, and
+    needs no message.
 
     `ticket_id`: the image counts against this ticket, which raises TicketExpired if it is used up. `source`: the file,
     or the key of an object to copy, which raises BlobNotFound if it is gone. `is_default`: as in UploadOptions.
     `working` wraps the writing of the object and the rows, but not the wait for the broker.
     `actor`: who is recorded if the image will replace another. A source's copy has none.
 
-    If the owner has used the idempotency key for the same upload, this returns that upload's image, after `restore_original`.
-    The same goes for `image.key` and the same bytes; with other bytes, this raises KeyTaken. For a source's copy, and for
-    an image that may replace another, see `ImageStore.add`.
+    If the owner has used the idempotency key for the same upload, this returns that upload's image, after
+    `restore_original`. The same goes for `image.key` and the same bytes; with other bytes, this raises KeyTaken. For a
+    source's copy, and for an image that may replace another, see `ImageStore.add`.
 
-    Raises IdempotencyMismatch if the key was used for a different upload, QuotaExceeded beyond the owner's own quota or else
-    `max_stored_bytes`, and Unavailable if the object store or the database is unavailable. Then nothing is left behind, with one
-    exception: if the connection to the database breaks during the commit, and the database can't be reached afterwards either, the
-    image may exist. A client that repeats the upload with the same key gets that image."""
-    key = IdempotencyKey(text=idempotency_key, fingerprint=_fingerprint(image, is_default=is_default)) if idempotency_key else None
+    Raises IdempotencyMismatch if the key was used for a different upload, QuotaExceeded beyond the owner's own quota or
+    else `max_stored_bytes`, and Unavailable if the object store or the database is unavailable. Then nothing is left
+    behind, with one exception: if the connection to the database breaks during the commit, and the database can't be
+    reached afterwards either, the image may exist. A client that repeats the upload with the same key gets that image.
+    """
+    key = (
+        IdempotencyKey(text=idempotency_key, fingerprint=_fingerprint(image, is_default=is_default))
+        if idempotency_key
+        else None
+    )
     with working():
         await store_original(ports, image, source, new_slot())
         with span("commit row", image_id=str(image.id)):
@@ -84,9 +94,17 @@ async def store_upload(
 
 
 async def store_original(
-    ports: Ports, image: Image, source: Path | bytes | str, slot: AbstractAsyncContextManager[None] | None, *, durable: bool = True
+    ports: Ports,
+    image: Image,
+    source: Path | bytes | str,
+    slot: AbstractAsyncContextManager[None] | None,
+    *,
+    durable: bool = True,
 ) -> None:
-    """Stores the file of a new image. Leaves no object if it fails."""
+    """Stores the file of a new image.
+
+    Leaves no object if it fails.
+    """
     async with slot or nullcontext():
         try:
             with span("store original", size_bytes=image.size_bytes):
@@ -98,7 +116,8 @@ async def store_original(
 
 def _fingerprint(image: Image, *, is_default: bool) -> str:
     """The same for two uploads if the client sent the same bytes and fields."""
-    # DEFAULT stands for no field, as in earlier releases. So a retry matches on every gateway, whatever its DEFAULT_PROCESSING.
+    # DEFAULT stands for no field, as in earlier releases. So a retry matches on every gateway, whatever its
+    # DEFAULT_PROCESSING.
     parts = [image.sha256, image.filename, DEFAULT if is_default else image.processing, image.priority]
     if image.names:
         parts.append(json.dumps(image.names))
@@ -132,7 +151,10 @@ async def _add(
 
 
 async def add_copy(ports: Ports, image: Image) -> bool:
-    """Adds a source's new copy. Returns False, and removes its file from the store, if it isn't added."""
+    """Adds a source's new copy.
+
+    Returns False, and removes its file from the store, if it isn't added.
+    """
     if ports.check_free_space:
         ports.check_free_space()
     try:
@@ -150,8 +172,10 @@ async def add_copy(ports: Ports, image: Image) -> bool:
 
 
 async def resolve_unknown(ports: Ports, image: Image) -> Image | None:
-    """For an insert that got no response. Returns the image if its row is there. If not, it never will be, so this
-    removes the object."""
+    """For an insert that got no response.
+
+    Returns the image if its row is there. If not, it never will be, so this removes the object.
+    """
     try:
         with confirmed_reads():
             if stored := await ports.images.resolve_add(image, LONGEST_STATEMENT):
@@ -159,7 +183,9 @@ async def resolve_unknown(ports: Ports, image: Image) -> Image | None:
     except AccountErasing:
         pass  # the erasure removes the row, if there is one
     except Unavailable as error:
-        log.warning("unknown whether the upload was stored", image_id=str(image.id), service=error.service, reason=error.reason)
+        log.warning(
+            "unknown whether the upload was stored", image_id=str(image.id), service=error.service, reason=error.reason
+        )
         return None
     await remove_object(ports, image)
     return None

@@ -1,1 +1,4 @@
-"""Managing webhooks. Workers send the events: see worker/webhooks/."""
+"""Managing webhooks.
+
+Workers send the events: see worker/webhooks/.
+"""

@@ -1,4 +1,7 @@
-"""Manage webhooks and their deliveries. Callers manage their own, and an admin also those for everybody."""
+"""Manage webhooks and their deliveries.
+
+Callers manage their own, and an admin also those for everybody.
+"""
 
 import base64
 import secrets
@@ -40,7 +43,10 @@ async def find_webhook(ports: Ports, limits: WorkLimits, caller: Principal, webh
 async def create_webhook(
     ports: Ports, limits: WorkLimits, caller: Principal, url: str, types: Sequence[EventType], owner: str | None
 ) -> Webhook:
-    """`owner`: EVERYBODY, or None for the caller. Raises Forbidden, and what `WebClient.check` and `add_webhook` do."""
+    """`owner`: EVERYBODY, or None for the caller.
+
+    Raises Forbidden, and what `WebClient.check` and `add_webhook` do.
+    """
     if owner == EVERYBODY and not caller.is_admin:
         raise Forbidden("Only an admin can get everybody's events; leave owner out to get yours.")
     ports.web.check(url)
@@ -69,7 +75,10 @@ async def change_webhook(
     types: list[EventType] | None,
     enabled: bool | None,
 ) -> Webhook:
-    """`webhook` comes from `find_webhook`. None keeps a field. Raises WebhookNotFound, and what `WebClient.check` does."""
+    """`webhook` comes from `find_webhook`.
+
+    None keeps a field. Raises WebhookNotFound, and what `WebClient.check` does.
+    """
     if url is not None:
         ports.web.check(url)
     async with limits.changes.slot(caller.subject):
@@ -93,7 +102,10 @@ async def delete_webhook(ports: Ports, limits: WorkLimits, caller: Principal, we
 async def list_deliveries(
     ports: Ports, limits: WorkLimits, caller: Principal, webhook: Webhook, before: UUID | None, limit: int
 ) -> Sequence[Delivery]:
-    """`webhook` comes from `find_webhook`. The newest event comes first."""
+    """`webhook` comes from `find_webhook`.
+
+    The newest event comes first.
+    """
     async with limits.searches.slot(caller.subject):
         return await ports.webhooks.deliveries(webhook.id, before, limit)
 
@@ -103,13 +115,20 @@ async def send_test_event(ports: Ports, limits: WorkLimits, caller: Principal, w
     webhook = await _find_enabled(ports, limits, caller, webhook_id)
     # The event is about no image.
     event = Event(
-        id=uuid7(), type=EventType.TEST, image_id=webhook.id, row_id=webhook.id, owner=caller.subject, created_at=datetime.now(UTC)
+        id=uuid7(),
+        type=EventType.TEST,
+        image_id=webhook.id,
+        row_id=webhook.id,
+        owner=caller.subject,
+        created_at=datetime.now(UTC),
     )
     async with limits.changes.slot(caller.subject):
         return await ports.webhooks.add_delivery(webhook.id, event)
 
 
-async def retry_delivery(ports: Ports, limits: WorkLimits, caller: Principal, webhook_id: str, event_id: str) -> Delivery:
+async def retry_delivery(
+    ports: Ports, limits: WorkLimits, caller: Principal, webhook_id: str, event_id: str
+) -> Delivery:
     """Raises WebhookNotFound, and InvalidParameter if the webhook is disabled."""
     webhook = await _find_enabled(ports, limits, caller, webhook_id)
     async with limits.changes.slot(caller.subject):
@@ -127,7 +146,10 @@ async def _find_enabled(ports: Ports, limits: WorkLimits, caller: Principal, web
 
 
 def _parse_id(text: str) -> UUID:
-    """Reads the id of a webhook or an event. Raises WebhookNotFound if it isn't a UUID."""
+    """Reads the id of a webhook or an event.
+
+    Raises WebhookNotFound if it isn't a UUID.
+    """
     try:
         return UUID(text)
     except ValueError:

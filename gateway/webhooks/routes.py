@@ -41,7 +41,9 @@ class WebhookRequest(BaseModel):
 
     url: str = Field(description="begins with https://, and its host is public")
     types: Types = Field(list(DEFAULT_TYPES), description="which events to send; default: all but image.invalidated")
-    owner: Literal["*"] | None = Field(None, description="* sends everybody's events, which needs the role admin; default: yours")
+    owner: Literal["*"] | None = Field(
+        None, description="* sends everybody's events, which needs the role admin; default: yours"
+    )
 
 
 class WebhookChanges(BaseModel):
@@ -95,7 +97,10 @@ class DeliveryResource(BaseModel):
 
     @classmethod
     def of(cls, delivery: Delivery) -> "DeliveryResource":
-        same = {name: getattr(delivery, name) for name in ("status", "attempts", "last_attempt_at", "last_status", "last_error")}
+        same = {
+            name: getattr(delivery, name)
+            for name in ("status", "attempts", "last_attempt_at", "last_status", "last_error")
+        }
         return cls(event_id=delivery.event.id, type=delivery.event.type, next_attempt_at=delivery.due_at, **same)
 
 
@@ -108,7 +113,9 @@ class DeliveryPage(BaseModel):
 
 def webhooks_router() -> APIRouter:
     router = APIRouter(tags=["Webhooks"], responses=DOCUMENTED)
-    router.post(WEBHOOKS, status_code=201, response_model=NewWebhook, openapi_extra=describes_json(WebhookRequest))(create)
+    router.post(WEBHOOKS, status_code=201, response_model=NewWebhook, openapi_extra=describes_json(WebhookRequest))(
+        create
+    )
     add_read(router, WEBHOOKS, read_all, response_model=WebhookList)
     add_read(router, WEBHOOK, read_one, response_model=WebhookResource)
     router.patch(WEBHOOK, response_model=WebhookResource, openapi_extra=describes_json(WebhookChanges))(change)
@@ -122,7 +129,9 @@ def webhooks_router() -> APIRouter:
 async def create(caller: Caller, gateway: InGateway, request: Request) -> Response:
     """Have events sent to an address. The response has the secret that verifies them, and no later one does."""
     body = await json_body(request, WebhookRequest)
-    webhook = await manage_webhooks.create_webhook(gateway.ports, gateway.limits, caller, body.url, body.types, body.owner)
+    webhook = await manage_webhooks.create_webhook(
+        gateway.ports, gateway.limits, caller, body.url, body.types, body.owner
+    )
     return _response(NewWebhook.of(webhook), 201, Location=f"{WEBHOOKS}/{webhook.id}")
 
 
@@ -136,7 +145,9 @@ async def read_all(caller: Caller, gateway: InGateway, request: Request) -> Resp
 async def read_one(caller: Caller, gateway: InGateway, webhook_id: WebhookId, request: Request) -> Response:
     """One webhook. If the service has disabled it, `disabled_reason` says why."""
     require_json(request.headers)
-    return _response(WebhookResource.of(await manage_webhooks.find_webhook(gateway.ports, gateway.limits, caller, webhook_id)))
+    return _response(
+        WebhookResource.of(await manage_webhooks.find_webhook(gateway.ports, gateway.limits, caller, webhook_id))
+    )
 
 
 async def change(caller: Caller, gateway: InGateway, webhook_id: WebhookId, request: Request) -> Response:
@@ -158,12 +169,18 @@ async def delete(caller: Caller, gateway: InGateway, webhook_id: WebhookId) -> R
 async def test(caller: Caller, gateway: InGateway, webhook_id: WebhookId) -> Response:
     """Send an event of the type `test`. Its delivery says how that went."""
     return _response(
-        DeliveryResource.of(await manage_webhooks.send_test_event(gateway.ports, gateway.limits, caller, webhook_id)), 202
+        DeliveryResource.of(await manage_webhooks.send_test_event(gateway.ports, gateway.limits, caller, webhook_id)),
+        202,
     )
 
 
 async def read_deliveries(
-    caller: Caller, gateway: InGateway, webhook_id: WebhookId, request: Request, limit: Limit = 20, cursor: Cursor = None
+    caller: Caller,
+    gateway: InGateway,
+    webhook_id: WebhookId,
+    request: Request,
+    limit: Limit = 20,
+    cursor: Cursor = None,
 ) -> Response:
     """What was sent to a webhook or will be, the newest event first."""
     require_json(request.headers)
@@ -177,7 +194,10 @@ async def read_deliveries(
 async def retry(caller: Caller, gateway: InGateway, webhook_id: WebhookId, event_id: EventId) -> Response:
     """Send an event again, whether the receiver has it or not."""
     return _response(
-        DeliveryResource.of(await manage_webhooks.retry_delivery(gateway.ports, gateway.limits, caller, webhook_id, event_id)), 202
+        DeliveryResource.of(
+            await manage_webhooks.retry_delivery(gateway.ports, gateway.limits, caller, webhook_id, event_id)
+        ),
+        202,
     )
 
 

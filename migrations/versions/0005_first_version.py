@@ -49,20 +49,26 @@ def upgrade() -> None:
         sa.Column("sent_at", sa.DateTime(timezone=True)),
         sa.Column("traceparent", sa.Text()),
         sa.PrimaryKeyConstraint("id", name="images_pkey"),
-        sa.CheckConstraint("status IN ('uploaded', 'queued', 'processing', 'completed', 'failed')", name="images_status"),
+        sa.CheckConstraint(
+            "status IN ('uploaded', 'queued', 'processing', 'completed', 'failed')", name="images_status"
+        ),
         sa.CheckConstraint("priority IN ('high', 'normal', 'low')", name="images_priority"),
         sa.CheckConstraint("size_bytes > 0 AND width > 0 AND height > 0", name="images_size"),
         sa.CheckConstraint("attempts >= 0 AND outages >= 0 AND version >= 1", name="images_counts"),
         sa.CheckConstraint("(status = 'failed') = (failure_code IS NOT NULL)", name="images_failure"),
         sa.CheckConstraint("(status = 'completed') = (result_key IS NOT NULL)", name="images_result"),
-        sa.CheckConstraint("dispatch_after IS NOT NULL OR status IN ('completed', 'failed')", name="images_unsettled_is_due"),
+        sa.CheckConstraint(
+            "dispatch_after IS NOT NULL OR status IN ('completed', 'failed')", name="images_unsettled_is_due"
+        ),
         sa.CheckConstraint("dispatch_after IS NOT NULL OR NOT deleted", name="images_deleted_is_due"),
     )
     unsettled = sa.text("dispatch_after IS NOT NULL")
-    op.create_index("images_due", "images", ["dispatch_after", "id"], postgresql_where=unsettled, sqlite_where=unsettled)
+    op.create_index(
+        "images_due", "images", ["dispatch_after", "id"], postgresql_where=unsettled, sqlite_where=unsettled
+    )
     op.create_index("images_owner", "images", ["owner", "id"])
-    # Measured on 100,000 rows: a page of a rare status takes 0.02 ms in place of 15, and the writes of an image's life 14 % more
-    # WAL. All of (owner, status, id) would cost 33 %, and an admin's page would still read everything.
+    # Measured on 100,000 rows: a page of a rare status takes 0.02 ms in place of 15, and the writes of an image's life
+    # 14 % more WAL. All of (owner, status, id) would cost 33 %, and an admin's page would still read everything.
     rare = sa.text("status <> 'completed'")
     op.create_index("images_status", "images", ["status", "id"], postgresql_where=rare, sqlite_where=rare)
     op.create_table(

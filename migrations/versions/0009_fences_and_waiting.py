@@ -1,7 +1,7 @@
 """One name for each idea: the fence that only grows, the attempts that readers see, and since when an image waits.
 
-Programs of the revision before can't use these tables. While they still run, their calls fail and change nothing: each of their
-writes names a column that is gone. The programs of this revision finish what those have begun.
+Programs of the revision before can't use these tables. While they still run, their calls fail and change nothing: each
+of their writes names a column that is gone. The programs of this revision finish what those have begun.
 """
 
 import sqlalchemy as sa
@@ -31,13 +31,17 @@ def upgrade() -> None:
         images.create_check_constraint(
             "images_counts", "fence >= 0 AND attempts >= 0 AND outages >= 0 AND deaths >= 0 AND version >= 1"
         )
-        images.create_check_constraint("images_unfinished_is_due", "due_at IS NOT NULL OR status IN ('completed', 'failed')")
+        images.create_check_constraint(
+            "images_unfinished_is_due", "due_at IS NOT NULL OR status IN ('completed', 'failed')"
+        )
         images.create_check_constraint("images_deleted_is_due", "due_at IS NOT NULL OR NOT deleted")
     unfinished = sa.text("due_at IS NOT NULL")
     op.create_index("images_due", "images", ["due_at", "id"], postgresql_where=unfinished, sqlite_where=unfinished)
     is_queued = sa.column("status") == sa.literal_column("'queued'")
     waiting = is_queued & sa.column("queued_at").is_not(None) & ~sa.column("deleted", sa.Boolean())
-    op.create_index("images_waiting", "images", ["priority", "owner", "id"], postgresql_where=waiting, sqlite_where=waiting)
+    op.create_index(
+        "images_waiting", "images", ["priority", "owner", "id"], postgresql_where=waiting, sqlite_where=waiting
+    )
     _replace_table("turns", "chores", name="name", due_at="due_at")
 
 
@@ -59,13 +63,19 @@ def downgrade() -> None:
     op.execute("UPDATE images SET sent_attempts = attempts, sent_to = priority WHERE sent_at IS NOT NULL")
     with op.batch_alter_table("images") as images:
         images.create_check_constraint("images_counts", "attempts >= 0 AND outages >= 0 AND version >= 1")
-        images.create_check_constraint("images_unsettled_is_due", "dispatch_after IS NOT NULL OR status IN ('completed', 'failed')")
+        images.create_check_constraint(
+            "images_unsettled_is_due", "dispatch_after IS NOT NULL OR status IN ('completed', 'failed')"
+        )
         images.create_check_constraint("images_deleted_is_due", "dispatch_after IS NOT NULL OR NOT deleted")
     unsettled = sa.text("dispatch_after IS NOT NULL")
-    op.create_index("images_due", "images", ["dispatch_after", "id"], postgresql_where=unsettled, sqlite_where=unsettled)
+    op.create_index(
+        "images_due", "images", ["dispatch_after", "id"], postgresql_where=unsettled, sqlite_where=unsettled
+    )
     is_queued = sa.column("status") == sa.literal_column("'queued'")
     awaited = is_queued & (sa.column("sent_attempts") == sa.column("attempts")) & ~sa.column("deleted", sa.Boolean())
-    op.create_index("images_awaited", "images", ["sent_to", "owner", "id"], postgresql_where=awaited, sqlite_where=awaited)
+    op.create_index(
+        "images_awaited", "images", ["sent_to", "owner", "id"], postgresql_where=awaited, sqlite_where=awaited
+    )
 
 
 def _replace_table(old: str, new: str, *, name: str, due_at: str) -> None:

@@ -1,7 +1,7 @@
 """Further renditions of an upload, each as a row of its own beside the upload's.
 
-Only adds columns, so programs of the revision before go on working. An old worker doesn't find the file of a further rendition, and
-fails it. So upgrade the workers first: only new gateways ask for renditions.
+Only adds columns, so programs of the revision before go on working. An old worker doesn't find the file of a further
+rendition, and fails it. So upgrade the workers first: only new gateways ask for renditions.
 """
 
 import sqlalchemy as sa

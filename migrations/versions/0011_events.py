@@ -1,4 +1,6 @@
-"""Events: what became final or was deleted. Triggers on `images` write them in the statement that changes the image.
+"""Events: what became final or was deleted.
+
+Triggers on `images` write them in the statement that changes the image.
 
 So programs of the revision before write events too. They don't notice the new table.
 """
@@ -14,7 +16,8 @@ def upgrade() -> None:
     is_postgres = op.get_bind().dialect.name == "postgresql"
     op.create_table(
         "events",
-        # PostgreSQL: the transaction that wrote the event, because readers need to know whether an earlier one may still commit.
+        # PostgreSQL: the transaction that wrote the event, because readers need to know whether an earlier one may
+        # still commit.
         sa.Column(
             "position",
             sa.BigInteger().with_variant(sa.Integer(), "sqlite"),

@@ -1,4 +1,6 @@
-"""Webhooks, and each event's way to them. A trigger on `events` writes the deliveries, so no event can miss a webhook.
+"""Webhooks, and each event's way to them.
+
+A trigger on `events` writes the deliveries, so no event can miss a webhook.
 
 Programs of the revision before don't notice the new tables.
 """
@@ -54,7 +56,9 @@ def upgrade() -> None:
         op.execute(
             f"CREATE FUNCTION write_deliveries() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN {_DELIVERIES}; RETURN NULL; END $$"
         )
-        op.execute("CREATE TRIGGER events_deliveries AFTER INSERT ON events FOR EACH ROW EXECUTE FUNCTION write_deliveries()")
+        op.execute(
+            "CREATE TRIGGER events_deliveries AFTER INSERT ON events FOR EACH ROW EXECUTE FUNCTION write_deliveries()"
+        )
     else:
         op.execute(f"CREATE TRIGGER events_deliveries AFTER INSERT ON events BEGIN {_DELIVERIES}; END")
 

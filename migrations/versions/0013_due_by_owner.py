@@ -12,7 +12,9 @@ down_revision = "0012"
 
 def upgrade() -> None:
     unfinished = sa.text("due_at IS NOT NULL")
-    op.create_index("images_owner_due", "images", ["owner", "due_at", "id"], postgresql_where=unfinished, sqlite_where=unfinished)
+    op.create_index(
+        "images_owner_due", "images", ["owner", "due_at", "id"], postgresql_where=unfinished, sqlite_where=unfinished
+    )
 
 
 def downgrade() -> None:

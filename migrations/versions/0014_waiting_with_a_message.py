@@ -1,4 +1,6 @@
-"""The index of waiting images leaves out renditions without a message of their own. Each search for an owner had to read past them.
+"""The index of waiting images leaves out renditions without a message of their own.
+
+Each search for an owner had to read past them.
 
 Workers of the revision before can't use the new index. They go on working, but claim more slowly in a backlog.
 """
@@ -21,4 +23,6 @@ def downgrade() -> None:
 def _replace_index(has_message: sa.ColumnElement[bool]) -> None:
     waiting = (sa.column("status") == sa.literal_column("'queued'")) & has_message & ~sa.column("deleted", sa.Boolean())
     op.drop_index("images_waiting", "images")
-    op.create_index("images_waiting", "images", ["priority", "owner", "id"], postgresql_where=waiting, sqlite_where=waiting)
+    op.create_index(
+        "images_waiting", "images", ["priority", "owner", "id"], postgresql_where=waiting, sqlite_where=waiting
+    )

@@ -1,7 +1,7 @@
 """PostgreSQL renews its statistics after a thousandth of a table has changed, and not after a tenth.
 
-Until it knows of a backlog, it takes that for a few rows, and sorts all of it to find the next one. So one caller's backlog could
-slow down every claim for hours.
+Until it knows of a backlog, it takes that for a few rows, and sorts all of it to find the next one. So one caller's
+backlog could slow down every claim for hours.
 """
 
 from alembic import op

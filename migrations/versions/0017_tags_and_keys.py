@@ -1,4 +1,6 @@
-"""Tags, metadata and keys, as columns of an image's first row. `image_tags` finds images by tag, and only triggers write it.
+"""Tags, metadata and keys, as columns of an image's first row.
+
+`image_tags` finds images by tag, and only triggers write it.
 
 Programs of the revision before don't notice any of this. When they delete an image, its tags go and its key is free.
 """
@@ -15,7 +17,11 @@ _REMOVE = "DELETE FROM image_tags WHERE owner = OLD.owner AND image_id = OLD.id 
 # Name: event, condition, statements.
 _TRIGGERS = {
     "images_tags_added": ("INSERT", "NEW.tags IS NOT NULL", _ADD),
-    "images_tags_changed": ("UPDATE OF tags, deleted", "OLD.tags IS NOT NULL OR NEW.tags IS NOT NULL", f"{_REMOVE} {_ADD}"),
+    "images_tags_changed": (
+        "UPDATE OF tags, deleted",
+        "OLD.tags IS NOT NULL OR NEW.tags IS NOT NULL",
+        f"{_REMOVE} {_ADD}",
+    ),
     "images_tags_removed": ("DELETE", "OLD.tags IS NOT NULL AND NOT OLD.deleted", _REMOVE),
 }
 
@@ -44,7 +50,9 @@ def upgrade() -> None:
                 new="json_array_elements_text(CAST(NEW.tags AS json))",
                 among_old="= ANY (ARRAY(SELECT json_array_elements_text(CAST(OLD.tags AS json))))",
             )
-            op.execute(f"CREATE FUNCTION {name}() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN {body} RETURN NULL; END $$")
+            op.execute(
+                f"CREATE FUNCTION {name}() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN {body} RETURN NULL; END $$"
+            )
             op.execute(f"{trigger} EXECUTE FUNCTION {name}()")
         else:
             body = statements.format(new="json_each(NEW.tags)", among_old="IN (SELECT value FROM json_each(OLD.tags))")

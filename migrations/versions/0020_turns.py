@@ -1,6 +1,9 @@
-"""Gives each waiting job a turn, by which workers claim. See common/adapters/sql/jobs/scheduler.py.
+"""Gives each waiting job a turn, by which workers claim.
 
-Jobs that earlier releases add get the turn 0, and so go first. Their workers still use `images_waiting` and `images_urgent`.
+See common/adapters/sql/jobs/scheduler.py.
+
+Jobs that earlier releases add get the turn 0, and so go first. Their workers still use `images_waiting` and
+`images_urgent`.
 """
 
 from collections import Counter
@@ -15,9 +18,7 @@ from migrations import online
 revision = "0020"
 down_revision = "0019"
 
-WAITING = (
-    "turn IS NOT NULL AND NOT deleted AND deaths < 2 AND (status = 'uploaded' OR (status = 'queued' AND queued_at IS NOT NULL))"
-)
+WAITING = "turn IS NOT NULL AND NOT deleted AND deaths < 2 AND (status = 'uploaded' OR (status = 'queued' AND queued_at IS NOT NULL))"
 ACCOUNT = "(CASE WHEN asked_by = 'link' THEN 'links of ' ELSE 'images of ' END || owner)"
 URGENCY = "(CASE priority WHEN 'high' THEN 2 WHEN 'normal' THEN 1 ELSE 0 END)"
 INDEXES = {

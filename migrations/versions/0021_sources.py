@@ -1,7 +1,7 @@
 """Copies that sources have fetched, the renditions that only they asked for, images that replace others, and focal points.
 
-Programs of the revision before take a copy for an upload. Their workers postpone a replacement without renditions, as they do for
-any step that they don't know. If they complete another one, a newer worker passes the key on afterwards.
+Programs of the revision before take a copy for an upload. Their workers postpone a replacement without renditions, as
+they do for any step that they don't know. If they complete another one, a newer worker passes the key on afterwards.
 No row is rewritten, and both indexes begin empty.
 """
 
@@ -39,7 +39,9 @@ def upgrade() -> None:
         postgresql_where=sa.text(OF_SOURCES),
         sqlite_where=sa.text(OF_SOURCES),
     )
-    online.create_index("images_replacing", "images", ["id"], postgresql_where=sa.text(WANTS_KEY), sqlite_where=sa.text(WANTS_KEY))
+    online.create_index(
+        "images_replacing", "images", ["id"], postgresql_where=sa.text(WANTS_KEY), sqlite_where=sa.text(WANTS_KEY)
+    )
 
 
 def downgrade() -> None:

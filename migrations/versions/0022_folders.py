@@ -1,7 +1,10 @@
-"""Lists by the beginning of a key, by folder and by hash. Only triggers write `image_folders`.
+"""Lists by the beginning of a key, by folder and by hash.
 
-An image with a key has a row for the top level and for each of its first eight folders. Each row is there twice: for its owner, and
-with an empty owner for lists of everybody's images. So a key causes 18 rows at most, and an image without a key none.
+Only triggers write `image_folders`.
+
+An image with a key has a row for the top level and for each of its first eight folders. Each row is there twice: for
+its owner, and with an empty owner for lists of everybody's images. So a key causes 18 rows at most, and an image
+without a key none.
 
 Programs of the revision before don't notice any of this, and the triggers follow their changes too.
 """
@@ -54,11 +57,14 @@ def upgrade() -> None:
     else:
         op.execute(f"{_INSERT.format(rows=_rows_of('images', is_postgres=False))} ORDER BY {', '.join(_PRIMARY_KEY)}")
     # Without `depth` among the columns, SQLite prefers the primary key. With it, PostgreSQL can't seek to a key.
-    columns, is_top = ["owner", *([] if is_postgres else ["depth"]), "rest", "image_id"], sa.text("depth = 0")
+    columns = ["owner", *([] if is_postgres else ["depth"]), "rest", "image_id"]
+    is_top = sa.text("depth = 0")
     online.create_index("image_folders_keys", "image_folders", columns, postgresql_where=is_top, sqlite_where=is_top)
     is_image = sa.column("upload_id").is_(None) & ~sa.column("deleted", sa.Boolean())
     # The hash comes first, because an admin looks for it without an owner.
-    online.create_index("images_sha256", "images", ["sha256", "owner", "id"], postgresql_where=is_image, sqlite_where=is_image)
+    online.create_index(
+        "images_sha256", "images", ["sha256", "owner", "id"], postgresql_where=is_image, sqlite_where=is_image
+    )
     if is_postgres:
         with online.outside_transaction():
             op.execute("ANALYZE image_folders")
@@ -67,7 +73,9 @@ def upgrade() -> None:
 def _copy_keys(first: UUID, last: UUID) -> None:
     # Without the lock, a key could change after it was read, and the trigger would miss the rows of the old one.
     rows = _rows_of("images", is_postgres=True, batch="AND images.id BETWEEN :first AND :last FOR SHARE")
-    op.get_bind().execute(sa.text(f"{_INSERT.format(rows=rows)} ON CONFLICT DO NOTHING"), {"first": first, "last": last})
+    op.get_bind().execute(
+        sa.text(f"{_INSERT.format(rows=rows)} ON CONFLICT DO NOTHING"), {"first": first, "last": last}
+    )
 
 
 def _create_table(*, is_postgres: bool) -> None:
@@ -104,10 +112,15 @@ def _create_triggers(*, is_postgres: bool) -> None:
 
 
 def _rows_of(row: str, *, is_postgres: bool, batch: str = "") -> str:
-    """Selects the rows of `image_folders` for a trigger's `OLD` or `NEW`, or for `images`. `batch` is SQL that narrows those."""
+    """Selects the rows of `image_folders` for a trigger's `OLD` or `NEW`, or for `images`.
+
+    `batch` is SQL that narrows those.
+    """
     source = "FROM images" if row == "images" else ""
     images = f"SELECT {row}.owner, {row}.id, {row}.key {source} WHERE {row}.key IS NOT NULL AND NOT {row}.deleted"
-    return _ROWS.format(images=f"{images} {batch}".rstrip(), slash="strpos(rest, '/')" if is_postgres else "instr(rest, '/')")
+    return _ROWS.format(
+        images=f"{images} {batch}".rstrip(), slash="strpos(rest, '/')" if is_postgres else "instr(rest, '/')"
+    )
 
 
 def downgrade() -> None:

@@ -1,4 +1,7 @@
-"""Lets an image that was replaced say which key it had. Programs of earlier revisions don't notice the column."""
+"""Lets an image that was replaced say which key it had.
+
+Programs of earlier revisions don't notice the column.
+"""
 
 import sqlalchemy as sa
 from alembic import op

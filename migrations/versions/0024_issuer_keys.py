@@ -1,4 +1,7 @@
-"""The issuer's last known public keys, which gateways share. Programs of earlier revisions don't notice the table."""
+"""The issuer's last known public keys, which gateways share.
+
+Programs of earlier revisions don't notice the table.
+"""
 
 import sqlalchemy as sa
 from alembic import op

@@ -1,4 +1,7 @@
-"""The copies for which the service has issued a link. Programs of earlier revisions don't notice the table."""
+"""The copies for which the service has issued a link.
+
+Programs of earlier revisions don't notice the table.
+"""
 
 import sqlalchemy as sa
 from alembic import op

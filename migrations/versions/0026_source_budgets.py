@@ -12,9 +12,7 @@ from migrations import online
 revision = "0026"
 down_revision = "0025"
 
-WAITING = (
-    "turn IS NOT NULL AND NOT deleted AND deaths < 2 AND (status = 'uploaded' OR (status = 'queued' AND queued_at IS NOT NULL))"
-)
+WAITING = "turn IS NOT NULL AND NOT deleted AND deaths < 2 AND (status = 'uploaded' OR (status = 'queued' AND queued_at IS NOT NULL))"
 ACCOUNT = (
     "(CASE WHEN asked_by <> 'link' THEN 'images of ' WHEN by_source AND priority <> 'high' THEN 'unsigned of ' "
     "ELSE 'links of ' END || owner)"
@@ -26,7 +24,11 @@ INDEXES = {
     "images_share_turn": (f"{ACCOUNT}, turn, id", WAITING, []),
     "images_share_urgency": (f"{ACCOUNT}, {URGENCY} DESC, id", WAITING, []),
     # PostgreSQL reads an expression from an index alone only if its columns are there too.
-    "images_charged": (f"charged_to, use_score, {BYTES} DESC", CHARGED, ["upload_id", "size_bytes", "result_size_bytes"]),
+    "images_charged": (
+        f"charged_to, use_score, {BYTES} DESC",
+        CHARGED,
+        ["upload_id", "size_bytes", "result_size_bytes"],
+    ),
 }
 
 

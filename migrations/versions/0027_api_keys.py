@@ -1,4 +1,7 @@
-"""API keys. Programs of earlier revisions don't notice the table."""
+"""API keys.
+
+Programs of earlier revisions don't notice the table.
+"""
 
 import sqlalchemy as sa
 from alembic import op

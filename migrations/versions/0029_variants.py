@@ -1,4 +1,7 @@
-"""The count of sources' variants. Programs of earlier revisions don't notice the table."""
+"""The count of sources' variants.
+
+Programs of earlier revisions don't notice the table.
+"""
 
 import sqlalchemy as sa
 from alembic import op

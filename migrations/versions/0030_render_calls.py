@@ -1,4 +1,7 @@
-"""Render calls, while Redis doesn't carry them. Programs of earlier revisions don't notice the table."""
+"""Render calls, while Redis doesn't carry them.
+
+Programs of earlier revisions don't notice the table.
+"""
 
 import sqlalchemy as sa
 from alembic import op

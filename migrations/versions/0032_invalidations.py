@@ -29,7 +29,8 @@ def upgrade() -> None:
     if not online.has_column("events", "key_digests"):
         for table in _TABLES:
             op.add_column(table, sa.Column("key_digests", sa.Text()))
-        # A gateway may show the old picture for five seconds. A CDN that is purged sooner could fetch it again, and keep it.
+        # A gateway may show the old picture for five seconds. A CDN that is purged sooner could fetch it again, and
+        # keep it.
         later = (
             "NEW.created_at + interval '5 seconds'"
             if online.is_postgres()
@@ -57,4 +58,6 @@ def _write_deliveries_by(statement: str) -> None:
         op.execute(f"CREATE OR REPLACE FUNCTION write_deliveries() RETURNS trigger LANGUAGE plpgsql AS $$ {body} $$")
     else:
         op.execute("DROP TRIGGER events_deliveries")
-        op.execute(f"CREATE TRIGGER events_deliveries AFTER INSERT ON events BEGIN {statement}; END".replace(":", r"\:"))
+        op.execute(
+            f"CREATE TRIGGER events_deliveries AFTER INSERT ON events BEGIN {statement}; END".replace(":", r"\:")
+        )

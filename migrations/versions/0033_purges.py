@@ -1,4 +1,7 @@
-"""The purges of the last day, by which each gateway notices that a failure it remembers is void. Earlier programs ignore them."""
+"""The purges of the last day, by which each gateway notices that a failure it remembers is void.
+
+Earlier programs ignore them.
+"""
 
 import sqlalchemy as sa
 from alembic import op

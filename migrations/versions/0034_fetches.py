@@ -1,4 +1,7 @@
-"""The last fetch of each path that a source has lately asked its origin for. Earlier programs ignore them."""
+"""The last fetch of each path that a source has lately asked its origin for.
+
+Earlier programs ignore them.
+"""
 
 import sqlalchemy as sa
 from alembic import op

@@ -1,4 +1,7 @@
-"""The accounts that are being erased. Earlier programs ignore them."""
+"""The accounts that are being erased.
+
+Earlier programs ignore them.
+"""
 
 import sqlalchemy as sa
 from alembic import op

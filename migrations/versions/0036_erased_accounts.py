@@ -1,4 +1,7 @@
-"""The erasures of the last day, and who has created each webhook. Earlier programs ignore both."""
+"""The erasures of the last day, and who has created each webhook.
+
+Earlier programs ignore both.
+"""
 
 import sqlalchemy as sa
 from alembic import op

@@ -1,4 +1,7 @@
-"""Each worker's last report of each minute. Earlier programs ignore them."""
+"""Each worker's last report of each minute.
+
+Earlier programs ignore them.
+"""
 
 import sqlalchemy as sa
 from alembic import op

@@ -1,4 +1,7 @@
-"""Whether a worker reaches the object store. Earlier programs leave it null."""
+"""Whether a worker reaches the object store.
+
+Earlier programs leave it null.
+"""
 
 import sqlalchemy as sa
 from alembic import op

@@ -1,4 +1,7 @@
-"""The last count of a large backlog, which all programs share. Earlier programs ignore it."""
+"""The last count of a large backlog, which all programs share.
+
+Earlier programs ignore it.
+"""
 
 import sqlalchemy as sa
 from alembic import op

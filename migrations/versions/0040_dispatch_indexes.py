@@ -8,7 +8,9 @@ from migrations import online
 revision = "0040"
 down_revision = "0039"
 
-DISPATCH_AT = "(CASE WHEN status = 'queued' AND queued_at < due_at AND deaths < 2 AND NOT deleted THEN NULL ELSE due_at END)"
+DISPATCH_AT = (
+    "(CASE WHEN status = 'queued' AND queued_at < due_at AND deaths < 2 AND NOT deleted THEN NULL ELSE due_at END)"
+)
 INDEXES = {"images_dispatch": f"deleted, {DISPATCH_AT}, id", "images_owner_dispatch": f"owner, {DISPATCH_AT}, id"}
 
 

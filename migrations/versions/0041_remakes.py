@@ -1,6 +1,7 @@
 """Lets a completed row wait for a worker again, and records the results that it no longer names.
 
-Earlier programs see such a row as completed, and never claim it. They keep their own indexes of turns. No row is rewritten.
+Earlier programs see such a row as completed, and never claim it. They keep their own indexes of turns. No row is
+rewritten.
 """
 
 from typing import Any
@@ -14,7 +15,14 @@ revision = "0041"
 down_revision = "0040"
 
 TIME = sa.DateTime(timezone=True)
-TEXTS = ("remake_status", "remake_processing", "remake_name", "remake_priority", "remake_failure_code", "remake_failure_detail")
+TEXTS = (
+    "remake_status",
+    "remake_processing",
+    "remake_name",
+    "remake_priority",
+    "remake_failure_code",
+    "remake_failure_detail",
+)
 COLUMNS: dict[str, sa.types.TypeEngine[Any]] = {
     **dict.fromkeys(TEXTS, sa.Text()),
     "remake_is_for_link": sa.Boolean(),
@@ -31,8 +39,11 @@ ACCOUNT = (
     "WHEN by_source AND coalesce(remake_priority, priority) <> 'high' THEN 'unsigned of ' ELSE 'links of ' END || owner)"
 )
 URGENCY = "(CASE coalesce(remake_priority, priority) WHEN 'high' THEN 2 WHEN 'normal' THEN 1 ELSE 0 END)"
-DISPATCH_AT = "(CASE WHEN {} = 'queued' AND queued_at < due_at AND deaths < 2 AND NOT deleted THEN NULL ELSE due_at END)"
-BEFORE, AFTER = DISPATCH_AT.format("status"), DISPATCH_AT.format("coalesce(remake_status, status)")
+DISPATCH_AT = (
+    "(CASE WHEN {} = 'queued' AND queued_at < due_at AND deaths < 2 AND NOT deleted THEN NULL ELSE due_at END)"
+)
+BEFORE = DISPATCH_AT.format("status")
+AFTER = DISPATCH_AT.format("coalesce(remake_status, status)")
 ADDED = {
     "images_job_turn": ("turn, id", WAITING),
     "images_job_share_turn": (f"{ACCOUNT}, turn, id", WAITING),

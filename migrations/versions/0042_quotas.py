@@ -1,4 +1,7 @@
-"""The accounts' own quotas. Earlier programs ignore them."""
+"""The accounts' own quotas.
+
+Earlier programs ignore them.
+"""
 
 import sqlalchemy as sa
 from alembic import op

@@ -1,7 +1,8 @@
 """Lets triggers keep each account's usage and the number of images of each tag, whichever release writes.
 
-SQLite has one writer, whose triggers change `totals`. On PostgreSQL, writers would wait for each other there, so they append to
-`total_changes`. Now and then a committing transaction folds those rows into `totals`, unless another one is doing that.
+SQLite has one writer, whose triggers change `totals`. On PostgreSQL, writers would wait for each other there, so they
+append to `total_changes`. Now and then a committing transaction folds those rows into `totals`, unless another one is
+doing that.
 """
 
 import sqlalchemy as sa
@@ -17,7 +18,9 @@ FOLD_LOCK = 7_240_131
 NUMBERS = ("images", "jobs", "size_bytes")
 COLUMNS = "owner, tag, images, jobs, size_bytes"
 SUMS = "owner, tag, sum(images), sum(jobs), sum(size_bytes)"
-OR_ADD = "ON CONFLICT (owner, tag) DO UPDATE SET " + ", ".join(f"{name} = totals.{name} + excluded.{name}" for name in NUMBERS)  # nosec B608
+OR_ADD = "ON CONFLICT (owner, tag) DO UPDATE SET " + ", ".join(
+    f"{name} = totals.{name} + excluded.{name}" for name in NUMBERS
+)  # nosec B608
 REMOVE = "DELETE FROM totals WHERE owner = {0}.owner AND tag = {0}.tag"
 IS_ZERO = "{0}.images = 0 AND {0}.jobs = 0 AND {0}.size_bytes = 0"
 
@@ -43,7 +46,8 @@ TRIGGERS = {
     "image_tags_totals_removed": ("image_tags", "DELETE", ["OLD"]),
 }
 
-# It runs at the commit, so the lock's holder waits for nobody. An erasure's end waits for its turn, so that no name stays.
+# It runs at the commit, so the lock's holder waits for nobody. An erasure's end waits for its turn, so that no name
+# stays.
 FOLD = f"""
 CREATE FUNCTION fold_totals() RETURNS trigger LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
 DECLARE
@@ -78,7 +82,8 @@ def upgrade() -> None:
     if not online.has_table("totals"):
         _create_tables()
         _create_triggers()
-    # One statement has one snapshot, so it adds just what the triggers haven't counted. It locks no row, and can be repeated.
+    # One statement has one snapshot, so it adds just what the triggers haven't counted. It locks no row, and can be
+    # repeated.
     parts = [
         f"SELECT owner, tag, -images AS images, -jobs AS jobs, -size_bytes AS size_bytes FROM {table}"  # noqa: S608 # nosec B608
         for table in ("totals", "total_changes")
@@ -99,7 +104,10 @@ def downgrade() -> None:
 
 
 def _create_tables() -> None:
-    for table, more in (("totals", []), ("total_changes", [sa.Column("id", sa.BigInteger, sa.Identity(), primary_key=True)])):
+    for table, more in (
+        ("totals", []),
+        ("total_changes", [sa.Column("id", sa.BigInteger, sa.Identity(), primary_key=True)]),
+    ):
         op.create_table(
             table,
             sa.Column("owner", sa.Text, primary_key=True),
@@ -131,7 +139,9 @@ def _create_triggers() -> None:
         op.execute(folding.format("total_changes", "INSERT", f"WHEN (mod(NEW.id, {FOLD_EVERY}) = 0)"))
         op.execute(folding.format("erasures", "DELETE", ""))
     else:
-        op.execute(f"CREATE TRIGGER totals_emptied AFTER UPDATE ON totals WHEN {IS_ZERO} BEGIN {REMOVE}; END".format("NEW"))
+        op.execute(
+            f"CREATE TRIGGER totals_emptied AFTER UPDATE ON totals WHEN {IS_ZERO} BEGIN {REMOVE}; END".format("NEW")
+        )
 
 
 def _adding(rows: str) -> str:

@@ -1,4 +1,6 @@
-"""Gives searches an index of trigrams. Only triggers write `image_texts`, and they follow earlier programs too.
+"""Gives searches an index of trigrams.
+
+Only triggers write `image_texts`, and they follow earlier programs too.
 
 Where the database has no trigrams, the table stays empty. common/adapters/sql/images/search_index.py reads it.
 """
@@ -17,7 +19,9 @@ down_revision = "0043"
 
 _METADATA = r"replace(replace(NEW.metadata_json, '\\', '\u005c'), '\u0000', '\u0020')"
 _TEXT = "NEW.filename || ' ' || coalesce(NEW.key, NEW.trashed_key, '') || ' ' || coalesce(NEW.tags, '') || ' ' || coalesce({}, '')"
-_POSTGRES_TEXT = _TEXT.format(f"""CASE WHEN strpos(NEW.metadata_json, '"alt"') > 0 THEN CAST({_METADATA} AS json) ->> 'alt' END""")
+_POSTGRES_TEXT = _TEXT.format(
+    f"""CASE WHEN strpos(NEW.metadata_json, '"alt"') > 0 THEN CAST({_METADATA} AS json) ->> 'alt' END"""
+)
 _SQLITE_TEXT = _TEXT.format(f"CASE WHEN json_valid(NEW.metadata_json) THEN json_extract({_METADATA}, '$.alt') END")
 # `searched_form` and `compared_name`. The second case covers `stacked_marks`, which depends on Python's version.
 _POSTGRES_FORMS = r"""CASE WHEN octet_length(given) = length(given) THEN upper(given)
@@ -69,7 +73,9 @@ def build_missing_index() -> None:
     elif not op.get_bind().scalar(sa.text(_MAY_BUILD)):
         log.warning("searches get no index until the tables' owner runs `migrate` on the primary server")
     elif not _index_postgres():
-        log.warning("searches get no index, which needs the extension pg_trgm, a server with ICU, and a database in UTF8")
+        log.warning(
+            "searches get no index, which needs the extension pg_trgm, a server with ICU, and a database in UTF8"
+        )
 
 
 def _index_postgres() -> bool:
@@ -79,11 +85,14 @@ def _index_postgres() -> bool:
     if schema is None:
         return False
     # The triggers come first. They cover every text that changes while the existing ones are copied.
-    if context.is_offline_mode() or not op.get_bind().scalar(sa.text("SELECT to_regproc('images_texts_added') IS NOT NULL")):
+    if context.is_offline_mode() or not op.get_bind().scalar(
+        sa.text("SELECT to_regproc('images_texts_added') IS NOT NULL")
+    ):
         _create_triggers()
     online.in_batches("images", _copy_texts)
     # Each search reads all pending entries, so their list is kept short (in kB).
-    column, options = sa.text(f"forms {schema}.gin_trgm_ops"), {"gin_pending_list_limit": 512}
+    column = sa.text(f"forms {schema}.gin_trgm_ops")
+    options = {"gin_pending_list_limit": 512}
     online.create_index("image_trigrams", "image_texts", [column], postgresql_using="gin", postgresql_with=options)
     with online.outside_transaction():
         op.execute("ANALYZE image_texts")
@@ -109,9 +118,7 @@ def _index_sqlite() -> None:
     op.execute(f"UPDATE image_texts SET forms = {forms}, given = NULL WHERE forms IS NULL")  # nosec B608
     op.execute("INSERT INTO image_trigrams (image_trigrams) VALUES ('rebuild')")
     add = "INSERT INTO image_trigrams (rowid, forms) SELECT NEW.number, NEW.forms WHERE NEW.forms NOTNULL;"
-    remove = (
-        "INSERT INTO image_trigrams (image_trigrams, rowid, forms) SELECT 'delete', OLD.number, OLD.forms WHERE OLD.forms NOTNULL;"
-    )
+    remove = "INSERT INTO image_trigrams (image_trigrams, rowid, forms) SELECT 'delete', OLD.number, OLD.forms WHERE OLD.forms NOTNULL;"
     for event, body in {"insert": add, "update": remove + add, "delete": remove}.items():
         op.execute(f"CREATE TRIGGER image_texts_{event} AFTER {event} ON image_texts BEGIN {body} END")
 
@@ -119,13 +126,12 @@ def _index_sqlite() -> None:
 def _insert(source: str = "", batch: str = "") -> str:
     """On SQLite, it calls no function of ours, so that any program can still write to the file."""
     if online.is_postgres():
-        text, values, end = (
-            f'({_POSTGRES_TEXT}) COLLATE "C"',
-            f"{_POSTGRES_FORMS}, NULL",
-            "OFFSET 0) AS texts ON CONFLICT DO NOTHING",
-        )
+        text = f'({_POSTGRES_TEXT}) COLLATE "C"'
+        values = f"{_POSTGRES_FORMS}, NULL"
+        end = "OFFSET 0) AS texts ON CONFLICT DO NOTHING"
     else:
-        text, end = _SQLITE_TEXT, "LIMIT -1 OFFSET 0)"
+        text = _SQLITE_TEXT
+        end = "LIMIT -1 OFFSET 0)"
         values = f"CASE WHEN {_IS_ASCII} THEN upper(given) END, CASE WHEN NOT {_IS_ASCII} THEN given END"
     return f"""
     INSERT INTO image_texts (image_id, owner, forms, given) SELECT id, owner, {values}
@@ -135,7 +141,8 @@ def _insert(source: str = "", batch: str = "") -> str:
 
 
 def _create_triggers() -> None:
-    add, remove = _insert() + ";", "DELETE FROM image_texts WHERE image_id = OLD.id;"
+    add = _insert() + ";"
+    remove = "DELETE FROM image_texts WHERE image_id = OLD.id;"
     differs = "IS DISTINCT FROM" if online.is_postgres() else "IS NOT"
     is_changed = " OR ".join(f"OLD.{name} {differs} NEW.{name}" for name in _WATCHED)
     cases = (
@@ -157,6 +164,8 @@ def _create_triggers() -> None:
 def downgrade() -> None:
     """Keeps the extension, which others may use."""
     for name in _TRIGGERS:
-        op.execute(f"DROP FUNCTION IF EXISTS {name}() CASCADE" if online.is_postgres() else f"DROP TRIGGER IF EXISTS {name}")
+        op.execute(
+            f"DROP FUNCTION IF EXISTS {name}() CASCADE" if online.is_postgres() else f"DROP TRIGGER IF EXISTS {name}"
+        )
     op.drop_table("image_texts")
     op.execute("DROP TABLE IF EXISTS image_trigrams")

@@ -1,6 +1,7 @@
 """Counts what a remake has reserved in its owner's usage, for as long as it has a status.
 
-So the reservation also ends when an earlier release, which doesn't know the column, ends the remake. No row is rewritten.
+So the reservation also ends when an earlier release, which doesn't know the column, ends the remake. No row is
+rewritten.
 """
 
 import sqlalchemy as sa
@@ -17,7 +18,10 @@ MAY_RESERVE = "{0}.remake_reserved_bytes IS NOT NULL"
 SHARE = "SELECT {0}.owner, '', 0, 0, {1} * {0}.remake_reserved_bytes WHERE " + RESERVES
 TRIGGERS = {
     "images_reserved_added": ("INSERT", {"NEW": 1}),
-    "images_reserved_changed": ("UPDATE OF owner, deleted, remake_status, remake_reserved_bytes", {"NEW": 1, "OLD": -1}),
+    "images_reserved_changed": (
+        "UPDATE OF owner, deleted, remake_status, remake_reserved_bytes",
+        {"NEW": 1, "OLD": -1},
+    ),
     "images_reserved_removed": ("DELETE", {"OLD": -1}),
 }
 OR_ADD = "ON CONFLICT (owner, tag) DO UPDATE SET size_bytes = totals.size_bytes + excluded.size_bytes"
@@ -26,7 +30,9 @@ OR_ADD = "ON CONFLICT (owner, tag) DO UPDATE SET size_bytes = totals.size_bytes 
 def upgrade() -> None:
     op.add_column("images", sa.Column("remake_reserved_bytes", sa.BigInteger))
     for name, (event, signs) in TRIGGERS.items():
-        rows = "(owner, tag, images, jobs, size_bytes) " + " UNION ALL ".join(SHARE.format(*each) for each in signs.items())
+        rows = "(owner, tag, images, jobs, size_bytes) " + " UNION ALL ".join(
+            SHARE.format(*each) for each in signs.items()
+        )
         trigger = f"CREATE TRIGGER {name} AFTER {event} ON images FOR EACH ROW WHEN ({' OR '.join(map(MAY_RESERVE.format, signs))})"
         if online.is_postgres():
             action = f"BEGIN INSERT INTO total_changes {rows}; RETURN NULL; END"

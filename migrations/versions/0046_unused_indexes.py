@@ -1,4 +1,6 @@
-"""Drops five indexes that no query needs from 1.19.0 on. Each write of an image had to check or update them.
+"""Drops five indexes that no query needs from 1.19.0 on.
+
+Each write of an image had to check or update them.
 
 Revision 0041 replaced the three of turns, 0040 `images_due`, and 0043 `images_of_sources`.
 """
@@ -11,9 +13,7 @@ from migrations import online
 revision = "0046"
 down_revision = "0045"
 
-WAITING = (
-    "turn IS NOT NULL AND NOT deleted AND deaths < 2 AND (status = 'uploaded' OR (status = 'queued' AND queued_at IS NOT NULL))"
-)
+WAITING = "turn IS NOT NULL AND NOT deleted AND deaths < 2 AND (status = 'uploaded' OR (status = 'queued' AND queued_at IS NOT NULL))"
 ACCOUNT = (
     "(CASE WHEN asked_by <> 'link' THEN 'images of ' WHEN by_source AND priority <> 'high' THEN 'unsigned of ' "
     "ELSE 'links of ' END || owner)"

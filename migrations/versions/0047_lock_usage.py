@@ -1,4 +1,6 @@
-"""Lets one statement take an account's quota lock and then read its usage. SQLite has one writer, and needs no lock.
+"""Lets one statement take an account's quota lock and then read its usage.
+
+SQLite has one writer, and needs no lock.
 
 A statement doesn't see what was committed while it waited. In READ COMMITTED, each query of a volatile function does.
 """

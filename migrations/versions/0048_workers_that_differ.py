@@ -1,4 +1,7 @@
-"""A worker's fault, abilities, jobs and process id, and who has passed a render call on. Earlier programs leave these null."""
+"""A worker's fault, abilities, jobs and process id, and who has passed a render call on.
+
+Earlier programs leave these null.
+"""
 
 import sqlalchemy as sa
 from alembic import op
@@ -6,7 +9,12 @@ from alembic import op
 revision = "0048"
 down_revision = "0047"
 
-COLUMNS = (("worker_reports", "fault"), ("worker_reports", "abilities"), ("worker_reports", "claims"), ("render_calls", "tried_by"))
+COLUMNS = (
+    ("worker_reports", "fault"),
+    ("worker_reports", "abilities"),
+    ("worker_reports", "claims"),
+    ("render_calls", "tried_by"),
+)
 
 
 def upgrade() -> None:

@@ -1,6 +1,7 @@
 """Why a job pauses, when it failed, and whether a remake failed for an unreadable file.
 
-Earlier programs change a row without these columns. So each group has a time or a fence that shows whether it still counts.
+Earlier programs change a row without these columns. So each group has a time or a fence that shows whether it still
+counts.
 """
 
 from typing import Any

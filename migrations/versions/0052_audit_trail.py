@@ -1,4 +1,7 @@
-"""The audit trail. Earlier programs neither write nor erase it."""
+"""The audit trail.
+
+Earlier programs neither write nor erase it.
+"""
 
 import sqlalchemy as sa
 from alembic import op

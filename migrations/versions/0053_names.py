@@ -1,4 +1,7 @@
-"""People's names, and the hashes that find a picture's audit entries. Earlier programs neither write nor erase names."""
+"""People's names, and the hashes that find a picture's audit entries.
+
+Earlier programs neither write nor erase names.
+"""
 
 import sqlalchemy as sa
 from alembic import op

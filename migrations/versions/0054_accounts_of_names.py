@@ -1,7 +1,8 @@
 """The account with which a person was last seen, so that its erasure removes their name.
 
-1.48.0 leaves the column as it is: null in a row that it adds, and the last known account in one that it updates. So that
-account's erasure still removes the name, even if the person has moved on. Nothing tells the account of an existing row.
+1.48.0 leaves the column as it is: null in a row that it adds, and the last known account in one that it updates. So
+that account's erasure still removes the name, even if the person has moved on. Nothing tells the account of an existing
+row.
 """
 
 import sqlalchemy as sa

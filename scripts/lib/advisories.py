@@ -1,4 +1,6 @@
-"""Lists the shipped packages for pip-audit, and checks its report against judged_advisories.toml. scripts/upstream runs both.
+"""Lists the shipped packages for pip-audit, and checks its report against judged_advisories.toml.
+
+scripts/upstream runs both.
 
 python advisories.py packages       prints a pylock.toml
 python advisories.py check REPORT   prints a line for each problem, and then exits with code 1
@@ -26,7 +28,10 @@ class Package(NamedTuple):
 
 
 def shipped_packages() -> set[Package]:
-    """Returns the locked packages of every platform and Python. Given the locks, pip-audit takes only this machine's."""
+    """Returns the locked packages of every platform and Python.
+
+    Given the locks, pip-audit takes only this machine's.
+    """
     locks = [file for file in LOCKS.glob("*.txt") if file.stem not in _NOT_SHIPPED]
     return {package for file in locks for package in _pinned_in(file)} | {pillow_of_kernels()}
 
@@ -52,19 +57,27 @@ def problems(report: Path) -> list[str]:
     if not report.exists() or not report.stat().st_size:
         return ["Didn't look for advisories: pip-audit made no report. It needs the internet."]
     entries = json.loads(report.read_text(encoding="utf-8"))["dependencies"]
-    found = {Package(entry["name"], entry["version"]): entry["vulns"] for entry in entries if "skip_reason" not in entry}
+    found = {
+        Package(entry["name"], entry["version"]): entry["vulns"] for entry in entries if "skip_reason" not in entry
+    }
     # A mirror of the index may leave the advisories out, and then every package seems to have none.
     if not found.get(pillow_of_kernels()):
-        return [f"Didn't look for advisories: the index named none for {pillow_of_kernels()}, which has many. Is it a mirror?"]
+        return [
+            f"Didn't look for advisories: the index named none for {pillow_of_kernels()}, which has many. Is it a mirror?"
+        ]
 
-    lines = [f"Didn't look up {package}: pip-audit skipped it." for package in sorted(shipped_packages() - found.keys())]
+    lines = [
+        f"Didn't look up {package}: pip-audit skipped it." for package in sorted(shipped_packages() - found.keys())
+    ]
     for package, advisories in found.items():
         judged = _judged_ids(package)
         for advisory in advisories:
             ids = [advisory["id"], *advisory["aliases"]]
             if judged.isdisjoint(ids):
                 fixes = ", ".join(advisory["fix_versions"]) or "no release"
-                lines.append(f"{package} has {', '.join(ids)}, fixed in {fixes}. Upgrade it, or give a reason in {JUDGED.name}.")
+                lines.append(
+                    f"{package} has {', '.join(ids)}, fixed in {fixes}. Upgrade it, or give a reason in {JUDGED.name}."
+                )
     return lines
 
 

@@ -1,4 +1,7 @@
-"""Checks the packages that scripts/release has built into dist/. Prints a line for each problem, and exits with code 1."""
+"""Checks the packages that scripts/release has built into dist/.
+
+Prints a line for each problem, and exits with code 1.
+"""
 
 import json
 import re
@@ -24,7 +27,9 @@ def files_in(package: Path) -> dict[str, bytes]:
         with zipfile.ZipFile(package) as wheel:
             return {name: wheel.read(name) for name in wheel.namelist() if not name.endswith("/")}
     with tarfile.open(package) as archive:
-        return {member.name.partition("/")[2]: file.read() for member in archive if (file := archive.extractfile(member))}
+        return {
+            member.name.partition("/")[2]: file.read() for member in archive if (file := archive.extractfile(member))
+        }
 
 
 def metadata_in(files: dict[str, bytes]) -> dict[str, object]:
@@ -39,7 +44,9 @@ def problems(files: dict[str, bytes], source: Path) -> Iterator[str]:
     metadata = metadata_in(files)
     if metadata["version"] != version:
         yield f"its version is {metadata['version']}, but pyproject.toml has {version}"
-    if (ROOT / "LICENSE").read_bytes() not in (files[name] for name in files if name == "LICENSE" or ".dist-info/" in name):
+    if (ROOT / "LICENSE").read_bytes() not in (
+        files[name] for name in files if name == "LICENSE" or ".dist-info/" in name
+    ):
         yield "it has no copy of LICENSE"
 
     tracked = set(subprocess.check_output(["git", "ls-files"], cwd=source, text=True).splitlines())  # noqa: S607, git is on the PATH

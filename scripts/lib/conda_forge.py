@@ -1,4 +1,7 @@
-"""Installs a package of conda-forge without conda: `conda_forge.py PREFIX PACKAGE=VERSION CACHE`. Run by scripts/conda_forge."""
+"""Installs a package of conda-forge without conda: `conda_forge.py PREFIX PACKAGE=VERSION CACHE`.
+
+Run by scripts/conda_forge.
+"""
 
 import asyncio
 import os

@@ -1,6 +1,7 @@
 """MkDocs hooks that build the site from pages written for GitHub's Markdown.
 
-A file outside docs/ that a page links to joins the site below repository/, so the link works without the repository's address.
+A file outside docs/ that a page links to joins the site below repository/, so the link works without the repository's
+address.
 """
 
 import os
@@ -51,7 +52,10 @@ def _site_path(path: Path) -> str:
 
 
 def _convert(path: Path, linked: set[Path]) -> str:
-    """Returns the site's Markdown for a page, a source file or a folder. Adds the targets of its links to `linked`."""
+    """Returns the site's Markdown for a page, a source file or a folder.
+
+    Adds the targets of its links to `linked`.
+    """
 
     def relink(link: re.Match[str]) -> str:
         target = (path.parent / link[0]).resolve()
@@ -78,10 +82,16 @@ def _from_github(prose: str) -> str:
 
 
 def _diagram_as_table(code: str) -> str:
-    """Lists a diagram's arrows, because drawing it takes a script from another host. Keeps the source of other kinds of diagram."""
+    """Lists a diagram's arrows, because drawing it takes a script from another host.
+
+    Keeps the source of other kinds of diagram.
+    """
     labels = dict(NODE.findall(code)) | {"[*]": "(none)"}
     arrows = ARROW.findall(NODE.sub(r"\1", code))
     if not arrows or len(arrows) != code.count("-->"):
         return code
-    rows = [f"| {labels.get(start, start)} | {before or after} | {labels.get(end, end)} |" for start, before, end, after in arrows]
+    rows = [
+        f"| {labels.get(start, start)} | {before or after} | {labels.get(end, end)} |"
+        for start, before, end, after in arrows
+    ]
     return "\n".join(["| from | step | to |", "|---|---|---|", *rows])

@@ -19,11 +19,15 @@ from packaging.markers import Marker
 from packaging.utils import canonicalize_name
 
 # A requirement as `uv pip compile` writes it, its continued lines joined.
-ENTRY = re.compile(r"(?P<name>[\w.-]+)==(?P<version>[^\s;]+)(?:\s*;(?P<marker>.+?))?(?P<hashes>(?:\s+--hash=\S+)*)\s*", re.ASCII)
+ENTRY = re.compile(
+    r"(?P<name>[\w.-]+)==(?P<version>[^\s;]+)(?:\s*;(?P<marker>.+?))?(?P<hashes>(?:\s+--hash=\S+)*)\s*", re.ASCII
+)
 HASH = re.compile(r"--hash=sha256:[0-9a-f]{64}")
 # The project and its client, and what every environment is made with.
 PROJECTS = [Path(__file__).parents[2] / folder / "pyproject.toml" for folder in (".", "client")]
-UNLOCKED = {canonicalize_name(tomllib.loads(file.read_text(encoding="utf-8"))["project"]["name"]) for file in PROJECTS} | {"pip"}
+UNLOCKED = {
+    canonicalize_name(tomllib.loads(file.read_text(encoding="utf-8"))["project"]["name"]) for file in PROJECTS
+} | {"pip"}
 
 
 def problems(files: Iterable[Path], optional: Collection[Path]) -> list[str]:

@@ -1,4 +1,7 @@
-"""Fills the web page with variations of the sample, and takes a picture of it. See scripts/page_picture."""
+"""Fills the web page with variations of the sample, and takes a picture of it.
+
+See scripts/page_picture.
+"""
 
 import io
 import random
@@ -26,7 +29,8 @@ MOODS = {
 def variation(sample: Image.Image, mood: str, chance: random.Random) -> bytes:
     width = chance.randrange(900, 1900)
     height = width * 3 // 4
-    left, top = chance.randrange(sample.width - width), chance.randrange(sample.height - height)
+    left = chance.randrange(sample.width - width)
+    top = chance.randrange(sample.height - height)
     picture = sample.crop((left, top, left + width, top + height))
     if colours := MOODS[mood]:
         picture = ImageOps.colorize(ImageOps.mirror(picture.convert("L")), colours[0], colours[2], colours[1])
@@ -40,7 +44,9 @@ with Client(address, Password("user", "password")) as service, Image.open(ROOT /
     for number, mood in enumerate(chance.sample([*MOODS] * 5, 18), 1):
         name, content = f"{mood}-{number}.jpg", variation(sample, mood, chance)
         service.wait(
-            service.upload(content, filename=name, key=f"landscapes/{name}", tags=[mood], processing="resize:480|format:webp")["id"]
+            service.upload(
+                content, filename=name, key=f"landscapes/{name}", tags=[mood], processing="resize:480|format:webp"
+            )["id"]
         )
 
 with sync_playwright() as playwright:

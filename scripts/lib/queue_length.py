@@ -1,8 +1,8 @@
-"""Reads from RabbitMQ's management API what KEDA's RabbitMQ scaler reads (`protocol: http`, `mode: QueueLength`, `useRegex`,
-`operation: sum`) with the same address, and reckons the replicas that the HPA behind it would ask for.
+"""Reads from RabbitMQ's management API what KEDA's RabbitMQ scaler reads (`protocol: http`, `mode: QueueLength`, `useRegex`, `operation: sum`) with the same address, and reckons the replicas that the HPA behind it would ask for.
 
-The number is what is ready and what workers hold unacknowledged, summed over the queues. The API's own numbers are up to some five
-seconds old. What an HPA adds is left out: it ignores a difference of a tenth, and goes down only after its stabilization window.
+The number is what is ready and what workers hold unacknowledged, summed over the queues. The API's own numbers are up
+to some five seconds old. What an HPA adds is left out: it ignores a difference of a tenth, and goes down only after its
+stabilization window.
 
 Only the standard library, so that it runs wherever a python3 is, beside a port-forward to a cluster, too.
 """
@@ -25,7 +25,10 @@ from urllib.request import ProxyHandler, Request, build_opener
 
 VARIABLE = "RABBITMQ_MANAGEMENT_URL"
 # The trigger of the workers' ScaledObject.
-QUEUES, VALUE, MIN_REPLICAS, MAX_REPLICAS = r"^images\.(high|normal|low)$", 30, 1, 10
+QUEUES = r"^images\.(high|normal|low)$"
+VALUE = 30
+MIN_REPLICAS = 1
+MAX_REPLICAS = 10
 # The scaler asks for one page and refuses more.
 PAGE = 100
 TIMEOUT_SECONDS = 10
@@ -44,7 +47,10 @@ class Length(NamedTuple):
 
 
 class Management:
-    """`address`: as the scaler's `host`, http://USER:PASSWORD@HOST:15672/VHOST. Without a VHOST, the one named `/`."""
+    """`address`: as the scaler's `host`, http://USER:PASSWORD@HOST:15672/VHOST.
+
+    Without a VHOST, the one named `/`.
+    """
 
     def __init__(self, address: str, queues: str) -> None:
         parts = urlsplit(address)
@@ -53,7 +59,8 @@ class Management:
         folder, _, vhost = parts.path.rpartition("/")
         host = parts.netloc.rpartition("@")[2]
         query = f"page=1&use_regex=true&pagination=false&name={quote_plus(queues)}&page_size={PAGE}"
-        self._host, self._vhost = host, unquote(vhost) or "/"
+        self._host = host
+        self._vhost = unquote(vhost) or "/"
         self._url = f"{parts.scheme}://{host}{folder}/api/queues/{vhost or '%2F'}?{query}"
         credentials = f"{unquote(parts.username or 'guest')}:{unquote(parts.password or 'guest')}"
         self._headers = {"Authorization": f"Basic {base64.b64encode(credentials.encode()).decode()}"}
@@ -63,7 +70,8 @@ class Management:
     def length(self) -> Length:
         """Raises NotRead."""
         try:
-            with self._opener.open(Request(self._url, headers=self._headers), timeout=TIMEOUT_SECONDS) as response:  # noqa: S310 - http(s)
+            # http(s)
+            with self._opener.open(Request(self._url, headers=self._headers), timeout=TIMEOUT_SECONDS) as response:  # noqa: S310
                 found = json.load(response)
             if found["page_count"] > 1:
                 raise NotRead(f"more than {PAGE} queues match; the scaler refuses that")
@@ -73,7 +81,9 @@ class Management:
             hint = {401: refused, 404: " (no such virtual host)"}.get(error.code, "")
             raise NotRead(f"RabbitMQ's management at {self._host} responded with {error.code}{hint}") from None
         except (URLError, HTTPException, OSError) as error:
-            raise NotRead(f"RabbitMQ's management at {self._host} is unavailable: {getattr(error, 'reason', error)}") from None
+            raise NotRead(
+                f"RabbitMQ's management at {self._host} is unavailable: {getattr(error, 'reason', error)}"
+            ) from None
         except (ValueError, KeyError, TypeError):
             raise NotRead(f"the server at {self._host} is not RabbitMQ's management") from None
 
@@ -136,9 +146,15 @@ def _options() -> argparse.Namespace:
         "--every", type=_positive, default=1, metavar="SECONDS", help="how often --watch looks; default %(default)s"
     )
     parser.add_argument("--queues", default=QUEUES, metavar="REGEX", help="which; default %(default)s")
-    parser.add_argument("--value", type=_count, default=VALUE, metavar="N", help="messages a worker; default %(default)s")
-    parser.add_argument("--min", type=_count, default=MIN_REPLICAS, metavar="N", help="fewest workers; default %(default)s")
-    parser.add_argument("--max", type=_count, default=MAX_REPLICAS, metavar="N", help="most workers; default %(default)s")
+    parser.add_argument(
+        "--value", type=_count, default=VALUE, metavar="N", help="messages a worker; default %(default)s"
+    )
+    parser.add_argument(
+        "--min", type=_count, default=MIN_REPLICAS, metavar="N", help="fewest workers; default %(default)s"
+    )
+    parser.add_argument(
+        "--max", type=_count, default=MAX_REPLICAS, metavar="N", help="most workers; default %(default)s"
+    )
     return parser.parse_args()
 
 

@@ -1,4 +1,7 @@
-"""Makes each picture of the home page and the recipes from the URL that stands before it. See scripts/recipe_pictures."""
+"""Makes each picture of the home page and the recipes from the URL that stands before it.
+
+See scripts/recipe_pictures.
+"""
 
 import re
 import shutil
@@ -46,7 +49,9 @@ def draw_document(photo: Image.Image) -> Image.Image:
     draw = ImageDraw.Draw(page)
     draw.text((75, 55), "Living with a cat", "#222222", ImageFont.load_default(48))
     page.paste(photo, (75, 140))
-    draw.multiline_text((75, 470), "1. Food and water\n2. A place to sleep", "#222222", ImageFont.load_default(24), spacing=12)
+    draw.multiline_text(
+        (75, 470), "1. Food and water\n2. A place to sleep", "#222222", ImageFont.load_default(24), spacing=12
+    )
     return page
 
 
@@ -75,14 +80,18 @@ def fill_folder(photos: Path, wheel: Path) -> None:
 @contextmanager
 def standalone(folder: Path) -> Iterator[httpx.Client]:
     """Runs the service in `folder` with the recipes' settings, and yields a client for it."""
-    (folder / "config.yaml").write_text(re.findall(r"```yaml\n(.*?)```", (DOCS / "recipes.md").read_text(), re.DOTALL)[0])
+    (folder / "config.yaml").write_text(
+        re.findall(r"```yaml\n(.*?)```", (DOCS / "recipes.md").read_text(), re.DOTALL)[0]
+    )
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port = probe.getsockname()[1]
     command = [str(Path(sys.executable).with_name("image-processor")), "standalone", "--port", str(port)]
     command += ["--source", "photos=./samples"]
     with (
         subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL) as service,  # noqa: S603 - our own program
-        httpx.Client(base_url=f"http://localhost:{port}", headers={"Accept": "image/webp"}, timeout=60, trust_env=False) as client,
+        httpx.Client(
+            base_url=f"http://localhost:{port}", headers={"Accept": "image/webp"}, timeout=60, trust_env=False
+        ) as client,
     ):
         try:
             while service.poll() is None:

@@ -48,7 +48,9 @@ YAML = """\
 
 def files() -> dict[str, str]:
     """Returns the text of each file by its path."""
-    dotenv, yaml, page = DOTENV, YAML, (ROOT / CONFIGURATION).read_text(encoding="utf-8").partition(MARK)[0] + MARK
+    dotenv = DOTENV
+    yaml = YAML
+    page = (ROOT / CONFIGURATION).read_text(encoding="utf-8").partition(MARK)[0] + MARK
     for subject in Settings.__bases__:
         if not issubclass(subject, BaseModel) or not subject.model_fields:
             continue
@@ -84,7 +86,10 @@ def _row(*cells: str) -> str:
 
 
 def _commands_page() -> str:
-    """Options and exit codes that several commands share are explained once. The section on earlier commands is kept as it is."""
+    """Options and exit codes that several commands share are explained once.
+
+    The section on earlier commands is kept as it is.
+    """
     commands = dict(_commands("image-processor", get_command(app)))
     uses = Counter(parameter for command in commands.values() for parameter in _parameters(command))
     shared: dict[str, str] = {}
@@ -98,7 +103,9 @@ def _commands_page() -> str:
         parameters = _parameters(command)
         if own := [(usage, meaning) for usage, meaning in parameters if shared.get(usage) != meaning]:
             page += _table(own)
-        if names := [f"`{usage.split()[0].rstrip(',')}`" for usage, meaning in parameters if shared.get(usage) == meaning]:
+        if names := [
+            f"`{usage.split()[0].rstrip(',')}`" for usage, meaning in parameters if shared.get(usage) == meaning
+        ]:
             page += f"\n[Shared options](#shared-options): {', '.join(names)}.\n"
     page += "\n## Shared options\n" + _table(list(shared.items())) + f"\n{EXIT_CODES}\n"
     return page + EARLIER + (ROOT / COMMANDS).read_text(encoding="utf-8").partition(EARLIER)[2]
@@ -127,7 +134,9 @@ def _parameters(command: Any) -> list[tuple[str, str]]:
 
 
 def _table(parameters: list[tuple[str, str]]) -> str:
-    return "\n| parameter | meaning |\n|---|---|\n" + "".join(_row(f"`{usage}`", meaning) for usage, meaning in parameters)
+    return "\n| parameter | meaning |\n|---|---|\n" + "".join(
+        _row(f"`{usage}`", meaning) for usage, meaning in parameters
+    )
 
 
 if __name__ == "__main__":

@@ -1,4 +1,7 @@
-"""Makes each picture that the reference of steps shows. Its alternative text is its processing, with spaces between the steps."""
+"""Makes each picture that the reference of steps shows.
+
+Its alternative text is its processing, with spaces between the steps.
+"""
 
 import re
 from pathlib import Path
@@ -36,7 +39,9 @@ def main() -> None:
             target.parent.mkdir(exist_ok=True)
             steps = text.replace("ID", str(UUID(int=0))).split()
             requested = parse("|".join(dict.fromkeys([*steps, f"format:{target.suffix[1:]}"])))
-            render_file(framed if text == "trim" else sample, target, requested.canonical, limits, [mark] * len(requested.marks))
+            render_file(
+                framed if text == "trim" else sample, target, requested.canonical, limits, [mark] * len(requested.marks)
+            )
 
 
 if __name__ == "__main__":

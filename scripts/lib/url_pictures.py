@@ -1,6 +1,8 @@
 """Makes the picture beside each example URL in the reference pages of the three dialects.
 
-An example is a table row that has a picture and then a URL. Several URLs may share a file if they give the same picture."""
+An example is a table row that has a picture and then a URL. Several URLs may share a file if they give the same
+picture.
+"""
 
 import hmac
 import os
@@ -24,8 +26,10 @@ FOLDER = Path("docs/images/urls")
 EXAMPLE = re.compile(r"!\[[^]]*\]\(\.\./images/urls/([^)]+)\) \| `([^`]+)`")
 SIGNING_KEY = b"development key!"
 START_SECONDS = 120
-# The dialects' default qualities differ. So pictures are compared in blocks, which may differ by so many levels on average.
-BLOCK_PIXELS, MAX_DIFFERENCE = 4, 2
+# The dialects' default qualities differ. So pictures are compared in blocks, which may differ by so many levels on
+# average.
+BLOCK_PIXELS = 4
+MAX_DIFFERENCE = 2
 
 
 @contextmanager
@@ -34,10 +38,21 @@ def standalone() -> Iterator[httpx.Client]:
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port = probe.getsockname()[1]
     settings = {"LINK_KEYS": SIGNING_KEY.hex()}
-    with TemporaryDirectory() as data, httpx.Client(base_url=f"http://127.0.0.1:{port}", timeout=60, trust_env=False) as client:
-        command = [str(Path(sys.executable).with_name("image-processor")), "standalone", "--port", str(port), "--data", data]
+    with (
+        TemporaryDirectory() as data,
+        httpx.Client(base_url=f"http://127.0.0.1:{port}", timeout=60, trust_env=False) as client,
+    ):
+        command = [
+            str(Path(sys.executable).with_name("image-processor")),
+            "standalone",
+            "--port",
+            str(port),
+            "--data",
+            data,
+        ]
         command += ["--source", "photos=./samples"]
-        with subprocess.Popen(command, env=os.environ | settings, stdout=subprocess.DEVNULL) as service:  # noqa: S603  # our own program
+        # our own program
+        with subprocess.Popen(command, env=os.environ | settings, stdout=subprocess.DEVNULL) as service:  # noqa: S603
             try:
                 wait_for_start(service, client)
                 yield client
@@ -56,7 +71,10 @@ def wait_for_start(service: subprocess.Popen[bytes], client: httpx.Client) -> No
 
 
 def fetch(client: httpx.Client, url: str) -> Image.Image:
-    """Returns the URL's picture. Exits if the service refuses the URL."""
+    """Returns the URL's picture.
+
+    Exits if the service refuses the URL.
+    """
     unsigned, has_signature, _ = url.partition("&s=")
     if has_signature:
         signature = urlsafe_b64encode(hmac.digest(SIGNING_KEY, unsigned.encode(), "sha256")).decode().rstrip("=")
@@ -81,7 +99,9 @@ def main() -> None:
         for name, url in (example for page in PAGES for example in EXAMPLE.findall(page.read_text())):
             picture = fetch(client, url)
             if not looks_same(pictures.setdefault(name, picture), picture):
-                wrong.append(f"{url} doesn't give the same picture as the first URL of {name}. Give it a file of its own.")
+                wrong.append(
+                    f"{url} doesn't give the same picture as the first URL of {name}. Give it a file of its own."
+                )
     if wrong:
         sys.exit("\n".join(wrong))
     FOLDER.mkdir(exist_ok=True)

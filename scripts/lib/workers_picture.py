@@ -1,4 +1,7 @@
-"""Takes a picture of the view Workers of a busy service, with its running jobs. See scripts/page_picture."""
+"""Takes a picture of the view Workers of a busy service, with its running jobs.
+
+See scripts/page_picture.
+"""
 
 import io
 import json

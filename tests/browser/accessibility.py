@@ -9,7 +9,9 @@ COLOUR_RULES = ["color-contrast", "link-in-text-block"]
 
 def assert_accessible(page: Page, rules: list[str] = RULES) -> None:
     # A button whose colour is still changing has less contrast.
-    page.evaluate("document.getAnimations().filter((each) => each instanceof CSSTransition).forEach((each) => each.finish())")
+    page.evaluate(
+        "document.getAnimations().filter((each) => each instanceof CSSTransition).forEach((each) => each.finish())"
+    )
     axe = Axe("null") if page.evaluate("'axe' in window") else Axe()  # its script is large, so a page gets it once
     # By default, axe also describes every element that passes, which takes as long as the check.
     found = axe.run(page, options={"runOnly": rules, "resultTypes": ["violations"]})

@@ -32,7 +32,10 @@ def expect_done(page: Page, name: str, timeout: float | None = None) -> None:
 
 
 def visit(page: Page, url: str) -> None:
-    """Returns when the page has logged in and read the list. It asks for the stream after that."""
+    """Returns when the page has logged in and read the list.
+
+    It asks for the stream after that.
+    """
     with page.expect_request(lambda request: request.headers.get("accept") == "text/event-stream"):
         page.goto(url)
 

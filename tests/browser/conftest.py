@@ -1,4 +1,7 @@
-"""The web page in a real browser. Any error on its console fails the test, such as one about the content security policy."""
+"""The web page in a real browser.
+
+Any error on its console fails the test, such as one about the content security policy.
+"""
 
 import json
 import os
@@ -45,12 +48,18 @@ def started_browser() -> Iterator[Browser]:
     program = shutil.which("chromium-headless-shell") or shutil.which("chromium")
     with sync_playwright() as playwright:
         # Root can't have the sandbox. Emulating a GPU costs more than drawing without one.
-        options = {"executable_path": program, "channel": None if program else "chrome", "chromium_sandbox": os.getuid() != 0}
+        options = {
+            "executable_path": program,
+            "channel": None if program else "chrome",
+            "chromium_sandbox": os.getuid() != 0,
+        }
         launch = partial(playwright.chromium.launch, **options)
         try:
             first = launch(args=["--disable-gpu"])
         except Error as error:
-            message = f"there is no Chromium or Chrome; install one, as with: sudo apt install chromium ({error.message})"
+            message = (
+                f"there is no Chromium or Chrome; install one, as with: sudo apt install chromium ({error.message})"
+            )
             missing(message)
         # Only the last list of features counts, so it has to repeat Playwright's own.
         command = first.new_browser_cdp_session().send("SystemInfo.getInfo")["commandLine"]
@@ -75,7 +84,10 @@ def stack(plain_server: Stack) -> Stack:
 
 @pytest.fixture(scope="package")
 def origin(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The folder of the source `supplier`. Each test gives its files names of its own."""
+    """The folder of the source `supplier`.
+
+    Each test gives its files names of its own.
+    """
     return tmp_path_factory.mktemp("origin")
 
 

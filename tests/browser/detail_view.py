@@ -38,7 +38,8 @@ def copied(page, what):
 
 
 def halves(left, right):
-    picture, content = Image.new("RGB", (600, 200), left), io.BytesIO()
+    picture = Image.new("RGB", (600, 200), left)
+    content = io.BytesIO()
     picture.paste(right, (300, 0, 600, 200))
     picture.save(content, "PNG")
     return content.getvalue()

@@ -22,7 +22,9 @@ def running_shop(folder, command, port, **environment):
     environment |= {"SHOP_PORT": str(port), "PATH": f"{Path(PROGRAM).parent}:{node_path()}"}
     shop = Process([], environment, folder / f"shop-{port}.log", command)
     try:
-        wait_until(lambda: "The shop is at" in shop.log.read_text() or not shop.is_running(), f"the shop; see {shop.log}", 120)
+        wait_until(
+            lambda: "The shop is at" in shop.log.read_text() or not shop.is_running(), f"the shop; see {shop.log}", 120
+        )
         assert shop.is_running(), shop.log.read_text()
         yield f"http://localhost:{port}"
     finally:
@@ -40,5 +42,7 @@ def add_a_photo(page, shop):
     expect(photo).to_have_js_property("naturalWidth", 320)
     assert photo.evaluate("(img) => img.currentSrc").endswith("/resize:320x240:fill/format:auto")
     page.wait_for_load_state()
-    assert page.locator("canvas").evaluate("(canvas) => canvas.getContext('2d').getImageData(0, 0, 1, 1).data[3]") == 255
+    assert (
+        page.locator("canvas").evaluate("(canvas) => canvas.getContext('2d').getImageData(0, 0, 1, 1).data[3]") == 255
+    )
     assert "<img" not in http("GET", f"{shop}/products/canoe").raise_for_status().text

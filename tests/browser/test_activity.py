@@ -23,7 +23,8 @@ def search(page, label, text):
 
 
 def test_a_link_finds_who_deleted_its_picture(page, stack):
-    gone, other = stored(stack, "gone.jpg", rendition="small=resize:50"), stored(stack, "other.jpg")
+    gone = stored(stack, "gone.jpg", rendition="small=resize:50")
+    other = stored(stack, "other.jpg")
     stack.http.delete(gone["links"]["self"], headers=stack.as_user()).raise_for_status()
     stack.http.delete(other["links"]["self"], headers=stack.as_user("admin-user")).raise_for_status()
     page.goto(f"{stack.url}/?view=activity")
@@ -74,14 +75,24 @@ def test_a_picture_leads_to_its_entries_also_from_the_trash(page, stack):
 def test_namesakes_are_told_apart_and_found_by_name(page, stack):
     ids = [f"{start * 8}-0000-4000-8000-{end * 12}" for start, end in ("a1", "a2", "b3")]
     people = [{"id": each, "name": MARKUP} for each in ids]
-    entry = {"at": "2026-03-01T12:00:00Z", "action": "quota.set", "account": "shop", "target": None, "actor_name": MARKUP}
+    entry = {
+        "at": "2026-03-01T12:00:00Z",
+        "action": "quota.set",
+        "account": "shop",
+        "target": None,
+        "actor_name": MARKUP,
+    }
 
     def list_entries(route):
         url = route.request.url
-        route.fulfill(json={"items": [entry | {"actor": f"user:{each}"} for each in ids if each in url or "actor=" not in url]})
+        route.fulfill(
+            json={"items": [entry | {"actor": f"user:{each}"} for each in ids if each in url or "actor=" not in url]}
+        )
 
     page.route("**/api/v1/audit?*", list_entries)
-    page.route("**/api/v1/names?*", lambda route: route.fulfill(json={"items": people if "img" in route.request.url else []}))
+    page.route(
+        "**/api/v1/names?*", lambda route: route.fulfill(json={"items": people if "img" in route.request.url else []})
+    )
     page.set_viewport_size(PHONE)
     open_as_admin(page, f"{stack.url}/?view=activity")
     who = page.locator("#activity .who a")

@@ -78,13 +78,17 @@ def test_nothing_typed_is_lost_and_it_stays_text(page, stack):
     older = stored(stack, "typed-older.jpg")
     image = stored(stack, "typed.jpg", "none", tag=MARKUP, key=MARKUP, metadata=json.dumps({"<i>": "<b>bold</b>"}))
     detail = opened(page, stack, image)
-    name, alt, tag = detail.get_by_label("Name", exact=True), detail.get_by_label("Alt text"), detail.get_by_label("New tag")
+    name = detail.get_by_label("Name", exact=True)
+    alt = detail.get_by_label("Alt text")
+    tag = detail.get_by_label("New tag")
     expect(detail.get_by_label("Previous")).to_be_disabled()
 
     # A live update, and arrow keys in a field.
     alt.fill('A "red" <b> & [more]')
     alt.press("ArrowRight")
-    stack.http.put(f"/api/v1/images/{image['id']}/renditions/more", headers=stack.as_user(), json={"processing": "resize:9"})
+    stack.http.put(
+        f"/api/v1/images/{image['id']}/renditions/more", headers=stack.as_user(), json={"processing": "resize:9"}
+    )
     expect(detail.locator("#made-count")).to_have_text("1")
     expect(alt).to_have_value('A "red" <b> & [more]')
     pattern = r'<img src="(\S+)" srcset="\1 400w" sizes="\(max-width: 400px\) 100vw, 400px" width="400" height="200" .* alt="(.*)">'
@@ -140,7 +144,11 @@ def test_a_shop_sets_the_focus_replaces_the_file_and_copies_the_new_picture(page
     assert colour_in_a_shop(page, copied(page, "<img>")) == "red"
     assert read(shop, old)["focus"] is None
 
-    for content, why in ((CUT_OFF, "damaged or cut off"), (b"Buy milk.", "not an image"), (halves("red", "blue"), "already has")):
+    for content, why in (
+        (CUT_OFF, "damaged or cut off"),
+        (b"Buy milk.", "not an image"),
+        (halves("red", "blue"), "already has"),
+    ):
         page.set_input_files("#replacement", file("new.jpg", content))
         expect(detail.locator("#replacing")).to_contain_text(re.compile(f"{why}.*Nothing has changed"))
         assert [(each["id"], each["key"]) for each in listed(shop, ".")] == [(old["id"], old["key"])]
@@ -175,13 +183,20 @@ def test_a_picture_without_a_key_is_replaced(page, stack):
     expect(detail.locator("#replacing")).to_contain_text(re.compile("damaged or cut off.*Nothing has changed"))
     assert listed(stack, "keyless-bare")[0]["id"] == bare["id"]
 
-    old = stored(stack, "keyless-sized.jpg", rendition="edge=crop:10x10+380+0", tag="kept", metadata='{"alt": "Kept", "sku": 7}')
+    old = stored(
+        stack, "keyless-sized.jpg", rendition="edge=crop:10x10+380+0", tag="kept", metadata='{"alt": "Kept", "sku": 7}'
+    )
     opened(page, stack, old)
     page.set_input_files("#replacement", file("narrower.jpg", PHOTO))
 
     expect(detail.locator("#replacing")).to_contain_text("These sizes can't be made from it: edge.")
     new, _ = listed(stack, "keyless-sized")
-    assert (new["width"], new["tags"], new["metadata"], list(new["renditions"])) == (240, ["kept"], old["metadata"], ["default"])
+    assert (new["width"], new["tags"], new["metadata"], list(new["renditions"])) == (
+        240,
+        ["kept"],
+        old["metadata"],
+        ["default"],
+    )
 
 
 def test_with_presets_only_and_pictures_that_are_not_ones_own(page, strict):
@@ -217,7 +232,8 @@ def test_with_presets_only_and_pictures_that_are_not_ones_own(page, strict):
 
 
 def test_a_copy_is_refreshed_by_the_page_and_by_the_command(page, shop, origin, tmp_path):
-    original, path = origin / "cat.jpg", "/s/supplier/cat.jpg"
+    original = origin / "cat.jpg"
+    path = "/s/supplier/cat.jpg"
     original.write_bytes(SMALL)
     assert shop.http.get(path).status_code == 200
     detail = opened(page, shop, listed(shop, "cat")[0])
@@ -268,14 +284,18 @@ def test_a_size_is_copied_around_the_focus_unless_it_is_shown(page, stack):
     expect(page.locator("#compare")).to_be_hidden()
     assert "/resize:200x200:fill:" in copied(page, "Link")
     detail.get_by_role("button", name="Compare", exact=True).click()
-    before, after = page.locator(".before").bounding_box(), page.locator(".after").bounding_box()
+    before = page.locator(".before").bounding_box()
+    after = page.locator(".after").bounding_box()
     assert before["x"] + before["width"] <= after["x"]
 
 
 def test_a_download_ends_as_its_content_type_says(page, stack):
     detail = opened(page, stack, stored(stack, "Öl's holiday.html"))
     detail.locator("#made summary").click()
-    for label, name in (("Download default", "Öl-s-holiday.html-default.jpg"), ("Download the original", "Öl's holiday.html.jpg")):
+    for label, name in (
+        ("Download default", "Öl-s-holiday.html-default.jpg"),
+        ("Download the original", "Öl's holiday.html.jpg"),
+    ):
         with page.expect_download() as download:
             detail.get_by_label(label).click()
         assert download.value.suggested_filename == name
@@ -294,17 +314,22 @@ def test_a_picture_that_is_finished_while_it_opens(page, stack):
 
 
 def test_a_late_response_does_not_undo_a_newer_one(page, stack):
-    image, held = stored(stack, "overtaken.jpg"), []
+    image = stored(stack, "overtaken.jpg")
+    held = []
     address = f"**/api/v1/images/{image['id']}"
     # Opening asks twice. The later route is used first.
     page.route(address, lambda route: held.append(route), times=1)
     page.route(address, lambda route: route.fulfill(json=image), times=1)
     visit(page, f"{stack.url}/#{image['id']}")
     wait_until(lambda: page.title() and held, "the second request")
-    stack.http.put(f"/api/v1/images/{image['id']}/renditions/more", headers=stack.as_user(), json={"processing": "resize:9"})
+    stack.http.put(
+        f"/api/v1/images/{image['id']}/renditions/more", headers=stack.as_user(), json={"processing": "resize:9"}
+    )
     expect(page.locator("#made-count")).to_have_text("2")
 
-    with page.expect_response(lambda response: response.url.endswith(image["id"]) and response.request != held[0].request):
+    with page.expect_response(
+        lambda response: response.url.endswith(image["id"]) and response.request != held[0].request
+    ):
         held[0].fulfill(json=image)
 
     assert page.locator("#made-count").text_content() == "2"
@@ -339,7 +364,9 @@ def test_an_svg_is_shown_and_its_original_gets_no_address_that_opens(page, stack
     content = b'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 200 100"><rect width="200" height="100" fill="red"/></svg>'
     image = stored(stack, "logo.svg", processing="resize:20", content=content)
     detail = opened(page, stack, image)
-    page.evaluate("() => { const old = URL.createObjectURL; URL.createObjectURL = (b) => (window.type = b.type, old(b)) }")
+    page.evaluate(
+        "() => { const old = URL.createObjectURL; URL.createObjectURL = (b) => (window.type = b.type, old(b)) }"
+    )
 
     expect(detail.locator("#stage")).to_have_attribute("data-picture", "whole")
     expect(detail.locator("#detail-size")).to_contain_text("200 × 100 · SVG ·")

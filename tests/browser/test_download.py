@@ -21,7 +21,10 @@ def test_a_selection_downloads_as_one_zip(page, stack):
     expect(page.get_by_text("Downloading 2 pictures as a ZIP")).to_be_visible()
     assert started.value.suggested_filename == "zipped.zip"
     with zipfile.ZipFile(started.value.path()) as archive:
-        assert {name: archive.read(name) for name in archive.namelist()} == {"Zipkäfer.jpg": SMALL, "shoes/zipped-red.jpg": SMALL}
+        assert {name: archive.read(name) for name in archive.namelist()} == {
+            "Zipkäfer.jpg": SMALL,
+            "shoes/zipped-red.jpg": SMALL,
+        }
 
     page.route("**/api/v1/archives", lambda route: route.abort())
     button.click()

@@ -11,17 +11,19 @@ from tests.browser.detail_view import copied, opened, read, stored
 from tests.browser.library_view import retag
 from tests.support.pictures import photo_jpeg
 
-RED, BLUE = (255, 0, 0), (0, 0, 255)
+RED = (255, 0, 0)
+BLUE = (0, 0, 255)
 SVG = b"""<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 300 200">
 <rect width="40" height="200" fill="#f00"/><rect x="260" width="40" height="200" fill="#00f"/></svg>"""
 
 
 def logo(width, height, kind, ground="white"):
-    """Its first letter is red and its last is blue. A square from its middle has neither."""
-    picture, content = (
-        Image.new("RGB" if kind == "JPEG" else "RGBA", (max(width, height), min(width, height)), ground),
-        io.BytesIO(),
-    )
+    """Its first letter is red and its last is blue.
+
+    A square from its middle has neither.
+    """
+    picture = Image.new("RGB" if kind == "JPEG" else "RGBA", (max(width, height), min(width, height)), ground)
+    content = io.BytesIO()
     long, short = picture.size
     for colour, left in ((RED, long // 20), (BLUE, long * 17 // 20)):
         picture.paste(colour, (left, short // 4, left + long // 10, short * 3 // 4))
@@ -31,7 +33,9 @@ def logo(width, height, kind, ground="white"):
 
 def shows_both_ends(element):
     colours = [colour for _, colour in Image.open(io.BytesIO(element.screenshot())).convert("RGB").getcolors(2**24)]
-    return all(any(max(abs(a - b) for a, b in zip(each, end, strict=True)) < 40 for each in colours) for end in (RED, BLUE))
+    return all(
+        any(max(abs(a - b) for a, b in zip(each, end, strict=True)) < 40 for each in colours) for end in (RED, BLUE)
+    )
 
 
 def test_commas_separate_tags(page, stack):
@@ -58,7 +62,8 @@ def test_words_are_found_in_names_folders_tags_and_alt_texts(page, stack):
     stored(stack, "w-alt.jpg", metadata='{"alt": "Two placards on a wall"}')
     other = stored(stack, "w-other.jpg", key="w" * 300, metadata='{"note": "placards"}')
     page.goto(stack.url)
-    search, names = page.get_by_role("searchbox"), page.locator(".row .name")
+    search = page.get_by_role("searchbox")
+    names = page.locator(".row .name")
     for text, found in (
         ("wall  PLACARDS", "w-alt.jpg"),
         (other["result"]["url"], "w-other.jpg"),
@@ -91,7 +96,8 @@ def test_a_refused_file_is_listed_only_where_it_matches(page, stack):
     expect(row(page, "accepted.jpg")).to_be_visible()
     send(page, file("refused.txt", b"Buy milk."))
     expect(row(page, "refused.txt")).to_have_attribute("data-state", "failed")
-    search, names = page.get_by_role("searchbox"), page.locator(".row .name")
+    search = page.get_by_role("searchbox")
+    names = page.locator(".row .name")
 
     search.fill("accepted")
     expect(names).to_have_text(["accepted.jpg"])
@@ -140,7 +146,13 @@ def test_a_tile_shows_a_logo_whole_and_is_filled_by_a_photo(page, stack):
     for name in photos:
         expect(row(page, name).locator("img")).to_have_css("object-fit", "cover")
     assert (
-        len({(round(box["width"]), round(box["height"])) for each in page.locator(".thumb").all() if (box := each.bounding_box())})
+        len(
+            {
+                (round(box["width"]), round(box["height"]))
+                for each in page.locator(".thumb").all()
+                if (box := each.bounding_box())
+            }
+        )
         == 1
     )
 
@@ -174,7 +186,10 @@ def test_the_notice_says_which_links_follow_a_replacement(page, shop):
             ["Links by its path, with /s/shop/, show the new picture", "Links with /i/ still show the old picture"],
         ),
         ("signed/notice.jpg", ["with /s/signed/, show the new picture", "move the picture into the folder “shop”"]),
-        ("notice.jpg", ["Links that were copied earlier still show the old picture", "move the picture into the folder “shop”"]),
+        (
+            "notice.jpg",
+            ["Links that were copied earlier still show the old picture", "move the picture into the folder “shop”"],
+        ),
     ):
         stored(shop, key.replace("/", "-"), "resize:400", key=key)
         new = stored(shop, key.replace("/", "-"), "resize:300", photo_jpeg(300, 200), key=key, replace="true")

@@ -34,10 +34,12 @@ def test_an_expired_token_is_renewed(page: Page, stack: Stack) -> None:
 
 @pytest.mark.parametrize(("status", "slug"), [(401, "unauthorized"), (403, "forbidden")])
 def test_the_page_stops_asking_when_a_fresh_token_is_refused(page: Page, stack: Stack, status: int, slug: str) -> None:
-    streams, asked = list[Route](), list[str]()
+    streams = list[Route]()
+    asked = list[str]()
     page.clock.install()
     page.route(
-        "**/api/v1/events*", lambda route: route.continue_() if "json" in route.request.headers["accept"] else streams.append(route)
+        "**/api/v1/events*",
+        lambda route: route.continue_() if "json" in route.request.headers["accept"] else streams.append(route),
     )
     visit(page, stack.url)
     # Playwright calls the routes' handlers only during one of its own calls.
@@ -76,7 +78,9 @@ def test_the_service_becomes_unavailable_and_recovers(page: Page, own_stack: Sta
 
 
 def test_an_upload_ends_while_events_are_held_back(page: Page, stack: Stack) -> None:
-    page.route("**/api/v1/events*", lambda route: route.continue_() if "json" in route.request.headers["accept"] else None)
+    page.route(
+        "**/api/v1/events*", lambda route: route.continue_() if "json" in route.request.headers["accept"] else None
+    )
     visit(page, stack.url)
 
     send(page, file("unannounced.jpg"))
@@ -86,8 +90,12 @@ def test_an_upload_ends_while_events_are_held_back(page: Page, stack: Stack) -> 
 
 
 @pytest.mark.parametrize(("is_the_same", "rows"), [(True, 1), (False, 2)])
-def test_an_event_that_comes_before_the_response_adds_no_second_row(page: Page, stack: Stack, is_the_same: bool, rows: int) -> None:
-    name, user, held = f"early-{rows}.jpg", stack.as_user(), list[Route]()
+def test_an_event_that_comes_before_the_response_adds_no_second_row(
+    page: Page, stack: Stack, is_the_same: bool, rows: int
+) -> None:
+    name = f"early-{rows}.jpg"
+    user = stack.as_user()
+    held = list[Route]()
     page.route(UPLOADS, held.append)
     page.goto(stack.url)
     with page.expect_request(UPLOADS):
@@ -103,15 +111,21 @@ def test_an_event_that_comes_before_the_response_adds_no_second_row(page: Page, 
 
 
 def test_a_further_rendition_costs_no_request(page: Page, stack: Stack) -> None:
-    """An admin gets everybody's events. With a request for each, one account could keep that page ever further behind."""
-    user, asked = stack.as_user(), list[str]()
+    """An admin gets everybody's events.
+
+    With a request for each, one account could keep that page ever further behind.
+    """
+    user = stack.as_user()
+    asked = list[str]()
     page.goto(stack.url)
     image = stack.upload(user, PHOTO, "further.jpg").json()
     expect_done(page, "further.jpg")
     page.on("request", lambda request: asked.append(request.url))
 
     stack.http.put(
-        f"/api/v1/images/{image['id']}/renditions/more", headers=user | {"Prefer": "wait=30"}, json={"processing": "resize:9"}
+        f"/api/v1/images/{image['id']}/renditions/more",
+        headers=user | {"Prefer": "wait=30"},
+        json={"processing": "resize:9"},
     )
 
     # Events come in their order.

@@ -1,4 +1,7 @@
-"""The jobs in the view Workers. No worker runs, so each job stays as the test leaves it."""
+"""The jobs in the view Workers.
+
+No worker runs, so each job stays as the test leaves it.
+"""
 
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -61,8 +64,12 @@ class Gateway(ForkedStack):
 
 @pytest.fixture(scope="module")
 def shared_gateway(settings, tmp_path_factory):
-    folder, own = tmp_path_factory.mktemp("jobs"), {"RATE_LIMIT": "off"}
-    with migrated_services(settings) as environment, closing(Gateway(folder, environment | own, settings.issuer)) as gateway:
+    folder = tmp_path_factory.mktemp("jobs")
+    own = {"RATE_LIMIT": "off"}
+    with (
+        migrated_services(settings) as environment,
+        closing(Gateway(folder, environment | own, settings.issuer)) as gateway,
+    ):
         gateway.start(workers=0)
         gateway.add_keys(admin="admin", shop="user", blog="user")
         yield gateway
@@ -80,13 +87,17 @@ def button(page, name):
 
 def assert_usable(page):
     page.evaluate("scrollTo(0, 0)")  # axe takes a button that is half under the header for a small one
-    assert page.evaluate("[...document.querySelectorAll('html, #workers ul')].every((it) => it.scrollWidth <= it.clientWidth)")
+    assert page.evaluate(
+        "[...document.querySelectorAll('html, #workers ul')].every((it) => it.scrollWidth <= it.clientWidth)"
+    )
     assert_accessible(page)
 
 
 def test_a_batch_is_cancelled_and_undone_by_keyboard_at_a_phones_width(page, gateway):
     gateway.add("shop", "earlier.jpg")
-    gateway.http.post("/api/v1/cancellations", json={"owner": "shop"}, headers=gateway.as_user("admin")).raise_for_status()
+    gateway.http.post(
+        "/api/v1/cancellations", json={"owner": "shop"}, headers=gateway.as_user("admin")
+    ).raise_for_status()
     for owner, name in ("shop", "a.jpg"), ("shop", "b.jpg"), ("blog", "other.jpg"):
         gateway.add(owner, name)
     page.set_viewport_size({"width": 320, "height": 660})
@@ -142,7 +153,8 @@ def test_a_delayed_job_gives_its_reason_leads_to_its_picture_and_is_retried(page
 
 
 def test_a_tile_and_the_opened_picture_learn_of_a_delay(page, gateway):
-    opened, other = gateway.add("shop", "a.jpg"), gateway.add("shop", "b.jpg")
+    opened = gateway.add("shop", "a.jpg")
+    other = gateway.add("shop", "b.jpg")
     page.goto(f"{gateway.url}/#{opened}")
     expect(page.locator(".row .state")).to_have_text(["Waiting …"] * 2)
 
@@ -178,7 +190,9 @@ def test_a_list_has_pages_and_shows_any_text(page, gateway):
 
 def test_a_long_cancellation_shows_progress_and_survives_an_error_and_a_reload(page, gateway):
     """The 1,250 jobs are made up."""
-    held, started_at, ended_at = [], "2026-01-01T10:00:00.123456Z", "2026-01-01T10:00:09.123456Z"
+    held = []
+    started_at = "2026-01-01T10:00:00.123456Z"
+    ended_at = "2026-01-01T10:00:09.123456Z"
 
     def respond(route):
         body = route.request.post_data_json
@@ -266,7 +280,9 @@ def test_each_cancellation_has_an_undo_of_its_own(page, gateway, is_interrupted)
         assert_uncovered(button(page, "Undo").last)
     expect(button(page, "Continue")).to_be_hidden()
     gateway.add("shop", "later.jpg")
-    gateway.http.post("/api/v1/cancellations", json={"owner": "shop"}, headers=gateway.as_user("admin")).raise_for_status()
+    gateway.http.post(
+        "/api/v1/cancellations", json={"owner": "shop"}, headers=gateway.as_user("admin")
+    ).raise_for_status()
     page.reload()
 
     for left, waiting in (1, {"a.jpg"}), (0, {"a.jpg", "b.jpg"}):
@@ -285,7 +301,9 @@ def test_each_view_names_the_owner_and_is_one_click_away(page, gateway):
     page.get_by_role("link", name="Workers").click()
     page.locator("#account-list").get_by_role("button", name=label, exact=True).click()
     expect(page.locator("#job-list .account")).to_have_text([label])
-    made, waiting = page.locator(".chart").evaluate_all("(charts) => charts.map((each) => each.getBoundingClientRect().bottom)")
+    made, waiting = page.locator(".chart").evaluate_all(
+        "(charts) => charts.map((each) => each.getBoundingClientRect().bottom)"
+    )
     assert made == waiting
     page.locator("#cancel-listed").click()
     expect(page.get_by_role("dialog")).to_contain_text(f"of {label}?")

@@ -1,4 +1,7 @@
-"""The JavaScript client as an application installs it. The tests of the page and the shop run it in a browser."""
+"""The JavaScript client as an application installs it.
+
+The tests of the page and the shop run it in a browser.
+"""
 
 import re
 import shutil

@@ -27,7 +27,9 @@ pytestmark = pytest.mark.timeout(400)
 
 def set_up_keycloak(realm: KeycloakRealm, keycloak_url: str, gateway_url: str = "") -> None:
     environment = {"KEYCLOAK_URL": keycloak_url, "KEYCLOAK_REALM": realm.name, "GATEWAY_PUBLIC_URL": gateway_url}
-    ended = subprocess.run([ROOT / "scripts/setup_keycloak.sh"], env=os.environ | environment, capture_output=True, text=True)
+    ended = subprocess.run(
+        [ROOT / "scripts/setup_keycloak.sh"], env=os.environ | environment, capture_output=True, text=True
+    )
     assert ended.returncode == 0, ended.stderr
 
 
@@ -44,7 +46,8 @@ def realm(keycloak_url: str) -> Iterator[KeycloakRealm]:
 def services_stack(
     settings: Settings, keycloak_url: str, realm: KeycloakRealm, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Stack]:
-    folder, issuer = tmp_path_factory.mktemp("page-services"), f"{keycloak_url}/realms/{realm.name}"
+    folder = tmp_path_factory.mktemp("page-services")
+    issuer = f"{keycloak_url}/realms/{realm.name}"
     login = {"KEYCLOAK_URL": keycloak_url, "KEYCLOAK_REALM": realm.name}
     with migrated_services(settings) as environment, closing(ForkedStack(folder, environment | login, issuer)) as stack:
         set_up_keycloak(realm, keycloak_url, stack.url)

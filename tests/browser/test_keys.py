@@ -46,7 +46,10 @@ def enter(page, key):
 
 
 def test_a_key_works_until_it_is_revoked_and_logging_out_forgets_it(page, server, add_key):
-    wait_until(lambda: '"has_keys": false' in html.unescape(server.http.get("/").text), "the service to forget other tests' keys")
+    wait_until(
+        lambda: '"has_keys": false' in html.unescape(server.http.get("/").text),
+        "the service to forget other tests' keys",
+    )
     page.goto(server.url)
     expect(page.get_by_text("image-processor keys add")).to_be_visible()
     expect(page.get_by_role("button", name="Log in")).to_be_hidden()
@@ -86,7 +89,10 @@ def test_the_command_token_finds_the_server_and_says_to_use_a_key(server, monkey
 def test_a_reader_sees_pictures_and_no_control_that_would_fail(page, server, add_key):
     headers = {"Authorization": f"Bearer {add_key('team')}"}
     server.http.post(
-        "/api/v1/images", headers=headers, files={"image": ("dog.jpg", PHOTO)}, data={"processing": "none", "tag": "pets"}
+        "/api/v1/images",
+        headers=headers,
+        files={"image": ("dog.jpg", PHOTO)},
+        data={"processing": "none", "tag": "pets"},
     )
     refused = []
     page.on("response", lambda response: response.status == 403 and refused.append(response.url))

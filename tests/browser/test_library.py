@@ -32,7 +32,8 @@ def test_a_folder_is_uploaded_with_a_report(page, stack, tmp_path):
 
     page.set_input_files("#folder-files", tmp_path / "kitchen")
 
-    report, top = page.get_by_role("region", name="Uploads"), "<b>shop & co#1/kitchen/"
+    report = page.get_by_role("region", name="Uploads")
+    top = "<b>shop & co#1/kitchen/"
     expect(report).to_contain_text("2 pictures added")
     expect(report.get_by_role("listitem")).to_contain_text(
         [
@@ -47,7 +48,8 @@ def test_a_folder_is_uploaded_with_a_report(page, stack, tmp_path):
     report.get_by_label("Close").click()
 
     # The address has the folder.
-    names, folders = page.locator(".row .name"), page.get_by_role("navigation", name="Folders")
+    names = page.locator(".row .name")
+    folders = page.get_by_role("navigation", name="Folders")
     for name in ("kitchen", "sale"):
         folders.get_by_role("link", name=name, exact=True).click()
     page.reload()
@@ -60,7 +62,8 @@ def test_a_folder_is_uploaded_with_a_report(page, stack, tmp_path):
 def test_a_name_that_is_taken_is_replaced_kept_or_skipped(page, stack):
     old = [stored(stack, f"taken-{name}.jpg", key=f"taken/taken-{name}.jpg") for name in "abcd"]
     page.goto(f"{stack.url}/?folder=taken")
-    names, report = page.locator(".row .name"), page.get_by_role("region", name="Uploads")
+    names = page.locator(".row .name")
+    report = page.get_by_role("region", name="Uploads")
     expect(names).to_have_count(4)
 
     send(page, *(file(f"taken-{name}.jpg") for name in "abcd"))
@@ -126,7 +129,12 @@ def test_the_search_finds_an_id_without_dashes(page, stack):
 def test_one_search_finds_names_tags_and_keys_and_all_are_selected(page, stack):
     user = stack.as_user()
     # Several pages, and some have the word more than once.
-    ways = [("a-Teapot.jpg", "", ""), ("b.jpg", "teapot", ""), ("c.jpg", "", "teapot/"), ("d-teapot.jpg", "teapot", "teapot/")]
+    ways = [
+        ("a-Teapot.jpg", "", ""),
+        ("b.jpg", "teapot", ""),
+        ("c.jpg", "", "teapot/"),
+        ("d-teapot.jpg", "teapot", "teapot/"),
+    ]
     for number in range(48):
         name, tag, folder = ways[number % 4]
         stack.upload(user, PHOTO, name, processing="none", key=f"{folder}{number}", **({"tag": tag} if tag else {}))
@@ -191,9 +199,9 @@ def test_several_are_tagged_found_copied_and_deleted(page, stack):
     selection.get_by_role("button", name="Copy links").click()
     expect(page.get_by_text("3 links copied.")).to_be_visible()
     links = page.evaluate("navigator.clipboard.readText()").split()
-    assert [(image["id"] in link, link.endswith("/format:auto")) for image, link in zip(images[:0:-1], links, strict=True)] == [
-        (True, True)
-    ] * 3
+    assert [
+        (image["id"] in link, link.endswith("/format:auto")) for image, link in zip(images[:0:-1], links, strict=True)
+    ] == [(True, True)] * 3
 
     page.get_by_label("Select several-3.jpg").uncheck()
     selection.get_by_role("button", name="Delete").click()

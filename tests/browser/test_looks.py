@@ -14,7 +14,8 @@ from tests.support.stack import Stack
 
 def add_folder_and_tag(stack: Stack) -> None:
     """The page shows their controls only if a picture has them."""
-    user, long = stack.as_user(), "long" * 15
+    user = stack.as_user()
+    long = "long" * 15
     stack.final(user, stack.upload(user, PHOTO, processing="resize:200", key=f"{long}/cat.jpg", tag=long).json()["id"])
 
 
@@ -101,9 +102,9 @@ def test_only_what_is_near_the_window_is_drawn(page: Page, stack: Stack) -> None
         }
     }""")
 
-    drawn = (
-        """[...document.querySelectorAll(".name")].filter((name) => name.checkVisibility({ contentVisibilityAuto: true })).length"""
-    )
+    drawn = """[...document.querySelectorAll(".name")].filter((name) => name.checkVisibility({ contentVisibilityAuto: true })).length"""
     # No group but the last ends in the middle of a row.
-    assert page.locator("#pictures ul").evaluate_all("(all) => all.map((ul) => ul.childElementCount)") == [120] * 4 + [20]
+    assert page.locator("#pictures ul").evaluate_all("(all) => all.map((ul) => ul.childElementCount)") == [120] * 4 + [
+        20
+    ]
     assert 5 < page.evaluate(drawn) < 100

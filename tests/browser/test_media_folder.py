@@ -43,7 +43,9 @@ def service_url(tmp_path, settings):
     (media / "brochure.pdf").write_bytes(DOCUMENT)
     shutil.copy(Path(__file__).parent / "media/red-then-blue.webm", media / "tour.webm")
     shutil.copy(files("font_source_sans_pro") / "files/SourceSansPro-Regular.ttf", media / "brand.ttf")
-    sources = {"SOURCES": json.dumps({"media": yaml.safe_load(example("yaml"))["sources"]["media"] | {"origin": str(media)}})}
+    sources = {
+        "SOURCES": json.dumps({"media": yaml.safe_load(example("yaml"))["sources"]["media"] | {"origin": str(media)}})
+    }
     with (
         migrated_services(settings) as environment,
         closing(ForkedStack(tmp_path, environment | sources, settings.issuer)) as stack,
@@ -58,12 +60,16 @@ def service_url(tmp_path, settings):
 def test_the_guides_site_shows_all_its_files(page, service_url, tmp_path):
     (tmp_path / "site").mkdir()
     (tmp_path / "site/index.html").write_text(example("html").replace("http://localhost:3000", service_url))
-    with serving(ThreadingHTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=tmp_path / "site"))) as site:
+    with serving(
+        ThreadingHTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=tmp_path / "site"))
+    ) as site:
         page.goto(f"http://127.0.0.1:{site.server_port}/")
 
         assert page.locator("img").evaluate_all("all => all.map(each => each.naturalWidth)") == [800, 200]
         assert page.locator("video").evaluate(SEEK) == [20, 15, 32]
-        assert page.evaluate("async () => (await document.fonts.load('1em Brand')).map(each => each.status)") == ["loaded"]
+        assert page.evaluate("async () => (await document.fonts.load('1em Brand')).map(each => each.status)") == [
+            "loaded"
+        ]
         # The headless browser has no viewer for documents, so it saves them.
         opened = page.locator("a").evaluate(
             """async link => {

@@ -13,8 +13,11 @@ ODD = "<b>Été #1 100%"
 
 
 def stored(stack, key, name=None, user="user"):
-    headers, name = stack.as_user(user), name or key.rpartition("/")[2]
-    sent = stack.upload(headers, PHOTO + f"{key}{name}".encode(), name, processing="none", **({"key": key} if key else {}))
+    headers = stack.as_user(user)
+    name = name or key.rpartition("/")[2]
+    sent = stack.upload(
+        headers, PHOTO + f"{key}{name}".encode(), name, processing="none", **({"key": key} if key else {})
+    )
     return stack.final(headers, sent.json()["id"])
 
 
@@ -40,7 +43,9 @@ def test_an_upload_asks_only_about_a_tile_with_its_name(page, stack):
     page.keyboard.press("Enter")
     expect(page.get_by_text("Its path stays bugs/LadyBird.jpg")).to_be_visible()
     page.keyboard.press("Escape")
-    names, report, dialog = page.locator(".row .name"), page.get_by_role("region", name="Uploads"), page.get_by_role("dialog")
+    names = page.locator(".row .name")
+    report = page.get_by_role("region", name="Uploads")
+    dialog = page.get_by_role("dialog")
 
     send(page, file("LadyBird.jpg", PHOTO + b"second"))
     expect(report).to_contain_text("1 picture added")
@@ -64,7 +69,8 @@ def test_pictures_move_by_dragging_and_by_the_dialog(page, stack):
     there, pan, _ = (stored(stack, f"drag/{key}") for key in ("sale/pan.jpg", "pan.jpg", "wok.jpg"))
     loose = stored(stack, "", "loose.jpg")
     visit(page, f"{stack.url}/?folder=drag")
-    report, folders = page.get_by_role("region", name="Moving"), page.get_by_role("navigation", name="Folders")
+    report = page.get_by_role("region", name="Moving")
+    folders = page.get_by_role("navigation", name="Folders")
 
     page.get_by_label("Select wok.jpg").check()
     page.locator(f".pick[value='{pan['id']}']").check()
@@ -72,7 +78,10 @@ def test_pictures_move_by_dragging_and_by_the_dialog(page, stack):
     expect(report).to_contain_text("2 pictures moved to sale")
     expect(report.get_by_role("listitem")).to_have_text([re.compile("pan.jpg.*pan-2.jpg")])
     expect(page.get_by_role("region", name="Uploads")).to_be_hidden()
-    assert [now(stack, there), now(stack, pan)] == [("drag/sale/pan.jpg", "pan.jpg"), ("drag/sale/pan-2.jpg", "pan-2.jpg")]
+    assert [now(stack, there), now(stack, pan)] == [
+        ("drag/sale/pan.jpg", "pan.jpg"),
+        ("drag/sale/pan-2.jpg", "pan-2.jpg"),
+    ]
     report.get_by_role("button", name="Undo").click()
     expect(report).to_contain_text("2 pictures moved back")
     assert now(stack, pan) == ("drag/pan.jpg", "pan.jpg")
@@ -103,10 +112,15 @@ def test_pictures_move_by_dragging_and_by_the_dialog(page, stack):
 def test_a_folder_is_renamed_despite_refusals_then_downloaded_and_deleted(page, stack):
     images = [stored(stack, f"tree/old/{key}") for key in ("a.jpg", "b.jpg", "deep/c.jpg")]
     visit(page, f"{stack.url}/?folder=tree/old")
-    report, dialog = page.get_by_role("region", name="Moving"), page.get_by_role("dialog")
+    report = page.get_by_role("region", name="Moving")
+    dialog = page.get_by_role("dialog")
     limited = {"status": 429, "headers": {"Retry-After": "0"}, "json": {"detail": "Too many."}}
     page.route(f"**/images/{images[0]['id']}", lambda route: route.fulfill(**limited), times=1)
-    page.route(f"**/images/{images[1]['id']}", lambda route: route.fulfill(status=422, json={"detail": "Not this one."}), times=1)
+    page.route(
+        f"**/images/{images[1]['id']}",
+        lambda route: route.fulfill(status=422, json={"detail": "Not this one."}),
+        times=1,
+    )
 
     choose(page, "Rename or move")
     type_folder(page, "tree/old/deep")
@@ -133,7 +147,8 @@ def test_a_folder_is_renamed_despite_refusals_then_downloaded_and_deleted(page, 
 
 
 def test_an_admin_renames_the_folder_of_one_owner(page, stack):
-    users, admins = stored(stack, "both/a.jpg"), stored(stack, "both/a.jpg", user="admin-user")
+    users = stored(stack, "both/a.jpg")
+    admins = stored(stack, "both/a.jpg", user="admin-user")
     page.add_init_script("sessionStorage.setItem('user', 'admin-user')")
     visit(page, f"{stack.url}/?folder=both")
     expect(row(page, "a.jpg")).to_have_count(2)
@@ -149,7 +164,9 @@ def test_an_admin_renames_the_folder_of_one_owner(page, stack):
 
 def test_a_sources_copy_stays_and_the_menu_fits_a_phone(page, stack):
     image = stored(stack, "copies/a.jpg")
-    page.route("**/images?*", lambda route: route.fulfill(json={"items": [image | {"is_copy": True}], "next_cursor": None}))
+    page.route(
+        "**/images?*", lambda route: route.fulfill(json={"items": [image | {"is_copy": True}], "next_cursor": None})
+    )
     page.set_viewport_size({"width": 360, "height": 700})
     visit(page, f"{stack.url}/?folder=copies")
 
@@ -160,5 +177,7 @@ def test_a_sources_copy_stays_and_the_menu_fits_a_phone(page, stack):
     type_folder(page, "elsewhere")
     page.get_by_role("button", name="Merge").click()
 
-    expect(page.get_by_role("region", name="Moving")).to_contain_text("It is a source's copy. Move the file at its origin.")
+    expect(page.get_by_role("region", name="Moving")).to_contain_text(
+        "It is a source's copy. Move the file at its origin."
+    )
     assert now(stack, image)[0] == "copies/a.jpg"

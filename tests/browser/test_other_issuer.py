@@ -23,10 +23,18 @@ def issuer():
 
 @pytest.fixture(scope="module")
 def gateway(settings, issuer, tmp_path_factory):
-    login = {"OIDC_ISSUER": issuer.url, "OIDC_AUDIENCE": API, "OIDC_CLIENT_ID": "page", "OIDC_BACKEND_SCOPES": "images/use"}
+    login = {
+        "OIDC_ISSUER": issuer.url,
+        "OIDC_AUDIENCE": API,
+        "OIDC_CLIENT_ID": "page",
+        "OIDC_BACKEND_SCOPES": "images/use",
+    }
     login["OIDC_ROLES_CLAIM"] = ROLES
     folder = tmp_path_factory.mktemp("other-issuer")
-    with migrated_services(settings) as environment, closing(ForkedStack(folder, environment | login, issuer.url)) as stack:
+    with (
+        migrated_services(settings) as environment,
+        closing(ForkedStack(folder, environment | login, issuer.url)) as stack,
+    ):
         stack.start_gateway()
         yield stack
 
@@ -71,7 +79,11 @@ def test_the_page_says_why_a_token_without_a_subject_is_refused(page, gateway, i
 
 @pytest.mark.parametrize("is_admin", [True, False])
 def test_the_search_shows_its_whole_hint_beside_a_long_name(page, gateway, issuer, is_admin):
-    claims = {"sub": "1", "preferred_username": "somebody.with.a.long.name@example.com", ROLES: {"admin": is_admin and {"1": "a"}}}
+    claims = {
+        "sub": "1",
+        "preferred_username": "somebody.with.a.long.name@example.com",
+        ROLES: {"admin": is_admin and {"1": "a"}},
+    }
     open_with_token(page, gateway, issuer, claims)
     search = page.locator("#search")
     expect(search).to_have_attribute("placeholder", "Search names, tags, folders")
@@ -83,7 +95,12 @@ def test_the_search_shows_its_whole_hint_beside_a_long_name(page, gateway, issue
 def test_the_workers_headline_names_a_stopped_issuer(page, settings, tmp_path):
     with ExitStack() as issuing, migrated_services(settings) as environment:
         issuer = issuing.enter_context(running_issuer())
-        login = {"OIDC_ISSUER": issuer.url, "OIDC_AUDIENCE": API, "OIDC_CLIENT_ID": "page", "JWKS_COOLDOWN_SECONDS": "1"}
+        login = {
+            "OIDC_ISSUER": issuer.url,
+            "OIDC_AUDIENCE": API,
+            "OIDC_CLIENT_ID": "page",
+            "JWKS_COOLDOWN_SECONDS": "1",
+        }
         with closing(ForkedStack(tmp_path, environment | login | {"OIDC_ROLES_CLAIM": ROLES}, issuer.url)) as gateway:
             gateway.start()
             open_with_token(page, gateway, issuer, {"sub": "1", ROLES: {"admin": {"1": "a"}}})
@@ -107,7 +124,9 @@ def open_with_token(page, gateway, issuer, claims):
 def test_authorize_in_the_docs_gets_a_token_that_the_gateway_takes(page, gateway, issuer):
     page.goto(f"{gateway.url}/docs")
     page.get_by_role("button", name="Authorize", exact=True).click()
-    with page.expect_response(lambda response: "/token" in response.url and response.request.method == "POST") as granted:
+    with page.expect_response(
+        lambda response: "/token" in response.url and response.request.method == "POST"
+    ) as granted:
         page.locator(".auth-container .auth-btn-wrapper .authorize").first.click()
 
     token = granted.value.json()["access_token"]

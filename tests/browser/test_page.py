@@ -118,7 +118,13 @@ def test_a_size_is_checked_while_it_is_typed(opened: Page) -> None:
 
 
 def test_failures_say_why_and_pictures_are_found_by_name_and_state(opened: Page) -> None:
-    send(opened, file("needle.jpg"), file("hay.jpg"), file("rotten-needles.jpg", CUT_OFF), file("notes.txt", b"Buy milk."))
+    send(
+        opened,
+        file("needle.jpg"),
+        file("hay.jpg"),
+        file("rotten-needles.jpg", CUT_OFF),
+        file("notes.txt", b"Buy milk."),
+    )
     expect_done(opened, "needle.jpg")
     expect(row(opened, "rotten-needles.jpg")).to_have_attribute("data-state", "failed")
     expect(row(opened, "rotten-needles.jpg")).to_contain_text("damaged or cut off")

@@ -34,7 +34,8 @@ def paste(page, text):
 def test_controls_and_text_follow_each_other_and_a_size_is_kept_and_deleted(page, shop):
     image = stored(shop, "pan.png", "resize:50", halves("red", "blue"), key="shop/pan.png")
     panel = playground(page, shop, image)
-    steps, facts = panel.get_by_label("Steps"), page.locator("#preview-facts")
+    steps = panel.get_by_label("Steps")
+    facts = page.locator("#preview-facts")
     expect(facts).to_have_text(re.compile(rf"\d+ bytes \(original: {image['size_bytes']} bytes\)$"))
 
     panel.get_by_label("Width").fill("120")
@@ -81,8 +82,14 @@ def test_every_recipe_and_step_gives_a_picture_and_the_programs_run(page, stack,
     logo = stored(stack, "<b>logo.png", "none", halves("red", "blue"), tag="watermark")
     image = stored(stack, "programs.jpg", "none")
     panel = playground(page, stack, image)
-    steps, preview = panel.get_by_label("Steps"), page.locator("#preview")
-    for recipe, size in (("Avatar", "256 × 256"), ("hero", "1600 × 700"), ("Social", "1200 × 630"), ("Product", "1000 × 1000")):
+    steps = panel.get_by_label("Steps")
+    preview = page.locator("#preview")
+    for recipe, size in (
+        ("Avatar", "256 × 256"),
+        ("hero", "1600 × 700"),
+        ("Social", "1200 × 630"),
+        ("Product", "1000 × 1000"),
+    ):
         panel.get_by_role("button", name=recipe).click()
         expect(preview).to_contain_text(size)
     panel.get_by_role("button", name="Watermark").click()
@@ -135,8 +142,10 @@ def test_every_recipe_and_step_gives_a_picture_and_the_programs_run(page, stack,
 
 def test_lossless_gamut_and_each_recolor_have_controls(page, stack):
     panel = playground(page, stack, stored(stack, "colours.png", "none", halves("red", "blue")))
-    steps, recolor = panel.get_by_label("Steps"), panel.get_by_role("group", name="Colour effect")
-    lossless, quality = panel.get_by_label("Lossless"), panel.get_by_role("spinbutton", name="Quality")
+    steps = panel.get_by_label("Steps")
+    recolor = panel.get_by_role("group", name="Colour effect")
+    lossless = panel.get_by_label("Lossless")
+    quality = panel.get_by_role("spinbutton", name="Quality")
 
     panel.get_by_role("button", name="Screenshot").click()
     expect(lossless).to_be_checked()
@@ -180,7 +189,8 @@ def test_the_address_keeps_the_steps_of_a_query_and_a_private_link_expires(page,
     page.set_viewport_size({"width": 320, "height": 640})
     image = stored(stack, "kept.jpg", "none")
     panel = playground(page, stack, image)
-    steps, facts = panel.get_by_label("Steps"), page.locator("#preview-facts")
+    steps = panel.get_by_label("Steps")
+    facts = page.locator("#preview-facts")
 
     steps.fill("w=100&h=80&fit=crop&format=webp")
     expect(facts).to_contain_text("100 × 80 · JPEG")
@@ -205,7 +215,10 @@ def test_the_address_keeps_the_steps_of_a_query_and_a_private_link_expires(page,
     links[copied(page, "Private link")] = (200, 200)
     for link, size in links.items():
         response = stack.http.get(link)
-        assert (Image.open(io.BytesIO(response.content)).size, "private" in response.headers["Cache-Control"]) == (size, True)
+        assert (Image.open(io.BytesIO(response.content)).size, "private" in response.headers["Cache-Control"]) == (
+            size,
+            True,
+        )
         assert 3000 < int(re.search(r"expires:(\d+):private$", link)[1]) - time.time() < 3700
 
 
@@ -221,7 +234,9 @@ def test_the_playground_says_why_a_url_gives_another_picture(page, shop):
 def test_a_url_in_the_search_opens_and_leaves_the_library_unfiltered(page, shop):
     stored(shop, "pan.jpg", "none", key="shop/pan.jpg")
     page.goto(shop.url)
-    search, tile, url = page.locator("#search"), page.get_by_role("link", name="pan.jpg"), f"{shop.url}/s/shop/pan.jpg?w=100"
+    search = page.locator("#search")
+    tile = page.get_by_role("link", name="pan.jpg")
+    url = f"{shop.url}/s/shop/pan.jpg?w=100"
     expect(tile).to_be_visible()
     search.fill(url)
     expect(page.locator("#nothing")).to_contain_text("Press Enter to open this URL.")
@@ -249,7 +264,9 @@ def test_a_newcomer_tries_the_sources_picture_and_gets_an_avatar_without_the_fac
         expect(page.get_by_role("button", name="Try your source's picture")).to_be_visible()
         assert_accessible(page)
         page.get_by_role("button", name="Try your source's picture").click()
-        steps, facts, advice = page.locator("#steps"), page.locator("#preview-facts"), page.locator("#advice")
+        steps = page.locator("#steps")
+        facts = page.locator("#preview-facts")
+        advice = page.locator("#advice")
         expect(facts).to_contain_text("400 × 267")
 
         url = f"{stack.url}/s/photos/sample.jpg?w=400&h=300&fit=crop&auto=format"
@@ -259,7 +276,9 @@ def test_a_newcomer_tries_the_sources_picture_and_gets_an_avatar_without_the_fac
         steps.fill(f"{stack.url.removeprefix('http://')}/s/photos/sample.jpg?w=600&txt=Hello world")
         expect(facts).to_contain_text("600 × 400")
         steps.fill(f"{url}&blur=20")
-        expect(advice).to_contain_text("In production, this URL needs a signature. To get one, run image-processor sign URL")
+        expect(advice).to_contain_text(
+            "In production, this URL needs a signature. To get one, run image-processor sign URL"
+        )
 
         page.keyboard.press("Escape")
         playground(page, stack, stored(stack, "me.jpg", "none")).get_by_role("button", name="Avatar").click()
@@ -276,7 +295,8 @@ def test_a_newcomer_tries_the_sources_picture_and_gets_an_avatar_without_the_fac
 def test_a_newer_preview_replaces_a_waiting_one_and_a_copy_gets_no_link_by_itself(page, shop, origin):
     (origin / "dog.jpg").write_bytes(SMALL)
     assert shop.http.get("/s/supplier/dog.jpg").status_code == 200
-    held, asked = [], []
+    held = []
+    asked = []
     page.on("request", lambda request: asked.append(request.method) if "/api/" in request.url else None)
     panel = playground(page, shop, listed(shop, "dog")[0])
     expect(page.locator("#stage")).to_have_attribute("data-picture", "whole")
@@ -313,11 +333,14 @@ def drag(page, start, end, *, by_touch=False):
 @pytest.mark.parametrize("width", [1280, 320], ids=["mouse", "touch"])
 def test_drawn_areas_hide_what_was_dragged_over(page, stack, width):
     page.set_viewport_size({"width": width, "height": 700})
-    content, exif = io.BytesIO(), Image.Exif()
+    content = io.BytesIO()
+    exif = Image.Exif()
     exif[ExifTags.Base.Orientation] = 6
     Image.new("RGB", (1200, 2400), "white").save(content, "JPEG", exif=exif)
     panel = playground(page, stack, stored(stack, "turned.jpg", "resize:50", content.getvalue()))
-    panel.get_by_label("Steps").fill("resize:400|crop:300x200+100+0|redact:9x9+0+0:ff0000|redact:9x9+0+0:0000ff|format:png")
+    panel.get_by_label("Steps").fill(
+        "resize:400|crop:300x200+100+0|redact:9x9+0+0:ff0000|redact:9x9+0+0:0000ff|format:png"
+    )
 
     for start, end in (((0.5, 0.25), (0.75, 0.5)), ((0.9, 0.9), (0.8, 0.6))):
         panel.get_by_role("button", name="Draw the area").last.click()
@@ -331,7 +354,8 @@ def test_drawn_areas_hide_what_was_dragged_over(page, stack, width):
 
 def test_hide_has_fields_and_warns_about_missed_faces(page, stack):
     panel = playground(page, stack, stored(stack, "street.jpg", "none"))
-    steps, hide = panel.get_by_label("Steps"), panel.get_by_role("group", name="Hide")
+    steps = panel.get_by_label("Steps")
+    hide = panel.get_by_role("group", name="Hide")
     panel.get_by_label("Another step").select_option(label="Hide")
     panel.get_by_role("button", name="Add").click()
 
@@ -350,14 +374,17 @@ def test_hide_has_fields_and_warns_about_missed_faces(page, stack):
 
 def test_recipes_keep_what_is_hidden_and_an_area_outside_gets_a_warning(page, stack):
     panel = playground(page, stack, stored(stack, "plates.jpg", "none"))
-    steps, remarks = panel.get_by_label("Steps"), page.locator("#remarks p")
+    steps = panel.get_by_label("Steps")
+    remarks = page.locator("#remarks p")
     hidden = "redact:9x9+400+0|redact:9x9+399+0|resize:100|redact:9x9+0+50|redact:9x9+0+49"
     steps.fill(f"format:png|{hidden}|blur:2")
 
     panel.get_by_role("button", name="Screenshot").click()
 
     expect(steps).to_have_value(f"{hidden}|resize:1600:down|quality:lossless|format:webp")
-    expect(remarks).to_have_text([re.compile(r"\+400\+0 hides nothing.*400 × 200"), re.compile(r"\+50 hides nothing.*100 × 50")])
+    expect(remarks).to_have_text(
+        [re.compile(r"\+400\+0 hides nothing.*400 × 200"), re.compile(r"\+50 hides nothing.*100 × 50")]
+    )
     steps.fill("blur:2")
     panel.get_by_role("button", name="Hide faces").click()
     panel.get_by_label("Style").select_option("Pixelate")
@@ -375,6 +402,9 @@ def test_every_width_of_a_srcset_hides_the_area(page, shop):
     urls = re.findall(r"(http[^ \"]+) \d+w", html.unescape(copied(page, "Copy")))
 
     made = [Image.open(io.BytesIO(shop.http.get(url).content)).convert("RGB") for url in urls]
-    assert [(each.width, each.getpixel((each.width // 2 - 9, 9))) for each in made] == [(400, (0, 255, 0)), (500, (0, 255, 0))]
+    assert [(each.width, each.getpixel((each.width // 2 - 9, 9))) for each in made] == [
+        (400, (0, 255, 0)),
+        (500, (0, 255, 0)),
+    ]
     panel.get_by_label("Steps").fill("resize:500|redact:250x200+0+0")
     assert " 400w" not in copied(page, "Copy")

@@ -25,7 +25,8 @@ def make_again(page, stack, image):
 
 def test_the_new_picture_takes_the_place_of_the_cached_one(page, stack):
     # given a result that another release has drawn differently
-    image, old = stored(stack, "old.jpg", "resize:380"), photo_jpeg(360, 180)
+    image = stored(stack, "old.jpg", "resize:380")
+    old = photo_jpeg(360, 180)
     overwrite(stack, "processed-images", image, old)
     with closing(sqlite3.connect(stack.folder / "data/images.db", timeout=30)) as database, database:
         change = "UPDATE images SET result_sha256 = ?, result_size_bytes = ?, version = version + 1 WHERE filename = 'old.jpg'"
@@ -47,12 +48,15 @@ def test_the_new_picture_takes_the_place_of_the_cached_one(page, stack):
 
 
 def test_hidden_faces_need_a_yes_and_a_failure_leaves_the_old_picture(page, stack):
-    image, held = stored(stack, "faces.jpg", "resize:100|redact:faces", SMALL + b"faces"), []
+    image = stored(stack, "faces.jpg", "resize:100|redact:faces", SMALL + b"faces")
+    held = []
     button = make_again(page, stack, image)
     expect(page.locator("#stage")).to_have_attribute("data-picture", "whole")
     page.get_by_role("button", name="Compare", exact=True).click()
     overwrite(stack, "raw-images", image, bytes(image["size_bytes"]))
-    page.route("**/renditions/default", lambda route: held.append(route) if route.request.method == "PUT" else route.fallback())
+    page.route(
+        "**/renditions/default", lambda route: held.append(route) if route.request.method == "PUT" else route.fallback()
+    )
 
     button.click()
     page.keyboard.press("Escape")

@@ -16,7 +16,13 @@ from tests.support.keycloak_realm import KeycloakRealm
 # Making a realm takes a busy Keycloak more than a minute.
 pytestmark = pytest.mark.timeout(400)
 
-ROLES = {"stranger": [], "ann": ["images-user"], "bob": ["images-user"], "wiki-admin": ["images-user"], "boss": ["images-admin"]}
+ROLES = {
+    "stranger": [],
+    "ann": ["images-user"],
+    "bob": ["images-user"],
+    "wiki-admin": ["images-user"],
+    "boss": ["images-admin"],
+}
 
 
 def company(page_url):
@@ -32,7 +38,10 @@ def company(page_url):
     return {
         "enabled": True,
         "clients": [client],
-        "roles": {"realm": [{"name": "admin"}], "client": {"images": [{"name": "images-user"}, {"name": "images-admin"}]}},
+        "roles": {
+            "realm": [{"name": "admin"}],
+            "client": {"images": [{"name": "images-user"}, {"name": "images-admin"}]},
+        },
         "users": users,
         "organizationsEnabled": True,
         "organizations": [shop | {"members": [{"username": "ann"}, {"username": "bob"}]}],
@@ -80,7 +89,11 @@ def test_who_sees_an_organizations_picture(page, gateway):
     assert upload.value.json()["owner"] == "shop"
 
     page.on("dialog", lambda dialog: dialog.accept())
-    for name, shown in (("bob", row(page, "ours.jpg")), ("wiki-admin", page.locator("#empty")), ("boss", row(page, "ours.jpg"))):
+    for name, shown in (
+        ("bob", row(page, "ours.jpg")),
+        ("wiki-admin", page.locator("#empty")),
+        ("boss", row(page, "ours.jpg")),
+    ):
         page.get_by_role("button", name="Log out").click()
         enter(page, name)
         expect(shown).to_be_visible()

@@ -23,12 +23,16 @@ def test_a_visitors_photo_appears_stays_and_goes(page, tmp_path):
             assert image_id in http("GET", restarted).text
 
         login = {"grant_type": "client_credentials", "client_id": "my-backend", "client_secret": "secret"}
-        token = http("POST", f"{service}/realms/ImageProcessor/protocol/openid-connect/token", data=login).json()["access_token"]
+        token = http("POST", f"{service}/realms/ImageProcessor/protocol/openid-connect/token", data=login).json()[
+            "access_token"
+        ]
         http("DELETE", f"{service}/api/v1/images/{image_id}", headers={"Authorization": f"Bearer {token}"})
         wait_until(lambda: image_id not in http("GET", shop).text, "the photo to go", 30)
 
         original = {"files": {"image": ("alone.jpg", PHOTO)}, "data": {"processing": "none", "tag": "product:tent"}}
-        http("POST", f"{service}/api/v1/images", headers={"Authorization": f"Bearer {token}"}, **original).raise_for_status()
+        http(
+            "POST", f"{service}/api/v1/images", headers={"Authorization": f"Bearer {token}"}, **original
+        ).raise_for_status()
         wait_until(lambda: "alone.jpg" in http("GET", shop).text, "a photo without renditions", 30)
 
     for stopped in (service, shop):

@@ -38,7 +38,10 @@ LOGO = """<?xml version="1.0"?>
 
 @pytest.fixture
 def site(tmp_path):
-    """Serves `tmp_path` without a content security policy. `asked`: the requests for files that the logo names."""
+    """Serves `tmp_path` without a content security policy.
+
+    `asked`: the requests for files that the logo names.
+    """
     asked = set()
 
     class Files(SimpleHTTPRequestHandler):
@@ -56,9 +59,12 @@ def site(tmp_path):
 
 
 def test_cleaned_file_is_inert_and_looks_the_same(browser, stack, site, tmp_path):
-    user, original = stack.as_user(), LOGO.format(site=site.url).encode()
+    user = stack.as_user()
+    original = LOGO.format(site=site.url).encode()
     image = stack.final(user, stack.upload(user, original, "logo.svg").raise_for_status().json()["id"])
-    link = stack.http.post(f"{image['links']['self']}/links", headers=user, json={"processing": "format:svg"}).json()["url"]
+    link = stack.http.post(f"{image['links']['self']}/links", headers=user, json={"processing": "format:svg"}).json()[
+        "url"
+    ]
     (tmp_path / "cleaned.svg").write_bytes(stack.http.get(link).raise_for_status().content)
     (tmp_path / "original.svg").write_bytes(original)
 
@@ -87,7 +93,12 @@ def test_cleaned_file_is_inert_and_looks_the_same(browser, stack, site, tmp_path
         requests = []
         page.on("request", lambda request: requests.append(request.url))
         page.set_content((tmp_path / "cleaned.svg").read_text(), wait_until="networkidle")
-        assert (page.locator("foreignObject b").inner_text(), page.evaluate("ran"), page.title(), requests) == ("Start", [], "", [])
+        assert (page.locator("foreignObject b").inner_text(), page.evaluate("ran"), page.title(), requests) == (
+            "Start",
+            [],
+            "",
+            [],
+        )
         # The original shows that this test notices scripts and requests.
         ran, asked = opened(f"{site.url}/original.svg")
         assert ran == ["script", "onload"]

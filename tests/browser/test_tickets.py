@@ -1,4 +1,7 @@
-"""A page of another origin uploads with a ticket. The service has no CORS_ORIGINS."""
+"""A page of another origin uploads with a ticket.
+
+The service has no CORS_ORIGINS.
+"""
 
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer

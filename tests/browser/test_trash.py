@@ -23,7 +23,9 @@ def state(stack, image):
 def test_the_keyboard_selects_deletes_and_undoes(page, stack):
     images = in_folder(stack, "keys", "dcba")
     visit(page, f"{stack.url}/?folder=keys/")
-    names, notice, press = page.locator(".row .name"), page.locator("#undo"), page.keyboard.press
+    names = page.locator(".row .name")
+    notice = page.locator("#undo")
+    press = page.keyboard.press
     names.first.focus()
     press("ArrowRight")
     press("Space")
@@ -63,14 +65,17 @@ def test_the_keyboard_selects_deletes_and_undoes(page, stack):
 
 
 def test_the_trash_restores_and_deletes_only_what_it_named(page, stack):
-    taken, single, rescued, slow, late = images = in_folder(stack, "bin", ["taken", "long" * 30, "rescued", "slow", "late"])
+    taken, single, rescued, slow, late = images = in_folder(
+        stack, "bin", ["taken", "long" * 30, "rescued", "slow", "late"]
+    )
     for image in images[:4]:
         change(stack, image, trashed=True)
     in_folder(stack, "bin", ["taken"])
     page.goto(stack.url)
     page.locator("#side").get_by_text("Trash").click()
     page.reload()
-    tile, question = row(page, "bin-taken.jpg"), page.get_by_role("dialog")
+    tile = row(page, "bin-taken.jpg")
+    question = page.get_by_role("dialog")
     expect(tile).to_contain_text("Was in bin")
     expect(tile).to_contain_text("30 days left")
     expect(tile.locator("img")).to_have_js_property("naturalWidth", 100)
@@ -102,7 +107,13 @@ def test_the_trash_restores_and_deletes_only_what_it_named(page, stack):
     page.route(f"**/images/{slow['id']}*", limit)
     question.get_by_role("button", name="Empty trash").click()
     expect(page.locator("#undo")).to_contain_text("2 pictures were restored meanwhile")
-    assert [state(stack, each) for each in (taken, single, rescued, slow, late)] == ["kept", "gone", "kept", "kept", "trashed"]
+    assert [state(stack, each) for each in (taken, single, rescued, slow, late)] == [
+        "kept",
+        "gone",
+        "kept",
+        "kept",
+        "trashed",
+    ]
 
 
 def test_the_page_copes_with_what_a_colleague_trashes_or_moves(page, stack):
@@ -122,7 +133,9 @@ def test_the_page_copes_with_what_a_colleague_trashes_or_moves(page, stack):
 
 def test_deleting_a_sources_copy_is_explained(page, stack):
     (image,) = in_folder(stack, "copy", "a")
-    page.route("**/images?*", lambda route: route.fulfill(json={"items": [image | {"is_copy": True}], "next_cursor": None}))
+    page.route(
+        "**/images?*", lambda route: route.fulfill(json={"items": [image | {"is_copy": True}], "next_cursor": None})
+    )
     page.goto(stack.url)
 
     page.get_by_label("Delete: copy-a.jpg").click()

@@ -22,9 +22,9 @@ class UnderPath(ForkedServer):
 
 
 def configuration(port, gateway_port):
-    location = re.search(r"```nginx\n(location \^~ /pictures/.*?)```", (ROOT / "docs/operations/proxy.md").read_text(), re.DOTALL)[
-        1
-    ]
+    location = re.search(
+        r"```nginx\n(location \^~ /pictures/.*?)```", (ROOT / "docs/operations/proxy.md").read_text(), re.DOTALL
+    )[1]
     folders = "".join(f"{kind}_temp_path temporary;" for kind in ("client_body", "proxy", "fastcgi", "scgi", "uwsgi"))
     server = f"listen 127.0.0.1:{port}; {location.replace(':3000', f':{gateway_port}')}"
     return f"daemon off; master_process off; pid nginx.pid; events {{}} http {{ access_log off; {folders} server {{ {server} }} }}"
@@ -33,12 +33,15 @@ def configuration(port, gateway_port):
 @pytest.fixture(scope="module")
 def server(tmp_path_factory):
     require_program(NGINX, "-v")
-    folder, port = tmp_path_factory.mktemp("path"), free_port()
+    folder = tmp_path_factory.mktemp("path")
+    port = free_port()
     with closing(UnderPath(folder, {})) as stack:
         stack.public_url = f"http://127.0.0.1:{port}/pictures"
         stack.start()
         (folder / "nginx.conf").write_text(configuration(port, stack.port))
-        nginx = Process(["-e", "stderr", "-p", f"{folder}/", "-c", "nginx.conf"], {}, folder / "nginx.log", [str(NGINX)])
+        nginx = Process(
+            ["-e", "stderr", "-p", f"{folder}/", "-c", "nginx.conf"], {}, folder / "nginx.log", [str(NGINX)]
+        )
         try:
             wait_until(lambda: (folder / "nginx.pid").exists() or not nginx.is_running(), "nginx to listen")
             assert nginx.is_running(), nginx.log.read_text()
@@ -48,7 +51,8 @@ def server(tmp_path_factory):
 
 
 def test_a_program_uploads_follows_location_and_downloads(server):
-    url, headers = server.public_url, server.as_user() | {"Prefer": "wait=30"}
+    url = server.public_url
+    headers = server.as_user() | {"Prefer": "wait=30"}
     upload = server.http.post(f"{url}/api/v1/upload", headers=headers, files={"image": ("dog.jpg", PHOTO)})
     location = upload.headers["Location"]
 

@@ -20,7 +20,10 @@ SECTIONS = dict(each.split("\n", 1) for each in (ROOT / "docs/guides/widgets.md"
 HEIC = (ROOT / "tests/data/pictures/photo-60x40.heic").read_bytes()
 # What a widget says of a file over the limit, and its button that removes the first accepted file.
 WIDGETS = {
-    "Uppy": ("exceeds maximum allowed size of 20 MB", ".uppy-Dashboard-Item.is-complete .uppy-Dashboard-Item-action--remove"),
+    "Uppy": (
+        "exceeds maximum allowed size of 20 MB",
+        ".uppy-Dashboard-Item.is-complete .uppy-Dashboard-Item-action--remove",
+    ),
     "FilePond": (
         "Maximum file size is 20 MB",
         "[data-filepond-item-state=processing-complete] .filepond--action-revert-item-processing",
@@ -74,7 +77,8 @@ def test_a_widget_sends_several_files_and_says_why_one_is_refused(widget, site, 
     sent = []
     visitor.on("request", lambda request: request.method == "POST" and sent.append(request))
     visitor.goto(address)
-    fields, errors = visitor.locator("form input[name=image]"), visitor.locator("#results p")
+    fields = visitor.locator("form input[name=image]")
+    errors = visitor.locator("#results p")
 
     def choose(files):
         for name, content in files.items():
@@ -87,7 +91,10 @@ def test_a_widget_sends_several_files_and_says_why_one_is_refused(widget, site, 
     expect(fields).to_have_count(2)
     expect(errors).to_have_text([f"<b>notes.jpg: {reason}"])
     images = [stack.final(user, field.input_value()) for field in fields.all()]
-    assert {(each["filename"], each["status"]) for each in images} == {("lake.jpg", "completed"), ("phone.heic", "completed")}
+    assert {(each["filename"], each["status"]) for each in images} == {
+        ("lake.jpg", "completed"),
+        ("phone.heic", "completed"),
+    }
 
     choose({"huge.jpg": PHOTO + bytes(options["max_bytes"])})
     expect(visitor.get_by_text(too_large).last).to_be_visible()

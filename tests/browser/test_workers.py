@@ -58,7 +58,14 @@ def test_the_demo_user_learns_how_to_see_it(page, stack):
 
 def test_rows_and_the_focus_stay_through_changes_and_an_outage(page, stack):
     """Forty workers and a thousand failures are made up."""
-    worker = {"host": "one", "name": MARKUP, "version": "1.12.0", "processes": 2, "busy": 0.5, "differences": ["the extra jxl"]}
+    worker = {
+        "host": "one",
+        "name": MARKUP,
+        "version": "1.12.0",
+        "processes": 2,
+        "busy": 0.5,
+        "differences": ["the extra jxl"],
+    }
     overview = stack.http.get("/api/v1/overview", headers=stack.as_user("admin-user")).json() | {
         "workers": [
             worker | {"id": str(number), "is_sandboxed": number > 0, "fault": None if number > 1 else MARKUP}

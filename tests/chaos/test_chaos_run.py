@@ -10,7 +10,8 @@ from tests.support.chaos.origin import BRIEF_404, DAMAGED, DELETED, HALF_FILE, R
 from tests.support.chaos.run import Options, chaos
 from tests.support.chaos.servers import Servers
 
-# Most of its faults have no test of their own: gateways and workers told to stop under load, queues purged, RabbitMQ paused.
+# Most of its faults have no test of their own: gateways and workers told to stop under load, queues purged, RabbitMQ
+# paused.
 SEED = 2921
 
 
@@ -18,7 +19,8 @@ SEED = 2921
 @pytest.mark.release
 def test_random_faults_and_nothing_is_lost_stuck_or_wrong(servers: Servers, keycloak_url: str, tmp_path: Path) -> None:
     # A higher rate overloads two slow cores, and the accepted uploads then depend on the machine.
-    options, output = Options(minutes=2, seed=SEED, rate=3, workers=2, ends_holds=True), io.StringIO()
+    options = Options(minutes=2, seed=SEED, rate=3, workers=2, ends_holds=True)
+    output = io.StringIO()
 
     report = chaos(options, servers, tmp_path, Console(file=output, width=180))
 

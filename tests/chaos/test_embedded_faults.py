@@ -60,7 +60,9 @@ def test_killed_again_and_again_in_the_middle_of_its_work(embedded: Embedded) ->
             wait(sent, return_when=FIRST_COMPLETED)
             stack.kill()
         embedded.accepted += [
-            upload.result().json()["id"] for upload in sent if not upload.exception() and upload.result().status_code == 202
+            upload.result().json()["id"]
+            for upload in sent
+            if not upload.exception() and upload.result().status_code == 202
         ]
         stack.start()
 
@@ -71,7 +73,8 @@ def test_killed_again_and_again_in_the_middle_of_its_work(embedded: Embedded) ->
     embedded.audit()
 
 
-# `flip` ends the whole service, as a picture does for which the machine has too little memory. The sandbox would forbid that.
+# `flip` ends the whole service, as a picture does for which the machine has too little memory. The sandbox would forbid
+# that.
 # It waits for the file `go`, so that the test has got its response first.
 DEADLY_FLIP = """
 import os, pathlib, signal, time
@@ -110,7 +113,9 @@ def test_a_picture_that_takes_the_service_down_each_time_harms_no_other(tmp_path
             (tmp_path / "go").touch()
             stack.gateway.wait()
             with sqlite3.connect(embedded.data / "images.db") as rows:
-                ends = dict(rows.execute("SELECT processing, group_concat(DISTINCT status) FROM images GROUP BY processing"))
+                ends = dict(
+                    rows.execute("SELECT processing, group_concat(DISTINCT status) FROM images GROUP BY processing")
+                )
             if ends[SLOW] == "completed":
                 break
             stack.start()
@@ -139,9 +144,13 @@ def on_a_small_disk(tmp_path: Path) -> Iterator[Embedded]:
 
 
 def fill(disk: Path) -> Path:
-    """Leaves no room for anything, not even a row. → the file that takes it."""
+    """Leaves no room for anything, not even a row.
+
+    → the file that takes it.
+    """
     filler = disk / "filler"
-    size, part = 0, os.statvfs(disk).f_bsize << 20
+    size = 0
+    part = os.statvfs(disk).f_bsize << 20
     with filler.open("wb") as file:
         # In ever smaller parts, because the service may be writing just now.
         while part:
@@ -156,11 +165,15 @@ def fill(disk: Path) -> Path:
 
 
 def assert_refused(response: httpx.Response) -> None:
-    assert (response.status_code, response.json()["type"]) == (503, "urn:image-processor:problem:unavailable"), response.text
+    assert (response.status_code, response.json()["type"]) == (503, "urn:image-processor:problem:unavailable"), (
+        response.text
+    )
     assert int(response.headers["Retry-After"]) > 0
 
 
-def test_a_full_disk_refuses_uploads_and_finishes_what_was_accepted_when_there_is_room(on_a_small_disk: Embedded) -> None:
+def test_a_full_disk_refuses_uploads_and_finishes_what_was_accepted_when_there_is_room(
+    on_a_small_disk: Embedded,
+) -> None:
     embedded = on_a_small_disk
     stack = embedded.stack
     # given images that wait for their turn, and a key whose first use will find no room to be noted
@@ -221,11 +234,14 @@ def test_a_start_on_a_full_disk_serves_what_is_there_and_finishes_the_rest_later
 @contextmanager
 def with_a_bucket(folder: Path, minio: Server, environment: dict[str, str]) -> Iterator[tuple[Embedded, Proxy]]:
     """Yields `serve`, and the proxy through which it reaches a bucket of its own."""
-    store, bucket = Minio(minio.url, "minioadmin", "minioadmin", secure=False), f"serve-{uuid4().hex}"
+    store = Minio(minio.url, "minioadmin", "minioadmin", secure=False)
+    bucket = f"serve-{uuid4().hex}"
     store.make_bucket(bucket)
     with Proxy(minio.port) as proxy:
         storage = {"STORAGE_TYPE": "s3", "MINIO_ENDPOINT": f"127.0.0.1:{proxy.port}", "S3_BUCKET_NAME": bucket}
-        with serving(folder, environment | storage, lambda: len([*store.list_objects(bucket, recursive=True)])) as embedded:
+        with serving(
+            folder, environment | storage, lambda: len([*store.list_objects(bucket, recursive=True)])
+        ) as embedded:
             yield embedded, proxy
 
 

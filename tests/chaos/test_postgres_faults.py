@@ -131,7 +131,9 @@ def test_a_commit_that_arrives_when_the_gateway_has_given_up_already(idle_system
 
     conflicts = system.servers.postgres.log.read_text().count(CONFLICT)
     way.heal()
-    wait_until(lambda: system.servers.postgres.log.read_text().count(CONFLICT) > conflicts, "the late statement to fail")
+    wait_until(
+        lambda: system.servers.postgres.log.read_text().count(CONFLICT) > conflicts, "the late statement to fail"
+    )
 
     system.start_worker()
     system.audit(within_seconds=60)

@@ -89,11 +89,15 @@ def test_a_worker_that_sleeps_longer_than_its_lease_cannot_finish_over_another(i
     wait_until(lambda: is_stopped(sleeper), "the worker to fall asleep", 30)
     # while another takes over
     other = system.start_worker(LEASE_SECONDS="60", **MANY_ATTEMPTS)
-    wait_until(lambda: system.metric(other, "image_processor_processed_total", outcome="completed") == 1, "the other", 30)
+    wait_until(
+        lambda: system.metric(other, "image_processor_processed_total", outcome="completed") == 1, "the other", 30
+    )
 
     # when it wakes
     sleeper.send(signal.SIGCONT)
-    wait_until(lambda: system.metric(sleeper, "image_processor_processed_total", outcome="fenced") == 1, "the fence", 30)
+    wait_until(
+        lambda: system.metric(sleeper, "image_processor_processed_total", outcome="fenced") == 1, "the fence", 30
+    )
 
     # then
     system.audit(within_seconds=30)

@@ -1,6 +1,7 @@
 """A broker that stops, forgets, loses its confirms, or takes nothing more: uploads go on, and every accepted image ends.
 
-What the queue's adapter does about each fault is tested with less around it, in `tests/integration/test_queue_outages.py`.
+What the queue's adapter does about each fault is tested with less around it, in
+`tests/integration/test_queue_outages.py`.
 """
 
 from tests.support.chaos.samples import GOOD, make_samples

@@ -34,7 +34,10 @@ def wait_for(program: Program, status: str, what: str) -> None:
 
 
 def probe(program: Program) -> list[dict[str, Any]]:
-    """Many at once. `tests/unit/upkeep/test_check_dependencies.py` shows that they don't wait for each other."""
+    """Many at once.
+
+    `tests/unit/upkeep/test_check_dependencies.py` shows that they don't wait for each other.
+    """
     with ThreadPoolExecutor(PROBERS) as pool:
         return list(pool.map(ready, [program] * PROBERS))
 

@@ -77,7 +77,9 @@ def test_redis_stopped_during_uploads_and_reads(system: System) -> None:
 
 def test_a_first_request_by_path_gets_its_picture_while_redis_is_stopped(system: System, tmp_path) -> None:
     (tmp_path / "a.png").write_bytes(content_of(READABLE, 1, 2))
-    gateway = system.start_gateway(SOURCES=json.dumps({"shop": {"origin": str(tmp_path), "public": True, "owner": "alice"}}))
+    gateway = system.start_gateway(
+        SOURCES=json.dumps({"shop": {"origin": str(tmp_path), "public": True, "owner": "alice"}})
+    )
     system.servers.redis.stop()
     try:
         response = system.http.get(f"{gateway.url}/s/shop/a.png?w=40")
@@ -85,7 +87,9 @@ def test_a_first_request_by_path_gets_its_picture_while_redis_is_stopped(system:
         system.servers.redis.start()
 
     assert (response.status_code, identify(response.content)) == (200, (1, 2, 40))
-    assert any('"warning"' in line and "Redis carries no render calls" in line for line in gateway.log.read_text().splitlines())
+    assert any(
+        '"warning"' in line and "Redis carries no render calls" in line for line in gateway.log.read_text().splitlines()
+    )
 
 
 def test_a_waiting_reader_gets_a_response_though_redis_is_silent(system: System) -> None:

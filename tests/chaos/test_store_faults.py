@@ -1,5 +1,4 @@
-"""MinIO cut off, silent or full: uploads are refused in bounded time, and every accepted image ends, with no attempt
-spent on the outage."""
+"""MinIO cut off, silent or full: uploads are refused in bounded time, and every accepted image ends, with no attempt spent on the outage."""
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -17,7 +16,8 @@ from tests.support.chaos.system import System
 from tests.support.polling import wait_until
 
 SAMPLES = make_samples(4)
-GOOD_SAMPLES, LARGEST = SAMPLES[GOOD], SAMPLES[LARGE][1]
+GOOD_SAMPLES = SAMPLES[GOOD]
+LARGEST = SAMPLES[LARGE][1]
 # Half of SERVICE_TIMEOUT_SECONDS. The other half is for a free connection.
 TIMED_OUT = "the store was silent for 1.0 s"
 # Pieces of 64 KB, so that none takes longer than the silence that a caller bears.
@@ -77,7 +77,9 @@ def read_until_it_is_cut_off(system: System, path: str) -> None:
 
 
 def assert_unavailable(response: httpx.Response) -> None:
-    assert (response.status_code, response.json()["type"]) == (503, "urn:image-processor:problem:unavailable"), response.text
+    assert (response.status_code, response.json()["type"]) == (503, "urn:image-processor:problem:unavailable"), (
+        response.text
+    )
     assert int(response.headers["Retry-After"]) > 0
 
 
@@ -111,7 +113,9 @@ def test_minio_paused(idle_system: System) -> None:
         before = system.gateways[0].log.read_text().count(TIMED_OUT)
         for _ in range(3):
             assert_unavailable(system.upload(GOOD_SAMPLES[0].content))
-        wait_until(lambda: system.gateways[0].log.read_text().count(TIMED_OUT) >= before + 3, "the log to name the timeout")
+        wait_until(
+            lambda: system.gateways[0].log.read_text().count(TIMED_OUT) >= before + 3, "the log to name the timeout"
+        )
         wait_until(lambda: outages(system) >= 1, "an attempt that ends for it", 40)
     finally:
         system.servers.minio.resume()

@@ -1,4 +1,7 @@
-"""scripts/backup and scripts/restore, on the production stack with three workers. TEST_PHOTO names a JPEG of your own."""
+"""scripts/backup and scripts/restore, on the production stack with three workers.
+
+TEST_PHOTO names a JPEG of your own.
+"""
 
 import os
 import re
@@ -22,21 +25,29 @@ def succeeds(ended):
 
 
 def events(stack, user, **query):
-    return stack.http.get("/api/v1/events", params=query, headers=user | {"Accept": "application/json"}).raise_for_status().json()
+    return (
+        stack.http.get("/api/v1/events", params=query, headers=user | {"Accept": "application/json"})
+        .raise_for_status()
+        .json()
+    )
 
 
 @pytest.fixture(scope="module")
 def backup(stack, tmp_path_factory):
-    user, folder = stack.as_user(), tmp_path_factory.mktemp("backups") / "last night"
+    user = stack.as_user()
+    folder = tmp_path_factory.mktemp("backups") / "last night"
     position = events(stack, user)["next"]
     [image] = stack.wait_for(user, stack.upload(user, [PHOTO]))
     succeeds(stack.script("backup", folder))
-    password, result = stack.secret("administrator_password"), stack.content(user, image["id"])
+    password = stack.secret("administrator_password")
+    result = stack.content(user, image["id"])
     return SimpleNamespace(folder=folder, image=image, password=password, result=result, position=position)
 
 
 def assert_is_back(stack, backup, later=()):
-    user = {"Authorization": f"Bearer {stack.token('ImageProcessor', 'api-gateway-client', 'administrator', backup.password)}"}
+    user = {
+        "Authorization": f"Bearer {stack.token('ImageProcessor', 'api-gateway-client', 'administrator', backup.password)}"
+    }
     assert stack.wait_for(user, [backup.image["id"]]) == [backup.image]
     assert stack.http.get(backup.image["links"]["original"], headers=user).content == PHOTO
     linked = httpx.get(backup.image["result"]["url"], timeout=30)
@@ -105,7 +116,9 @@ def test_after_everything_is_lost_the_login_bytes_and_links_are_the_same(stack, 
 
 
 def sql(stack, statement):
-    return stack.compose("exec", "-T", "postgres", "psql", "-U", "postgres", "-d", "image_processor", "-Atc", statement).strip()
+    return stack.compose(
+        "exec", "-T", "postgres", "psql", "-U", "postgres", "-d", "image_processor", "-Atc", statement
+    ).strip()
 
 
 def test_it_moves_to_postgresql_18_and_keeps_the_old_volume(stack, backup, tmp_path):

@@ -43,7 +43,8 @@ def test_a_second_gateway_gets_requests_and_can_go_again(stack):
 
 
 def test_tls_works_with_a_key_that_only_its_owner_can_read(stack, tmp_path, monkeypatch):
-    authority, trust = trustme.CA(), ssl.create_default_context()
+    authority = trustme.CA()
+    trust = ssl.create_default_context()
     authority.configure_trust(trust)
     issued = authority.issue_cert("localhost")
     for name, pem in {"TLS_CERT_FILE": issued.cert_chain_pems[0], "TLS_KEY_FILE": issued.private_key_pem}.items():
@@ -54,7 +55,9 @@ def test_tls_works_with_a_key_that_only_its_owner_can_read(stack, tmp_path, monk
     try:
         stack.up("--no-deps", "secrets", "nginx")
         for port, path in {"GATEWAY_PORT": "health", "KEYCLOAK_PORT": "realms/ImageProcessor"}.items():
-            assert httpx.get(f"https://localhost:{stack.ports[port]}/{path}", verify=trust, timeout=30).status_code == 200
+            assert (
+                httpx.get(f"https://localhost:{stack.ports[port]}/{path}", verify=trust, timeout=30).status_code == 200
+            )
     finally:
         monkeypatch.undo()
         stack.up("--no-deps", "secrets", "nginx")
@@ -81,5 +84,7 @@ def test_three_workers_share_the_work_of_another_broker(switched, broker):
     assert (len(workers), stack.containers("rabbitmq")) == (3, [])
     assert len([worker for worker in workers if stack.completed_by(worker)]) > 1
     assert stack.http.get("/health/ready").json()["status"] == "ok"
-    refused = stack.compose("exec", "-T", "redis", "sh", "-c", "REDISCLI_AUTH=$(cat /run/secrets/password) redis-cli acl log")
+    refused = stack.compose(
+        "exec", "-T", "redis", "sh", "-c", "REDISCLI_AUTH=$(cat /run/secrets/password) redis-cli acl log"
+    )
     assert not refused.strip()

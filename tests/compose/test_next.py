@@ -20,7 +20,18 @@ def source_url(stack, tmp_path):
     shutil.copy(ROOT / "samples/sample.jpg", pictures)
     (pictures / "sample.jpg").chmod(0o644)
     fill = ". /run/secrets/client.env; mc mb --ignore-existing minio/next-site; mc cp /pictures/sample.jpg minio/next-site/photos/"
-    stack.compose("run", "--rm", "-T", "--no-deps", "-v", f"{pictures}:/pictures:ro", "--entrypoint=sh", "minio-setup", "-ec", fill)
+    stack.compose(
+        "run",
+        "--rm",
+        "-T",
+        "--no-deps",
+        "-v",
+        f"{pictures}:/pictures:ro",
+        "--entrypoint=sh",
+        "minio-setup",
+        "-ec",
+        fill,
+    )
     stack.environment["SOURCES"] = json.dumps({"next": {"origin": "s3://next-site/photos/", "public": True}})
     try:
         stack.up()

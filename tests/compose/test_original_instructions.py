@@ -36,7 +36,12 @@ def test_the_original_instructions_work_without_a_pause(new_stack):
     environment |= new_stack.environment | {"COMPOSE_ENV_FILES": str(new_stack.env_file)}
 
     ended = subprocess.run(
-        ["bash", "-eo", "pipefail", "-c", COMMANDS], cwd=ROOT, env=environment, capture_output=True, text=True, timeout=1500
+        ["bash", "-eo", "pipefail", "-c", COMMANDS],
+        cwd=ROOT,
+        env=environment,
+        capture_output=True,
+        text=True,
+        timeout=1500,
     )
 
     assert ended.returncode == 0, ended.stdout[-2000:] + ended.stderr[-2000:]

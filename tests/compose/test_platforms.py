@@ -112,7 +112,9 @@ def test_replicas_of_serve_share_signed_urls_and_etags(platform, image, tmp_path
     program = *options_of("Pictures by URL only"), image
     replicas = [platform.start("serve", *program, "serve") for _ in range(2)]
     unsigned = "/s/shop/sample.jpg?w=400"
-    signed = platform.run(f"--env=LINK_KEYS={REPLACEMENTS['SIGNING_KEY']}", *CONFINED, image, "sign", PUBLIC_URL + unsigned)
+    signed = platform.run(
+        f"--env=LINK_KEYS={REPLACEMENTS['SIGNING_KEY']}", *CONFINED, image, "sign", PUBLIC_URL + unsigned
+    )
     address_when_ready(origin, "/media/sample.jpg")
     first, second = map(address_when_ready, replicas)
 
@@ -139,14 +141,19 @@ def start_services(platform):
 
 def test_uploads_and_api_keys_outlive_their_gateway(platform, image):
     start_services(platform)
-    program, photo = (*options_of("Everything"), image), photo_jpeg(800, 600)
+    program = (*options_of("Everything"), image)
+    photo = photo_jpeg(800, 600)
     platform.run(*program, "migrate")
     containers = [platform.start(command, *program, command) for command in ("gateway", "gateway", "worker")]
     key = platform.run(*program, "keys", "add", "backend")
     first, second, _ = map(address_when_ready, containers)
 
-    with httpx.Client(base_url=first, headers={"Authorization": f"Bearer {key}", "Prefer": "wait=30"}, timeout=60) as http:
-        uploaded = http.post("/api/v1/upload", files={"image": photo}, data={"processing": "resize:400"}).raise_for_status()
+    with httpx.Client(
+        base_url=first, headers={"Authorization": f"Bearer {key}", "Prefer": "wait=30"}, timeout=60
+    ) as http:
+        uploaded = http.post(
+            "/api/v1/upload", files={"image": photo}, data={"processing": "resize:400"}
+        ).raise_for_status()
         path = f"/api/v1/images/{uploaded.json()['id']}"
         link = http.post(f"{path}/links", json={"processing": "resize:200"}).raise_for_status().json()["url"]
         direct = http.post(UPLOADS, json=announcement(photo)).raise_for_status().json()

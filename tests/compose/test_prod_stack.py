@@ -45,7 +45,9 @@ def pictures() -> list[bytes]:
     return [photo_jpeg(2400 + n, 1600) for n in range(30)]
 
 
-def test_thirty_pictures_come_out_right_and_several_workers_take_part(stack: ProductionStack, pictures: list[bytes]) -> None:
+def test_thirty_pictures_come_out_right_and_several_workers_take_part(
+    stack: ProductionStack, pictures: list[bytes]
+) -> None:
     # given
     workers = stack.containers("worker")
     assert len(workers) == 3
@@ -84,7 +86,9 @@ def test_a_worker_that_is_stopped_in_the_middle_loses_nothing(stack: ProductionS
     stack.up("--no-recreate", "--scale", "worker=3")
 
 
-def test_scaled_down_and_up_in_the_middle_nothing_is_lost_or_done_twice(stack: ProductionStack, pictures: list[bytes]) -> None:
+def test_scaled_down_and_up_in_the_middle_nothing_is_lost_or_done_twice(
+    stack: ProductionStack, pictures: list[bytes]
+) -> None:
     # given
     user = stack.as_user()
     before = [stack.completed_by(worker) for worker in stack.containers("worker")]
@@ -114,10 +118,12 @@ def test_the_administrator_logs_in_to_the_web_page_on_any_port(stack: Production
 
 
 def test_keycloak_remembers_only_five_login_pages_of_a_browser(stack: ProductionStack) -> None:
-    gateway, login = str(stack.http.base_url).rstrip("/"), ("administrator", stack.secret("administrator_password"))
+    gateway = str(stack.http.base_url).rstrip("/")
+    login = ("administrator", stack.secret("administrator_password"))
     with httpx.Client(base_url=stack.keycloak, timeout=60) as keycloak:
         pages = [login_page(keycloak, gateway)]
-        # Keycloak tells the oldest by whole seconds. A refused login opens a further page, which must not push out the last one.
+        # Keycloak tells the oldest by whole seconds. A refused login opens a further page, which must not push out the
+        # last one.
         for count in (4, 1):
             time.sleep(1)
             pages += [login_page(keycloak, gateway, cookies_of(pages[0])) for _ in range(count)]
@@ -129,7 +135,8 @@ def test_keycloak_remembers_only_five_login_pages_of_a_browser(stack: Production
 def test_keycloak_does_not_remember_made_up_parameters(stack: ProductionStack) -> None:
     gateway = str(stack.http.base_url).rstrip("/")
     with httpx.Client(base_url=stack.keycloak, timeout=60) as keycloak:
-        usual, made_up = login_page(keycloak, gateway), login_page(keycloak, gateway, made_up="x" * 1000)
+        usual = login_page(keycloak, gateway)
+        made_up = login_page(keycloak, gateway, made_up="x" * 1000)
 
     # One of the cookies has a copy of what Keycloak remembers.
     assert len(cookies_of(made_up)) < len(cookies_of(usual)) + 100
@@ -217,13 +224,22 @@ def test_passwords_are_random_and_seen_only_by_those_they_are_for(stack: Product
         for service in ("gateway", "worker", "postgres", "redis", "rabbitmq", "minio", "keycloak")
     }
     for service in ("migrate", "minio-setup"):
-        seen[service] = stack.compose("run", "--rm", "-T", "--no-deps", "--entrypoint", "sh", service, "-c", "cat /run/secrets/*")
+        seen[service] = stack.compose(
+            "run", "--rm", "-T", "--no-deps", "--entrypoint", "sh", service, "-c", "cat /run/secrets/*"
+        )
     app = {"app_database_password", "app_redis_password", "app_rabbitmq_password", "app_minio_password", "link_keys"}
-    assert {service: {name for name, password in passwords.items() if password in text} for service, text in seen.items()} == {
+    assert {
+        service: {name for name, password in passwords.items() if password in text} for service, text in seen.items()
+    } == {
         "gateway": app,
         "worker": app,
         "migrate": {"owner_database_password"},
-        "postgres": {"postgres_password", "owner_database_password", "app_database_password", "keycloak_database_password"},
+        "postgres": {
+            "postgres_password",
+            "owner_database_password",
+            "app_database_password",
+            "keycloak_database_password",
+        },
         "redis": {"redis_password", "app_redis_password"},
         "rabbitmq": {"rabbitmq_password", "app_rabbitmq_password"},
         "minio": {"minio_password", "app_minio_password"},
@@ -261,9 +277,13 @@ def test_the_consoles_accept_the_passwords_that_are_shown(stack: ProductionStack
     minio = f"http://localhost:{stack.ports['MINIO_CONSOLE_PORT']}/api/v1/login"
 
     queues = httpx.get(rabbitmq, auth=("image_processor", stack.secret("rabbitmq_password")), timeout=30).json()
-    login = httpx.post(minio, json={"accessKey": "image_processor", "secretKey": stack.secret("minio_password")}, timeout=30)
+    login = httpx.post(
+        minio, json={"accessKey": "image_processor", "secretKey": stack.secret("minio_password")}, timeout=30
+    )
     admin = stack.token("master", "admin-cli", "admin", stack.secret("keycloak_admin_password"))
-    realm = httpx.get(f"{stack.keycloak}/admin/realms/ImageProcessor", headers={"Authorization": f"Bearer {admin}"}, timeout=30)
+    realm = httpx.get(
+        f"{stack.keycloak}/admin/realms/ImageProcessor", headers={"Authorization": f"Bearer {admin}"}, timeout=30
+    )
 
     assert {queue["name"] for queue in queues} == {"images.high", "images.normal", "images.low", "images.dead"}
     assert login.is_success, login.text
@@ -286,7 +306,10 @@ def test_the_manuals_upload_comes_back_gray_and_800_pixels_wide(stack, tmp_path)
     addresses = {"localhost:8080/": f"localhost:{stack.ports['KEYCLOAK_PORT']}/"}
     addresses |= {"localhost:3000/": f"localhost:{stack.ports['GATEWAY_PORT']}/"}
 
-    assert paste_upload(tmp_path, addresses, stack.environment | {"COMPOSE_FILE": "docker-compose.prod.yml"}) == ("L", 800)
+    assert paste_upload(tmp_path, addresses, stack.environment | {"COMPOSE_FILE": "docker-compose.prod.yml"}) == (
+        "L",
+        800,
+    )
 
 
 def test_one_command_adds_a_user_to_the_stack(stack):
@@ -313,4 +336,6 @@ def test_passwords_can_still_be_changed_by_hand(stack: ProductionStack, pictures
     # then
     assert before.isdisjoint(stack.secret(name) for name in names)
     user = stack.as_user()
-    assert {image["status"] for image in stack.wait_for(user, [image_id, *stack.upload(user, pictures[:1])])} == {"completed"}
+    assert {image["status"] for image in stack.wait_for(user, [image_id, *stack.upload(user, pictures[:1])])} == {
+        "completed"
+    }

@@ -15,7 +15,8 @@ def test_the_first_login_after_a_restart_of_postgresql_works(stack):
 
 
 def test_scaling_by_the_env_file_replaces_no_container_and_fails_no_request(stack):
-    settings, before = stack.env_file.read_text(), set(stack.compose("ps", "-q").split())
+    settings = stack.env_file.read_text()
+    before = set(stack.compose("ps", "-q").split())
 
     with stack.without_outage():
         stack.env_file.write_text(settings + "WORKERS=4\nGATEWAYS=2\n")

@@ -1,4 +1,7 @@
-"""scripts/rotate on the production stack. The tests build on each other, and the last restores a backup from before them."""
+"""scripts/rotate on the production stack.
+
+The tests build on each other, and the last restores a backup from before them.
+"""
 
 import os
 import signal
@@ -43,7 +46,8 @@ def log_in(stack, name, password):
 @contextmanager
 def traffic(stack):
     """Uploads meanwhile, and then checks that each accepted image is completed."""
-    accepted, stop = [], Event()
+    accepted = []
+    stop = Event()
     # A token could expire meanwhile.
     api_key = stack.compose("exec", "-T", "gateway", "image-processor", "keys", "add", f"traffic-{uuid4().hex[:8]}")
     user = {"Authorization": f"Bearer {api_key.strip()}"}
@@ -67,15 +71,19 @@ def traffic(stack):
 
 
 def kill_rotation_at(stack, text):
-    command, environment = [ROOT / "scripts/rotate", "--all", "--yes"], os.environ | stack.environment
-    with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True, start_new_session=True) as script:
+    command = [ROOT / "scripts/rotate", "--all", "--yes"]
+    environment = os.environ | stack.environment
+    with subprocess.Popen(
+        command, env=environment, stdout=subprocess.PIPE, text=True, start_new_session=True
+    ) as script:
         assert any(text in line for line in script.stdout)
         os.killpg(script.pid, signal.SIGKILL)
 
 
 @pytest.fixture(scope="module", autouse=True)
 def before(stack, tmp_path_factory):
-    user, backup = stack.as_user(), tmp_path_factory.mktemp("backup")
+    user = stack.as_user()
+    backup = tmp_path_factory.mktemp("backup")
     [image] = stack.wait_for(user, stack.upload(user, [PHOTO]))
     output_of(stack.script("backup", backup))
     return SimpleNamespace(backup=backup, image=image, secrets=secrets_of(stack))
@@ -92,7 +100,9 @@ def test_nothing_changes_without_a_yes(stack, before):
 def test_no_request_fails_while_rabbitmq_is_stopped(stack, before):
     def start_times():
         return [
-            stack.inspect(each)["State"]["StartedAt"] for service in ("gateway", "worker") for each in stack.containers(service)
+            stack.inspect(each)["State"]["StartedAt"]
+            for service in ("gateway", "worker")
+            for each in stack.containers(service)
         ]
 
     started = start_times()
@@ -134,14 +144,17 @@ def test_killed_rotation_is_finished_by_the_next_run(stack, before):
 
 
 def test_passwords_that_were_changed_in_a_console_are_replaced(stack):
-    name, users = "keycloak_admin_password", f"{stack.keycloak}/admin/realms/master/users"
+    name = "keycloak_admin_password"
+    users = f"{stack.keycloak}/admin/realms/master/users"
 
     def as_admin():
         return {"Authorization": f"Bearer {log_in(stack, name, stack.secret(name)).json()['access_token']}"}
 
     [admin] = httpx.get(users, headers=as_admin(), timeout=60).json()
     credential = {"type": "password", "value": "by-hand"}
-    httpx.put(f"{users}/{admin['id']}/reset-password", headers=as_admin(), json=credential, timeout=60).raise_for_status()
+    httpx.put(
+        f"{users}/{admin['id']}/reset-password", headers=as_admin(), json=credential, timeout=60
+    ).raise_for_status()
     stack.compose("exec", "-T", "rabbitmq", "rabbitmqctl", "change_password", "image_processor", "by-hand")
 
     assert output_of(stack.script("rotate", "--yes", name, "rabbitmq_password")).count(CHECKED) == 2

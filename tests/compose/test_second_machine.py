@@ -18,7 +18,10 @@ from tests.support.docker_engine import ROOT, ProductionStack, docker, engine_is
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
 
-pytestmark = [pytest.mark.timeout(900), pytest.mark.skipif(sys.platform != "linux", reason="needs the bridge's address")]
+pytestmark = [
+    pytest.mark.timeout(900),
+    pytest.mark.skipif(sys.platform != "linux", reason="needs the bridge's address"),
+]
 PORTS = (5432, 5672, 6379, 9000)
 AWKWARD = 'a="$HOME \\n é # $$"\nb=${X}\\d'
 
@@ -38,7 +41,10 @@ class Website(BaseHTTPRequestHandler):
 
 
 def nginx_with_stream():
-    """The official image has that module built in. Debian's build has a package for it."""
+    """The official image has that module built in.
+
+    Debian's build has a package for it.
+    """
     image = os.getenv("NGINX_IMAGE", "nginx:stable")
     if "stream=dynamic" not in docker("run", "--rm", "--entrypoint=sh", image, "-c", "nginx -V 2>&1"):
         return image
@@ -50,7 +56,8 @@ def nginx_with_stream():
 class Machines(ProductionStack):
     def __init__(self, folder):
         super().__init__()
-        self.file, self.second_env = folder / "workers.env", folder / "second.env"
+        self.file = folder / "workers.env"
+        self.second_env = folder / "second.env"
         self.second_env.write_text("MACHINE_NAME=second\n")
         self.files.append("compose/api-keys.yml")
         self.environment |= {
@@ -60,8 +67,14 @@ class Machines(ProductionStack):
         }
 
     def join(self, count):
-        variables = {"COMPOSE_PROJECT_NAME": self.project, "WORKERS_FILE": str(self.file), "ENV_FILE": str(self.second_env)}
-        return subprocess.run([ROOT / "scripts/join", str(count)], env=os.environ | variables, capture_output=True, text=True)
+        variables = {
+            "COMPOSE_PROJECT_NAME": self.project,
+            "WORKERS_FILE": str(self.file),
+            "ENV_FILE": str(self.second_env),
+        }
+        return subprocess.run(
+            [ROOT / "scripts/join", str(count)], env=os.environ | variables, capture_output=True, text=True
+        )
 
     def remote_workers(self):
         return docker("compose", "-p", f"{self.project}-workers", "ps", "-q", "worker").split()
@@ -106,7 +119,8 @@ def machines(tmp_path_factory):
     both.unused_address = str(ip_address(both.address) + 9)
     with ThreadingHTTPServer((both.address, 0), Website) as website:
         Thread(target=website.serve_forever).start()
-        both.website, both.events = f"http://{both.address}:{website.server_port}/", []
+        both.website = f"http://{both.address}:{website.server_port}/"
+        both.events = []
         website.events = both.events
         sources = json.dumps({"site": {"origin": both.website, "public": True}}, indent=1)
         both.env_file.write_text(
@@ -128,7 +142,8 @@ def machines(tmp_path_factory):
 
 
 def test_the_file_has_the_programs_secrets_and_no_administrators(machines):
-    text, secrets = machines.file.read_text(), machines.compose("run", "--rm", "-T", "secrets", "show")
+    text = machines.file.read_text()
+    secrets = machines.compose("run", "--rm", "-T", "secrets", "show")
     found = {name for name, value in map(str.split, secrets.splitlines()) if value in text}
 
     assert found == {"link_keys", *(f"app_{each}_password" for each in ("database", "redis", "rabbitmq", "minio"))}
@@ -145,16 +160,21 @@ def test_the_projects_share_nothing_but_four_ports_of_one_address(machines):
     published = [each for bindings in forwarder["HostConfig"]["PortBindings"].values() for each in bindings]
 
     assert all(name.startswith(f"{machines.project}-workers_") for name in used)
-    assert {(each["HostIp"], int(each["HostPort"])) for each in published} == {(machines.address, port) for port in PORTS}
+    assert {(each["HostIp"], int(each["HostPort"])) for each in published} == {
+        (machines.address, port) for port in PORTS
+    }
 
 
 def test_the_second_machine_does_all_kinds_of_work(machines):
-    http, user = machines.http, machines.user
+    http = machines.http
+    user = machines.user
     machines.compose("stop", "worker")
     http.post("/api/v1/webhooks", headers=user, json={"url": machines.website}).raise_for_status()
 
     [image] = machines.wait_for(user, machines.upload(user, [photo_jpeg(1200, 800)]))
-    link = http.post(f"/api/v1/images/{image['id']}/links", headers=user, json={"processing": "resize:99"}).json()["url"]
+    link = http.post(f"/api/v1/images/{image['id']}/links", headers=user, json={"processing": "resize:99"}).json()[
+        "url"
+    ]
 
     assert image["status"] == "completed"
     assert httpx.get(link, timeout=60).headers["Content-Type"] == "image/jpeg"
@@ -162,7 +182,9 @@ def test_the_second_machine_does_all_kinds_of_work(machines):
     wait_until(lambda: image["id"] in [event["data"]["id"] for event in machines.events], "the webhook", 60)
     workers = json.loads(machines.command("status", "--json"))["workers"]
     assert [(each["host"], each["is_sandboxed"]) for each in workers] == [("second", True)] * 2
-    assert "no effect" not in docker("compose", "-p", f"{machines.project}-workers", "logs") + machines.compose("logs", "gateway")
+    assert "no effect" not in docker("compose", "-p", f"{machines.project}-workers", "logs") + machines.compose(
+        "logs", "gateway"
+    )
 
 
 def test_mistakes_say_what_to_do_and_leave_the_workers_running(machines):
@@ -180,11 +202,14 @@ def test_mistakes_say_what_to_do_and_leave_the_workers_running(machines):
 
 
 def test_killing_the_second_machine_during_a_backlog_loses_nothing(machines):
-    user, workers = machines.user, machines.remote_workers()
+    user = machines.user
+    workers = machines.remote_workers()
     machines.compose("stop", "worker")
     ids = machines.upload(user, [photo_jpeg(2400, 1600)] * 24, processing="blur:9|format:webp")
 
-    wait_until(lambda: machines.http.get("/api/v1/images?status=processing", headers=user).json()["items"], "a running job", 60)
+    wait_until(
+        lambda: machines.http.get("/api/v1/images?status=processing", headers=user).json()["items"], "a running job", 60
+    )
     docker("kill", *workers)
     machines.up()
 

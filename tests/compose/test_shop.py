@@ -16,16 +16,25 @@ pytestmark = pytest.mark.timeout(900)
 def create_backend(stack, name, secret):
     token = stack.token("master", "admin-cli", "admin", stack.secret("keycloak_admin_password"))
     audience = {"included.client.audience": "api-gateway-client", "access.token.claim": "true"}
-    mapper = {"name": "audience", "protocol": "openid-connect", "protocolMapper": "oidc-audience-mapper", "config": audience}
+    mapper = {
+        "name": "audience",
+        "protocol": "openid-connect",
+        "protocolMapper": "oidc-audience-mapper",
+        "config": audience,
+    }
     client = {"clientId": name, "secret": secret, "serviceAccountsEnabled": True, "protocolMappers": [mapper]}
     clients = f"{stack.keycloak}/admin/realms/ImageProcessor/clients"
     httpx.post(clients, json=client, headers={"Authorization": f"Bearer {token}"}, timeout=60).raise_for_status()
 
 
 def test_a_visitor_adds_a_photo(stack, tmp_path, monkeypatch):
-    host, listening, port = "host.docker.internal", "localhost", free_port()
+    host = "host.docker.internal"
+    listening = "localhost"
+    port = free_port()
     if sys.platform == "linux":
-        host = docker("network", "inspect", f"{stack.project}_public", "-f", "{{(index .IPAM.Config 0).Gateway}}").strip()
+        host = docker(
+            "network", "inspect", f"{stack.project}_public", "-f", "{{(index .IPAM.Config 0).Gateway}}"
+        ).strip()
         listening += f",{host}"
     monkeypatch.setitem(stack.environment, "WEBHOOK_HOSTS", host)
     stack.up()

@@ -38,16 +38,23 @@ def stack(tmp_path_factory):
         stack.up("--build")
         stack.up("--no-deps", "prometheus")
         yield stack
-        print(stack.compose("logs", "--tail=30", "nginx", "gateway", "worker"))  # noqa: T201 - pytest shows it after a failure
+        # pytest shows it after a failure
+        print(stack.compose("logs", "--tail=30", "nginx", "gateway", "worker"))  # noqa: T201
     finally:
         stack.close()
 
 
 class Traffic:
-    """Uploads pictures, each in a colour of its own, and follows links. No request may fail."""
+    """Uploads pictures, each in a colour of its own, and follows links.
+
+    No request may fail.
+    """
 
     def __init__(self, stack):
-        self.stack, self.colours, self.links, self.next_login = stack, {}, {}, 0
+        self.stack = stack
+        self.colours = {}
+        self.links = {}
+        self.next_login = 0
 
     def user(self):
         if time.monotonic() > self.next_login:
@@ -56,7 +63,9 @@ class Traffic:
 
     def upload(self):
         colour = (*divmod(len(self.colours), 256), 128)
-        [image_id] = self.stack.upload(self.user(), [png(Image.new("RGB", (320, 240), colour))], processing="resize:160|format:png")
+        [image_id] = self.stack.upload(
+            self.user(), [png(Image.new("RGB", (320, 240), colour))], processing="resize:160|format:png"
+        )
         self.colours[image_id] = colour
 
     def check_link(self, image_id):
@@ -104,7 +113,8 @@ def prometheus_image(stack):
 
 
 def test_an_upgrade_and_a_rollback_under_traffic_lose_nothing(stack, tmp_path):
-    release, traffic = stack.checkout, Traffic(stack)
+    release = stack.checkout
+    traffic = Traffic(stack)
     traffic.check_all()
     traffic.during("backup", tmp_path / "backup")
     [sample] = wait_until(lambda: recorded(stack, time.time() - 10), "Prometheus to record the gateway", 120)

@@ -10,7 +10,8 @@ pytestmark = pytest.mark.timeout(900)
 
 
 def test_a_direct_upload_goes_through_nginx_to_minio(stack):
-    user, picture = stack.as_user(), photo_jpeg(1600, 1200)
+    user = stack.as_user()
+    picture = photo_jpeg(1600, 1200)
     upload = stack.http.post(UPLOADS, headers=user, json=announcement(picture)).raise_for_status().json()
 
     refused = stack.http.request(**upload["upload"], content=picture[::-1])
@@ -25,7 +26,9 @@ def test_a_direct_upload_goes_through_nginx_to_minio(stack):
 def test_an_upload_by_ticket_gives_a_picture_and_the_ticket_is_in_no_log(stack):
     url = stack.http.post("/api/v1/tickets", headers=stack.as_user(), json={}).raise_for_status().json()["url"]
 
-    response = stack.http.post(url, files={"file": photo_jpeg(64, 48)}, headers={"Prefer": "wait=30"}).raise_for_status()
+    response = stack.http.post(
+        url, files={"file": photo_jpeg(64, 48)}, headers={"Prefer": "wait=30"}
+    ).raise_for_status()
 
     assert stack.http.get(response.json()["result"]["url"]).headers["Content-Type"] == "image/jpeg"
     wait_until(lambda: response.headers["X-Request-ID"] in stack.compose("logs", "nginx"), "nginx to log the upload")

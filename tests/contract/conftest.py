@@ -23,7 +23,8 @@ from tests.support.stores import AllStores, SqlStores
 
 # As many connections as the largest number of calls that the suites make at once.
 POOL_SIZE = 20
-# Deleting an image writes to later ones. TRUNCATE would take ten times as long, because it makes a new file for each index.
+# Deleting an image writes to later ones. TRUNCATE would take ten times as long, because it makes a new file for each
+# index.
 TABLES = [
     "images",
     "image_tags",
@@ -54,7 +55,9 @@ TABLES = [
 
 
 @pytest.fixture(scope="session")
-async def migrated(settings: Settings, tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Callable[[str], Awaitable[str]]]:
+async def migrated(
+    settings: Settings, tmp_path_factory: pytest.TempPathFactory
+) -> AsyncIterator[Callable[[str], Awaitable[str]]]:
     """Returns the URL of a migrated database of that kind, made when it is first asked for."""
     urls: dict[str, str] = {}
     async with AsyncExitStack() as stack:
@@ -76,7 +79,10 @@ async def migrated(settings: Settings, tmp_path_factory: pytest.TempPathFactory)
 
 @pytest.fixture(scope="session")
 async def idle_stores(migrated: Callable[[str], Awaitable[str]]) -> AsyncIterator[dict[str, SqlStores]]:
-    """The store of each kind that the next test takes over. Connecting and compiling statements cost more than most tests."""
+    """The store of each kind that the next test takes over.
+
+    Connecting and compiling statements cost more than most tests.
+    """
     stores: dict[str, SqlStores] = {}
     yield stores
     if "postgres" in stores:
@@ -84,7 +90,9 @@ async def idle_stores(migrated: Callable[[str], Awaitable[str]]) -> AsyncIterato
 
 
 # SQLite and PostgreSQL share their classes, and the quick end-to-end tests run on PostgreSQL.
-@pytest.fixture(params=[pytest.param("fake", marks=pytest.mark.slow), "sqlite", pytest.param("postgres", marks=pytest.mark.slow)])
+@pytest.fixture(
+    params=[pytest.param("fake", marks=pytest.mark.slow), "sqlite", pytest.param("postgres", marks=pytest.mark.slow)]
+)
 async def images(
     request: pytest.FixtureRequest,
     migrated: Callable[[str], Awaitable[str]],
@@ -121,11 +129,15 @@ async def _empty(store: SqlStores) -> None:
         for file in path.parent.iterdir():
             file.unlink()
         sqlite_database(path.parent)
-        store._calls = SqliteExecutor(str(path), store.time_limit_seconds, store._write_lock)  # a closed one can't be used again
+        # a closed one can't be used again
+        store._calls = SqliteExecutor(str(path), store.time_limit_seconds, store._write_lock)
 
 
 async def _make_idle(store: SqlStores) -> None:
-    """Ends its delayed writes. Closes SQLite's file, or leaves most of PostgreSQL's connections to the other processes."""
+    """Ends its delayed writes.
+
+    Closes SQLite's file, or leaves most of PostgreSQL's connections to the other processes.
+    """
     if not store.is_postgres:
         await store.close()
         return

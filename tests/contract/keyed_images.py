@@ -23,7 +23,9 @@ WORK = {
     "tags": lambda images, copy: images.change(copy.id, None, Change(tags=LABELS["tags"])),
     "metadata": lambda images, copy: images.change(copy.id, None, Change(metadata=LABELS["metadata"])),
     "focus": lambda images, copy: images.change(copy.id, None, Change(focus=LABELS["focus"], sets_focus=True)),
-    "name": lambda images, copy: images.add_rendition(rendition_of(copy, "resize:30", asked_by=AskedBy.NAME), "own", HOUR, 10),
+    "name": lambda images, copy: images.add_rendition(
+        rendition_of(copy, "resize:30", asked_by=AskedBy.NAME), "own", HOUR, 10
+    ),
     "issued link": lambda images, copy: images.mark_linked(copy.id),
     "served link": lambda images, copy: images.add_rendition(replace(size_of(copy), by_source=False), None, HOUR, 10),
     "a source's size": lambda images, copy: images.add_rendition(size_of(copy), None, HOUR, 10),
@@ -50,7 +52,9 @@ async def replacing(images, content, *processings, **changes):
 async def end(images, row, *, well=True):
     """Returns the job as it ended, and the images that this affected."""
     held = await images.claim(row.id, HOUR)
-    outcome = await (images.complete(held.id, held.fence, RESULT) if well else images.fail(held.id, held.fence, FAILURE, HOUR))
+    outcome = await (
+        images.complete(held.id, held.fence, RESULT) if well else images.fail(held.id, held.fence, FAILURE, HOUR)
+    )
     return outcome.job, outcome.affected
 
 

@@ -10,7 +10,8 @@ from urllib.parse import parse_qs, unquote, urlsplit
 from common.adapters.minio import MinioBlobStore
 from tests.support.sockets import Server, http_response
 
-CHECKSUM, CHECKSUM_MODE = "x-amz-checksum-sha256", "x-amz-checksum-mode"
+CHECKSUM = "x-amz-checksum-sha256"
+CHECKSUM_MODE = "x-amz-checksum-mode"
 
 
 class Request(NamedTuple):
@@ -28,7 +29,9 @@ class Stored(NamedTuple):
 
 
 def error(status, code, message="", more=""):
-    document = f'<?xml version="1.0" encoding="UTF-8"?><Error><Code>{code}</Code><Message>{message}</Message>{more}</Error>'
+    document = (
+        f'<?xml version="1.0" encoding="UTF-8"?><Error><Code>{code}</Code><Message>{message}</Message>{more}</Error>'
+    )
     return http_response(status, document.encode())
 
 
@@ -37,7 +40,10 @@ def digest(algorithm, content):
 
 
 class FakeS3:
-    """Has every bucket, and checks digests but no signatures. `objects` are by path."""
+    """Has every bucket, and checks digests but no signatures.
+
+    `objects` are by path.
+    """
 
     def __init__(self):
         self.objects: dict[str, Stored] = {}
@@ -48,7 +54,8 @@ class FakeS3:
             line, *fields = (await reader.readuntil(b"\r\n\r\n")).decode().strip().split("\r\n")
             method, target, _ = line.split()
             headers = {name.lower(): value for name, _, value in (field.partition(": ") for field in fields)}
-            url, body = urlsplit(target), await reader.readexactly(int(headers.get("content-length", 0)))
+            url = urlsplit(target)
+            body = await reader.readexactly(int(headers.get("content-length", 0)))
             self.requests.append(request := Request(method, unquote(url.path), parse_qs(url.query), headers, body))
             response = self.respond(request)
             writer.write(response.partition(b"\r\n\r\n")[0] + b"\r\n\r\n" if method == "HEAD" else response)
@@ -68,13 +75,17 @@ class FakeS3:
         start = f"{request.path}/{request.query.get('prefix', [''])[0]}"
         keys = [path.split("/", 2)[2] for path in sorted(self.objects) if path.startswith(start)]
         contents = "".join(f"<Contents><Key>{key}</Key><Size>1</Size></Contents>" for key in keys)
-        return http_response("200 OK", f"<ListBucketResult><Name>{request.path[1:]}</Name>{contents}</ListBucketResult>".encode())
+        return http_response(
+            "200 OK", f"<ListBucketResult><Name>{request.path[1:]}</Name>{contents}</ListBucketResult>".encode()
+        )
 
     def put(self, request):
         for header, algorithm in (("content-md5", "md5"), (CHECKSUM, "sha256")):
             if header in request.headers and request.headers[header] != digest(algorithm, request.body):
                 return error("400 Bad Request", "BadDigest")
-        self.objects[request.path] = Stored(request.body, request.headers.get("content-type", ""), request.headers.get(CHECKSUM))
+        self.objects[request.path] = Stored(
+            request.body, request.headers.get("content-type", ""), request.headers.get(CHECKSUM)
+        )
         return http_response("200 OK")
 
     def copy(self, request):
@@ -104,7 +115,9 @@ class Backblaze(FakeS3):
 
     def respond(self, request):
         for header in request.headers.keys() & {CHECKSUM, CHECKSUM_MODE}:
-            return error("400 Bad Request", "InvalidArgument", f"Unsupported header '{header}' received for this API call.")
+            return error(
+                "400 Bad Request", "InvalidArgument", f"Unsupported header '{header}' received for this API call."
+            )
         return super().respond(request)
 
 

@@ -32,7 +32,9 @@ from tests.support.tickets import send, ticket
 from tests.support.webhooks import webhook
 from worker.upkeep.erase_accounts import erase_accounts
 
-pytestmark = pytest.mark.parametrize("images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True)
+pytestmark = pytest.mark.parametrize(
+    "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True
+)
 
 ACCOUNTS = "/api/v1/accounts"
 OF_ALICE = f"{ACCOUNTS}/alice"
@@ -70,18 +72,25 @@ async def is_erased(world):
 
 async def upload(world, who, name, **form):
     form |= {"tag": f"{name}-tag", "metadata": f'{{"note": "{name}-note"}}'}
-    response = await world.http.post("/api/v1/upload", headers=who, files={"image": (f"{name}.jpg", PICTURE)}, data=form)
+    response = await world.http.post(
+        "/api/v1/upload", headers=who, files={"image": (f"{name}.jpg", PICTURE)}, data=form
+    )
     assert response.status_code == 202, response.text
     return response.json()["id"]
 
 
 async def fill(world, who, owner, name):
-    """Gives the account three images, and something of every other kind. `name` is in all its texts."""
+    """Gives the account three images, and something of every other kind.
+
+    `name` is in all its texts.
+    """
     await world.images.add_webhook(webhook(owner=owner, url=f"https://localhost/{name}"), 9)
     await add_api_key(world.ports.api_keys, name, owner, Role.USER)
     await world.images.set_quota(owner, 1 << 40)
     await world.images.remember_name(owner, name)
-    await upload(world, who | {"Idempotency-Key": name}, name, key=f"{name}/a.jpg", rendition=["a=resize:9", "b=resize:8"])
+    await upload(
+        world, who | {"Idempotency-Key": name}, name, key=f"{name}/a.jpg", rendition=["a=resize:9", "b=resize:8"]
+    )
     trashed = await upload(world, who, name, key=f"{name}/b.jpg", processing="none")
     await world.http.patch(f"/api/v1/images/{trashed}", headers=who, json={"trashed": True})
     shown = image(owner=owner)
@@ -102,19 +111,27 @@ async def all_rows(images):
 
 
 async def fold_totals(images):
-    """Empties `total_changes`, as the end of any erasure does. Deleting images fills it again."""
+    """Empties `total_changes`, as the end of any erasure does.
+
+    Deleting images fills it again.
+    """
     await images.execute(text("INSERT INTO erasures VALUES ('', CURRENT_TIMESTAMP)"))
     await images.execute(text("DELETE FROM erasures WHERE account = ''"))
 
 
 def tables_of(owner, rows):
-    return {name for name in rows if any(OWNER_COLUMN.search(key) and row[key] == owner for row in rows[name] for key in row)}
+    return {
+        name
+        for name in rows
+        if any(OWNER_COLUMN.search(key) and row[key] == owner for row in rows[name] for key in row)
+    }
 
 
 async def test_every_table_with_an_owner_is_erased_and_others_lose_nothing(world, images):
     await fill(world, BOB, "bob", "stays")
     await fold_totals(images)
-    before, objects = await all_rows(images), dict(world.blobs.objects)
+    before = await all_rows(images)
+    objects = dict(world.blobs.objects)
     await fill(world, ALICE, "alice", "hidden")
     await fold_totals(images)
     await images.begin_erasure("nobody")
@@ -144,7 +161,8 @@ async def test_every_table_with_an_owner_is_erased_and_others_lose_nothing(world
 
 
 async def test_writes_links_and_tickets_stop_before_a_worker_begins(world):
-    image_id, url = await world.completed(), await ticket(world)
+    image_id = await world.completed()
+    url = await ticket(world)
     link = (await world.get("/api/v1/images/{}", image_id)).json()["result"]["url"]
     await add_api_key(world.ports.api_keys, "hers", "alice", Role.USER)
     assert (await world.http.get(link)).status_code == 200
@@ -207,7 +225,9 @@ async def test_an_admin_who_is_erased_meanwhile_gets_no_archive(world):
         await erase_elsewhere(world, "root")
         yield json.dumps({"ids": [image_id]}).encode()
 
-    response = await world.http.post("/api/v1/archives", headers=ADMIN | {"Content-Type": "application/json"}, content=chunks())
+    response = await world.http.post(
+        "/api/v1/archives", headers=ADMIN | {"Content-Type": "application/json"}, content=chunks()
+    )
 
     assert slug(response) == (409, "account-erasing")
 

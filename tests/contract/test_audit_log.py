@@ -16,8 +16,12 @@ from worker.app import upkeep_policy
 from worker.upkeep.do_chores import do_chores
 from worker.upkeep.erase_accounts import erase_accounts
 
-pytestmark = pytest.mark.parametrize("images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True)
-AUDIT, DAY, START = "/api/v1/audit", timedelta(days=1), datetime(2026, 1, 1, tzinfo=UTC)
+pytestmark = pytest.mark.parametrize(
+    "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True
+)
+AUDIT = "/api/v1/audit"
+DAY = timedelta(days=1)
+START = datetime(2026, 1, 1, tzinfo=UTC)
 
 
 @pytest.fixture(autouse=True)
@@ -30,7 +34,9 @@ def small_batches(monkeypatch):
 async def listed(world, **query):
     page = (await world.http.get(AUDIT, params={"limit": 2} | query, headers=ADMIN)).raise_for_status().json()
     assert len(page["items"]) <= 2
-    return page["items"] + (await listed(world, **query | {"cursor": page["next_cursor"]}) if page["next_cursor"] else [])
+    return page["items"] + (
+        await listed(world, **query | {"cursor": page["next_cursor"]}) if page["next_cursor"] else []
+    )
 
 
 async def stored(images):
@@ -38,7 +44,8 @@ async def stored(images):
 
 
 async def test_filters_take_any_spelling_and_pages_skip_nothing(world, images):
-    name, longest = str(uuid7()), "user:" + "a" * 255
+    name = str(uuid7())
+    longest = "user:" + "a" * 255
     entries = [
         an_entry(at=START, target=name),
         an_entry(at=START, actor="key:alice", account=name.upper()),
@@ -82,10 +89,20 @@ async def test_filters_take_any_spelling_and_pages_skip_nothing(world, images):
 
 async def test_users_and_wrong_parameters_are_refused(world):
     assert slug(await world.http.get(AUDIT, headers=ALICE)) == (403, "forbidden")
-    for query in ("actor=", "actor=%00", "target=%00", "since=2027", "cursor=a", "since=2027-01-02T00:00Z&until=2027-01-01T00:00Z"):
+    for query in (
+        "actor=",
+        "actor=%00",
+        "target=%00",
+        "since=2027",
+        "cursor=a",
+        "since=2027-01-02T00:00Z&until=2027-01-01T00:00Z",
+    ):
         assert slug(await world.http.get(f"{AUDIT}?{query}", headers=ADMIN)) == (422, "validation"), query
     for time in ("yesterday", "2027", "2027-01-31+15:00"):
-        assert "such as 2027-01-31T14:00Z" in (await world.http.get(f"{AUDIT}?since={time}", headers=ADMIN)).json()["detail"]
+        assert (
+            "such as 2027-01-31T14:00Z"
+            in (await world.http.get(f"{AUDIT}?since={time}", headers=ADMIN)).json()["detail"]
+        )
 
 
 @pytest.mark.parametrize(("days", "kept"), [(90, 1), (0, 0)])
@@ -107,13 +124,18 @@ async def test_an_erasure_leaves_only_hashes(world, images):
         an_entry(account="bob", actor="user:member"): f"user:{pseudonym('member')}",
         an_entry(account="team", actor_account="team"): f"user:{pseudonym('alice')}",
     }
-    await images.add_entries([of_others, *hashed, an_entry(), an_entry(), an_entry(actor="command", actor_account=None)])
+    await images.add_entries(
+        [of_others, *hashed, an_entry(), an_entry(), an_entry(actor="command", actor_account=None)]
+    )
     assert await images.remove_records("alice", 2) == 0
 
     await images.begin_erasure("alice")
 
     assert [await images.remove_records("alice", 2) for _ in range(6)] == [2, 1, 2, 1, 1, 0]
-    assert await stored(images) == {of_others, *(replace(each, actor=actor, actor_account=None) for each, actor in hashed.items())}
+    assert await stored(images) == {
+        of_others,
+        *(replace(each, actor=actor, actor_account=None) for each, actor in hashed.items()),
+    }
 
 
 async def test_a_member_without_images_is_erased_with_late_entries(world, images, monkeypatch):

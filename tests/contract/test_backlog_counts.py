@@ -1,4 +1,7 @@
-"""How programs share the count of a large backlog, on both databases. Here, four jobs are a large backlog."""
+"""How programs share the count of a large backlog, on both databases.
+
+Here, four jobs are a large backlog.
+"""
 
 import asyncio
 
@@ -9,7 +12,9 @@ from common.adapters.sql.jobs import backlog
 from common.adapters.sql.jobs.tables import BACKLOG_COUNTS
 from tests.support.image_stores import HOUR, PAST, RESULT, added, claimed, failed, queued
 
-pytestmark = pytest.mark.parametrize("images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True)
+pytestmark = pytest.mark.parametrize(
+    "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True
+)
 
 
 @pytest.fixture(autouse=True)
@@ -21,13 +26,21 @@ def _small_limits(monkeypatch):
 async def five_counted_as_four(images, hours_ago, **changes):
     jobs = [await queued(images) for _ in range(4)]
     await images.backlog()
-    await images.database.execute(update(BACKLOG_COUNTS).values(counted_at=await images.now() - hours_ago * HOUR, **changes))
+    await images.database.execute(
+        update(BACKLOG_COUNTS).values(counted_at=await images.now() - hours_ago * HOUR, **changes)
+    )
     return [*jobs, await queued(images)]
 
 
 @pytest.mark.parametrize(
     ("hours_ago", "is_claimed", "expected"),
-    [(3, False, (4, False)), (5, False, (5, True)), (5, True, (4, False)), (7, True, (5, True)), (-7, False, (5, True))],
+    [
+        (3, False, (4, False)),
+        (5, False, (5, True)),
+        (5, True, (4, False)),
+        (7, True, (5, True)),
+        (-7, False, (5, True)),
+    ],
     ids=["valid", "expired", "another recounts", "the other crashed", "clock set back"],
 )
 async def test_a_count_is_used_for_its_lifetime(images, hours_ago, is_claimed, expected):

@@ -35,8 +35,13 @@ async def test_batches_have_the_order_of_single_claims(images, seed):
     orders = []
     for max_seconds in (0, 60):
         dice = Random(seed)
-        kinds = [(dice.choice("abc"), dice.choices(list(Priority), [1, 12, 1])[0], dice.randint(100, 4000)) for _ in range(30)]
-        ids = [(await added(images, owner=owner, priority=priority, width=width)).id for owner, priority, width in kinds]
+        kinds = [
+            (dice.choice("abc"), dice.choices(list(Priority), [1, 12, 1])[0], dice.randint(100, 4000))
+            for _ in range(30)
+        ]
+        ids = [
+            (await added(images, owner=owner, priority=priority, width=width)).id for owner, priority, width in kinds
+        ]
         batches = await drain(images, max_seconds)
         orders.append([ids.index(job_id) for batch in batches for job_id in batch])
 
@@ -68,7 +73,9 @@ async def test_each_job_has_its_own_fence_and_result(images):
 
     ended = await images.complete_batch([completion(job) for job in (*jobs[:3], last)])
 
-    assert {job_id: each.job.result for job_id, each in ended.items()} == {job.id: completion(job).result for job in (first, last)}
+    assert {job_id: each.job.result for job_id, each in ended.items()} == {
+        job.id: completion(job).result for job in (first, last)
+    }
 
 
 @on_postgres
@@ -86,9 +93,14 @@ async def test_a_locked_row_holds_up_no_other(images):
 @pytest.mark.parametrize("images", ["sqlite", "postgres"], indirect=True)
 @pytest.mark.parametrize("seed", range(3))
 async def test_each_job_ends_once_while_batches_race_deletions_cancellations_and_single_claims(images, seed):
-    dice, ends, deleted = Random(seed), Counter(), set()
+    dice = Random(seed)
+    ends = Counter()
+    deleted = set()
     steps = ("flip", "mirror")
-    ids = [(await images.add(several(*steps), HOUR)).image.id if n % 5 == 0 else (await added(images)).id for n in range(60)]
+    ids = [
+        (await images.add(several(*steps), HOUR)).image.id if n % 5 == 0 else (await added(images)).id
+        for n in range(60)
+    ]
 
     async def work(max_seconds):
         while jobs := await images.claim_batch(HOUR, max_seconds=max_seconds):
@@ -110,6 +122,8 @@ async def test_each_job_ends_once_while_batches_race_deletions_cancellations_and
 
     assert set(ends.values()) == {1}
     assert set(ids) <= set(ends) | deleted
-    events = Counter((await images.execute(select(EVENTS.c.image_id).where(EVENTS.c.type == "image.completed"))).scalars())
+    events = Counter(
+        (await images.execute(select(EVENTS.c.image_id).where(EVENTS.c.type == "image.completed"))).scalars()
+    )
     for image_id in set(ids) - deleted:
         assert events[image_id] == ((await images.get(image_id)).status == "completed")

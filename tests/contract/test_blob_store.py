@@ -135,7 +135,9 @@ async def test_what_was_put_is_fetched_and_streamed(
     [range(1), range(5, 6), range(65_530, 65_545), range(100, 200_000), range(262_143, 262_144), range(262_144)],
     ids=lambda part: f"{part.start}-{part.stop}",
 )
-async def test_a_part_is_those_bytes_and_no_others(blobs: BlobStore, key: str, file: Callable[[bytes], Path], part: range) -> None:
+async def test_a_part_is_those_bytes_and_no_others(
+    blobs: BlobStore, key: str, file: Callable[[bytes], Path], part: range
+) -> None:
     content = bytes(range(256)) * 1024
     await blobs.put(Bucket.RAW, key, file(content), "image/png")
 
@@ -157,14 +159,18 @@ async def test_a_part_of_what_is_not_there_is_not_found(blobs: BlobStore, key: s
         await streamed(blobs, key, range(3, 5))
 
 
-async def test_a_second_put_replaces_the_first(blobs: BlobStore, key: str, file: Callable[[bytes], Path], tmp_path: Path) -> None:
+async def test_a_second_put_replaces_the_first(
+    blobs: BlobStore, key: str, file: Callable[[bytes], Path], tmp_path: Path
+) -> None:
     await blobs.put(Bucket.RAW, key, file(b"the first, which is longer"), "image/png")
     await blobs.put(Bucket.RAW, key, file(b"the second"), "image/jpeg")
 
     assert await fetched(blobs, key, tmp_path) == b"the second"
 
 
-async def test_fetching_replaces_what_the_target_held(blobs: BlobStore, key: str, file: Callable[[bytes], Path]) -> None:
+async def test_fetching_replaces_what_the_target_held(
+    blobs: BlobStore, key: str, file: Callable[[bytes], Path]
+) -> None:
     target = file(b"something longer that was here before")
     await blobs.put(Bucket.RAW, key, file(b"short"), "image/png")
 
@@ -192,7 +198,9 @@ async def test_a_missing_blob_is_not_found(blobs: BlobStore, key: str, tmp_path:
             pytest.fail("opened what is not there")
 
 
-async def test_deleting_is_for_good_and_may_be_repeated(blobs: BlobStore, key: str, file: Callable[[bytes], Path]) -> None:
+async def test_deleting_is_for_good_and_may_be_repeated(
+    blobs: BlobStore, key: str, file: Callable[[bytes], Path]
+) -> None:
     await blobs.put(Bucket.RAW, key, file(b"content"), "image/png")
 
     await blobs.delete(Bucket.RAW, key)
@@ -217,7 +225,8 @@ async def test_fifty_at_once_do_not_mix(
     blobs: BlobStore, new_key: Callable[[], str], file: Callable[[bytes], Path], tmp_path: Path
 ) -> None:
     async def there_and_back(number: int) -> None:
-        key, content = new_key(), bytes([number]) * 200_000
+        key = new_key()
+        content = bytes([number]) * 200_000
         await blobs.put(Bucket.RAW, key, file(content), "image/png")
         assert await streamed(blobs, key) == content
         assert await fetched(blobs, key, tmp_path) == content
@@ -296,8 +305,11 @@ async def test_the_keys_of_one_folder_can_be_listed(
     blobs: BlobStore, new_key: Callable[[], str], file: Callable[[bytes], Path]
 ) -> None:
     folder = new_key().removesuffix("/1")
-    inside, outside = [f"{folder}/1", f"{folder}/2"], f"{folder}0/1"
-    await asyncio.gather(*(blobs.put(Bucket.PROCESSED, key, file(b"content"), "image/png") for key in [*inside, outside]))
+    inside = [f"{folder}/1", f"{folder}/2"]
+    outside = f"{folder}0/1"
+    await asyncio.gather(
+        *(blobs.put(Bucket.PROCESSED, key, file(b"content"), "image/png") for key in [*inside, outside])
+    )
     try:
         found = [key async for key in blobs.keys(Bucket.PROCESSED, folder)]
     finally:
@@ -312,7 +324,9 @@ async def test_keys_come_in_the_order_of_their_bytes(
 ) -> None:
     if request.node.callspec.params["blobs"] == "seaweedfs":
         # The service's folders all have the same length, so their order is right, as the next test shows.
-        request.applymarker(pytest.mark.xfail(reason="SeaweedFS lists 9/1 before 9-", raises=AssertionError, strict=True))
+        request.applymarker(
+            pytest.mark.xfail(reason="SeaweedFS lists 9/1 before 9-", raises=AssertionError, strict=True)
+        )
     beginning = new_key().removesuffix("1")
     # given keys that a file system, or an alphabet, would have in another order
     endings = [
@@ -373,7 +387,9 @@ async def test_keys_that_come_and_go_meanwhile_hide_no_other(
     beginning = new_key().removesuffix("1")
     source = file(b"content")
     expected = [f"{beginning}{number:03}/1" for number in range(60)]
-    going = [f"{beginning}{number:03}/2" for number in range(0, 60, 3)] + [f"{beginning}{number:03}x/1" for number in range(60)]
+    going = [f"{beginning}{number:03}/2" for number in range(0, 60, 3)] + [
+        f"{beginning}{number:03}x/1" for number in range(60)
+    ]
     await asyncio.gather(*(blobs.put(Bucket.RAW, key, source, "image/png") for key in expected + going))
     try:
         found: list[str] = []
@@ -418,7 +434,9 @@ async def test_it_says_that_it_can_work(blobs: BlobStore) -> None:
 
 
 async def test_a_copy_outlasts_its_source(blobs, new_key, tmp_path):
-    source, copy, file = new_key(), new_key(), tmp_path / "file"
+    source = new_key()
+    copy = new_key()
+    file = tmp_path / "file"
     file.write_bytes(b"content")
     await blobs.put(Bucket.RAW, source, file, "application/octet-stream")
 
@@ -461,7 +479,9 @@ async def test_a_real_bucket_lets_the_pages_of_each_installation_upload(settings
     async def allowed():
         asked = {"Access-Control-Request-Method": "PUT", "Access-Control-Request-Headers": "x-amz-checksum-sha256"}
         origins = [f"https://{name}.example" for name in ("a", "b", "old")]
-        responses = [await http.options(f"http://{seaweedfs}/shared/a/1", headers=asked | {"Origin": each}) for each in origins]
+        responses = [
+            await http.options(f"http://{seaweedfs}/shared/a/1", headers=asked | {"Origin": each}) for each in origins
+        ]
         exposed = responses[0].headers.get("Access-Control-Expose-Headers")
         return [response.headers.get("Access-Control-Allow-Origin") for response in responses] == [
             *origins[:2],

@@ -18,7 +18,8 @@ from tests.support.gateway import ADMIN, ALICE, running, slug
 from tests.support.image_stores import ERROR, HOUR, PAST, RESULT, added, claimed, completed, due, failed, queued
 from tests.support.polling import eventually
 
-CANCEL, RETRY = "/api/v1/cancellations", "/api/v1/retries"
+CANCEL = "/api/v1/cancellations"
+RETRY = "/api/v1/retries"
 # The trigger of events takes this lock for an image with several jobs.
 EVENT_LOCK = 7_240_115
 WAITING = text("SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'advisory'")
@@ -40,7 +41,9 @@ async def page(world, path, **body):
 
 async def total(world, path, **body):
     first = await page(world, path, **body)
-    return first["jobs"] + (await total(world, path, **body | {"cursor": first["next_cursor"]}) if first["next_cursor"] else 0)
+    return first["jobs"] + (
+        await total(world, path, **body | {"cursor": first["next_cursor"]}) if first["next_cursor"] else 0
+    )
 
 
 async def delayed(images, **changes):
@@ -49,15 +52,25 @@ async def delayed(images, **changes):
 
 
 async def cancelled(images):
-    return {job.id for job in await images.failures(owner=None, before=None, limit=100) if job.failure.code == "cancelled"}
+    return {
+        job.id for job in await images.failures(owner=None, before=None, limit=100) if job.failure.code == "cancelled"
+    }
 
 
 async def test_only_the_owners_waiting_and_delayed_jobs_are_cancelled(world, images):
     done = await completed(images)
-    named, linked = (rendition_of(done, steps, asked_by=by) for steps, by in (("flip", AskedBy.NAME), ("mirror", AskedBy.LINK)))
+    named, linked = (
+        rendition_of(done, steps, asked_by=by) for steps, by in (("flip", AskedBy.NAME), ("mirror", AskedBy.LINK))
+    )
     await images.add_rendition(named, "own", HOUR, 5)
     await images.add_rendition(linked, None, HOUR, 5)
-    waiting = [await added(images, PAST), await queued(images), await delayed(images), await claimed(images, PAST), named]
+    waiting = [
+        await added(images, PAST),
+        await queued(images),
+        await delayed(images),
+        await claimed(images, PAST),
+        named,
+    ]
     others = [done, linked, await claimed(images), await failed(images), await add(images, "a", "flip", copy=COPY)]
     await queued(images, owner="bob")
     assert (await total(world, CANCEL, dry_run=True), await cancelled(images)) == (5, set())
@@ -72,7 +85,12 @@ async def test_only_the_owners_waiting_and_delayed_jobs_are_cancelled(world, ima
 @on_sql
 async def test_a_delayed_remake_can_be_hurried_but_not_cancelled(world, images):
     await completed(images)
-    remake = {"remake_status": "queued", "remake_processing": "flip", "remake_priority": "low", "remake_is_for_link": False}
+    remake = {
+        "remake_status": "queued",
+        "remake_processing": "flip",
+        "remake_priority": "low",
+        "remake_is_for_link": False,
+    }
     await images.execute(update(IMAGES).values(**remake, due_at=datetime.now(UTC) + HOUR))
 
     assert (await total(world, CANCEL), await total(world, RETRY, state="delayed")) == (0, 1)
@@ -122,7 +140,9 @@ async def test_a_pass_keeps_its_start_and_its_undo_leaves_earlier_batches(world,
 
     assert first["started_at"] == second["started_at"]
     assert first["jobs"] + second["jobs"] + await total(world, CANCEL, cursor=second["next_cursor"]) == 6
-    assert (await world.http.post(CANCEL, headers=ADMIN, json={"owner": "bob", "cursor": first["next_cursor"]})).status_code == 422
+    assert (
+        await world.http.post(CANCEL, headers=ADMIN, json={"owner": "bob", "cursor": first["next_cursor"]})
+    ).status_code == 422
     assert await total(world, RETRY) == await total(world, RETRY, code="cancelled", owner="bob") == 0
     assert await total(world, RETRY, code="cancelled", failed_since=first["started_at"]) == 6
     assert await cancelled(images) == {earlier.id}
@@ -138,7 +158,9 @@ async def test_an_undo_of_several_pages_leaves_later_batches(world, images, monk
     later = await added(images)
     await total(world, CANCEL)
 
-    assert await total(world, RETRY, code="cancelled", failed_since=last["started_at"], failed_until=last["ended_at"]) == 3
+    assert (
+        await total(world, RETRY, code="cancelled", failed_since=last["started_at"], failed_until=last["ended_at"]) == 3
+    )
     assert await cancelled(images) == {later.id}
 
 
@@ -151,7 +173,10 @@ async def test_a_retry_refuses_an_end_that_no_job_can_match(field, value):
 
 
 async def test_a_retry_ends_pauses_but_no_lease(world, images, monkeypatch):
-    one, other, _, held = await delayed(images), await delayed(images), await delayed(images, owner="bob"), await claimed(images)
+    one = await delayed(images)
+    other = await delayed(images)
+    _ = await delayed(images, owner="bob")
+    held = await claimed(images)
     with monkeypatch.context() as throttled:
         throttled.setattr("common.domain.job.MANY_ATTEMPTS", 1)
         await world.http.post(f"/api/v1/images/{one.id}/retry", headers=ALICE)
@@ -168,8 +193,14 @@ async def test_a_retry_ends_pauses_but_no_lease(world, images, monkeypatch):
     [
         (ALICE, {"owner": "alice"}, 403, "admin"),
         (ADMIN, {}, 422, "owner"),
-        *((ADMIN, {"owner": "a", name: ""}, 422, name) for name in ("owner", "tag", "since", "until", "cursor", "tags")),
-        *((ADMIN, {"owner": "a", "since": at}, 422, "since") for at in ("2027", "2027-01-01T00:00", "9999-12-31T23:00-05:00")),
+        *(
+            (ADMIN, {"owner": "a", name: ""}, 422, name)
+            for name in ("owner", "tag", "since", "until", "cursor", "tags")
+        ),
+        *(
+            (ADMIN, {"owner": "a", "since": at}, 422, "since")
+            for at in ("2027", "2027-01-01T00:00", "9999-12-31T23:00-05:00")
+        ),
         (ADMIN, {"owner": "a", "since": "2027-01-02T00:00Z", "until": "2027-01-01T00:00Z"}, 422, "later than since"),
     ],
 )
@@ -183,7 +214,8 @@ async def test_a_refusal_names_the_mistake(who, body, status, words):
 
 @on_postgres
 async def test_a_locked_job_is_waited_for_without_holding_the_others(images):
-    free, locked = await queued(images), await queued(images)
+    free = await queued(images)
+    locked = await queued(images)
     async with images.transaction() as connection:
         await connection.execute(select(IMAGES).where(IMAGES.c.id == locked.id).with_for_update())
         cancelling = asyncio.create_task(images.cancel(free.id, locked.id))
@@ -215,7 +247,8 @@ async def test_batches_that_meet_two_images_in_opposite_orders_do_not_deadlock(i
 
 @on_postgres
 async def test_a_retry_locks_only_failed_jobs_so_it_cannot_deadlock_with_a_replacement(images):
-    ending, lost = await claimed(images), await failed(images)
+    ending = await claimed(images)
+    lost = await failed(images)
     async with images.transaction() as connection:
         await connection.execute(select(IMAGES).where(IMAGES.c.id == ending.id).with_for_update())
 
@@ -253,7 +286,9 @@ async def test_each_job_ends_once_while_cancels_race_claims_retries_and_replacem
         ids = [each.id for each in image.renditions]
         retries.update(job.id for job in await images.retry_failed(*ids))
         await images.end_pauses(*ids)
-        ends.update([(await end(images, job))[0].id for job in await images.all_jobs([image.id]) if not job.is_finished])
+        ends.update(
+            [(await end(images, job))[0].id for job in await images.all_jobs([image.id]) if not job.is_finished]
+        )
 
     async def race(*actions):
         await asyncio.gather(*(action(Random(dice.random())) for action in dice.sample(actions, len(actions))))

@@ -28,7 +28,9 @@ async def cancelled_between(images, since=None, until=None):
 
 async def test_a_sentence_counts_only_if_it_came_after_the_code(images):
     job = await claimed(images)
-    job = await images.requeue(job.id, job.fence, HOUR, Cause(DelayCode.PASSED_ON, "It was full.", "kind-1"), outage=True)
+    job = await images.requeue(
+        job.id, job.fence, HOUR, Cause(DelayCode.PASSED_ON, "It was full.", "kind-1"), outage=True
+    )
     assert (job.cause_code, job.tried_by, job.last_error.detail) == ("passed-on", "kind-1", "It was full.")
     assert (await images.execute(select(IMAGES.c.last_error))).scalar_one() == "It was full."
     assert await images.end_outage_pauses(MINUTE, 10) == 0
@@ -74,10 +76,13 @@ async def test_an_error_that_was_stored_without_its_time_gets_that_of_the_last_c
 
 async def test_a_later_change_does_not_move_the_time_of_a_failure(images):
     [job] = await images.cancel((await added(images)).id)
-    failed_at, later = job.updated_at, job.updated_at + MINUTE
+    failed_at = job.updated_at
+    later = job.updated_at + MINUTE
 
     await write(images, job, updated_at=later)
-    assert await cancelled_between(images, since=later) == await cancelled_between(images, until=failed_at - MINUTE) == []
+    assert (
+        await cancelled_between(images, since=later) == await cancelled_between(images, until=failed_at - MINUTE) == []
+    )
     assert await cancelled_between(images, failed_at, failed_at) == [job.id]
 
     await write(images, job, fence=job.fence + 1)  # 1.31.0 has retried it, and cancelled it again
@@ -95,7 +100,8 @@ async def test_the_true_failure_code_is_stored_and_the_earlier_form_is_read(imag
 
 @pytest.mark.parametrize("is_unreadable", [True, False])
 async def test_a_remake_keeps_whether_its_file_was_unreadable(images, is_unreadable):
-    job, misleading = await completed(images), "Other words." if is_unreadable else Unreadable("").detail
+    job = await completed(images)
+    misleading = "Other words." if is_unreadable else Unreadable("").detail
     failure = Failure(code=FailureCode.SOURCE_MISSING, detail=misleading, is_unreadable=is_unreadable)
 
     await images.edit(job.id, lambda edit: edit.change(edit.first, remake_failure=failure))

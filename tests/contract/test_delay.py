@@ -15,7 +15,9 @@ from tests.support.image_stores import HOUR
 async def test_a_further_renditions_pause_is_the_images_delay(images):
     image = await add(images, "a", *TWO)
     first, further = [await images.claim(each.id, HOUR) for each in image.renditions[:2]]
-    [paused] = await images.release([further], HOUR, Cause(DelayCode.PASSED_ON, PassedOn("fonts", "").reason, "kind-0123abcd"))
+    [paused] = await images.release(
+        [further], HOUR, Cause(DelayCode.PASSED_ON, PassedOn("fonts", "").reason, "kind-0123abcd")
+    )
 
     image = await images.get(image.id)
 

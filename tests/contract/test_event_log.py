@@ -15,7 +15,8 @@ from tests.support.fakes import FakeEventLog
 from tests.support.polling import eventually
 from tests.support.stores import AllStores, SqlStores
 
-WEEK, HOUR = timedelta(days=7), timedelta(hours=1)
+WEEK = timedelta(days=7)
+HOUR = timedelta(hours=1)
 
 
 @pytest.fixture
@@ -24,7 +25,11 @@ def events(images: AllStores) -> EventLog:
 
 
 async def add(
-    events: EventLog, count: int = 1, owner: str = "alice", age: timedelta = HOUR, kind: EventType = EventType.IMAGE_COMPLETED
+    events: EventLog,
+    count: int = 1,
+    owner: str = "alice",
+    age: timedelta = HOUR,
+    kind: EventType = EventType.IMAGE_COMPLETED,
 ) -> list[Event]:
     at = datetime.now(UTC) - age
     values: dict[str, Any] = {"type": kind, "owner": owner, "created_at": at}

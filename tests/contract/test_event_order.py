@@ -19,7 +19,8 @@ from tests.support.image_stores import RESULT, claimed, completed
 from tests.support.stores import AllStores, SqlStores
 
 WEEK = timedelta(days=7)
-WRITERS, IMAGES_EACH = 6, 10
+WRITERS = 6
+IMAGES_EACH = 10
 
 
 @pytest.mark.parametrize("images", ["sqlite", "postgres"], indirect=True)
@@ -91,7 +92,9 @@ async def test_migrate_puts_the_events_of_a_restored_database_before_new_ones(im
     made = []
     for _ in range(2):
         made += [await completed(images) for _ in range(4)]
-        await images.execute(update(EVENTS).where(EVENTS.c.position > 0).values(position=EVENTS.c.position + 1_000_000_000))
+        await images.execute(
+            update(EVENTS).where(EVENTS.c.position > 0).values(position=EVENTS.c.position + 1_000_000_000)
+        )
         made.append(await completed(images))
 
         await asyncio.to_thread(upgrade, await migrated("postgres"))

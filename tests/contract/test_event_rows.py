@@ -71,7 +71,9 @@ async def test_a_deletion_gives_each_event_once(store: SqlStores) -> None:
 
 
 @pytest.mark.parametrize(("second_is_well", "event"), [(True, "image.completed"), (False, "image.failed")])
-async def test_several_renditions_give_one_event_with_the_last(store: SqlStores, second_is_well: bool, event: str) -> None:
+async def test_several_renditions_give_one_event_with_the_last(
+    store: SqlStores, second_is_well: bool, event: str
+) -> None:
     upload = (await store.add(several("resize:1", "resize:2", "resize:3"), HOUR)).image
     await end(store, upload.renditions[2])
     await end(store, upload.renditions[0], well=second_is_well)
@@ -83,7 +85,9 @@ async def test_several_renditions_give_one_event_with_the_last(store: SqlStores,
 
 
 async def test_renditions_that_end_at_the_same_moment_give_one_event(store: SqlStores) -> None:
-    uploads = [(await store.add(several("resize:1", "resize:2", "resize:3", "resize:4"), HOUR)).image for _ in range(10)]
+    uploads = [
+        (await store.add(several("resize:1", "resize:2", "resize:3", "resize:4"), HOUR)).image for _ in range(10)
+    ]
     held = [await store.claim(row.id, HOUR) for upload in uploads for row in upload.renditions]
 
     await asyncio.gather(*(store.complete(row.id, row.fence, RESULT) for row in held if row))

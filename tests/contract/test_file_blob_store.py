@@ -86,7 +86,9 @@ async def test_deleting_takes_empty_folders_along_but_not_the_bucket(root: Path,
 
 
 @pytest.mark.parametrize(
-    "key", ["../outside", "a/../../outside", "..", "/etc/passwd", "//etc/passwd", "", ".", "/", "a/..", "nul\0"], ids=repr
+    "key",
+    ["../outside", "a/../../outside", "..", "/etc/passwd", "//etc/passwd", "", ".", "/", "a/..", "nul\0"],
+    ids=repr,
 )
 async def test_a_key_that_leaves_its_bucket_is_refused(root: Path, source: Path, tmp_path: Path, key: str) -> None:
     store = FileBlobStore(root)
@@ -216,8 +218,10 @@ async def test_a_file_that_somebody_shortens_is_never_taken_for_the_whole(root: 
 
 
 async def test_putting_and_deleting_in_one_folder_do_not_get_in_each_others_way(root: Path, source: Path) -> None:
-    """The last deletion removes the folder, and the next object needs it. MinIO sometimes refuses such an object; then a worker
-    tries again."""
+    """The last deletion removes the folder, and the next object needs it.
+
+    MinIO sometimes refuses such an object; then a worker tries again.
+    """
     store = FileBlobStore(root)
 
     async def come_and_go(name: str) -> None:
@@ -231,10 +235,13 @@ async def test_putting_and_deleting_in_one_folder_do_not_get_in_each_others_way(
 async def test_the_transfers_of_two_callers_do_not_wait_for_each_other_on_a_slow_disk(
     root: Path, source: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    store, all_there = FileBlobStore(root), threading.Barrier(40, timeout=20)
+    store = FileBlobStore(root)
+    all_there = threading.Barrier(40, timeout=20)
     monkeypatch.setattr("shutil.copyfileobj", lambda *_: all_there.wait())
 
-    await asyncio.gather(*(store.put(Bucket.RAW, str(number), source, "image/png") for number in range(all_there.parties)))
+    await asyncio.gather(
+        *(store.put(Bucket.RAW, str(number), source, "image/png") for number in range(all_there.parties))
+    )
 
     assert len([key async for key in store.keys(Bucket.RAW)]) == all_there.parties
 
@@ -297,7 +304,8 @@ async def test_an_unsynced_put_works_without_hard_links(root, monkeypatch):
 async def test_keys_of_several_runs_are_merged_in_order(root, monkeypatch, count):
     monkeypatch.setattr("common.adapters.files.listing.SORTED_AT_ONCE", 7)
     monkeypatch.setattr("common.adapters.files.listing.READ_BYTES", 5)
-    store, choose = FileBlobStore(root), random.Random(count).choice
+    store = FileBlobStore(root)
+    choose = random.Random(count).choice
     keys = [f"{choose(['', 'a/', 'a-', 'é/'])}{number}" for number in range(count)]
     for key in keys:
         await store.put(Bucket.RAW, key, b"content", "image/png", durable=False)

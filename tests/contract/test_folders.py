@@ -11,7 +11,26 @@ from tests.support.builders import image
 from tests.support.image_stores import HOUR, RESULT
 
 # The last code points, the neighbours of the slash, what LIKE reads specially, and what locales sort differently.
-NAMES = ["a", "a", "ab", "B", "", ".", "0", "%", "_", "\\", "'", " ", "é", "e\u0301", "\ud7ff", "\uffff", "😀", "\U0010ffff"]
+NAMES = [
+    "a",
+    "a",
+    "ab",
+    "B",
+    "",
+    ".",
+    "0",
+    "%",
+    "_",
+    "\\",
+    "'",
+    " ",
+    "é",
+    "e\u0301",
+    "\ud7ff",
+    "\uffff",
+    "😀",
+    "\U0010ffff",
+]
 DEEP = "d/" * 9
 
 
@@ -19,13 +38,19 @@ DEEP = "d/" * 9
 async def stored(images):
     """The images that aren't deleted, oldest first."""
     dice = random.Random(1)
-    keys = {dice.choice(["", "a/", "a/", DEEP]) + "/".join(dice.choices(NAMES, k=dice.randint(1, 3))) for _ in range(50)}
+    keys = {
+        dice.choice(["", "a/", "a/", DEEP]) + "/".join(dice.choices(NAMES, k=dice.randint(1, 3))) for _ in range(50)
+    }
     keys = [None, "/" * 512, "\U0010ffff" * 512, *sorted(keys - {""})]
     pairs = [(owner, key) for key in keys for owner in dice.choice([["alice"], ["bob"], ["alice", "bob"]])]
     dice.shuffle(pairs)
     found = []
     for owner, key in pairs:
-        labels = {"key": key, "tags": tuple(dice.sample("xyz", dice.randint(0, 3))), "filename": dice.choice(["cat", "dog"])}
+        labels = {
+            "key": key,
+            "tags": tuple(dice.sample("xyz", dice.randint(0, 3))),
+            "filename": dice.choice(["cat", "dog"]),
+        }
         added = (await images.add(image(owner=owner, sha256=dice.choice("ab") * 64, **labels), HOUR)).image
         if dice.random() < 0.4:
             await images.complete(added.id, (await images.claim(added.id, HOUR)).fence, RESULT)
@@ -61,15 +86,37 @@ async def test_a_folder_follows_a_key_that_moves(images):
 async def test_pages_and_folders_have_exactly_what_matches(images, stored):
     dice = random.Random(2)
     keys = [each.key for each in stored if each.key]
-    prefixes = ["a", "a/", "d", DEEP, DEEP + "a/", "%", "_", "A", "/" * 11, "/" * 511, "/" * 512, "\U0010ffff", "nothing/"]
+    prefixes = [
+        "a",
+        "a/",
+        "d",
+        DEEP,
+        DEEP + "a/",
+        "%",
+        "_",
+        "A",
+        "/" * 11,
+        "/" * 511,
+        "/" * 512,
+        "\U0010ffff",
+        "nothing/",
+    ]
     prefixes += [key[: dice.randint(1, len(key))] for key in dice.choices(keys, k=25)]
     for prefix in [None] * 8 + prefixes:
         owner = dice.choice([None, "alice"])
-        matching = [each for each in stored if owner in (None, each.owner) and (each.key or "").startswith(prefix or "")]
+        matching = [
+            each for each in stored if owner in (None, each.owner) and (each.key or "").startswith(prefix or "")
+        ]
         await check_folders(images, matching, owner, prefix or "")
         await check_pages(images, matching, owner=owner, key_prefix=prefix, oldest_first=dice.random() < 0.5)
         like = dice.choice(matching or stored)
-        filters = {"status": like.status, "name": like.filename, "tags": like.tags, "key": like.key, "sha256": like.sha256}
+        filters = {
+            "status": like.status,
+            "name": like.filename,
+            "tags": like.tags,
+            "key": like.key,
+            "sha256": like.sha256,
+        }
         some = dict(dice.sample(sorted(filters.items()), dice.randint(1, 2)))
         await check_pages(images, matching, owner=owner, key_prefix=prefix, oldest_first=dice.random() < 0.5, **some)
 
@@ -85,7 +132,9 @@ async def check_pages(images, matching, *, status=None, **query):
         and set(query.get("tags", ())) <= set(each.tags)
     ]
     for start in {0, len(expected) // 2, len(expected)}:
-        page = await images.page(ListFilter(status=status, **query), before=expected[start - 1] if start else None, limit=3)
+        page = await images.page(
+            ListFilter(status=status, **query), before=expected[start - 1] if start else None, limit=3
+        )
         assert [each.id for each in page] == expected[start : start + 3], (status, query, start)
 
 
@@ -93,5 +142,7 @@ async def check_folders(images, matching, owner, prefix):
     rests = [each.key.removeprefix(prefix) for each in matching if each.key]
     expected = sorted({prefix + rest.split("/")[0] + "/" for rest in rests if "/" in rest})
     for start in {0, len(expected) // 2, len(expected)}:
-        page = await images.folders(owner=owner, key_prefix=prefix, after=expected[start - 1] if start else None, limit=6)
+        page = await images.folders(
+            owner=owner, key_prefix=prefix, after=expected[start - 1] if start else None, limit=6
+        )
         assert page == expected[start : start + 6], (owner, prefix, start)

@@ -34,7 +34,9 @@ def settings_for(garage, host="127.0.0.1", **changes):
     """With a new bucket, which is also the origin of the source `shop`."""
     (port, create_bucket), bucket = garage, uuid4().hex
     create_bucket(bucket)
-    endpoints = dict.fromkeys(("minio_endpoint", "minio_public_endpoint", "minio_upload_endpoint"), f"http://{host}:{port}")
+    endpoints = dict.fromkeys(
+        ("minio_endpoint", "minio_public_endpoint", "minio_upload_endpoint"), f"http://{host}:{port}"
+    )
     account = {"minio_access_key": ACCESS_KEY, "minio_secret_key": SECRET_KEY, "minio_region": "garage"}
     return load(s3_bucket_name=bucket, sources={"shop": f"s3://{bucket}"}, **endpoints | account | changes)
 
@@ -42,7 +44,8 @@ def settings_for(garage, host="127.0.0.1", **changes):
 @pytest.fixture
 def virtual(garage, monkeypatch):
     """Settings with which only a host name with the bucket leads to the store."""
-    settings, resolve = settings_for(garage, DOMAIN, s3_addressing_style="virtual"), socket.getaddrinfo
+    settings = settings_for(garage, DOMAIN, s3_addressing_style="virtual")
+    resolve = socket.getaddrinfo
 
     def resolve_bucket(host, *arguments, **options):
         assert (host.decode() if isinstance(host, bytes) else host) == f"{settings.s3_bucket_name}.{DOMAIN}"
@@ -72,7 +75,9 @@ async def test_each_page_may_upload(garage):
         await blobs.allow_uploads_from(Bucket.RAW, PAGES)
         url, headers = blobs.upload_link(Bucket.RAW, "a", 1, "00" * 32, 60)
         asked = {"Access-Control-Request-Method": "PUT", "Access-Control-Request-Headers": ",".join(headers)}
-        responses = [await http.options(url, headers=asked | {"Origin": page}) for page in [*PAGES, "https://old.example"]]
+        responses = [
+            await http.options(url, headers=asked | {"Origin": page}) for page in [*PAGES, "https://old.example"]
+        ]
 
     assert [each.is_success and each.headers["Access-Control-Allow-Origin"] for each in responses] == [*PAGES, False]
 
@@ -96,7 +101,12 @@ async def test_the_store_and_its_links_have_the_bucket_in_the_host_name(virtual)
 
 
 async def test_sources_and_imports_have_the_bucket_in_the_host_name(virtual, monkeypatch, tmp_path):
-    aws = {"ENDPOINT_URL": virtual.minio_endpoint, "REGION": "garage", "ACCESS_KEY_ID": ACCESS_KEY, "SECRET_ACCESS_KEY": SECRET_KEY}
+    aws = {
+        "ENDPOINT_URL": virtual.minio_endpoint,
+        "REGION": "garage",
+        "ACCESS_KEY_ID": ACCESS_KEY,
+        "SECRET_ACCESS_KEY": SECRET_KEY,
+    }
     for name, value in (aws | {"EC2_METADATA_DISABLED": "true"}).items():
         monkeypatch.setenv(f"AWS_{name}", value)
     async with open_blobs(virtual.model_copy(update={"s3_prefix": "old/"})) as blobs:
@@ -105,4 +115,6 @@ async def test_sources_and_imports_have_the_bucket_in_the_host_name(virtual, mon
     async with AsyncExitStack() as stack, open_origins(virtual, stack)["shop"].open("old/raw-images/a.jpg") as file:
         assert b"".join([chunk async for chunk in file.chunks]) == PICTURE
     async with open_source(virtual, f"s3://{virtual.s3_bucket_name}", [], ListOptions()) as source:
-        assert [(await source.fetch(entry, tmp_path / "a")).read_bytes() async for entry in source.entries()] == [PICTURE]
+        assert [(await source.fetch(entry, tmp_path / "a")).read_bytes() async for entry in source.entries()] == [
+            PICTURE
+        ]

@@ -22,7 +22,9 @@ async def open_pair(request):
             return RedisSelectionStore(client, **limits)
 
         yield (
-            lambda **limits: [MemorySelectionStore(**limits)] * 2 if request.param == "memory" else (open_one(**limits), open_one())
+            lambda **limits: (
+                [MemorySelectionStore(**limits)] * 2 if request.param == "memory" else (open_one(**limits), open_one())
+            )
         )
 
 

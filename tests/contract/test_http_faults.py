@@ -17,7 +17,8 @@ from tests.support.minting import RSA_KEY, jwks, rsa_jwk
 from tests.support.origin_places import at_server, origin_at
 from tests.support.sockets import ScriptedHttp, Server, http_response
 
-FILE, BUSY = http_response("200 OK", b"content"), http_response("503 Slow Down")
+FILE = http_response("200 OK", b"content")
+BUSY = http_response("503 Slow Down")
 every_origin = pytest.mark.parametrize("kind", ["web", "s3"])
 
 
@@ -54,10 +55,16 @@ async def closing(adapter):
 
 
 class Forgetful:
-    """Serves requests without a body. A connection in `forgotten` is silent, or is closed at its next request."""
+    """Serves requests without a body.
+
+    A connection in `forgotten` is silent, or is closed at its next request.
+    """
 
     def __init__(self, response=FILE, *, is_silent=False):
-        self.response, self.is_silent, self.requests, self.forgotten = response, is_silent, [], set()
+        self.response = response
+        self.is_silent = is_silent
+        self.requests = []
+        self.forgotten = set()
 
     async def __call__(self, reader, writer):
         with suppress(asyncio.IncompleteReadError):
@@ -95,7 +102,8 @@ async def test_the_check_does_not_wait_for_a_silent_old_connection():
 async def test_one_reset_drops_all_old_connections():
     async with Server(site := Forgetful()) as server, store_at(server.address, 8) as store:
         await asyncio.gather(*(store.delete(Bucket.RAW, "key") for _ in range(8)))
-        site.forgotten, site.requests = set(site.requests), []
+        site.forgotten = set(site.requests)
+        site.requests = []
         await store.put(Bucket.RAW, "key", b"", "image/png")
 
     assert (len(site.forgotten), len(site.requests)) == (8, 2)
@@ -110,13 +118,16 @@ async def test_a_broken_read_goes_on_from_its_offset(store, proxy, key, fault, p
         first = await anext(blob.chunks)
         fault(proxy)
         proxy.heal()
-        assert first + b"".join([chunk async for chunk in blob.chunks]) == (content[part.start : part.stop] if part else content)
+        assert first + b"".join([chunk async for chunk in blob.chunks]) == (
+            content[part.start : part.stop] if part else content
+        )
 
 
 @pytest.mark.parametrize(("etag", "part", "expected"), [("a", "0-3", b"rest"), ("b", "0-3", None), ("a", "1-4", None)])
 async def test_a_read_goes_on_only_with_the_right_part_of_the_same_object(etag, part, expected):
     rest = http_response(f'206 Partial\r\nETag: "{etag}"\r\nContent-Range: bytes {part}/4', b"rest")
-    responses, content = [http_response('200 OK\r\nETag: "a"', length=4), rest], None
+    responses = [http_response('200 OK\r\nETag: "a"', length=4), rest]
+    content = None
 
     async def respond(reader, writer):
         await reader.readuntil(b"\r\n\r\n")
@@ -150,7 +161,9 @@ async def test_a_refusing_store_gets_few_retries(response):
         assert len(site.requests) <= 6
 
 
-@pytest.mark.parametrize(("status", "code"), [("400 Bad", "RequestTimeout"), ("408 Timeout", ""), ("200 OK", "InternalError")])
+@pytest.mark.parametrize(
+    ("status", "code"), [("400 Bad", "RequestTimeout"), ("408 Timeout", ""), ("200 OK", "InternalError")]
+)
 async def test_a_transient_refusal_is_repeated(status, code):
     script = ScriptedHttp(s3_error(status, code), http_response("200 OK", b"<CopyObjectResult/>"))
     async with Server(script) as server, store_at(server.address) as store:

@@ -119,7 +119,8 @@ async def test_of_concurrent_uploads_with_one_key_others_than_the_first_are_refu
     await asyncio.gather(*(images.get(image().id) for _ in range(AT_ONCE)))
     rows = [image(id=image().id, filename=f"{number}.jpg") for number in range(AT_ONCE)]
     responses = await asyncio.gather(
-        *(images.add(row, HOUR, (KEY, OTHER_UPLOAD)[number % 2]) for number, row in enumerate(rows)), return_exceptions=True
+        *(images.add(row, HOUR, (KEY, OTHER_UPLOAD)[number % 2]) for number, row in enumerate(rows)),
+        return_exceptions=True,
     )
     [first] = await stored(images)
     same = rows.index(first) % 2

@@ -39,10 +39,16 @@ async def listed(images: AllStores) -> list[Image]:
 
 @in_every_state
 async def test_no_reader_finds_a_deleted_image(images: AllStores, make: Make) -> None:
-    row, other = await make(images), await make(images)
+    row = await make(images)
+    other = await make(images)
     deleted = await marked(images, row)
     # what is told of it is as it was, and a change that a reader sees
-    assert (deleted.id, deleted.status, deleted.attempts, deleted.result) == (row.id, row.status, row.attempts, row.result)
+    assert (deleted.id, deleted.status, deleted.attempts, deleted.result) == (
+        row.id,
+        row.status,
+        row.attempts,
+        row.result,
+    )
     assert (deleted.deleted, deleted.version) == (True, row.version + 1)
     assert deleted.updated_at >= row.updated_at
     assert await images.get(row.id) is None
@@ -66,7 +72,8 @@ async def test_a_deleted_row_is_due_as_such_and_no_longer_as_a_job(images: AllSt
 
 
 async def test_jobs_are_not_taken_with_deletions(images: AllStores) -> None:
-    job, deleted = await added(images, PAST), await marked(images, await added(images, PAST))
+    job = await added(images, PAST)
+    deleted = await marked(images, await added(images, PAST))
     assert await due(images) == [job]
     assert await due(images, deleted=True) == [deleted]
 
@@ -119,7 +126,8 @@ async def test_without_an_owner_anybodys_is_deleted(images: AllStores) -> None:
 
 @in_every_state
 async def test_only_what_is_marked_is_removed(images: AllStores, make: Make) -> None:
-    row, other = await make(images), await make(images)
+    row = await make(images)
+    other = await make(images)
     await images.remove(row.id)
     await images.remove(uuid7())
     assert await images.job(row.id) == row
@@ -187,5 +195,7 @@ async def test_finishing_during_a_deletion_keeps_the_deletion_due(images: AllSto
 
 async def test_a_row_taken_for_dispatch_while_it_is_deleted_is_not_lost(images: AllStores) -> None:
     rows = [await added(images, PAST) for _ in range(ROUNDS)]
-    await asyncio.gather(*(call for row in rows for call in (images.take_due(1, HOUR), images.mark_deleted(row.id, None, PAST))))
+    await asyncio.gather(
+        *(call for row in rows for call in (images.take_due(1, HOUR), images.mark_deleted(row.id, None, PAST)))
+    )
     assert {row.id for row in await due(images, deleted=True)} == {row.id for row in rows}

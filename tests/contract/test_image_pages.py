@@ -21,11 +21,15 @@ def as_images(jobs):
     return [image_of([job]) for job in jobs]
 
 
-async def walked(images: AllStores, limit: int, owner: str | None = None, status: ImageStatus | None = None) -> list[Image]:
+async def walked(
+    images: AllStores, limit: int, owner: str | None = None, status: ImageStatus | None = None
+) -> list[Image]:
     """All pages, one after the other."""
     found: list[Image] = []
     while True:
-        page = await images.page(ListFilter(owner=owner, status=status), before=found[-1].id if found else None, limit=limit)
+        page = await images.page(
+            ListFilter(owner=owner, status=status), before=found[-1].id if found else None, limit=limit
+        )
         assert len(page) <= limit
         found += page
         if len(page) < limit:
@@ -38,7 +42,9 @@ async def test_a_page_is_the_newest_images_in_order(images: AllStores) -> None:
         await added(images, id=image_id)
     newest_first = sorted(ids, reverse=True)
     assert [row.id for row in await images.page(ListFilter(), before=None, limit=3)] == newest_first[:3]
-    assert [row.id for row in await images.page(ListFilter(owner="alice"), before=newest_first[2], limit=3)] == newest_first[3:6]
+    assert [
+        row.id for row in await images.page(ListFilter(owner="alice"), before=newest_first[2], limit=3)
+    ] == newest_first[3:6]
     assert [row.id for row in await images.page(ListFilter(), before=None, limit=7)] == newest_first
     assert [row.id for row in await images.page(ListFilter(), before=None, limit=100)] == newest_first
     assert await images.page(ListFilter(), before=min(ids), limit=3) == []
@@ -89,7 +95,10 @@ async def test_a_part_of_the_name_is_enough(images: AllStores) -> None:
 async def test_images_of_the_same_millisecond_are_each_found_once(images: AllStores, owner: str | None) -> None:
     # given ids that differ in their last bits, or in the first ones after the time
     start = uuid7().int >> 80 << 80 | 7 << 76 | 2 << 62
-    ids = [UUID(int=start | tail) for tail in (*range(5), *((n << 64) for n in range(1, 5)), *((n << 56) for n in range(1, 5)))]
+    ids = [
+        UUID(int=start | tail)
+        for tail in (*range(5), *((n << 64) for n in range(1, 5)), *((n << 56) for n in range(1, 5)))
+    ]
     for image_id in random.sample(ids, len(ids)):
         await added(images, id=image_id)
     assert [row.id for row in await walked(images, 2, owner)] == sorted(ids, reverse=True)

@@ -95,7 +95,10 @@ async def test_a_failure_remembers_how_its_attempt_ended(images: AllStores) -> N
     held = await claimed(images)
     await images.requeue(held.id, held.fence, PAST, cause("The first."), outage=False)
     held = await again(images, held)
-    assert errors((await images.fail(held.id, held.fence, FAILURE, HOUR, "The second.")).job) == ("The first.", "The second.")
+    assert errors((await images.fail(held.id, held.fence, FAILURE, HOUR, "The second.")).job) == (
+        "The first.",
+        "The second.",
+    )
 
 
 async def test_a_failure_without_an_attempt_leaves_what_is_remembered(images: AllStores) -> None:

@@ -20,7 +20,10 @@ NO_TIME = timedelta(0)
 
 
 async def add_too_late(images: AllStores, new: Image, key: IdempotencyKey | None = None) -> bool:
-    """Returns whether the row was stored. What is raised is nobody's concern: whoever asked has gone."""
+    """Returns whether the row was stored.
+
+    What is raised is nobody's concern: whoever asked has gone.
+    """
     with suppress(Exception):
         return (await images.add(new, PAST, key)).image.id == new.id
     return False
@@ -46,7 +49,8 @@ async def test_an_add_resolved_as_lost_cannot_commit_later(images: AllStores) ->
 
 
 async def test_the_marker_of_a_failed_add_becomes_a_due_deletion_and_is_removed(images: AllStores) -> None:
-    new, other = image(), image()
+    new = image()
+    other = image()
     await images.resolve_add(new, HOUR)
     assert await due(images, deleted=True) == []
     await images.resolve_add(other, PAST)
@@ -90,7 +94,9 @@ async def with_connections(images: AllStores) -> AllStores:
 
 
 @pytest.mark.parametrize("with_key", [False, True])
-async def test_resolving_an_add_that_is_still_running_gives_a_final_result(with_connections: AllStores, *, with_key: bool) -> None:
+async def test_resolving_an_add_that_is_still_running_gives_a_final_result(
+    with_connections: AllStores, *, with_key: bool
+) -> None:
     images = with_connections
 
     async def race(number: int) -> bool:

@@ -129,7 +129,12 @@ async def test_completion_is_final_and_leaves_nothing_due(images: AllStores) -> 
     held = await claimed(images, PAST)
     done = (await images.complete(held.id, held.fence, RESULT)).job
     assert done is not None
-    assert (done.status, done.result, done.failure, done.version) == (ImageStatus.COMPLETED, RESULT, None, held.version + 1)
+    assert (done.status, done.result, done.failure, done.version) == (
+        ImageStatus.COMPLETED,
+        RESULT,
+        None,
+        held.version + 1,
+    )
     assert done.completed_at is not None
     assert done.completed_at >= held.updated_at
     assert await images.job(held.id) == done
@@ -207,7 +212,8 @@ async def test_a_failure_is_not_due_before_its_grace(images: AllStores) -> None:
 
 
 async def test_finish_affects_only_final_rows(images: AllStores) -> None:
-    new, held = await added(images, PAST), await claimed(images, PAST)
+    new = await added(images, PAST)
+    held = await claimed(images, PAST)
     for unfinished in (new, held):
         await images.finish(unfinished.id, unfinished.fence)
     await images.finish(uuid7(), 1)
@@ -267,7 +273,9 @@ async def test_the_most_overdue_jobs_are_taken_first_up_to_the_limit(images: All
 
 async def test_what_is_due_can_be_taken_owner_by_owner(images: AllStores) -> None:
     await added(images, HOUR, owner="bob")
-    of_dave, first, _, of_carol = [await added(images, PAST, owner=owner) for owner in ("dave", "alice", "alice", "carol")]
+    of_dave, first, _, of_carol = [
+        await added(images, PAST, owner=owner) for owner in ("dave", "alice", "alice", "carol")
+    ]
     assert await images.take_due(1, HOUR, after_owner="") == [first]
     assert await images.take_due(5, HOUR, after_owner="alice") == [of_carol]
     assert await images.take_due(5, HOUR, after_owner="carol") == [of_dave]
@@ -307,7 +315,9 @@ async def test_concurrent_callers_never_take_the_same_row(images: AllStores) -> 
 
 async def test_every_unfinished_job_can_be_made_due(images: AllStores) -> None:
     done = await completed(images)
-    new, held, lost = await added(images), await claimed(images), await failed(images)
+    new = await added(images)
+    held = await claimed(images)
+    lost = await failed(images)
     assert await due(images) == []
     assert await images.make_all_due() == 3
     assert {row.id for row in await due(images)} == {new.id, held.id, lost.id}

@@ -13,7 +13,15 @@ from uuid import UUID
 import pytest
 from hypothesis import Phase, settings
 from hypothesis import strategies as st
-from hypothesis.stateful import Bundle, RuleBasedStateMachine, initialize, invariant, multiple, rule, run_state_machine_as_test
+from hypothesis.stateful import (
+    Bundle,
+    RuleBasedStateMachine,
+    initialize,
+    invariant,
+    multiple,
+    rule,
+    run_state_machine_as_test,
+)
 
 from common.adapters.sql.schema.migrate import upgrade
 from common.domain.image import IdempotencyKey, Image, Priority
@@ -78,7 +86,8 @@ class Histories(RuleBasedStateMachine):
             except IdempotencyMismatch:
                 return IdempotencyMismatch
 
-        fakes, sqls = self.loop.run(response(self.fake)), self.loop.run(response(self.sql))
+        fakes = self.loop.run(response(self.fake))
+        sqls = self.loop.run(response(self.sql))
         assert fakes == sqls
         return sqls
 
@@ -212,7 +221,9 @@ def _timeless(response: Any) -> Any:
     if isinstance(response, Image):
         response = replace(response, renditions=tuple(map(_timeless, response.renditions)))
     if isinstance(response, Image | Rendition):
-        errors = {name: replace(error, at=EPOCH) for name in ERRORS if (error := getattr(response, name, None)) is not None}
+        errors = {
+            name: replace(error, at=EPOCH) for name in ERRORS if (error := getattr(response, name, None)) is not None
+        }
         return replace(response, updated_at=EPOCH, completed_at=response.completed_at and EPOCH, **errors)
     return [_timeless(row) for row in response] if isinstance(response, list) else response
 

@@ -21,7 +21,9 @@ NAMES = {key_digest("alice", key): key for key in (KEY, OTHER)}
 
 async def invalidated(images):
     """Returns each event's image and keys."""
-    rows = await images.execute(select(EVENTS).where(EVENTS.c.type == "image.invalidated").order_by(EVENTS.c.position, EVENTS.c.id))
+    rows = await images.execute(
+        select(EVENTS).where(EVENTS.c.type == "image.invalidated").order_by(EVENTS.c.position, EVENTS.c.id)
+    )
     return [(row.image_id, *(NAMES[digest] for digest in row.key_digests.split())) for row in rows]
 
 
@@ -78,7 +80,8 @@ async def test_a_withdrawn_or_hidden_copy_is_invalidated_once(images, is_kept):
 
 
 async def test_only_a_webhook_that_names_it_gets_it_after_gateways_have_forgotten(images):
-    usual, named = webhook(types=DEFAULT_TYPES), webhook(types=(EventType.IMAGE_INVALIDATED,))
+    usual = webhook(types=DEFAULT_TYPES)
+    named = webhook(types=(EventType.IMAGE_INVALIDATED,))
     for each in (usual, named):
         await images.add_webhook(each, 10)
 

@@ -16,8 +16,11 @@ from tests.support.gateway import ADMIN, ALICE, running
 from tests.support.image_stores import FAILURE, HOUR, PAST, added, claimed, completed, failed, queued
 from tests.support.remakes import Library
 
-pytestmark = pytest.mark.parametrize("images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True)
-JOBS, OUTAGE = "/api/v1/jobs", "The object store was unavailable."
+pytestmark = pytest.mark.parametrize(
+    "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True
+)
+JOBS = "/api/v1/jobs"
+OUTAGE = "The object store was unavailable."
 
 
 @pytest.fixture
@@ -36,14 +39,20 @@ async def delayed(images, due_in=HOUR, error=OUTAGE, **changes):
 async def listed(http, state, **query):
     page = (await http.get(JOBS, params={"state": state, "limit": 2} | query)).raise_for_status().json()
     assert len(page["items"]) <= 2
-    return page["items"] + (await listed(http, state, **query | {"cursor": page["next_cursor"]}) if page["next_cursor"] else [])
+    return page["items"] + (
+        await listed(http, state, **query | {"cursor": page["next_cursor"]}) if page["next_cursor"] else []
+    )
 
 
 async def test_pages_have_each_counted_job_once(images, http):
     makers = {"waiting": queued, "running": claimed, "delayed": delayed, "failed": failed}
     jobs = {state: [await make(images, owner=owner) for owner in "abaaa"] for state, make in makers.items()}
     await images.database.execute(update(IMAGES).values(due_at=await images.now() + HOUR))  # ties
-    jobs["waiting"] += [await added(images, owner="a"), await claimed(images, PAST, owner="a"), await delayed(images, PAST)]
+    jobs["waiting"] += [
+        await added(images, owner="a"),
+        await claimed(images, PAST, owner="a"),
+        await delayed(images, PAST),
+    ]
     jobs["failed"].append(await failed(images, PAST, owner="a"))
     await completed(images, owner="a")
     for each in jobs.values():
@@ -79,7 +88,8 @@ async def test_jobs_say_what_went_wrong(images, http):
 
 
 async def test_only_the_current_claim_names_a_worker(images, http):
-    held, lost = await claimed(images), await claimed(images, PAST)
+    held = await claimed(images)
+    lost = await claimed(images, PAST)
     await images.save_report(a_report(pid=7, claims=f"{held.claim_id} {lost.claim_id}"))
     await images.claim(lost.id, HOUR)
     workers = {each["id"]: each["worker"] for each in await listed(http, "running")}
@@ -91,7 +101,13 @@ async def test_wrong_requests_are_refused(images, http):
     await queued(images)
     cursor = (await http.get(f"{JOBS}?state=waiting&limit=1")).json()["next_cursor"]
     assert (await http.get(f"{JOBS}?state=waiting", headers=ALICE)).status_code == 403
-    for query in ("", "state=queued", "state=failed&owner=%00", "state=failed&limit=101", f"state=failed&cursor={cursor}"):
+    for query in (
+        "",
+        "state=queued",
+        "state=failed&owner=%00",
+        "state=failed&limit=101",
+        f"state=failed&cursor={cursor}",
+    ):
         assert (await http.get(f"{JOBS}?{query}")).status_code == 422
 
 

@@ -62,7 +62,10 @@ async def queues(request, settings):
 
 @pytest.fixture
 def no_borrowing(monkeypatch):
-    """For tests that count deliveries. On a slow machine, Kafka's consumers would rightly read a waiting message twice."""
+    """For tests that count deliveries.
+
+    On a slow machine, Kafka's consumers would rightly read a waiting message twice.
+    """
     monkeypatch.setattr("common.adapters.kafka.consumer.POLL_SECONDS", 600)
 
 
@@ -84,7 +87,8 @@ async def test_a_job_arrives_as_it_was_sent_and_again_if_it_is_requeued(queues, 
 
 
 async def test_a_rejected_message_is_set_aside_and_does_not_come_again(queues, no_borrowing):
-    queue, rejected = queues.open(), set()
+    queue = queues.open()
+    rejected = set()
     async with aclosing(queue.deliveries(1)) as deliveries:
         for priority in Priority:
             [job] = await send(queue, priority)
@@ -99,7 +103,9 @@ async def test_a_rejected_message_is_set_aside_and_does_not_come_again(queues, n
 
 @on(*REAL)
 async def test_a_worker_sets_aside_what_another_program_sent_and_goes_on(queues, no_borrowing):
-    queue, stop, handled = queues.open(), asyncio.Event(), asyncio.Queue()
+    queue = queues.open()
+    stop = asyncio.Event()
+    handled = asyncio.Queue()
     await queue.check()
     for body in (b"not JSON", b""):
         await queues.send_foreign(body)
@@ -116,7 +122,10 @@ async def test_a_worker_sets_aside_what_another_program_sent_and_goes_on(queues,
 
 @on(*BROKERS)
 async def test_a_worker_that_defers_to_peers_holds_no_message_back_and_returns(queues, no_borrowing):
-    queue, stop, claimer, handled = queues.open(), asyncio.Event(), new_claimer(1), []
+    queue = queues.open()
+    stop = asyncio.Event()
+    claimer = new_claimer(1)
+    handled = []
     outage = BrokerOutage(queue, DueWatcher(None).wakeups(None))
 
     async def handle(message, _):
@@ -153,7 +162,8 @@ async def test_the_depths_are_of_what_waits(queues, no_borrowing):
 
 @pytest.mark.parametrize("crowded", [Priority.HIGH, Priority.LOW])
 async def test_no_priority_waits_behind_the_backlog_of_another(queues, crowded):
-    queue, taken = queues.open(), []
+    queue = queues.open()
+    taken = []
     await send(queue, crowded, 200)
     for priority in Priority:
         await send(queue, priority)
@@ -181,7 +191,8 @@ async def test_a_slow_job_holds_up_no_message_behind_it(queues, no_borrowing):
 
 
 async def test_no_backlog_waits_for_a_busy_worker(queues):
-    busy, idle = queues.open(), queues.open()
+    busy = queues.open()
+    idle = queues.open()
     await send(busy)
     async with aclosing(busy.deliveries(1)) as deliveries:
         slow = await take(deliveries)
@@ -192,7 +203,8 @@ async def test_no_backlog_waits_for_a_busy_worker(queues):
 
 
 async def test_graceful_stops_lose_nothing_and_repeat_nothing(queues, no_borrowing):
-    jobs, taken = await send(queues.open(), count=30), []
+    jobs = await send(queues.open(), count=30)
+    taken = []
     for _ in range(5):
         async with aclosing(queues.open().deliveries(10)) as deliveries:
             running = await take(deliveries)
@@ -258,14 +270,18 @@ async def test_an_outage_is_told_and_work_goes_on_after_it(queues):
         queue = queues.open(proxy, service_timeout_seconds=2)
         async with consuming(queue) as arrived:
             await until_one_gets_through(queue, arrived)
-            confirmed, failed = publishes("confirmed"), publishes("unavailable") + publishes("timed-out")
+            confirmed = publishes("confirmed")
+            failed = publishes("unavailable") + publishes("timed-out")
 
             proxy.cut()
             for call in (lambda: send(queue), queue.check, queue.depths):
                 with pytest.raises(Unavailable, match="The queue is unavailable"):
                     await asyncio.wait_for(call(), 10)
             await until(lambda: not queue.is_receiving, "the consumer to notice")
-            assert (publishes("confirmed"), publishes("unavailable") + publishes("timed-out")) == (confirmed, failed + 1)
+            assert (publishes("confirmed"), publishes("unavailable") + publishes("timed-out")) == (
+                confirmed,
+                failed + 1,
+            )
 
             proxy.heal()
             await until_one_gets_through(queue, arrived)
@@ -295,7 +311,8 @@ async def test_rabbitmq_sends_no_more_than_the_capacity_of_each_priority(queues)
 
 @on("memory", "rabbitmq")
 async def test_the_dead_letter_of_a_failed_image_says_why(queues):
-    queue, image = queues.open(), failed_image()
+    queue = queues.open()
+    image = failed_image()
 
     await queue.publish_dead(image)
     await queue.publish_dead(failed_image(first_error=None, last_error=None))

@@ -31,7 +31,10 @@ async def test_labels_are_kept_and_found(world):
     metadata = {"z": None, "a": [1.5, 10**30, "\0ü😀"]}
     odd = "a\"b\\c%,'"
     one = await world.uploaded(
-        tag=[" GRU\u0308N ", "grün", odd], metadata=json.dumps(metadata), key="A/ü.jpg", rendition=["a=flip", "b=mirror"]
+        tag=[" GRU\u0308N ", "grün", odd],
+        metadata=json.dumps(metadata),
+        key="A/ü.jpg",
+        rendition=["a=flip", "b=mirror"],
     )
     two = await world.uploaded(tag="grün")
     bobs = (await world.images.add(image(owner="bob", tags=("grün",), key="A/ü.jpg"), HOUR)).image
@@ -61,7 +64,9 @@ async def test_pages_have_exactly_the_images_with_all_tags(world):
         for _ in range(30)
     ]
     for tags in ("a", "ba", "bcd", "ax"):
-        having = sorted((each for each in stored if set(tags) <= set(each.tags)), key=lambda each: each.id, reverse=True)
+        having = sorted(
+            (each for each in stored if set(tags) <= set(each.tags)), key=lambda each: each.id, reverse=True
+        )
         assert await listed(world, ADMIN, tag=list(tags), limit=4) == [each.id for each in having]
         assert await listed(world, tag=list(tags), limit=4) == [each.id for each in having if each.owner == "alice"]
 
@@ -89,7 +94,9 @@ async def test_a_key_together_with_an_idempotency_key(world):
 
 
 async def test_a_change_replaces_and_merges(world):
-    one = await world.uploaded(tag=["a", "b"], metadata='{"x": {"y": 1, "z": 2}, "n": 1}', rendition=["a=flip", "b=mirror"])
+    one = await world.uploaded(
+        tag=["a", "b"], metadata='{"x": {"y": 1, "z": 2}, "n": 1}', rendition=["a=flip", "b=mirror"]
+    )
     await world.get(f"{IMAGES}/{one}")
 
     response = await patch(world, one, tags=["B", "c"], filename="../dog.jpg", metadata={"x": {"y": None}})
@@ -101,7 +108,9 @@ async def test_a_change_replaces_and_merges(world):
     assert await listed(world, path="/api/v1/tags") == [("b", 1), ("c", 1)]
     assert slug(await patch(world, one, BOB, tags=[])) == (404, "not-found")
     assert slug(await patch(world, one, metadata={"big": "x" * 4080})) == (422, "validation")
-    emptied = (await patch(world, one, {"Content-Type": "application/merge-patch+json"}, tags=None, metadata=None)).json()
+    emptied = (
+        await patch(world, one, {"Content-Type": "application/merge-patch+json"}, tags=None, metadata=None)
+    ).json()
     assert (emptied["tags"], emptied["metadata"]) == ([], {})
 
 
@@ -112,7 +121,9 @@ async def test_changes_at_once_lose_nothing(world):
     read = await world.get(f"{IMAGES}/{one}")
     assert read.json()["metadata"] == dict.fromkeys("abcd", 1)
 
-    responses = await asyncio.gather(*(patch(world, one, {"If-Match": read.headers["ETag"]}, tags=[name]) for name in "abcd"))
+    responses = await asyncio.gather(
+        *(patch(world, one, {"If-Match": read.headers["ETag"]}, tags=[name]) for name in "abcd")
+    )
 
     won, *lost = sorted(responses, key=lambda response: response.status_code)
     assert {slug(response) for response in lost} == {(412, "precondition-failed")}
@@ -122,11 +133,14 @@ async def test_changes_at_once_lose_nothing(world):
 
 async def test_an_upload_without_renditions(world):
     response = (await world.upload(processing=" None")).json()
-    one, own = UUID(response["id"]), response["links"]["self"]
+    one = UUID(response["id"])
+    own = response["links"]["self"]
 
     nothing = {"status": "completed", "processing": "none", "result": None, "rendition": None, "placeholder": None}
     assert response == response | nothing | {"renditions": {}}
-    assert (await world.get(f"{IMAGES}?status=completed")).json()["items"] == [response] == [(await world.get(own)).json()]
+    assert (
+        (await world.get(f"{IMAGES}?status=completed")).json()["items"] == [response] == [(await world.get(own)).json()]
+    )
     assert slug(await world.get(f"{own}/content")) == slug(await world.get(own, Accept="image/*")) == (404, "not-found")
     assert (await world.get(f"{own}/original")).content == PICTURE
     assert (await world.images.usage("alice")).stored_bytes == len(PICTURE)
@@ -150,7 +164,9 @@ async def test_an_upload_without_renditions(world):
 async def test_an_upload_without_renditions_has_one_event(world):
     one = await world.uploaded(processing="none")
     await patch(world, one, tags=["a"])
-    assert [(row.type, row.image_id) for row in await world.images.execute(EVENTS.select())] == [("image.completed", one)]
+    assert [(row.type, row.image_id) for row in await world.images.execute(EVENTS.select())] == [
+        ("image.completed", one)
+    ]
 
 
 async def test_a_name_is_found_however_its_accents_are_written(world):
@@ -179,7 +195,9 @@ async def test_a_name_is_found_in_capitals_or_not(world):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "spellings", [("İzmir", "izmir", "İZMİR"), ("ΡΟΔΟΣ", "ροδοσ"), ("İi" * 20, "i" * 40, "iİ" * 20)], ids=["i", "sigma", "long"]
+    "spellings",
+    [("İzmir", "izmir", "İZMİR"), ("ΡΟΔΟΣ", "ροδοσ"), ("İi" * 20, "i" * 40, "iİ" * 20)],
+    ids=["i", "sigma", "long"],
 )
 async def test_a_tag_is_found_in_capitals_or_not(world, spellings):
     for near in (spellings[0][:-1], f"{spellings[0]}x"):
@@ -187,7 +205,9 @@ async def test_a_tag_is_found_in_capitals_or_not(world, spellings):
     await world.images.add(image(owner="bob", tags=(spellings[1],)), HOUR)
     stored = []
     for number, tags in enumerate([*spellings, list(spellings)]):
-        stored.insert(0, await world.uploaded(tag=[*([tags] if isinstance(tags, str) else tags), "sea"], key=str(number)))
+        stored.insert(
+            0, await world.uploaded(tag=[*([tags] if isinstance(tags, str) else tags), "sea"], key=str(number))
+        )
         for tag in spellings:
             assert await listed(world, tag=tag, limit=2) == await listed(world, tag=["sea", tag]) == stored
             assert await listed(world, tag=[tag, spellings[0]], status="queued") == stored
@@ -206,12 +226,15 @@ async def test_a_ticket_gives_its_labels_and_hides_them(world):
 
 
 async def test_an_image_without_renditions_keeps_the_best_placeholder_of_its_later_ones(world):
-    without, usual = await world.uploaded(processing="none"), await world.uploaded()
+    without = await world.uploaded(processing="none")
+    usual = await world.uploaded()
 
     async def after(image_id, steps, color, size=(8, 6)):
         """Returns the image's colour after a link's picture is completed, and whether readers were told of a new version."""
         before = await world.images.get(image_id)
-        requested = further_rendition(before, parse(steps), world.app.state.gateway.renditions, Priority.HIGH, AskedBy.LINK)
+        requested = further_rendition(
+            before, parse(steps), world.app.state.gateway.renditions, Priority.HIGH, AskedBy.LINK
+        )
         job = await world.images.claim((await world.images.add_rendition(requested, None, HOUR, 9)).id, HOUR)
         before = await world.images.get(image_id)
         result = replace(RESULT, width=size[0], height=size[1], color=color, thumbhash="AAAA")

@@ -29,8 +29,12 @@ from tests.support import builders
 from tests.support.operated import Operated
 from tests.support.world import ALICE, RENDITIONS, STALE
 
-pytestmark = pytest.mark.parametrize("images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True)
-OLD, NEW, ALL = "resize:10", "resize:20", Selection()
+pytestmark = pytest.mark.parametrize(
+    "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True
+)
+OLD = "resize:10"
+NEW = "resize:20"
+ALL = Selection()
 REDACTED = "redact:5x5+1+1"
 UPDATE = Update("thumb", parse(NEW), RENDITIONS)
 
@@ -43,7 +47,8 @@ def world(images, tmp_path, monkeypatch):
 
 
 async def test_update_keeps_what_an_owner_chose_unless_forced(world):
-    plain, _ = await world.stored(), await world.stored(None)
+    plain = await world.stored()
+    _ = await world.stored(None)
     own = [await world.stored(steps) for steps in ("redact:faces", "crop:5x5+1+1", f"watermark:{plain.id}")]
     await world.images.change((await world.stored()).id, None, Change(trashed=True))
 
@@ -71,7 +76,9 @@ async def test_filters(world):
     past = datetime.now(UTC) - timedelta(hours=1)
     filters = {"owner": "bob", "tags": ("red",), "key_prefix": "a/", "since": past, "until": past}
 
-    found = [await count_tasks(world.ports, UPDATE, Selection(**{name: filters[name]}), world.report()) for name in filters]
+    found = [
+        await count_tasks(world.ports, UPDATE, Selection(**{name: filters[name]}), world.report()) for name in filters
+    ]
 
     assert [len(each) for each in found] == [1, 1, 1, 2, 0]
 
@@ -117,7 +124,9 @@ async def test_verify_repairs_links_and_the_trash_but_ignores_unused_copies(worl
 
 
 async def test_neither_an_outage_nor_a_deletion_is_damage(world):
-    image, head, outages = await world.stored(), world.blobs.head, [Unavailable("object store", "refused")]
+    image = await world.stored()
+    head = world.blobs.head
+    outages = [Unavailable("object store", "refused")]
 
     async def disturbed(*arguments):
         if outages:
@@ -142,7 +151,8 @@ async def test_update_neither_uncovers_an_area_under_a_new_name_nor_drops_a_text
 @pytest.mark.parametrize("bucket", Bucket)
 async def test_verify_names_an_archived_file_and_leaves_it_alone(world, bucket):
     await world.stored(None)
-    before, head = world.results(), world.blobs.head
+    before = world.results()
+    head = world.blobs.head
 
     async def refuse(asked, *arguments):
         if asked is bucket:
@@ -159,7 +169,8 @@ async def test_verify_names_an_archived_file_and_leaves_it_alone(world, bucket):
 
 @pytest.mark.parametrize("meanwhile", ["redacted", "removed", "deleted"])
 async def test_update_skips_a_picture_that_changes_while_its_task_waits(world, meanwhile):
-    image, report = await world.stored(), world.report()
+    image = await world.stored()
+    report = world.report()
 
     async def pages():
         tasks = list(replace(UPDATE, only_existing=True)(world.ports, image, report))
@@ -192,7 +203,8 @@ async def test_a_redaction_just_before_a_commands_write_stays(world, command, mo
 
 
 async def test_commands_mind_the_content_that_a_moved_first_name_has_left(world):
-    image, redacted = await world.stored(None), parse(REDACTED)
+    image = await world.stored(None)
+    redacted = parse(REDACTED)
 
     async def content_after(moved_to, plan):
         await add_named_rendition(world.ports, image, "default", parse(moved_to), Priority.NORMAL, RENDITIONS)
@@ -201,7 +213,10 @@ async def test_commands_mind_the_content_that_a_moved_first_name_has_left(world)
         return (await world.images.get(image.id)).processing
 
     assert await content_after(REDACTED, Update("default", redacted, RENDITIONS)) == redacted.canonical
-    assert await content_after("flip", RemakeAll(None, datetime.now(UTC) + timedelta(hours=1), RENDITIONS)) == redacted.canonical
+    assert (
+        await content_after("flip", RemakeAll(None, datetime.now(UTC) + timedelta(hours=1), RENDITIONS))
+        == redacted.canonical
+    )
     assert await content_after("flip", replace(UPDATE, name="default")) == redacted.canonical
 
 
@@ -222,7 +237,9 @@ async def added(world, name, steps, **options):
 
 
 async def test_add_leaves_a_redacted_name_unless_forced(world):
-    redacted, waiting, _ = await world.stored(REDACTED), await world.stored(), await world.stored()
+    redacted = await world.stored(REDACTED)
+    waiting = await world.stored()
+    _ = await world.stored()
     await world.remake(waiting, "thumb", "redact:faces")
 
     assert await added(world, "thumb", NEW) == (1, 2)
@@ -231,11 +248,17 @@ async def test_add_leaves_a_redacted_name_unless_forced(world):
 
 
 async def test_a_text_and_a_watermark_do_not_replace_each_other(world):
-    watermark, text = f"watermark:{(await world.stored(None)).id}", 'text:"Sample"'
+    watermark = f"watermark:{(await world.stored(None)).id}"
+    text = 'text:"Sample"'
     await world.stored(watermark), await world.stored(text)
 
     for steps, lost in ((text, "watermark"), (watermark, "text")):
-        assert await world.apply(Update("thumb", parse(f"{NEW}|{steps}"), RENDITIONS, only_existing=True)) == (1, 0, 2, 0)
+        assert await world.apply(Update("thumb", parse(f"{NEW}|{steps}"), RENDITIONS, only_existing=True)) == (
+            1,
+            0,
+            2,
+            0,
+        )
         assert f"would lose its {lost}" in "".join(world.lines)
 
 
@@ -250,7 +273,11 @@ async def test_no_command_revives_a_failed_replacement(world):
     await world.images.change(holder.id, None, Change(key="a", sets_key=True))
     content = b"another picture"
     new = builders.image(
-        owner=holder.owner, key="a", replaces=holder.id, size_bytes=len(content), sha256=hashlib.sha256(content).hexdigest()
+        owner=holder.owner,
+        key="a",
+        replaces=holder.id,
+        size_bytes=len(content),
+        sha256=hashlib.sha256(content).hexdigest(),
     )
     await world.images.add(new, STALE)
     world.blobs.objects[Bucket.RAW, new.raw_key] = content

@@ -20,7 +20,16 @@ from common.errors import BlobNotFound, Unavailable, WrongConfiguration
 from common.ports.blob_store import BlobStore, Bucket
 from tests.contract.scripted_s3 import DONE, LIMIT_SECONDS, s3_error, store_at, unavailable
 from tests.support.polling import wait_until
-from tests.support.sockets import Handler, ScriptedHttp, Server, free_port, http_response, proxy_to, request_line, silence
+from tests.support.sockets import (
+    Handler,
+    ScriptedHttp,
+    Server,
+    free_port,
+    http_response,
+    proxy_to,
+    request_line,
+    silence,
+)
 from tests.support.virtual_time import in_virtual_time, now
 
 Operation = Callable[[BlobStore, Path], Awaitable[None]]
@@ -135,7 +144,9 @@ async def test_a_busy_store_is_asked_again(operation, folder):
     assert script.requests[:3] == [script.requests[0]] * 3
 
 
-@pytest.mark.parametrize(("status", "code", "requests"), [("503 Slow Down", "SlowDown", 4), ("403 Forbidden", "AccessDenied", 1)])
+@pytest.mark.parametrize(
+    ("status", "code", "requests"), [("503 Slow Down", "SlowDown", 4), ("403 Forbidden", "AccessDenied", 1)]
+)
 async def test_retries_end_and_a_refusal_gets_none(status, code, requests, folder):
     script = ScriptedHttp(*[s3_error(status, code)] * 9)
     async with Server(script) as server, store_at(server.address) as store:
@@ -150,8 +161,18 @@ async def test_retries_end_and_a_refusal_gets_none(status, code, requests, folde
     [
         (check, http_response("301 Moved Permanently\r\nx-amz-bucket-region: eu-west-1")),
         (keys, s3_error("301 Moved Permanently\r\nx-amz-bucket-region: eu-west-1", "PermanentRedirect")),
-        (put, s3_error("307 Temporary Redirect\r\nLocation: /there\r\nx-amz-bucket-region: eu-west-1", "TemporaryRedirect")),
-        (fetch, http_response("400 Bad", b"<Error><Code>AuthorizationHeaderMalformed</Code><Region>eu-west-1</Region></Error>")),
+        (
+            put,
+            s3_error(
+                "307 Temporary Redirect\r\nLocation: /there\r\nx-amz-bucket-region: eu-west-1", "TemporaryRedirect"
+            ),
+        ),
+        (
+            fetch,
+            http_response(
+                "400 Bad", b"<Error><Code>AuthorizationHeaderMalformed</Code><Region>eu-west-1</Region></Error>"
+            ),
+        ),
     ],
     ids=["head", "moved", "redirect", "signature"],
 )
@@ -181,7 +202,9 @@ async def hang_up(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) ->
 @every_read
 @pytest.mark.parametrize("then", [hang_up, silence])
 @in_virtual_time
-async def test_a_download_that_breaks_off_is_never_taken_for_the_whole(read: Operation, then: Handler, folder: Path) -> None:
+async def test_a_download_that_breaks_off_is_never_taken_for_the_whole(
+    read: Operation, then: Handler, folder: Path
+) -> None:
     async with Server(sends_half(then)) as server, store_at(server.address, seconds=LIMIT_SECONDS) as store:
         await unavailable(read(store, folder))
         assert now() < LONGEST_SECONDS
@@ -264,8 +287,13 @@ async def test_a_refused_check_says_why_although_the_response_has_no_body():
 
 def listing(*keys: str, goes_on: bool = False) -> bytes:
     contents = "".join(f"<Contents><Key>{key}</Key><Size>1</Size></Contents>" for key in keys)
-    state = f"<IsTruncated>{str(goes_on).lower()}</IsTruncated>" + "<NextContinuationToken>next</NextContinuationToken>" * goes_on
-    return http_response("200 OK", f"<ListBucketResult><Name>raw-images</Name>{state}{contents}</ListBucketResult>".encode())
+    state = (
+        f"<IsTruncated>{str(goes_on).lower()}</IsTruncated>"
+        + "<NextContinuationToken>next</NextContinuationToken>" * goes_on
+    )
+    return http_response(
+        "200 OK", f"<ListBucketResult><Name>raw-images</Name>{state}{contents}</ListBucketResult>".encode()
+    )
 
 
 async def test_keys_are_asked_for_as_they_are_used() -> None:
@@ -282,7 +310,12 @@ async def test_keys_are_asked_for_as_they_are_used() -> None:
 
 @pytest.mark.parametrize(
     "second",
-    [b"", s3_error("503 Slow Down", "SlowDown"), s3_error("404 Not Found", "NoSuchBucket"), http_response("200 OK", b"<html/>")],
+    [
+        b"",
+        s3_error("503 Slow Down", "SlowDown"),
+        s3_error("404 Not Found", "NoSuchBucket"),
+        http_response("200 OK", b"<html/>"),
+    ],
     ids=["hang-up", "slow-down", "bucket-gone", "html"],
 )
 async def test_keys_that_break_off_are_never_taken_for_all(second: bytes) -> None:
@@ -294,7 +327,10 @@ async def test_keys_that_break_off_are_never_taken_for_all(second: bytes) -> Non
 
 @pytest.mark.parametrize("read", [fetch, stream, keys])
 async def test_a_read_without_the_bucket_does_not_take_the_object_for_lost(read: Operation, folder: Path) -> None:
-    async with Server(ScriptedHttp(s3_error("404 Not Found", "NoSuchBucket"))) as server, store_at(server.address) as store:
+    async with (
+        Server(ScriptedHttp(s3_error("404 Not Found", "NoSuchBucket"))) as server,
+        store_at(server.address) as store,
+    ):
         await unavailable(read(store, folder))
 
 
@@ -305,7 +341,10 @@ async def test_deleting_what_cannot_be_there_is_no_error(code: str, folder: Path
 
 
 async def test_a_missing_object_is_not_an_outage(folder: Path) -> None:
-    async with Server(ScriptedHttp(s3_error("404 Not Found", "NoSuchKey"))) as server, store_at(server.address) as store:
+    async with (
+        Server(ScriptedHttp(s3_error("404 Not Found", "NoSuchKey"))) as server,
+        store_at(server.address) as store,
+    ):
         with pytest.raises(BlobNotFound):
             await fetch(store, folder)
 
@@ -314,7 +353,9 @@ async def eventually(condition: Callable[[], bool], what: str) -> None:
     await asyncio.to_thread(wait_until, condition, what, 10)
 
 
-async def test_abandoned_reads_give_their_connections_back(minio_endpoint: str, settings: Settings, tmp_path: Path) -> None:
+async def test_abandoned_reads_give_their_connections_back(
+    minio_endpoint: str, settings: Settings, tmp_path: Path
+) -> None:
     (tmp_path / "source").write_bytes(bytes(10 * 1024 * 1024))
     key = f"contract-{uuid4()}"
     parts = urlsplit(minio_endpoint if "://" in minio_endpoint else f"//{minio_endpoint}")
@@ -367,7 +408,8 @@ async def test_a_connection_is_used_again(folder: Path) -> None:
 
 
 async def test_a_caller_that_leaves_while_it_is_opened_leaves_no_connection(folder: Path) -> None:
-    asked, response = asyncio.Event(), asyncio.Event()
+    asked = asyncio.Event()
+    response = asyncio.Event()
 
     async def slow(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await request_line(reader)
@@ -412,7 +454,8 @@ def test_an_endpoint_that_is_none_is_named(endpoint: str) -> None:
 
 
 async def test_a_put_holds_little_of_the_object_in_memory(minio_endpoint: str, folder: Path) -> None:
-    source, key = folder / "source", f"test-{uuid4()}"
+    source = folder / "source"
+    key = f"test-{uuid4()}"
     source.write_bytes(bytes(64 << 20))
     store = MinioBlobStore(minio_endpoint, "minioadmin", "minioadmin", "us-east-1", 20)
     tracemalloc.start()
@@ -429,7 +472,8 @@ async def test_a_put_holds_little_of_the_object_in_memory(minio_endpoint: str, f
 
 async def test_a_put_frees_its_bytes_without_the_garbage_collector(minio_endpoint):
     """The collector counts objects, not bytes, so it lets more than a hundred uploads pile up."""
-    content, key = bytes(1 << 20), f"test-{uuid4()}"
+    content = bytes(1 << 20)
+    key = f"test-{uuid4()}"
     store = MinioBlobStore(minio_endpoint, "minioadmin", "minioadmin", "us-east-1", 20)
     await store.check()
     before = sys.getrefcount(content)
@@ -452,7 +496,9 @@ async def test_an_object_that_was_changed_on_its_way_is_not_kept(
     store = MinioBlobStore(minio_endpoint, "minioadmin", "minioadmin", "us-east-1", 10)
     try:
         with monkeypatch.context() as changed:
-            changed.setattr(hashlib, "file_digest", lambda *_: hashlib.md5(b"other bytes before", usedforsecurity=False))
+            changed.setattr(
+                hashlib, "file_digest", lambda *_: hashlib.md5(b"other bytes before", usedforsecurity=False)
+            )
             with pytest.raises(Unavailable) as refused:
                 await store.put(Bucket.RAW, key, folder / "source", "image/png")
         assert "BadDigest" in refused.value.reason
@@ -525,7 +571,9 @@ async def test_the_check_finds_the_cause_of_a_400_that_names_our_own_region() ->
 
 
 @pytest.mark.parametrize(("name", "says"), [("My_Bucket", "InvalidBucketName"), ("ab", "invalid bucket name ab")])
-async def test_the_check_says_that_a_bucket_name_is_invalid(name: str, says: str, minio_endpoint: str, settings: Settings) -> None:
+async def test_the_check_says_that_a_bucket_name_is_invalid(
+    name: str, says: str, minio_endpoint: str, settings: Settings
+) -> None:
     store = MinioBlobStore(
         minio_endpoint,
         settings.minio_access_key.get_secret_value(),

@@ -28,7 +28,8 @@ async def test_small_transfers_start_no_thread(tmp_path):
 
 
 async def test_a_cancelled_put_waits_for_the_response():
-    received, may_respond = asyncio.Event(), asyncio.Event()
+    received = asyncio.Event()
+    may_respond = asyncio.Event()
 
     async def slow(reader, writer):
         await request_line(reader)
@@ -49,8 +50,14 @@ async def test_a_cancelled_put_waits_for_the_response():
 
 
 async def test_a_store_that_stops_reading_is_unavailable():
-    """The store's kernel acknowledges bytes for a while, which is progress. So this counts attempts instead of seconds."""
-    async with Server(lambda *_: asyncio.Event().wait()) as server, store_at(server.address, seconds=LIMIT_SECONDS) as store:
+    """The store's kernel acknowledges bytes for a while, which is progress.
+
+    So this counts attempts instead of seconds.
+    """
+    async with (
+        Server(lambda *_: asyncio.Event().wait()) as server,
+        store_at(server.address, seconds=LIMIT_SECONDS) as store,
+    ):
         reason = await unavailable(store.put(Bucket.RAW, "key", bytes(32 * MIB), "image/png"))
 
         assert reason == f"timed out: the store was silent for {LIMIT_SECONDS / 2} s"
@@ -82,7 +89,8 @@ def test_a_put_that_makes_progress_outlasts_the_timeout():
 
 @pytest.mark.parametrize("is_file", [False, True])
 async def test_a_put_is_sent_again_if_the_store_closes_an_idle_connection(is_file, tmp_path):
-    content, bodies = bytes(range(256)) * 2000, []
+    content = bytes(range(256)) * 2000
+    bodies = []
     (tmp_path / "file").write_bytes(content)
 
     async def one_request_a_connection(reader, writer):
@@ -113,7 +121,10 @@ async def test_a_refusal_before_the_end_of_the_body_gives_its_reason():
 
 
 async def test_a_404_from_another_server_is_not_a_missing_object():
-    async with Server(ScriptedHttp(http_response("404 Not Found", b"<html/>"))) as server, store_at(server.address) as store:
+    async with (
+        Server(ScriptedHttp(http_response("404 Not Found", b"<html/>"))) as server,
+        store_at(server.address) as store,
+    ):
         with pytest.raises(Unavailable) as raised:
             await store.read(Bucket.RAW, "key", 100)
 

@@ -16,7 +16,9 @@ from worker.app import upkeep_policy
 from worker.upkeep.do_chores import do_chores
 from worker.upkeep.erase_accounts import erase_accounts
 
-pytestmark = pytest.mark.parametrize("images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True)
+pytestmark = pytest.mark.parametrize(
+    "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True
+)
 DAY = timedelta(days=1)
 
 
@@ -115,7 +117,8 @@ async def test_only_unused_names_expire(world, images, monkeypatch):
 
 
 async def test_the_setting_hides_names_and_upkeep_removes_them(world, images):
-    ports, admin = replace(world.ports, remembers_names=False), Principal(subject="admin", roles=frozenset({"admin"}))
+    ports = replace(world.ports, remembers_names=False)
+    admin = Principal(subject="admin", roles=frozenset({"admin"}))
     await images.remember_name("alice", "Alice")
 
     assert await search_names(ports, admin, ["alice"], None) == await search_names(ports, admin, [], "a") == {}
@@ -138,5 +141,7 @@ async def test_a_deleted_picture_is_found_by_its_keys_and_file_name(world):
     every = ["image.delete", "image.trash", "image.replace", "image.move"]
     cases = {"LOGO.JPG": every, "logo.jpg": every, "new/a": every, "old/b": ["image.move"], "NEW/A": [], "logo": []}
     for picture, expected in cases.items():
-        assert [each["action"] for each in await items(world, "audit", picture=picture, actor="alice")] == expected, picture
+        assert [each["action"] for each in await items(world, "audit", picture=picture, actor="alice")] == expected, (
+            picture
+        )
     assert await items(world, "audit", picture="new/a", account="bob") == []

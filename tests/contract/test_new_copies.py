@@ -22,7 +22,11 @@ async def test_a_copy_is_completed_and_is_neither_work_nor_quota(images):
 
     stored = await images.get(copy.id)
     assert (stored.status, stored.copy, stored.key, stored.renditions) == (ImageStatus.COMPLETED, COPY, KEY, ())
-    assert (await due(images), await images.claim_next(HOUR), (await images.usage("alice")).stored_bytes) == ([], None, 0)
+    assert (await due(images), await images.claim_next(HOUR), (await images.usage("alice")).stored_bytes) == (
+        [],
+        None,
+        0,
+    )
     assert [each.id for each in await images.mark_deleted(copy.id, None, HOUR)] == [copy.id]
 
 

@@ -10,7 +10,8 @@ from common.domain.rendition import AskedBy
 from tests.support.builders import image, rendition_of
 from tests.support.image_stores import HOUR, RESULT
 
-SVG, OLD_TYPE = "image/svg+xml", "application/octet-stream; picture=svg"
+SVG = "image/svg+xml"
+OLD_TYPE = "application/octet-stream; picture=svg"
 
 
 @pytest.mark.parametrize("images", ["sqlite", "postgres"], indirect=True)
@@ -18,7 +19,9 @@ async def test_their_waiting_job_is_found_named_and_finished(images):
     logo = (await images.add(image(content_type=SVG), HOUR)).image
     linked = rendition_of(logo, "flip", content_type=SVG, asked_by=AskedBy.LINK)
     await images.add_rendition(linked, None, HOUR, 10)
-    await images.execute(update(IMAGES).values(content_type=OLD_TYPE, processing=IMAGES.c.processing + "|needs:svg-ico"))
+    await images.execute(
+        update(IMAGES).values(content_type=OLD_TYPE, processing=IMAGES.c.processing + "|needs:svg-ico")
+    )
 
     await images.add_rendition(rendition_of(logo, "flip", content_type=SVG, asked_by=AskedBy.NAME), "flipped", HOUR, 10)
     held = await images.claim(linked.id, HOUR)

@@ -1,4 +1,7 @@
-"""The promises of Origin over every adapter, opened as the settings ask for it. Then what is special to each."""
+"""The promises of Origin over every adapter, opened as the settings ask for it.
+
+Then what is special to each.
+"""
 
 import asyncio
 import gzip
@@ -42,7 +45,13 @@ async def failure(origin, path="a.jpg"):
 
 
 async def test_files_are_read_whole_whatever_their_names(place):
-    files = {"large.jpg": LARGE, "empty": b"", "a b/é+&=;?#.jpg": b"signs", "%2e%2e/100%.jpg": b"percent", "http:/x": b"scheme"}
+    files = {
+        "large.jpg": LARGE,
+        "empty": b"",
+        "a b/é+&=;?#.jpg": b"signs",
+        "%2e%2e/100%.jpg": b"percent",
+        "http:/x": b"scheme",
+    }
     for path, content in files.items():
         place.put(path, content)
 
@@ -114,9 +123,15 @@ async def test_the_time_limit_covers_the_reader(tmp_path):
                 await asyncio.Event().wait()
 
 
-@pytest.mark.parametrize(("validator", "condition"), [("etag", "if-none-match"), ("last-modified", "if-modified-since")])
+@pytest.mark.parametrize(
+    ("validator", "condition"), [("etag", "if-none-match"), ("last-modified", "if-modified-since")]
+)
 async def test_a_web_origin_is_asked_conditionally_also_after_a_redirect(site, validator, condition):
-    site.files, site.redirects, site.validator = {"/m/b.jpg": b"b", "/m/c.jpg": b"c"}, {"/m/a.jpg": "b.jpg?v=1#top"}, validator
+    site.files, site.redirects, site.validator = (
+        {"/m/b.jpg": b"b", "/m/c.jpg": b"c"},
+        {"/m/a.jpg": "b.jpg?v=1#top"},
+        validator,
+    )
     async with origin_at(f"{site.url}/m") as origin:
         _, known = await read(origin, "a.jpg")
 
@@ -128,7 +143,8 @@ async def test_a_web_origin_is_asked_conditionally_also_after_a_redirect(site, v
 
 
 async def test_a_web_origin_without_validators_is_always_read_and_410_is_missing(site):
-    site.files, site.validator = {"/a.jpg": b"a"}, None
+    site.files = {"/a.jpg": b"a"}
+    site.validator = None
     async with origin_at(site.url) as origin:
         assert await read(origin, "a.jpg") == (b"a", "")
         site.status = 410
@@ -162,7 +178,10 @@ async def test_a_redirect_out_of_the_prefix_is_not_followed(site, target):
 
 
 async def test_a_redirect_goes_where_imports_may_go_but_without_the_password(site):
-    site.files, site.redirects = {"/other.jpg": b"other"}, {"/m/a.jpg": "/other.jpg", "/m/b.jpg": "/gone.jpg", "/m/c.jpg": "c.jpg"}
+    site.files, site.redirects = (
+        {"/other.jpg": b"other"},
+        {"/m/a.jpg": "/other.jpg", "/m/b.jpg": "/gone.jpg", "/m/c.jpg": "c.jpg"},
+    )
     address = site.url.replace("//", "//me:hunter2%2F@") + "/m"
     async with origin_at(address, import_hosts="127.0.0.1") as origin:
         content, validator = await read(origin, "a.jpg")
@@ -179,7 +198,10 @@ async def test_a_redirect_goes_where_imports_may_go_but_without_the_password(sit
 
 
 async def test_a_failure_shows_no_password():
-    async with Server(ScriptedHttp(b"nonsense\r\n\r\n")) as server, origin_at(f"http://me:hunter2@{server.address}") as origin:
+    async with (
+        Server(ScriptedHttp(b"nonsense\r\n\r\n")) as server,
+        origin_at(f"http://me:hunter2@{server.address}") as origin,
+    ):
         reason = await failure(origin)
 
     assert "hunter2" not in reason
@@ -187,7 +209,8 @@ async def test_a_failure_shows_no_password():
 
 
 async def test_a_web_origins_certificate_is_verified(tmp_path):
-    ca, tls = trustme.CA(), ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    ca = trustme.CA()
+    tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     ca.issue_cert("127.0.0.1").configure_cert(tls)
     ca.cert_pem.write_to_path(tmp_path / "ca.pem")
     async with Server(WebSite({"/a.jpg": b"a"}), tls=tls) as server:
@@ -242,7 +265,14 @@ async def test_a_folder_shows_only_regular_files_within_it_that_are_not_the_serv
     root = tmp_path / "photos"
     for path in ("photos/in/a.jpg", "photos-old/a.jpg", "photos/data/issuer.pem", "photos/data/blobs/a.jpg"):
         write(tmp_path / path, b"content")
-    links = {"near": "in", "far": root / "in/a.jpg", "out": "../photos-old", "out.jpg": "out/a.jpg", "loop": "loop", "own": "data"}
+    links = {
+        "near": "in",
+        "far": root / "in/a.jpg",
+        "out": "../photos-old",
+        "out.jpg": "out/a.jpg",
+        "loop": "loop",
+        "own": "data",
+    }
     for name, target in links.items():
         (root / name).symlink_to(target)
     (tmp_path / "current").symlink_to(root)
@@ -281,7 +311,9 @@ async def test_a_file_that_changes_while_it_is_read_is_a_failure(tmp_path, chang
 
 
 def answer(status, body=b"", header="Server: test"):
-    return f"HTTP/1.1 {status} -\r\n{header}\r\nContent-Length: {len(body)}\r\nConnection: close\r\n\r\n".encode() + body
+    return (
+        f"HTTP/1.1 {status} -\r\n{header}\r\nContent-Length: {len(body)}\r\nConnection: close\r\n\r\n".encode() + body
+    )
 
 
 @pytest.mark.parametrize(
@@ -367,7 +399,8 @@ async def test_a_target_reaches_a_web_origin_as_it_is(site):
 
 async def test_a_bucket_gives_the_version_that_is_asked_for(bucket, settings):
     object_store(settings).set_bucket_versioning(bucket.name, VersioningConfig("Enabled"))
-    first, _ = bucket.put("a.jpg", b"old"), bucket.put("a.jpg", b"new")
+    first = bucket.put("a.jpg", b"old")
+    _ = bucket.put("a.jpg", b"new")
     async with origin_at(f"s3://{bucket.name}") as origin:
         assert (await read(origin, "a.jpg", target=f"a.jpg?versionId={first.version_id}"))[0] == b"old"
         for version in (uuid4(), "nonsense"):
@@ -398,8 +431,10 @@ async def test_a_folders_file_has_one_path(tmp_path):
 
 @pytest.mark.parametrize("kind", ["web", "s3"])
 async def test_an_origin_is_reached_by_the_proxy_unless_it_is_on_loopback(kind, site, monkeypatch):
-    proxy, path = WebSite(), "/a.jpg" if kind == "web" else "/bucket/a.jpg"
-    site.files[path], proxy.files[f"http://origin.test{path}"] = b"direct", b"by proxy"
+    proxy = WebSite()
+    path = "/a.jpg" if kind == "web" else "/bucket/a.jpg"
+    site.files[path] = b"direct"
+    proxy.files[f"http://origin.test{path}"] = b"by proxy"
     async with Server(proxy) as server:
         monkeypatch.setenv("http_proxy", f"http://{server.address}")
         monkeypatch.setenv("no_proxy", "other.test")
@@ -425,15 +460,22 @@ async def test_a_server_with_a_folder_reaches_buckets_by_the_proxy(monkeypatch, 
     async with Server(proxy) as server:
         monkeypatch.setenv("http_proxy", f"http://{server.address}")
         monkeypatch.setenv("no_proxy", "other.test")
-        async with origin_at("s3://bucket", storage_type="local", storage_path=tmp_path, minio_endpoint="origin.test") as origin:
+        async with origin_at(
+            "s3://bucket", storage_type="local", storage_path=tmp_path, minio_endpoint="origin.test"
+        ) as origin:
             assert (await read(origin, "a.jpg"))[0] == b"by proxy"
 
 
 class BucketInRegion:
-    """Sends the object only for a request that is signed for its region. Redirects others, as S3 does."""
+    """Sends the object only for a request that is signed for its region.
+
+    Redirects others, as S3 does.
+    """
 
     def __init__(self, region, status="301 Moved Permanently"):
-        self.region, self.status, self.heads = region, status, []
+        self.region = region
+        self.status = status
+        self.heads = []
 
     async def __call__(self, reader, writer):
         self.heads.append(head := (await reader.readuntil(b"\r\n\r\n")).decode())
@@ -464,4 +506,6 @@ async def test_a_folder_and_a_bucket_tell_a_folder_from_a_file(place, request):
     place.put("a b/c/d.jpg", b"content")
     can_tell = request.node.callspec.params["place"] not in ("etag", "last-modified")
 
-    assert [await place.origin.has_folder(each) for each in ("a b", "a b/c", "a", "a b/c/d.jpg")] == [can_tell] * 2 + [False] * 2
+    assert [await place.origin.has_folder(each) for each in ("a b", "a b/c", "a", "a b/c/d.jpg")] == [can_tell] * 2 + [
+        False
+    ] * 2

@@ -34,7 +34,9 @@ async def read(origin, *arguments, **options):
 
 
 def response(status, body, **headers):
-    lines = "".join(f"{name.replace('_', '-')}: {value}\r\n" for name, value in {"Content_Length": len(body), **headers}.items())
+    lines = "".join(
+        f"{name.replace('_', '-')}: {value}\r\n" for name, value in {"Content_Length": len(body), **headers}.items()
+    )
     return f"HTTP/1.1 {status} -\r\n{lines}\r\n".encode() + body
 
 
@@ -68,7 +70,9 @@ async def test_ranges_give_their_bytes_or_else_the_whole_file(place):
 @pytest.mark.parametrize(
     "responses",
     [
-        pytest.param([response(206, PACKED[2:5], Content_Encoding="gzip", Content_Range="bytes 2-4/30"), WHOLE], id="packed part"),
+        pytest.param(
+            [response(206, PACKED[2:5], Content_Encoding="gzip", Content_Range="bytes 2-4/30"), WHOLE], id="packed part"
+        ),
         pytest.param([WHOLE], id="ignored"),
         pytest.param([response(200, PACKED, Content_Encoding="gzip")], id="packed"),
         pytest.param([response(206, b"012", Content_Range="bytes 0-2/10"), WHOLE], id="another part"),
@@ -129,14 +133,20 @@ async def test_a_reset_does_not_pass_for_the_end_of_a_file_without_a_length():
         writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         writer.transport.abort()
 
-    async with Server(resets) as server, origin_at(f"http://{server.address}") as origin, origin.open_part(asking()) as file:
+    async with (
+        Server(resets) as server,
+        origin_at(f"http://{server.address}") as origin,
+        origin.open_part(asking()) as file,
+    ):
         has_begun.set()
         with pytest.raises(OriginFailed):
             [chunk async for chunk in file.chunks]
 
 
 @pytest.mark.parametrize("kind", ["web", "s3"])
-@pytest.mark.parametrize("page", [response(200, b"Sorry", Content_Type="text/html"), response(200, b"\n<!DOCTYPE html><p>Sorry")])
+@pytest.mark.parametrize(
+    "page", [response(200, b"Sorry", Content_Type="text/html"), response(200, b"\n<!DOCTYPE html><p>Sorry")]
+)
 async def test_a_page_is_not_the_file(kind, page):
     async with Server(ScriptedHttp(page)) as server, origin_at(at_server(kind, server.address)) as origin:
         with pytest.raises(OriginRefused):
@@ -204,7 +214,11 @@ async def test_a_download_outlives_a_replacement_but_not_an_overwrite(tmp_path):
     for name in ("a.zip", "b.zip"):
         write(tmp_path / name, LARGE)
     write(tmp_path / "new", FILE)
-    async with origin_at(tmp_path) as origin, origin.open_part(asking()) as replaced, origin.open_part(asking("b.zip")) as changed:
+    async with (
+        origin_at(tmp_path) as origin,
+        origin.open_part(asking()) as replaced,
+        origin.open_part(asking("b.zip")) as changed,
+    ):
         await anext(changed.chunks)
         (tmp_path / "new").rename(tmp_path / "a.zip")
         write(tmp_path / "b.zip", LARGE + b"more")

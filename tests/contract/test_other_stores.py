@@ -21,7 +21,8 @@ from tests.support.world import World
 
 # Several pieces, all different.
 CONTENT = random.Random(0).randbytes(700_000)
-SOURCE, COPY = "/raw-images/source", "/raw-images/copy"
+SOURCE = "/raw-images/source"
+COPY = "/raw-images/copy"
 
 
 class WithoutChecksumMode(FakeS3):
@@ -35,7 +36,8 @@ class WithoutChecksumMode(FakeS3):
     ("store", "has_upload_links"), [(Hetzner, True), (Hetzner, False), (Backblaze, False), (WithoutChecksumMode, True)]
 )
 async def test_a_direct_upload_is_completed(store, has_upload_links):
-    fake, content = store(), PICTURE + CONTENT
+    fake = store()
+    content = PICTURE + CONTENT
     async with (
         store_on(fake, has_upload_links=has_upload_links) as blobs,
         running() as world,
@@ -43,7 +45,9 @@ async def test_a_direct_upload_is_completed(store, has_upload_links):
     ):
         world.app.state.gateway.ports = replace(world.ports, blobs=blobs)
         upload = (await world.http.post(UPLOADS, headers=ALICE, json=announcement(content))).json()
-        (await (outside if has_upload_links else world.http).request(**upload["upload"], content=content)).raise_for_status()
+        (
+            await (outside if has_upload_links else world.http).request(**upload["upload"], content=content)
+        ).raise_for_status()
 
         response = await world.http.post(upload["links"]["complete"], headers=ALICE)
 
@@ -63,7 +67,10 @@ async def test_a_head_asks_for_no_checksum_by_default():
 
 
 class ChangingHetzner(Hetzner):
-    """Gives these responses to downloads, in order. None stands for the usual response."""
+    """Gives these responses to downloads, in order.
+
+    None stands for the usual response.
+    """
 
     def __init__(self, *responses):
         super().__init__()
@@ -101,7 +108,8 @@ async def test_a_copy_by_download_has_the_right_bytes_or_does_not_exist(response
 
 
 async def test_a_copy_by_download_is_sent_again_if_the_store_is_busy():
-    fake, responses = ChangingHetzner(), [error("503 Slow Down", "SlowDown")]
+    fake = ChangingHetzner()
+    responses = [error("503 Slow Down", "SlowDown")]
     fake.put = lambda request: responses.pop() if responses else FakeS3.put(fake, request)
     async with store_on(fake) as store:
         await store.copy(Bucket.RAW, "source", "copy", "image/png")
@@ -121,7 +129,9 @@ async def test_doctor_accepts_the_store(store, region, tmp_path):
     assert (await finding_on(store(), tmp_path, region=region)).level is Grade.OK
 
 
-@pytest.mark.parametrize(("announced", "sent"), [("image/jpeg", "image/jpeg"), ("ä\r\nx: y", "application/octet-stream")])
+@pytest.mark.parametrize(
+    ("announced", "sent"), [("image/jpeg", "image/jpeg"), ("ä\r\nx: y", "application/octet-stream")]
+)
 async def test_ceph_takes_the_upload_of_a_browser(announced, sent):
     async with (
         store_on(fake := Ceph(), has_upload_links=True) as blobs,
@@ -130,7 +140,9 @@ async def test_ceph_takes_the_upload_of_a_browser(announced, sent):
     ):
         world.app.state.gateway.ports = replace(world.ports, blobs=blobs)
         browser.headers["Content-Type"] = "image/jpeg"  # the file's, unless the page sets another
-        upload = (await world.http.post(UPLOADS, headers=ALICE, json=announcement(PICTURE, content_type=announced))).json()
+        upload = (
+            await world.http.post(UPLOADS, headers=ALICE, json=announcement(PICTURE, content_type=announced))
+        ).json()
 
         (await browser.request(**upload["upload"], content=PICTURE)).raise_for_status()
 
@@ -138,7 +150,9 @@ async def test_ceph_takes_the_upload_of_a_browser(announced, sent):
 
 
 def test_a_link_to_aws_leaves_the_type_to_the_client():
-    blobs = MinioBlobStore("127.0.0.1:1", "access", "secret-key", "us-east-1", 1, upload_endpoint="https://s3.amazonaws.com")
+    blobs = MinioBlobStore(
+        "127.0.0.1:1", "access", "secret-key", "us-east-1", 1, upload_endpoint="https://s3.amazonaws.com"
+    )
     assert "content-type" not in blobs.upload_link(Bucket.RAW, "a", 1, "00" * 32, 60, "image/png").url
 
 
@@ -190,4 +204,6 @@ async def test_only_ceph_gets_a_signed_type(store):
         with suppress(Unavailable, WrongConfiguration):  # any response shows what the store is
             await blobs.allow_uploads_from(Bucket.RAW, ["https://shop.example"])
 
-        assert ("content-type" in blobs.upload_link(Bucket.RAW, "a", 1, "00" * 32, 60, "image/png").url) == (store is Ceph)
+        assert ("content-type" in blobs.upload_link(Bucket.RAW, "a", 1, "00" * 32, 60, "image/png").url) == (
+            store is Ceph
+        )

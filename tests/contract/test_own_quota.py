@@ -12,7 +12,9 @@ from tests.support.direct_uploads import UPLOADS, announcement
 from tests.support.gateway import ADMIN, ALICE, BOB, PICTURE, slug
 from tests.support.tickets import send, ticket
 
-pytestmark = pytest.mark.parametrize("images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True)
+pytestmark = pytest.mark.parametrize(
+    "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True
+)
 
 ACCOUNTS = "/api/v1/accounts"
 EXCEEDED = (409, "quota-exceeded")
@@ -38,7 +40,8 @@ async def test_it_replaces_the_setting_until_it_is_removed(world):
 
 
 async def test_it_holds_for_every_way_to_store_more(world):
-    image, url = f"/api/v1/images/{await world.completed()}", await ticket(world)
+    image = f"/api/v1/images/{await world.completed()}"
+    url = await ticket(world)
     link = (await world.http.post(f"{image}/links", headers=ALICE, json={"processing": "resize:7"})).json()["url"]
 
     await set_quota(world, 1)

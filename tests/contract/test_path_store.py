@@ -17,7 +17,9 @@ async def begin(images):
 
 def found(began, content="", known=None, key=KEY):
     sha256 = content and content.ljust(64, "0")
-    return Finding(owner="alice", key=key, began=began, sha256=sha256, validator=f"v {content}", known_id=known and known.id)
+    return Finding(
+        owner="alice", key=key, began=began, sha256=sha256, validator=f"v {content}", known_id=known and known.id
+    )
 
 
 def fetched(began):
@@ -38,7 +40,9 @@ async def test_lookup_has_the_holder_the_time_and_the_last_purge(images):
 
 
 async def test_earlier_finding_loses_unless_it_agrees(images):
-    copy, first, second = await add(images, "a", copy=COPY), await begin(images), await begin(images)
+    copy = await add(images, "a", copy=COPY)
+    first = await begin(images)
+    second = await begin(images)
 
     assert (await images.commit(found(second, "a"))).holder.copy == OriginCopy(validator="v a", checked_at=second)
     assert await images.commit(found(first, "a"))
@@ -68,8 +72,11 @@ async def test_purge_voids_the_fetches_that_began_before_it(images):
 
 
 async def test_new_bytes_take_the_key_only_if_their_finding_still_counts(images):
-    copy, first, second = await add(images, "a", copy=COPY), await begin(images), await begin(images)
-    later, earlier = await replacing(images, "c", copy=fetched(second)), await replacing(images, "b", copy=fetched(first))
+    copy = await add(images, "a", copy=COPY)
+    first = await begin(images)
+    second = await begin(images)
+    later = await replacing(images, "c", copy=fetched(second))
+    earlier = await replacing(images, "b", copy=fetched(first))
     assert (await images.commit(found(second, "c", copy))).holder.copy == replace(COPY, checked_at=second)
 
     await end(images, earlier)
@@ -88,7 +95,8 @@ async def test_new_bytes_wait_even_for_a_free_key(images):
 
 
 async def test_copy_of_an_earlier_fetch_is_marked_if_a_later_one_found_other_bytes(images):
-    first, second = await begin(images), await begin(images)
+    first = await begin(images)
+    second = await begin(images)
     await images.add_copy(new("a", copy=fetched(first)))
 
     assert (await images.commit(found(second, "b"))).holder.copy.purged_at == second

@@ -18,8 +18,11 @@ from tests.support.operated import Operated
 from tests.support.world import DISPATCH, RENDITIONS, RETRY, STALE
 from worker.jobs.dispatch_due import dispatch_due
 
-pytestmark = pytest.mark.parametrize("images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True)
-OUTAGE, MINUTE = "The object store was unavailable.", timedelta(minutes=1)
+pytestmark = pytest.mark.parametrize(
+    "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True
+)
+OUTAGE = "The object store was unavailable."
+MINUTE = timedelta(minutes=1)
 
 
 @pytest.fixture
@@ -45,7 +48,9 @@ async def test_only_long_pauses_of_an_outage_are_ended(world, images):
     assert await images.take_due(10, STALE)
 
     assert [await images.end_outage_pauses(MINUTE, 2) for _ in range(3)] == [2, 1, 0]
-    assert {job.id: (job.attempts, job.outages) for job in await images.take_due(10, STALE)} == dict.fromkeys(wanted, (0, 0))
+    assert {job.id: (job.attempts, job.outages) for job in await images.take_due(10, STALE)} == dict.fromkeys(
+        wanted, (0, 0)
+    )
 
 
 @pytest.mark.parametrize("thumb", ["resize:10", None])
@@ -55,7 +60,8 @@ async def test_new_steps_wait_for_a_denied_file_but_the_command_does_not(world, 
     mark = await world.stored(thumb)
     update = Update("thumb", parse(f"watermark:{mark.id}"), RENDITIONS)
     key = Bucket.RAW, (image if denied == "original" else mark).raw_key
-    content, failures = world.blobs.objects.pop(key), 1 if denied == "original" else 2
+    content = world.blobs.objects.pop(key)
+    failures = 1 if denied == "original" else 2
 
     assert [(await world.apply(update))[3] for _ in range(2)] == [failures] * 2
     world.blobs.objects[key] = content

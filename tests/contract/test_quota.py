@@ -80,8 +80,11 @@ async def test_an_expected_result_counts_until_there_is_one(images: AllStores) -
 
 async def test_a_failed_rendition_needs_room_to_be_tried_again(images: AllStores) -> None:
     # given two failed renditions, and room for one
-    ports, upload = replace(World().ports, **images.ports), await added(images, size_bytes=10)
-    policy = RenditionPolicy(limits=Limits(), render_seconds=30, max_renditions=10, max_stored_bytes=100, stale_after=HOUR)
+    ports = replace(World().ports, **images.ports)
+    upload = await added(images, size_bytes=10)
+    policy = RenditionPolicy(
+        limits=Limits(), render_seconds=30, max_renditions=10, max_stored_bytes=100, stale_after=HOUR
+    )
 
     async def ask(steps: str, name: str | None) -> Image:
         return await add_rendition(ports, rendition_of(upload, steps, expected_bytes=50), name, policy)
@@ -101,7 +104,9 @@ async def test_a_failed_rendition_needs_room_to_be_tried_again(images: AllStores
     assert await images.usage("alice") == Usage(images=1, stored_bytes=60)
 
 
-async def test_very_many_tiny_renditions_count_for_their_rows(images: AllStores, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_very_many_tiny_renditions_count_for_their_rows(
+    images: AllStores, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("common.domain.image.FREE_RENDITIONS", 1)
     upload = await failed(images, size_bytes=35)
     assert await images.usage("alice") == Usage(images=1, stored_bytes=35)

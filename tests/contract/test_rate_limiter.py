@@ -161,7 +161,9 @@ async def test_windows_pass_by_themselves(client: RedisClient, caller: str) -> N
 
 
 @pytest.mark.parametrize("later", [0, 0.3, 999.5, 1000.5, 1050, 1100, 1111.1, 1500, 1999])
-async def test_there_is_room_again_when_it_is_said(client: RedisClient, caller: str, redis_url: str, later: float) -> None:
+async def test_there_is_room_again_when_it_is_said(
+    client: RedisClient, caller: str, redis_url: str, later: float
+) -> None:
     limiter = RedisRateLimiter(client, 7, 1000)
     # given a caller over the limit, at some time of the first window or the next
     await admitted(limiter, caller, 7)
@@ -202,7 +204,9 @@ async def test_an_admission_is_one_round_trip(redis_url: str, caller: str) -> No
         assert tap.commands[before:] == ["EVALSHA"]
 
 
-async def test_redis_keeps_two_small_keys_a_caller_and_not_for_ever(client: RedisClient, caller: str, redis_url: str) -> None:
+async def test_redis_keeps_two_small_keys_a_caller_and_not_for_ever(
+    client: RedisClient, caller: str, redis_url: str
+) -> None:
     limiter = RedisRateLimiter(client, 100, 50)
     await admitted(limiter, caller, 100)
     await age(redis_url, caller, 60)
@@ -230,11 +234,16 @@ async def test_a_redis_that_is_not_there_is_unavailable_at_once() -> None:
 
 
 @pytest.mark.parametrize("answer", [silence, says_that_it_is_loading, speaks_no_redis, hangs_up])
-async def test_a_broken_redis_is_called_once_and_then_skipped_for_a_while(answer: Handler, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_broken_redis_is_called_once_and_then_skipped_for_a_while(
+    answer: Handler, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("common.adapters.redis.client.PAUSE_SECONDS", HOUR)
     connections: list[float] = []
     limit_seconds = LIMIT_SECONDS if answer is silence else HOUR
-    async with Server(counted(answer, connections)) as server, connected(f"redis://{server.address}/0", limit_seconds) as client:
+    async with (
+        Server(counted(answer, connections)) as server,
+        connected(f"redis://{server.address}/0", limit_seconds) as client,
+    ):
         limiter = RedisRateLimiter(client, 10, 60)
         first = await unavailable(limiter.admit("alice"))
         later = [await unavailable(limiter.admit("alice")) for _ in range(20)]
@@ -248,7 +257,10 @@ async def test_a_broken_redis_is_called_once_and_then_skipped_for_a_while(answer
 async def test_the_cache_knows_of_an_outage_that_the_limiter_found(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("common.adapters.redis.client.PAUSE_SECONDS", 60)
     connections: list[float] = []
-    async with Server(counted(silence, connections)) as server, connected(f"redis://{server.address}/0", LIMIT_SECONDS) as client:
+    async with (
+        Server(counted(silence, connections)) as server,
+        connected(f"redis://{server.address}/0", LIMIT_SECONDS) as client,
+    ):
         await unavailable(RedisRateLimiter(client, 10, 60).admit("alice"))
 
         with pytest.raises(Unavailable):

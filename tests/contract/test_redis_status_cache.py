@@ -114,7 +114,10 @@ async def responds_piece_by_piece(reader: asyncio.StreamReader, writer: asyncio.
 @in_virtual_time
 async def test_a_redis_that_is_slow_at_each_step_is_unavailable_in_time(operation: Operation) -> None:
     # Choosing a database is a step of its own.
-    async with Server(responds_piece_by_piece) as server, opened_cache(f"redis://{server.address}/1", LIMIT_SECONDS) as cache:
+    async with (
+        Server(responds_piece_by_piece) as server,
+        opened_cache(f"redis://{server.address}/1", LIMIT_SECONDS) as cache,
+    ):
         await unavailable(operation(cache))
         assert now() == pytest.approx(LIMIT_SECONDS)
 
@@ -162,7 +165,8 @@ async def test_after_a_failure_nobody_waits_again(monkeypatch: pytest.MonkeyPatc
 
 
 async def test_it_works_again_soon_after_redis_does(to_redis: Handler) -> None:
-    port, put = free_port(), image()
+    port = free_port()
+    put = image()
     async with cache_at(f"127.0.0.1:{port}", limit_seconds=10) as cache:
         await unavailable(cache.put(put))
         pause_is_over_at = time.monotonic() + 3
@@ -190,7 +194,8 @@ async def test_kept_connections_that_died_cost_no_call(to_redis: Handler) -> Non
         await to_redis(reader, writer)
 
     async with Server(held_back) as server, cache_at(server.address, limit_seconds=5) as cache:
-        # Given several kept connections, all cut, as by a restart of Redis, and one of ours that tells when that has arrived,
+        # Given several kept connections, all cut, as by a restart of Redis, and one of ours that tells when that has
+        # arrived,
         callers = []
         for _ in range(5):
             callers.append(asyncio.create_task(cache.put(put)))
@@ -212,7 +217,8 @@ async def test_kept_connections_that_died_cost_no_call(to_redis: Handler) -> Non
 async def test_commands_that_share_a_round_trip_end_each_for_itself(redis_url: str) -> None:
     connections: list[float] = []
     async with Server(counted(proxy_to_redis(redis_url), connections)) as server:
-        client, key = RedisClient(f"redis://{server.address}/0", 5), f"test-{uuid4()}"
+        client = RedisClient(f"redis://{server.address}/0", 5)
+        key = f"test-{uuid4()}"
         try:
             await client.set(key, "no list")
             good = [asyncio.ensure_future(client.get(key)) for _ in range(3)]
@@ -234,7 +240,9 @@ async def test_commands_that_share_a_round_trip_end_each_for_itself(redis_url: s
             await client.aclose(close_connection_pool=True)
 
 
-@pytest.mark.parametrize("garbage", ["", "not JSON", "1 []", '1 {"version": 1}', '{"id": "of an earlier program"}', "\x80"])
+@pytest.mark.parametrize(
+    "garbage", ["", "not JSON", "1 []", '1 {"version": 1}', '{"id": "of an earlier program"}', "\x80"]
+)
 async def test_an_entry_that_cannot_be_decoded_is_replaced(redis_url: str, garbage: str) -> None:
     put = image()
     async with Redis.from_url(redis_url) as client:
@@ -250,7 +258,8 @@ async def test_it_works_on_a_redis_that_has_forgotten_the_script(redis_url: str)
     put = image()
     async with opened_cache(redis_url) as cache:
         await cache.put(put)
-        # Redis responds as it does after SCRIPT FLUSH, which would add to the commands that other tests count meanwhile.
+        # Redis responds as it does after SCRIPT FLUSH, which would add to the commands that other tests count
+        # meanwhile.
         cache._put.sha = "0" * 40
         put = image()
 
@@ -261,7 +270,8 @@ async def test_it_works_on_a_redis_that_has_forgotten_the_script(redis_url: str)
 async def test_a_check_finds_out_that_nothing_can_be_written(redis_url: str) -> None:
     """As in a replica, or where the disk is full: here it is the account that may not."""
     async with Redis.from_url(redis_url) as redis:
-        await redis.execute_command("ACL", "SETUSER", "reader", "on", ">secret", "~*", "&*", "+@all", "-@write")  # type: ignore[no-untyped-call]  # the SDK's gap
+        # the SDK's gap
+        await redis.execute_command("ACL", "SETUSER", "reader", "on", ">secret", "~*", "&*", "+@all", "-@write")  # type: ignore[no-untyped-call]
         try:
             async with opened_cache(redis_url.replace("://", "://reader:secret@")) as cache:
                 await unavailable(cache.check())

@@ -14,8 +14,12 @@ from tests.support import builders
 from tests.support.remakes import Library
 from tests.support.world import LEASE, RENDITIONS
 
-pytestmark = pytest.mark.parametrize("images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True)
-SMALL, MEDIUM, LARGE = "resize:200", "resize:400", "resize:800"
+pytestmark = pytest.mark.parametrize(
+    "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True
+)
+SMALL = "resize:200"
+MEDIUM = "resize:400"
+LARGE = "resize:800"
 
 
 class Account(Library):
@@ -59,11 +63,14 @@ async def test_remakes_at_once_take_only_the_room_that_is_left_and_keep_it_from_
     with pytest.raises(QuotaExceeded):
         await account.images.add(builders.image(size_bytes=1), LEASE, None, quota)
     await account.work()
-    assert await account.used() == sum(job.upload.size_bytes + job.result.size_bytes for job in await account.images.scan(None, 9))
+    assert await account.used() == sum(
+        job.upload.size_bytes + job.result.size_bytes for job in await account.images.scan(None, 9)
+    )
 
 
 async def test_a_later_request_takes_over_the_reservation(account):
-    image, before = await account.stored(SMALL), await account.used()
+    image = await account.stored(SMALL)
+    before = await account.used()
     await account.ask(image, MEDIUM, None)
     await account.ask(image, LARGE, before + growth(image, LARGE))
 
@@ -112,7 +119,8 @@ async def test_a_rendition_that_still_waits_needs_room_only_to_grow(account):
 
 
 async def test_a_release_that_knows_no_reservations_ends_them_too(account):
-    image, before = await account.stored(), await account.used()
+    image = await account.stored()
+    before = await account.used()
     await account.ask(image, LARGE, None)
     assert await account.used() > before
 

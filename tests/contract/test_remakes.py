@@ -1,4 +1,7 @@
-"""Remakes, from the request through a worker, on both databases. Readers never see a gap."""
+"""Remakes, from the request through a worker, on both databases.
+
+Readers never see a gap.
+"""
 
 import os
 import random
@@ -19,7 +22,15 @@ from common.domain.job import Account
 from common.domain.processing import parse
 from common.domain.rendition import AskedBy, FailureCode, ImageStatus
 from common.domain.report import Tally
-from common.errors import FileLost, ImageNotFound, QuotaExceeded, RemakePending, RenditionOfUpload, TooManyRenditions, Unavailable
+from common.errors import (
+    FileLost,
+    ImageNotFound,
+    QuotaExceeded,
+    RemakePending,
+    RenditionOfUpload,
+    TooManyRenditions,
+    Unavailable,
+)
 from common.ports.blob_store import Bucket
 from common.usecases.finish_deletion import finish_deletion, finish_due_deletions
 from common.usecases.free_results import delete_expired_results
@@ -33,9 +44,14 @@ from tests.support.remakes import Library
 from tests.support.world import ALICE, DISPATCH, LEASE, RENDITIONS, STALE
 from worker.jobs.dispatch_due import dispatch_due
 
-pytestmark = pytest.mark.parametrize("images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True)
+pytestmark = pytest.mark.parametrize(
+    "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True
+)
 # The upload's two renditions are named after their first steps.
-A, B, C, FACES = "resize:10", "resize:20", "resize:30", parse("redact:faces").canonical
+A = "resize:10"
+B = "resize:20"
+C = "resize:30"
+FACES = parse("redact:faces").canonical
 
 
 class Shelf(Library):
@@ -246,15 +262,23 @@ async def test_content_follows_a_remake_before_any_picture_is_made(shelf):
 
 
 async def test_a_borrowed_placeholder_follows_a_redaction_for_good(shelf):
-    original_only = Image.new(replace(await shelf.stored(), id=uuid7(), names={}), {}, Priority.NORMAL, datetime.now(UTC))
-    image, render = await store_upload(shelf.ports, original_only, shelf.upload.path, STALE, None, None), shelf.renderer.render
+    original_only = Image.new(
+        replace(await shelf.stored(), id=uuid7(), names={}), {}, Priority.NORMAL, datetime.now(UTC)
+    )
+    image = await store_upload(shelf.ports, original_only, shelf.upload.path, STALE, None, None)
+    render = shelf.renderer.render
 
     async def with_placeholder(source, target, steps, *rest, **how):
         size = {"width": image.width, "height": image.height}
         return replace(await render(source, target, steps, *rest), color="#000000", thumbhash=steps.canonical, **size)
 
     shelf.renderer.render = with_placeholder
-    for name, steps, placeholder in (("x", "flip", "flip"), ("x", FACES, FACES), ("whole", A, FACES), ("whole", B, FACES)):
+    for name, steps, placeholder in (
+        ("x", "flip", "flip"),
+        ("x", FACES, FACES),
+        ("whole", A, FACES),
+        ("whole", B, FACES),
+    ):
         await shelf.remake(image, name, steps)
         await shelf.drain()
         assert (await shelf.images.get(image.id)).kept_placeholder == ("#000000", placeholder)
@@ -302,20 +326,39 @@ async def test_a_lost_copy_does_not_cost_the_old_picture(shelf):
 
 
 class History:
-    """Random requests for one image, also in the middle of renders. `wanted`: the steps that each name must have in the end.
+    """Random requests for one image, also in the middle of renders.
 
-    `content`: the steps that the image's own result must have then, or None after a plain PUT has overtaken them."""
+    `wanted`: the steps that each name must have in the end.
+
+    `content`: the steps that the image's own result must have then, or None after a plain PUT has overtaken them.
+    """
 
     def __init__(self, shelf, image, seed):
-        self.shelf, self.image, self.dice = shelf, image, random.Random(seed)
-        self.wanted, self.shown, self.is_gone = {A: A, B: B}, {A, B}, False
+        self.shelf = shelf
+        self.image = image
+        self.dice = random.Random(seed)
+        self.wanted = {A: A, B: B}
+        self.shown = {A, B}
+        self.is_gone = False
         self.content = A
 
     async def request(self):
-        shelf, image = self.shelf, self.image
-        name, steps = self.dice.choice([A, B, "x", "y"]), self.dice.choice([A, B, C, FACES])
+        shelf = self.shelf
+        image = self.image
+        name = self.dice.choice([A, B, "x", "y"])
+        steps = self.dice.choice([A, B, C, FACES])
         with suppress(ImageNotFound, RemakePending, RenditionOfUpload):
-            ways = {"remake": 18, "put": 10, "again": 6, "link": 4, "free": 3, "delete": 3, "repair": 3, "replace": 1, "end": 0.5}
+            ways = {
+                "remake": 18,
+                "put": 10,
+                "again": 6,
+                "link": 4,
+                "free": 3,
+                "delete": 3,
+                "repair": 3,
+                "replace": 1,
+                "end": 0.5,
+            }
             match self.dice.choices([*ways], [*ways.values()])[0]:
                 case "remake":
                     await shelf.remake(image, name, steps)
@@ -354,7 +397,8 @@ class History:
         await self.shelf.images.add(replace(new, replaces=new.id), timedelta(0))
 
     async def end(self):
-        shelf, self.is_gone = self.shelf, True
+        shelf = self.shelf
+        self.is_gone = True
         if self.dice.random() < 0.5:
             await delete_image(shelf.ports, ALICE, self.image.id)
         else:
@@ -375,7 +419,8 @@ class History:
             assert (image.status, bool(image.result)) == (ImageStatus.COMPLETED, True)
             assert shown >= self.shown
             assert image.version > self.image.version or image == self.image
-            self.image, self.shown = image, shown
+            self.image = image
+            self.shown = shown
         await self.shelf.pictures()
 
 
@@ -384,7 +429,8 @@ async def test_random_histories_leave_no_gap_and_the_last_request_wins(shelf, se
     monkeypatch.setattr("common.domain.job.MANY_ATTEMPTS", 1000)
     image = await shelf.stored()
     await shelf.images.change(image.id, None, Change(key="a.jpg", sets_key=True))
-    history, errors = History(shelf, image, seed), []
+    history = History(shelf, image, seed)
+    errors = []
     shelf.renderer.meanwhile = history.during_render
     # A worker would take a failed assertion in a render for its own error, and try again.
     monkeypatch.setattr("worker.jobs.end_attempt.log", Mock(error=lambda _, exc_info: errors.append(exc_info)))

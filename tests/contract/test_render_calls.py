@@ -66,10 +66,17 @@ def valkey(tmp_path_factory):
 
 
 class Worker:
-    """Replies with the original. It holds requests whose processing begins with `slow`, until `go` is set."""
+    """Replies with the original.
+
+    It holds requests whose processing begins with `slow`, until `go` is set.
+    """
 
     def __init__(self, calls, blobs):
-        self.seen, self.request_ids, self.go, self.stop, self._blobs = [], [], asyncio.Event(), asyncio.Event(), blobs
+        self.seen = []
+        self.request_ids = []
+        self.go = asyncio.Event()
+        self.stop = asyncio.Event()
+        self._blobs = blobs
         self.timings = {}
         self.task = asyncio.create_task(calls.serve(self._handle, 1, self.stop))
 
@@ -111,7 +118,12 @@ class Worker:
 @pytest.fixture
 async def stack(request, valkey, migrated, tmp_path):
     kind, (url, admin), blobs = getattr(request, "param", "redis"), valkey, FileBlobStore(tmp_path / "blobs")
-    rules = (Path(__file__).parents[2] / "accounts/redis.acl").read_text().replace("${app_redis_password}", "secret").split()
+    rules = (
+        (Path(__file__).parents[2] / "accounts/redis.acl")
+        .read_text()
+        .replace("${app_redis_password}", "secret")
+        .split()
+    )
     admin.execute_command("ACL", "SETUSER", rules[1], "reset", *rules[2:])
     admin.flushall()
     postgres = await migrated("postgres")
@@ -122,7 +134,8 @@ async def stack(request, valkey, migrated, tmp_path):
         def open_calls(redis_url=NO_REDIS if kind == "table" else url, timeout_seconds=60):
             if shared:
                 return shared
-            client, database = RedisClient(redis_url, 5), Database(postgres, 4, 20)
+            client = RedisClient(redis_url, 5)
+            database = Database(postgres, 4, 20)
             calls = RemoteRenderCalls(RedisCallQueue(client), SqlCallQueue(database), blobs, timeout_seconds)
             exits.push_async_callback(client.aclose, close_connection_pool=True)
             exits.push_async_callback(database.close)
@@ -184,7 +197,9 @@ async def test_a_worker_gets_the_request_and_the_gateway_its_reply(stack, tmp_pa
         assert await stack.picture_of(replace(request, original=tmp_path / "file")) == b"two\nlines"
     assert (replace(worker.seen[0], original=b"pixels"), worker.request_ids) == (request, ["r1"])
     assert (await stack.gateway.call(request)).made_at == MADE_AT
-    assert await stack.gateway.call(request_for("corrupt")) == Failure(code=FailureCode.CORRUPT_IMAGE, detail="No\npicture.")
+    assert await stack.gateway.call(request_for("corrupt")) == Failure(
+        code=FailureCode.CORRUPT_IMAGE, detail="No\npicture."
+    )
     with pytest.raises(Unavailable, match="object store"):
         await stack.gateway.call(request_for("outage"))
     assert await stack.gateway.waiting() == 0
@@ -213,7 +228,8 @@ async def test_a_worker_that_stops_finishes_its_requests(stack):
 @everywhere
 async def test_requests_that_queue_in_a_gateway_count_as_waiting(stack, monkeypatch):
     monkeypatch.setattr(gateway_side, "REPORT_SECONDS", 0.01)
-    gateway, worker = stack.open_calls(), stack.start_worker()
+    gateway = stack.open_calls()
+    worker = stack.start_worker()
     gateway.report_queued(52)
     await stack.until_waiting(52)
 
@@ -342,7 +358,8 @@ async def test_a_call_without_a_worker_ends(stack):
 
 @between_processes
 async def test_a_large_file_goes_through_the_store_and_is_deleted(stack):
-    worker, large = stack.start_worker(), bytes(MAX_FILE_BYTES + 1)
+    worker = stack.start_worker()
+    large = bytes(MAX_FILE_BYTES + 1)
     assert await stack.picture_of(request_for("a", original=large)) == large
     assert worker.seen[0].original.key.startswith("uploads/")
 
@@ -353,7 +370,8 @@ async def test_a_large_file_goes_through_the_store_and_is_deleted(stack):
 
 
 async def test_files_in_redis_expire_and_have_a_limit(stack):
-    worker, file = stack.start_worker(), bytes(MAX_FILE_BYTES)
+    worker = stack.start_worker()
+    file = bytes(MAX_FILE_BYTES)
     calls = asyncio.gather(*(stack.picture_of(request_for(f"slow{n}", original=file)) for n in range(6)))
     await stack.until_waiting(6)
     assert all(stack.admin.pttl(key) != -1 for key in stack.admin.scan_iter())
@@ -364,7 +382,8 @@ async def test_files_in_redis_expire_and_have_a_limit(stack):
 
 async def test_replies_that_nobody_collects_have_a_limit(valkey, stack):
     async with RedisClient(valkey[0], 5) as client:
-        queue, stored = RedisCallQueue(client), []
+        queue = RedisCallQueue(client)
+        stored = []
         for _ in range(5):
             await queue.add(call_id := uuid4(), "ann", b"request", 60)
             stored.append(await queue.reply(call_id, b"{}\n" + bytes(MAX_FILE_BYTES)))
@@ -428,12 +447,16 @@ async def test_only_a_worker_that_lacks_the_edition_renders_the_stand_in(stack):
         stand_in = StandIn(edition=edition, large_key="large/other", leeway=Leeway.NONE)
         reply = await stack.gateway.call(replace(request_for("a"), leeway=Leeway.ORIGINAL, stand_in=stand_in))
         assert reply.edition == LATEST_EDITION
-    assert [(each.large_key, each.leeway) for each in worker.seen] == [("large/a", Leeway.ORIGINAL), ("large/other", Leeway.NONE)]
+    assert [(each.large_key, each.leeway) for each in worker.seen] == [
+        ("large/a", Leeway.ORIGINAL),
+        ("large/other", Leeway.NONE),
+    ]
 
 
 @between_processes
 async def test_a_released_call_and_later_ones_go_to_another_worker(stack):
-    has_failed, stop = asyncio.Event(), asyncio.Event()
+    has_failed = asyncio.Event()
+    stop = asyncio.Event()
 
     async def should_release(_):
         health.defers_to_peers = True
@@ -453,7 +476,10 @@ async def test_a_released_call_and_later_ones_go_to_another_worker(stack):
 
     healthy.stop.set()
     await healthy.task
-    health.defers_to_peers, handle.side_effect = False, [failure := Failure(code=FailureCode.CORRUPT_IMAGE, detail="Cut.")]
+    health.defers_to_peers, handle.side_effect = (
+        False,
+        [failure := Failure(code=FailureCode.CORRUPT_IMAGE, detail="Cut.")],
+    )
     assert await stack.gateway.call(request_for("c")) == failure
     stop.set()
     await serving
@@ -461,7 +487,9 @@ async def test_a_released_call_and_later_ones_go_to_another_worker(stack):
 
 @between_processes
 async def test_a_worker_that_defers_to_peers_releases_a_call_that_hangs(stack):
-    health, hangs, stop = SimpleNamespace(defers_to_peers=False), asyncio.Event(), asyncio.Event()
+    health = SimpleNamespace(defers_to_peers=False)
+    hangs = asyncio.Event()
+    stop = asyncio.Event()
 
     async def hang(_):
         hangs.set()
@@ -479,7 +507,8 @@ async def test_a_worker_that_defers_to_peers_releases_a_call_that_hangs(stack):
 
 @between_processes
 async def test_a_call_that_is_passed_on_waits_for_another_kind_and_delays_no_other(stack):
-    stop, failure = asyncio.Event(), Failure(code=FailureCode.CORRUPT_IMAGE, detail="Cut.")
+    stop = asyncio.Event()
+    failure = Failure(code=FailureCode.CORRUPT_IMAGE, detail="Cut.")
     handle = AsyncMock(side_effect=[PassedOn("fonts", "kind-1 kind-2"), failure])
     serving = asyncio.create_task(stack.open_calls().serve(handle, 1, stop, kind=lambda: "kind-2"))
     passed = asyncio.create_task(stack.picture_of(request_for("a")))
@@ -496,8 +525,11 @@ async def test_a_call_that_is_passed_on_waits_for_another_kind_and_delays_no_oth
 
 @between_processes
 async def test_passed_calls_free_the_gateways_slots_have_a_limit_and_end_when_their_worker_is_gone(stack):
-    live, stop, attempts = [a_report(abilities="the extra pdf")], asyncio.Event(), []
-    measured, failure = Measured(width=1, height=1, pages=1), Failure(code=FailureCode.CORRUPT_IMAGE, detail="No extra.")
+    live = [a_report(abilities="the extra pdf")]
+    stop = asyncio.Event()
+    attempts = []
+    measured = Measured(width=1, height=1, pages=1)
+    failure = Failure(code=FailureCode.CORRUPT_IMAGE, detail="No extra.")
     ports = SimpleNamespace(renders=stack.gateway, reports=SimpleNamespace(live_reports=AsyncMock(return_value=live)))
     limits = GatewayLimits(load(worker_processes=1))
     limits.passed_calls = Limit("passed calls", Shares(9, 9, size_each=3, queue_each=2))

@@ -145,7 +145,9 @@ async def test_the_status_is_that_of_all_together(
     assert (found.completed_at is not None) == (together is COMPLETED)
     assert found.version > upload.version or together is UPLOADED
     for status in ImageStatus:
-        assert await images.page(ListFilter(status=status), before=None, limit=5) == ([found] if status is together else [])
+        assert await images.page(ListFilter(status=status), before=None, limit=5) == (
+            [found] if status is together else []
+        )
     failures = await images.failures(owner="alice", before=None, limit=5)
     assert len(failures) == (first, second).count(FAILED)
 
@@ -170,7 +172,9 @@ async def test_a_page_of_very_many_renditions_ends_early(
     monkeypatch.setattr("common.adapters.sql.images.catalog.PAGE_ROWS", 10)
     monkeypatch.setattr("tests.support.fake_stores.PAGE_ROWS", 10)
     names = dict.fromkeys("abc", "flip")
-    uploads = [image(processing="flip", names=names) if are_alike else several("flip", "mirror", "resize:1") for _ in range(8)]
+    uploads = [
+        image(processing="flip", names=names) if are_alike else several("flip", "mirror", "resize:1") for _ in range(8)
+    ]
     stored = [(await images.add(upload, HOUR)).image for upload in uploads][::-1]
 
     found = list[Image]()
@@ -242,7 +246,9 @@ async def test_there_are_limits(images: AllStores) -> None:
     with pytest.raises(QuotaExceeded):
         await images.add_rendition(rendition_of(upload, "resize:3", expected_bytes=51), None, HOUR, 9, 150)
     assert await images.add_rendition(rendition_of(upload, "resize:2"), None, HOUR, 2, 1) is not None
-    assert await images.add_rendition(rendition_of(upload, "resize:3", expected_bytes=50), None, HOUR, 9, 150) is not None
+    assert (
+        await images.add_rendition(rendition_of(upload, "resize:3", expected_bytes=50), None, HOUR, 9, 150) is not None
+    )
     assert await images.usage("alice") == Usage(images=1, stored_bytes=150)
     with pytest.raises(QuotaExceeded):
         await images.add(image(size_bytes=1), HOUR, None, 150)
@@ -312,7 +318,8 @@ async def test_failed_renditions_that_are_tried_again_at_once_do_not_get_past_a_
 
 async def test_a_link_does_not_take_its_owners_rendition_out_of_its_queue(images: AllStores) -> None:
     upload = await added(images)
-    own, linked = rendition_of(upload, "flip"), rendition_of(upload, "mirror", asked_by=AskedBy.LINK, priority=Priority.HIGH)
+    own = rendition_of(upload, "flip")
+    linked = rendition_of(upload, "mirror", asked_by=AskedBy.LINK, priority=Priority.HIGH)
     await images.complete(upload.id, (await claimed(images, upload)).fence, RESULT)
     for row in (own, linked):
         await images.add_rendition(row, None, HOUR, 10)
@@ -325,7 +332,9 @@ async def test_a_link_does_not_take_its_owners_rendition_out_of_its_queue(images
     assert [row.id for row in await images.claim_others(found, HOUR)] == [linked.id]
 
 
-async def test_of_renditions_that_are_queued_at_the_same_moment_one_waits_for_its_owners_turn(images: AllStores) -> None:
+async def test_of_renditions_that_are_queued_at_the_same_moment_one_waits_for_its_owners_turn(
+    images: AllStores,
+) -> None:
     for _ in range(20):
         upload = (await images.add(several("resize:800", "resize:400", "resize:200"), HOUR)).image
 

@@ -52,7 +52,8 @@ async def test_by_key_finds_the_owners_image_with_all_of_its_upload(images):
 
 
 async def test_mark_purged_keeps_the_version_and_leaves_uploads_alone(images):
-    copy, upload = await add(images, "a", copy=COPY), await add(images, "a", owner="bob")
+    copy = await add(images, "a", copy=COPY)
+    upload = await add(images, "a", owner="bob")
     later = OriginCopy(validator="", checked_at=COPY.checked_at + HOUR).purged(COPY.checked_at + 2 * HOUR)
     for each in (copy, upload):
         await images.mark_purged(each.id, later)
@@ -65,12 +66,15 @@ async def test_mark_purged_keeps_the_version_and_leaves_uploads_alone(images):
     ("held_by", "replaces"), [(None, None), (COPY, None), (None, uuid7())], ids=["upload", "copy", "replacing"]
 )
 async def test_a_copy_yields_to_the_holder(images, held_by, replaces):
-    first, second = await add(images, "a", copy=held_by), new("b", copy=COPY, replaces=replaces)
+    first = await add(images, "a", copy=held_by)
+    second = new("b", copy=COPY, replaces=replaces)
     assert (await images.add(second, HOUR)).image.id == first.id
     assert await images.get(second.id) is None
 
 
-@pytest.mark.parametrize(("content", "replaces"), [("a", None), ("b", None), ("b", uuid7())], ids=["same", "other", "replacing"])
+@pytest.mark.parametrize(
+    ("content", "replaces"), [("a", None), ("b", None), ("b", uuid7())], ids=["same", "other", "replacing"]
+)
 async def test_an_upload_takes_a_copys_key_and_labels_once_it_is_readable(images, content, replaces):
     copy = await add(images, "a", copy=COPY, **LABELS)
     await end(images, await add(images, "f", replaces=replaces), well=False)
@@ -84,12 +88,17 @@ async def test_an_upload_takes_a_copys_key_and_labels_once_it_is_readable(images
 async def test_an_upload_of_a_decoded_copys_bytes_wins_at_once(images):
     copy = await add(images, "a", copy=COPY, **LABELS)
     size = await images.add_rendition(size_of(copy), None, HOUR, 10)
-    await images.complete(size.id, (await images.claim(size.id, HOUR)).fence, replace(RESULT, color="#ff0000", thumbhash="abcd"))
+    await images.complete(
+        size.id, (await images.claim(size.id, HOUR)).fence, replace(RESULT, color="#ff0000", thumbhash="abcd")
+    )
     outcome = await images.add(new("a"), HOUR)
-    upload, found = outcome.image, await images.by_key("alice", KEY)
+    upload = outcome.image
+    found = await images.by_key("alice", KEY)
     assert (upload.key, upload.replaces, upload.status) == (KEY, None, ImageStatus.COMPLETED)
     assert (found.id, labels(found)) == (upload.id, LABELS)
-    assert [(each.id, each.deleted, each.version > copy.version) for each in outcome.displaced] == [(copy.id, True, True)]
+    assert [(each.id, each.deleted, each.version > copy.version) for each in outcome.displaced] == [
+        (copy.id, True, True)
+    ]
     assert await deleted(images) == {copy.id, size.id}
 
 
@@ -128,13 +137,17 @@ async def test_withdrawing_leaves_an_upload_alone(images):
 
 @pytest.mark.parametrize("work", WORK)
 async def test_new_bytes_take_the_labels_and_leave_a_copy_that_is_in_use(images, work):
-    old, image = await add(images, "a", copy=COPY), await replacing(images, "b", copy=COPY)
+    old = await add(images, "a", copy=COPY)
+    image = await replacing(images, "b", copy=COPY)
     await WORK[work](images, old)
     before = await images.get(old.id)
     await end(images, image)
-    found, left = await images.by_key("alice", KEY), await images.get(old.id)
+    found = await images.by_key("alice", KEY)
+    left = await images.get(old.id)
     assert (found.id, labels(found)) == (image.id, labels(before))
-    assert (left and (left.key, left.former_key)) == ((None, KEY) if work in ("name", "issued link", "served link") else None)
+    assert (left and (left.key, left.former_key)) == (
+        (None, KEY) if work in ("name", "issued link", "served link") else None
+    )
 
 
 async def test_a_copy_stays_if_the_upload_has_other_labels(images):
@@ -178,9 +191,11 @@ async def test_a_replacement_without_renditions_waits_and_then_gets_the_key(imag
     assert (held.id, await holder(images)) == (image.id, old.id)
 
     outcome = await images.complete(held.id, held.fence, RESULT)
-    done, affected = outcome.job, outcome.affected
+    done = outcome.job
+    affected = outcome.affected
 
-    now, before = await images.get(image.id), await images.get(old.id)
+    now = await images.get(image.id)
+    before = await images.get(old.id)
     assert (done.upload.key, done.result, done.version) == (KEY, None, now.version)
     assert (now.key, now.replaces, now.status, now.renditions) == (KEY, old.id, ImageStatus.COMPLETED, ())
     assert (before.key, before.version, affected) == (None, old.version + 1, [before])
@@ -188,7 +203,8 @@ async def test_a_replacement_without_renditions_waits_and_then_gets_the_key(imag
 
 @pytest.mark.parametrize("last", [0, 1])
 async def test_the_key_passes_with_the_last_rendition_of_the_upload(images, last):
-    old, image = await add(images, "a"), await replacing(images, "b", *TWO)
+    old = await add(images, "a")
+    image = await replacing(images, "b", *TWO)
     await images.add_rendition(rendition_of(image, "resize:30", asked_by=AskedBy.LINK), None, HOUR, 10)
     await end(images, image.renditions[1 - last])
     assert await holder(images) == old.id
@@ -197,14 +213,17 @@ async def test_the_key_passes_with_the_last_rendition_of_the_upload(images, last
 
 
 async def test_replaced_images_record_their_former_key(images):
-    first, overtaken, last = await add(images, "a"), await replacing(images, "b"), await replacing(images, "c")
+    first = await add(images, "a")
+    overtaken = await replacing(images, "b")
+    last = await replacing(images, "c")
     for each in (last, overtaken):
         await end(images, each)
     assert [(await images.get(each.id)).former_key for each in (first, overtaken, last)] == [KEY, KEY, None]
 
 
 async def test_a_late_worker_passes_no_key_on(images):
-    old, image = await add(images, "a"), await replacing(images, "b")
+    old = await add(images, "a")
+    image = await replacing(images, "b")
     held = await images.claim(image.id, HOUR)
     assert await images.complete(held.id, held.fence - 1, RESULT) is None
     await images.mark_deleted(image.id, None, HOUR)
@@ -214,17 +233,21 @@ async def test_a_late_worker_passes_no_key_on(images):
 
 @pytest.mark.parametrize("own", [{}, {"tags": ("new",)}, {"metadata": {"b": 2}}], ids=["nothing", "tags", "metadata"])
 async def test_a_replacement_inherits_the_labels_that_it_lacks(images, own):
-    old, image = await add(images, "a", metadata={"a": 1}), await replacing(images, "b", **own)
+    old = await add(images, "a", metadata={"a": 1})
+    image = await replacing(images, "b", **own)
     await images.change(old.id, None, Change(tags=("old",)))
     await end(images, image)
     found = await images.get(image.id)
     assert {"tags": found.tags, "metadata": found.metadata} == {"tags": ("old",), "metadata": {"a": 1}} | own
-    assert image.id in [each.id for each in await images.page(ListFilter(owner="alice", tags=found.tags), before=None, limit=9)]
+    assert image.id in [
+        each.id for each in await images.page(ListFilter(owner="alice", tags=found.tags), before=None, limit=9)
+    ]
 
 
 @pytest.mark.parametrize("is_overtaken", [False, True])
 async def test_a_failed_replacement_changes_nothing_until_it_is_retried(images, is_overtaken):
-    old, image = await add(images, "a"), await replacing(images, "b")
+    old = await add(images, "a")
+    image = await replacing(images, "b")
     assert (await end(images, image, well=False))[1] == []
     failed = await images.get(image.id)
     assert (failed.status, failed.failure, await holder(images)) == (ImageStatus.FAILED, FAILURE, old.id)
@@ -241,8 +264,12 @@ async def test_the_one_accepted_or_fetched_last_ends_with_the_key(images, copy):
     await add(images, "f", copy=copy)
     for number, order in enumerate(permutations(range(3))):
         # The gateways' clocks disagree.
-        fetches = [copy and replace(copy, checked_at=copy.checked_at + (3 * number + each) * HOUR) for each in (3, 2, 1)]
-        made = [new(f"{number}{letter}", copy=each, replaces=uuid7()) for letter, each in zip("abc", fetches, strict=True)][::-1]
+        fetches = [
+            copy and replace(copy, checked_at=copy.checked_at + (3 * number + each) * HOUR) for each in (3, 2, 1)
+        ]
+        made = [
+            new(f"{number}{letter}", copy=each, replaces=uuid7()) for letter, each in zip("abc", fetches, strict=True)
+        ][::-1]
         for each in made:
             await images.add(each, HOUR)
         for place in order:
@@ -253,7 +280,8 @@ async def test_the_one_accepted_or_fetched_last_ends_with_the_key(images, copy):
 
 
 async def test_sending_the_holders_bytes_again_overtakes_a_replacement(images):
-    old, image = await add(images, "a"), await replacing(images, "b")
+    old = await add(images, "a")
+    image = await replacing(images, "b")
     await replacing(images, "a")
     await end(images, image)
     assert await holder(images) == old.id
@@ -265,7 +293,8 @@ async def test_sending_the_holders_bytes_again_overtakes_a_replacement(images):
     ids=["free", "later upload", "later copy", "copy, free", "copy, upload"],
 )
 async def test_after_the_holder_was_deleted(images, mine, meanwhile, gets_key):
-    old, image = await add(images, "a", copy=mine), await replacing(images, "b", copy=mine)
+    old = await add(images, "a", copy=mine)
+    image = await replacing(images, "b", copy=mine)
     await images.mark_deleted(old.id, None, HOUR)
     other = None if meanwhile is None else await add(images, "c", **meanwhile)
     await end(images, image)
@@ -276,7 +305,8 @@ async def test_after_the_holder_was_deleted(images, mine, meanwhile, gets_key):
 
 @pytest.mark.parametrize("well", [True, False])
 async def test_of_a_copy_and_its_replacement_one_stays(images, well):
-    old, image = await add(images, "a", copy=COPY), await replacing(images, "b", copy=COPY)
+    old = await add(images, "a", copy=COPY)
+    image = await replacing(images, "b", copy=COPY)
     ended, affected = await end(images, image, well=well)
     await images.finish(ended.id, ended.fence)
     stays, goes = (image, old) if well else (old, image)
@@ -287,7 +317,9 @@ async def test_of_a_copy_and_its_replacement_one_stays(images, well):
 async def test_a_second_copy_of_the_same_bytes_keeps_the_first(images):
     await add(images, "a", copy=COPY)
     fetches = [replace(COPY, checked_at=COPY.checked_at + each * HOUR) for each in (1, 2, 3)]
-    first, between, second = [await replacing(images, content, copy=each) for content, each in zip("bcb", fetches, strict=True)]
+    first, between, second = [
+        await replacing(images, content, copy=each) for content, each in zip("bcb", fetches, strict=True)
+    ]
     for each in (first, second, between):
         await end(images, each)
     assert await holder(images) == first.id
@@ -306,19 +338,28 @@ async def test_a_copy_has_no_quota_and_takes_none(images):
     copy = (await images.add(new("a", *TWO, copy=COPY), HOUR, None, 1)).image
     await end(images, copy)
     assert await images.usage("alice") == Usage(images=1, stored_bytes=0)
-    await images.add_rendition(rendition_of(copy, "resize:30", asked_by=AskedBy.NAME, expected_bytes=7), "own", HOUR, 10)
+    await images.add_rendition(
+        rendition_of(copy, "resize:30", asked_by=AskedBy.NAME, expected_bytes=7), "own", HOUR, 10
+    )
     assert (await images.usage("alice")).stored_bytes == 7
 
 
 @on_sql
 async def test_a_replacement_has_the_usual_events(images):
     old = await add(images, "a", copy=COPY)
-    good, bad = await replacing(images, "b", copy=COPY), await replacing(images, "c", copy=COPY)
+    good = await replacing(images, "b", copy=COPY)
+    bad = await replacing(images, "c", copy=COPY)
     await end(images, good)
     await end(images, bad, well=False)
     rows = await images.execute(select(EVENTS.c.image_id, EVENTS.c.type))
-    types = {old.id: ("completed", "deleted", "invalidated"), good.id: ("completed",), bad.id: ("failed", "deleted", "invalidated")}
-    assert sorted(map(tuple, rows)) == sorted((each, f"image.{kind}") for each, kinds in types.items() for kind in kinds)
+    types = {
+        old.id: ("completed", "deleted", "invalidated"),
+        good.id: ("completed",),
+        bad.id: ("failed", "deleted", "invalidated"),
+    }
+    assert sorted(map(tuple, rows)) == sorted(
+        (each, f"image.{kind}") for each, kinds in types.items() for kind in kinds
+    )
 
 
 @on_sql
@@ -372,7 +413,8 @@ async def test_concurrent_completions_leave_the_last_and_the_key_is_never_free(i
 async def test_a_completion_races_with_deletion_uploads_and_new_sizes(images):
     for number in range(8):
         old = await add(images, "a", *TWO, copy=COPY)
-        image, upload = await replacing(images, "b", copy=COPY), new("c")
+        image = await replacing(images, "b", copy=COPY)
+        upload = new("c")
         racers = [
             end(images, image),
             images.add(upload, HOUR, None, 10**9),
@@ -407,7 +449,12 @@ async def test_versions_of_a_key(images):
 
 
 async def test_bytes_under_a_prefix(images):
-    for owner, key, size_bytes in (("alice", "a/1", 5), ("alice", "a/b/2", 100), ("alice", "ab", 1000), ("bob", "a/1", 1000)):
+    for owner, key, size_bytes in (
+        ("alice", "a/1", 5),
+        ("alice", "a/b/2", 100),
+        ("alice", "ab", 1000),
+        ("bob", "a/1", 1000),
+    ):
         upload = job(owner=owner, key=key, size_bytes=size_bytes).upload
         await images.add(Image.new(upload, {}, Priority.NORMAL, datetime.now(UTC)), HOUR)
     assert (await images.bytes_under("alice", "a/", 10), await images.bytes_under("alice", "b/", 10)) == (110, 0)

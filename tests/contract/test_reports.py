@@ -14,14 +14,18 @@ from tests.support.builders import cause, several
 from tests.support.fake_reports import a_report
 from tests.support.image_stores import ERROR, FAILURE, HOUR, PAST, added, claimed, completed, failed, queued
 
-pytestmark = pytest.mark.parametrize("images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True)
+pytestmark = pytest.mark.parametrize(
+    "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True
+)
 R = WORKER_REPORTS.c
 
 
 async def age_reports(images, minutes):
     for row in await images.database.execute(select(WORKER_REPORTS).order_by(R.minute)):
         earlier = {"minute": row.minute - minutes, "seen_at": row.seen_at - timedelta(minutes=minutes)}
-        await images.database.execute(update(WORKER_REPORTS).where(R.id == row.id, R.minute == row.minute).values(earlier))
+        await images.database.execute(
+            update(WORKER_REPORTS).where(R.id == row.id, R.minute == row.minute).values(earlier)
+        )
 
 
 async def test_repeated_and_late_reports_count_once(images):
@@ -84,7 +88,9 @@ async def test_jobs_are_counted_by_whether_a_worker_could_take_them(images):
 async def test_failures_are_counted_by_their_code(images):
     await failed(images)
     image = (await images.add(several("flip", "mirror", "grayscale"), HOUR)).image
-    for each, failure in zip(jobs_of(image), (FAILURE, FAILURE, Failure(code=FailureCode.MISSING_FONT, detail="")), strict=True):
+    for each, failure in zip(
+        jobs_of(image), (FAILURE, FAILURE, Failure(code=FailureCode.MISSING_FONT, detail="")), strict=True
+    ):
         job = await images.claim(each.id, HOUR)
         await images.fail(job.id, job.fence, failure, HOUR)
 
@@ -99,7 +105,12 @@ async def test_failures_are_counted_by_their_code(images):
 
 async def test_a_worker_is_live_by_its_last_report(images):
     peer = a_report()
-    states = [({}, True), ({"reaches_store": False}, True), ({"has_stopped": True}, False), ({"reaches_store": True}, True)]
+    states = [
+        ({}, True),
+        ({"reaches_store": False}, True),
+        ({"has_stopped": True}, False),
+        ({"reaches_store": True}, True),
+    ]
     for number, (state, is_live) in enumerate([({"fault": "is full"}, True), *states]):
         await images.save_report(report := replace(peer, number=number, **state))
         await age_reports(images, 3)

@@ -8,7 +8,8 @@ from common.domain.image_keys import has_lost_target
 from tests.contract.keyed_images import KEY, add, end, holder, new, replacing
 from tests.support.image_stores import HOUR
 
-TRASH, RESTORE = Change(trashed=True), Change(trashed=False)
+TRASH = Change(trashed=True)
+RESTORE = Change(trashed=False)
 REMOVALS = ("deleted", "trashed", "moved")
 
 
@@ -20,9 +21,14 @@ async def remove(images, image, how):
 
 
 async def retried_chain(images, *, is_cancelled=True, clocks_agree=True):
-    """Returns four versions. The second has the key. The third was to replace the first, and the fourth the second."""
+    """Returns four versions.
+
+    The second has the key. The third was to replace the first, and the fourth the second.
+    """
     first = await add(images, "a")
-    second, third = sorted((new(each, replaces=uuid7()) for each in "bc"), key=lambda each: each.id, reverse=not clocks_agree)
+    second, third = sorted(
+        (new(each, replaces=uuid7()) for each in "bc"), key=lambda each: each.id, reverse=not clocks_agree
+    )
     for each in second, third:
         await images.add(each, HOUR)
     await end(images, second)
@@ -54,7 +60,8 @@ async def test_earlier_versions_may_be_removed_meanwhile(images, how):
 
 
 def test_the_ids_decide_once_the_rows_of_earlier_versions_are_gone():
-    first, second = uuid7(), uuid7()
+    first = uuid7()
+    second = uuid7()
     third = new("c", replaces=first)
 
     assert not has_lost_target(new("d", replaces=second), third, [third.id])

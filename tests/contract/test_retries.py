@@ -36,7 +36,10 @@ async def end(images, job_id, code):
 
 
 async def ended(images, *codes, owner="alice"):
-    """Returns an image with a rendition for each code. None stands for a completed one."""
+    """Returns an image with a rendition for each code.
+
+    None stands for a completed one.
+    """
     image = several(*("flip", "mirror", "grayscale")[: len(codes)], owner=owner)
     await images.add(image, HOUR)
     for rendition, code in zip(image.renditions, codes, strict=True):
@@ -76,7 +79,8 @@ async def test_an_accounts_own_quota_limits_a_retry(world, images):
 
 
 async def test_an_owners_retry_has_the_limits_of_a_new_rendition(world, images, monkeypatch):
-    image, gateway = await ended(images, "time-limit"), world.app.state.gateway
+    image = await ended(images, "time-limit")
+    gateway = world.app.state.gateway
     gateway.renditions = replace(gateway.renditions, max_stored_bytes=image.size_bytes + 1)
     assert slug(await retry(world, image))[1] == "quota-exceeded"
 
@@ -89,7 +93,8 @@ async def test_an_owners_retry_has_the_limits_of_a_new_rendition(world, images, 
 
 
 async def test_retried_renditions_count_for_the_quota_together(images):
-    image, now = await ended(images, "time-limit", "time-limit"), datetime.now(UTC)
+    image = await ended(images, "time-limit", "time-limit")
+    now = datetime.now(UTC)
     expected = {image.renditions[0].id: 10, image.renditions[1].id: 20}
 
     with pytest.raises(QuotaExceeded):
@@ -113,7 +118,13 @@ async def test_a_pass_tries_each_job_once_although_it_fails_again(world, images,
     last = await world.http.post(RETRIES, headers=ADMIN, json=going_on)
 
     assert (first["jobs"], last.status_code, last.json()) == (2, 202, {"jobs": 2, "next_cursor": None})
-    assert [(await images.job(each.id)).status for each in (other, *found)] == ["failed", "queued", "queued", "failed", "failed"]
+    assert [(await images.job(each.id)).status for each in (other, *found)] == [
+        "failed",
+        "queued",
+        "queued",
+        "failed",
+        "failed",
+    ]
 
 
 async def test_without_a_body_all_are_retried_in_one_write_and_readers_see_it(world, images, monkeypatch):
@@ -144,7 +155,10 @@ async def test_codes_that_are_stored_alike_are_told_apart(images):
     image = await ended(images, *codes)
 
     for code, rendition in zip(codes, image.renditions, strict=True):
-        assert await images.job_ids(JobSelection(state="failed", code=code), before=None, limit=5) == ([rendition.id], None)
+        assert await images.job_ids(JobSelection(state="failed", code=code), before=None, limit=5) == (
+            [rendition.id],
+            None,
+        )
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,8 @@ from tests.support.builders import image
 from tests.support.gateway import ADMIN, ALICE
 from tests.support.image_stores import HOUR, RESULT
 
-IMAGES, TAGS = "/api/v1/images", "/api/v1/tags"
+IMAGES = "/api/v1/images"
+TAGS = "/api/v1/tags"
 # What LIKE, GLOB, JSON and regular expressions read specially, and letters with several forms.
 PIECES = [
     *"aIks%_\\\"',[]{}:/*?^$.-(| éÉİıßſﬁΣςσΐᾳКк\u212a한😀",
@@ -53,12 +54,26 @@ async def test_each_word_is_in_the_name_the_key_a_tag_or_the_alt_text(world):
 
 async def test_accents_width_and_the_kind_of_apostrophe_are_ignored(images):
     alt = "l\u2019e\u0301te\u0301 \uff21\uff14 \uff76\uff9e\uff7d 한국 καρέκλα"
-    one = await added(images, filename="Crème brûlée.png", key="Łódź/1", tags=("don't", "cœur", "ærø"), metadata={"alt": alt})
+    one = await added(
+        images, filename="Crème brûlée.png", key="Łódź/1", tags=("don't", "cœur", "ærø"), metadata={"alt": alt}
+    )
 
     async def found(q):
         return [each.id for each in await images.page(ListFilter(owner="alice", words=q.split()), before=None, limit=9)]
 
-    for q in ("creme brulee", "CRÊME", "lodz/", "l'ete", "don\u2019t", "don\u00b4t", "a4", "\uff43reme", "ガス", "한", "καρεκλα"):
+    for q in (
+        "creme brulee",
+        "CRÊME",
+        "lodz/",
+        "l'ete",
+        "don\u2019t",
+        "don\u00b4t",
+        "a4",
+        "\uff43reme",
+        "ガス",
+        "한",
+        "καρεκλα",
+    ):
         assert await found(q) == [one], q
     assert await found("coeur AERO") == [one]
     for q in ("カス", "하", "cremes"):
@@ -66,7 +81,10 @@ async def test_accents_width_and_the_kind_of_apostrophe_are_ignored(images):
 
 
 async def test_a_stack_of_marks_is_dropped_before_it_is_normalized(images):
-    """Normalizing would sort the marks, in quadratic time. These are no accents, so a few of them count."""
+    """Normalizing would sort the marks, in quadratic time.
+
+    These are no accents, so a few of them count.
+    """
     stacked = await added(images, metadata={"alt": "xy" + "\u0e48\u0e38" * 600 + "\ufdfaz"})
     await added(images, metadata={"alt": "xy\u0e48\u0e38z"})
 
@@ -78,7 +96,9 @@ async def test_a_stack_of_marks_is_dropped_before_it_is_normalized(images):
 async def test_an_alt_that_is_no_text_never_matches(world):
     for alt in (12, True, None, ["true"], {"true": 12}):
         await added(world.images, metadata={"alt": alt})
-    with_nul = await added(world.images, metadata={"\0": "\0", "alt\0": "true", "alt": "before\0after \\u0000", "n": 10**400})
+    with_nul = await added(
+        world.images, metadata={"\0": "\0", "alt\0": "true", "alt": "before\0after \\u0000", "n": 10**400}
+    )
     for q in ("12", "true", "null", "beforeafter"):
         assert await listed(world, q=q) == [], q
     assert await listed(world, q="before after \\u0000") == [with_nul]
@@ -86,7 +106,8 @@ async def test_an_alt_that_is_no_text_never_matches(world):
 
 async def test_half_a_surrogate_pair_never_reaches_the_search(world):
     one = await added(world.images, metadata={"alt": "\\ud800"})
-    body, headers = json.dumps({"metadata": {"alt": "\ud800"}}), ALICE | {"Content-Type": "application/json"}
+    body = json.dumps({"metadata": {"alt": "\ud800"}})
+    headers = ALICE | {"Content-Type": "application/json"}
     assert (await world.http.patch(f"{IMAGES}/{one}", content=body, headers=headers)).status_code == 422
     assert await listed(world, q="\\ud800") == [one]
 
@@ -100,13 +121,17 @@ async def test_a_search_finds_exactly_what_matches(images):
     texts = {}
     for number in range(40):
         pieces = PIECES if number % 2 else [each for each in PIECES if each.isascii()]
-        name, key, alt = text(pieces), f"{text(pieces)}{number}", text([*pieces, "\n", "\0"], 8)
+        name = text(pieces)
+        key = f"{text(pieces)}{number}"
+        alt = text([*pieces, "\n", "\0"], 8)
         tags = tuple({folded(text(pieces, 2)) for _ in range(dice.randint(0, 3))})
         one = await added(images, filename=name, key=key, tags=tags, metadata={"other": text(pieces), "alt": alt})
         texts[one] = [searched_form(each) for each in (name, key, alt, *tags)]
     parts = [word for each in texts.values() for word in dice.choice(each).replace("\0", " ").split()]
     for q in [*PIECES, *parts, *(text(PIECES, 3) for _ in range(30))]:
-        expected = [one for one, own in texts.items() if all(any(searched_form(w) in each for each in own) for w in q.split())]
+        expected = [
+            one for one, own in texts.items() if all(any(searched_form(w) in each for each in own) for w in q.split())
+        ]
         page = await images.page(ListFilter(owner="alice", words=q.split(), oldest_first=True), before=None, limit=100)
         assert [each.id for each in page] == sorted(expected), q
 
@@ -149,10 +174,13 @@ async def test_the_trash_is_listed_apart_with_every_filter(world):
 async def test_former_key_finds_the_earlier_versions_of_one_key(world):
     async def earlier_versions(key, **fields):
         first = await completed(world.images, key=key, sha256="a" * 64, **fields)
-        second, _ = [await completed(world.images, key=key, sha256=each * 64, replaces=uuid7(), **fields) for each in "bc"]
+        second, _ = [
+            await completed(world.images, key=key, sha256=each * 64, replaces=uuid7(), **fields) for each in "bc"
+        ]
         return [second, first]
 
-    own, bobs = await earlier_versions("a/x", tags=("red",)), await earlier_versions("a/x", owner="bob")
+    own = await earlier_versions("a/x", tags=("red",))
+    bobs = await earlier_versions("a/x", owner="bob")
     await earlier_versions("a/x2", tags=("red",))
 
     for filters in ({}, {"limit": 1}, {"tag": "red"}, {"q": "red"}, {"status": "completed"}, {"only_earlier": True}):
@@ -160,7 +188,10 @@ async def test_former_key_finds_the_earlier_versions_of_one_key(world):
     assert await listed(world, ADMIN, former_key="a/x") == bobs + own
     assert await listed(world, ADMIN, former_key="a/x", owner="bob") == bobs
     await world.http.patch(f"/api/v1/images/{own[0]}", headers=ALICE, json={"trashed": True})
-    assert (await listed(world, former_key="a/x", trashed=True), await listed(world, former_key="a/x")) == (own[:1], own[1:])
+    assert (await listed(world, former_key="a/x", trashed=True), await listed(world, former_key="a/x")) == (
+        own[:1],
+        own[1:],
+    )
 
 
 async def test_earlier_versions_can_be_left_out(world):

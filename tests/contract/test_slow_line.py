@@ -1,4 +1,6 @@
-"""A transfer whose bytes are moving isn't given up or sent twice. On a full line, fewer run at once.
+"""A transfer whose bytes are moving isn't given up or sent twice.
+
+On a full line, fewer run at once.
 
 The servers move the event loop's clock, so a slow transfer takes no real time.
 """
@@ -15,7 +17,9 @@ from tests.contract.scripted_s3 import DONE, store_at
 from tests.support.origin_places import at_server, origin_at
 from tests.support.sockets import Server, http_response
 
-PIECE, PIECES, FILES = bytes(4096), 30, 24
+PIECE = bytes(4096)
+PIECES = 30
+FILES = 24
 
 
 class SteppedLoop(asyncio.SelectorEventLoop):
@@ -39,7 +43,8 @@ async def spend(seconds):
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux reports the acknowledged bytes")
 def test_a_put_that_drains_slowly_from_the_kernel_is_sent_once():
     async def put(listener):
-        loop, received = asyncio.get_running_loop(), b""
+        loop = asyncio.get_running_loop()
+        received = b""
         async with store_at(f"127.0.0.1:{listener.getsockname()[1]}", seconds=10) as store:
             putting = asyncio.create_task(store.put(Bucket.RAW, "key", PIECE * 100 + b"end", "image/png"))
             with (await loop.sock_accept(listener))[0] as connection:
@@ -62,7 +67,8 @@ class SharedLine:
     """Sends files over a line that takes 1.5 seconds for each."""
 
     def __init__(self):
-        self.requests, self.line = 0, asyncio.Lock()
+        self.requests = 0
+        self.line = asyncio.Lock()
 
     async def __call__(self, reader, writer):
         with suppress(asyncio.IncompleteReadError):

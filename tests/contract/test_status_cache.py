@@ -110,7 +110,9 @@ async def test_of_versions_put_at_once_the_newest_stays(cache: Cache) -> None:
 
 
 @pytest.mark.parametrize("status", [ImageStatus.PROCESSING, ImageStatus.COMPLETED])
-async def test_an_entry_is_forgotten_after_some_seconds(cache: Cache, status: ImageStatus, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_entry_is_forgotten_after_some_seconds(
+    cache: Cache, status: ImageStatus, monkeypatch: pytest.MonkeyPatch
+) -> None:
     # A hundred times as long, because Redis' own clock runs too.
     for adapter in ("memory", "redis.status_cache"):
         monkeypatch.setattr(f"common.adapters.{adapter}.CACHED_SECONDS", 100 * CACHED_SECONDS)

@@ -24,7 +24,8 @@ async def issued(images, life=HOUR, quota=None, **changes):
 
 
 async def test_a_ticket_is_found_until_it_is_forgotten(images):
-    old, kept = await issued(images, -3 * HOUR), await issued(images, -HOUR, secret_hash="a")
+    old = await issued(images, -3 * HOUR)
+    kept = await issued(images, -HOUR, secret_hash="a")
     assert await images.forget_tickets(2 * HOUR, 10) == 1
     assert await images.ticket(kept.id) == await images.ticket_with("a") == kept
     assert await images.ticket(old.id) is await images.ticket_with("b") is None
@@ -32,14 +33,20 @@ async def test_a_ticket_is_found_until_it_is_forgotten(images):
 
 async def test_uploads_at_once_never_exceed_the_ticket(images):
     ticket = await issued(images, max_uploads=3)
-    ends = await asyncio.gather(*(images.add(image(), HOUR, ticket_id=ticket.id) for _ in range(12)), return_exceptions=True)
+    ends = await asyncio.gather(
+        *(images.add(image(), HOUR, ticket_id=ticket.id) for _ in range(12)), return_exceptions=True
+    )
     assert sum(isinstance(end, TicketExpired) for end in ends) == 9
-    assert set((await images.ticket(ticket.id)).image_ids) == {end.image.id for end in ends if isinstance(end, AddedImage)}
+    assert set((await images.ticket(ticket.id)).image_ids) == {
+        end.image.id for end in ends if isinstance(end, AddedImage)
+    }
     assert (await images.usage("alice")).images == 3
 
 
 async def test_a_reserved_upload_counts_once_until_it_is_released(images):
-    ticket, dropped, document = await issued(images), uuid7(), image(content_type="application/pdf", pages=1000)
+    ticket = await issued(images)
+    dropped = uuid7()
+    document = image(content_type="application/pdf", pages=1000)
     await images.reserve_upload(ticket.id, dropped, "a.pdf")
     with pytest.raises(TicketExpired):
         await images.reserve_upload(ticket.id, document.id, "b.pdf")
@@ -54,7 +61,8 @@ async def test_a_reserved_upload_counts_once_until_it_is_released(images):
 
 
 async def test_refusals_and_repetitions_do_not_count_and_a_deletion_gives_nothing_back(images):
-    ticket, key = await issued(images), IdempotencyKey(text="a key", fingerprint="1")
+    ticket = await issued(images)
+    key = IdempotencyKey(text="a key", fingerprint="1")
     with pytest.raises(QuotaExceeded):
         await images.add(image(size_bytes=2), HOUR, key, 1, ticket.id)
     first = (await images.add(image(), HOUR, key, None, ticket.id)).image
@@ -73,7 +81,8 @@ async def test_open_direct_uploads_cannot_exceed_the_quota(images):
 
 
 async def test_a_ticket_keeps_the_names_of_its_files_as_they_were_sent(images):
-    ticket, direct = await issued(images, max_uploads=2), await issued(images, sha256="a", filename="c.jpg")
+    ticket = await issued(images, max_uploads=2)
+    direct = await issued(images, sha256="a", filename="c.jpg")
     first = (await images.add(image(filename="a ü.jpg"), HOUR, KEY, None, ticket.id)).image
     second = (await images.add(image(filename="b.jpg"), HOUR, ticket_id=ticket.id)).image
     await images.add(image(filename="again.jpg"), HOUR, KEY, None, ticket.id)
@@ -86,7 +95,8 @@ async def test_a_ticket_keeps_the_names_of_its_files_as_they_were_sent(images):
 @pytest.mark.parametrize("sha256", [None, "a"], ids=["tickets", "direct uploads"])
 async def test_tickets_at_once_take_no_more_than_the_quota_and_expired_ones_make_room(images, sha256):
     large = {"terms": " " * 600_000, "sha256": sha256, "quota": 2_000_000}
-    old, others = await issued(images, -HOUR, **large), await issued(images, -HOUR, owner="bob", **large)
+    old = await issued(images, -HOUR, **large)
+    others = await issued(images, -HOUR, owner="bob", **large)
     await issued(images, **large)
     assert await images.ticket(old.id) == old
 
@@ -98,11 +108,9 @@ async def test_tickets_at_once_take_no_more_than_the_quota_and_expired_ones_make
 
 async def test_a_busy_shop_with_a_small_quota_gets_tickets_and_its_old_ones_go_early(images, monkeypatch):
     monkeypatch.setattr("common.domain.ticket.MANY_TICKETS", 5)
-    old, recent, completed = (
-        await issued(images, -2 * HOUR),
-        await issued(images, -HOUR / 2),
-        await issued(images, -2 * HOUR, sha256="a"),
-    )
+    old = await issued(images, -2 * HOUR)
+    recent = await issued(images, -HOUR / 2)
+    completed = await issued(images, -2 * HOUR, sha256="a")
     await images.add(image(), HOUR, ticket_id=completed.id)
 
     for _ in range(5):

@@ -73,7 +73,9 @@ async def test_a_demo_users_access_token_gives_subject_and_roles(issuer: Issuer,
 async def test_users_have_subjects_of_their_own(issuer: Issuer) -> None:
     names = ("user", "other", "admin-user")
 
-    subjects = {(await issuer.verifier.verify((await issuer.tokens_of(name))["access_token"])).subject for name in names}
+    subjects = {
+        (await issuer.verifier.verify((await issuer.tokens_of(name))["access_token"])).subject for name in names
+    }
 
     assert len(subjects) == len(names)
 

@@ -12,7 +12,20 @@ from common.domain.change import Change
 from common.domain.image import IdempotencyKey
 from common.domain.rendition import AskedBy, ImageStatus
 from common.errors import InvalidParameter, KeyTaken, PreconditionFailed
-from tests.contract.keyed_images import COPY, KEY, TWO, WORK, add, deleted, end, holder, new, on_postgres, on_sql, replacing
+from tests.contract.keyed_images import (
+    COPY,
+    KEY,
+    TWO,
+    WORK,
+    add,
+    deleted,
+    end,
+    holder,
+    new,
+    on_postgres,
+    on_sql,
+    replacing,
+)
 from tests.contract.trashed_images import OTHER, RESTORE, TRASH, change, replaced, to
 from tests.support.builders import rendition_of
 from tests.support.image_stores import HOUR
@@ -139,9 +152,12 @@ async def test_a_copy_yields_neither_to_a_failed_image_nor_past_a_waiting_upload
 
 
 async def test_a_move_takes_its_own_earlier_versions_along(images):
-    first, second = await add(images, "a"), await replaced(images, "b")
+    first = await add(images, "a")
+    second = await replaced(images, "b")
     await change(images, second, TRASH)
-    third, fourth, fifth = await add(images, "c"), await replaced(images, "d"), await replaced(images, "e")
+    third = await add(images, "c")
+    fourth = await replaced(images, "d")
+    fifth = await replaced(images, "e")
     await images.mark_deleted(fourth.id, None, HOUR)
 
     changed = await images.change(fifth.id, "alice", to(OTHER))
@@ -154,7 +170,8 @@ async def test_a_move_takes_its_own_earlier_versions_along(images):
 
 
 async def test_a_trashed_replacement_is_finished_but_replaces_nothing(images):
-    old, waiting = await add(images, "a"), await replacing(images, "b")
+    old = await add(images, "a")
+    waiting = await replacing(images, "b")
     await change(images, waiting, TRASH)
     await end(images, waiting)
 
@@ -165,7 +182,8 @@ async def test_a_trashed_replacement_is_finished_but_replaces_nothing(images):
 
 
 async def test_a_moved_replacement_replaces_nothing(images):
-    old, waiting = await add(images, "a"), await replacing(images, "b")
+    old = await add(images, "a")
+    waiting = await replacing(images, "b")
     assert (await change(images, waiting, to(KEY))).wanted_key == KEY
     await change(images, waiting, to(OTHER))
     await end(images, waiting)
@@ -175,7 +193,8 @@ async def test_a_moved_replacement_replaces_nothing(images):
 
 @pytest.mark.parametrize("changes", [[TRASH], [TRASH, RESTORE], [to(OTHER)]])
 async def test_a_replacement_under_way_gets_the_key_that_it_asked_for(images, changes):
-    old, waiting = await add(images, "a"), await replacing(images, "b")
+    old = await add(images, "a")
+    waiting = await replacing(images, "b")
     for each in changes:
         await change(images, old, each)
     await end(images, waiting)
@@ -185,7 +204,8 @@ async def test_a_replacement_under_way_gets_the_key_that_it_asked_for(images, ch
 
 @pytest.mark.parametrize("changes", [[TRASH], [TRASH, RESTORE], [to(OTHER)], [to(None)]])
 async def test_a_failed_replacement_gives_up_the_key_with_its_picture(images, changes):
-    old, failed = await add(images, "a"), await replacing(images, "b")
+    old = await add(images, "a")
+    failed = await replacing(images, "b")
     await end(images, failed, well=False)
     outcomes = [await images.change(old.id, "alice", each) for each in changes]
     assert outcomes[0].affected[-1:] == [await images.get(failed.id)]
@@ -199,7 +219,8 @@ async def test_a_failed_replacement_gives_up_the_key_with_its_picture(images, ch
 @pytest.mark.parametrize("removal", [None, TRASH, to(OTHER)], ids=["deleted", "trashed", "moved"])
 async def test_a_retried_replacement_gets_no_key_if_its_picture_has_left(images, removal, successor):
     older = await change(images, await add(images, "c"), TRASH)
-    old, failed = await add(images, "a"), await replacing(images, "b", *TWO)
+    old = await add(images, "a")
+    failed = await replacing(images, "b", *TWO)
     # It fails afterwards, so it still has its `wanted_key`, as rows of 1.13 do.
     await (change(images, old, removal) if removal else images.mark_deleted(old.id, None, HOUR))
     await end(images, failed.renditions[1], well=False)
@@ -216,7 +237,8 @@ async def test_a_retried_replacement_gets_no_key_if_its_picture_has_left(images,
 
 async def test_a_retried_replacement_still_wins_over_an_earlier_one(images):
     await add(images, "a")
-    earlier, failed = await replacing(images, "b"), await replacing(images, "c")
+    earlier = await replacing(images, "b")
+    failed = await replacing(images, "c")
     await end(images, failed, well=False)
     await end(images, earlier)
     await images.retry_failed(failed.id)
@@ -248,7 +270,8 @@ async def test_a_trashed_image_has_no_renditions_for_links_and_gets_none(images)
 async def test_only_old_trash_is_purged_and_a_restore_wins(images):
     old, older, restored = made = [await change(images, await add(images, each, *TWO), TRASH) for each in "abc"]
     await change(images, restored, RESTORE)
-    soon, earlier = datetime.now(UTC) + HOUR, datetime.now(UTC) - HOUR
+    soon = datetime.now(UTC) + HOUR
+    earlier = datetime.now(UTC) - HOUR
 
     assert await images.trashed_before(earlier, 10) == []
     assert await images.trashed_before(soon, 10) == [old.id, older.id]

@@ -159,7 +159,9 @@ async def test_a_new_job_is_claimed_while_it_is_marked_as_queued(images):
     for _ in range(30):
         new = await added(images)
 
-        _, claimed = await asyncio.gather(images.mark_queued(new.id, 0, HOUR), images.claim_next(HOUR, otherwise=new.id))
+        _, claimed = await asyncio.gather(
+            images.mark_queued(new.id, 0, HOUR), images.claim_next(HOUR, otherwise=new.id)
+        )
 
         assert claimed.id == new.id
 
@@ -198,7 +200,9 @@ async def test_an_image_has_one_turn_for_all_its_renditions(images):
 
 
 async def test_concurrent_claims_get_every_job_once(images):
-    waiting = [job for changes in ({"priority": LOW}, {"priority": HIGH}, LINK) for job in await backlog(images, 7, **changes)]
+    waiting = [
+        job for changes in ({"priority": LOW}, {"priority": HIGH}, LINK) for job in await backlog(images, 7, **changes)
+    ]
     taken = []
 
     async with asyncio.timeout(60):
@@ -231,7 +235,8 @@ async def test_only_the_next_jobs_that_have_waited_long_are_taken(images):
 
 
 async def test_stale_jobs_are_due_only_if_they_are_stranded(images):
-    stranded, waiting = several("resize:1", "resize:2", "resize:3", owner="bob"), several("resize:1", "resize:2")
+    stranded = several("resize:1", "resize:2", "resize:3", owner="bob")
+    waiting = several("resize:1", "resize:2")
     for new in (stranded, waiting):
         await images.add(new, HOUR)
         await images.mark_queued(new.id, 0, timedelta(0))
@@ -272,7 +277,8 @@ async def test_published_images_become_queued_unless_they_are_claimed(images):
 
 @pytest.mark.parametrize("images", ["postgres"], indirect=True)
 async def test_a_job_without_a_turn_is_claimed_while_the_waiting_one_is_locked(images):
-    waiting, due = await added(images), await added(images)
+    waiting = await added(images)
+    due = await added(images)
     await images.execute(update(IMAGES).where(IMAGES.c.id == due.id).values(turn=None))
 
     async with images.transaction() as other_worker:

@@ -76,7 +76,8 @@ async def test_a_scan_goes_through_every_row_in_the_order_of_ids(images: AllStor
 
 
 async def test_a_scan_goes_on_after_a_row_that_is_gone(images: AllStores, upkeep: Upkeep) -> None:
-    first, second = await added(images), await added(images)
+    first = await added(images)
+    second = await added(images)
     await images.mark_deleted(first.id, None, HOUR)
     await images.remove(first.id)
     assert list(await upkeep.scan(first.id, 10)) == [second]
@@ -153,7 +154,16 @@ async def test_the_backlog_of_nothing(images: AllStores, upkeep: Upkeep) -> None
 
 
 async def test_the_backlog_is_what_is_not_final(images: AllStores, upkeep: Upkeep) -> None:
-    for make, days in ((added, 2), (added, 7), (queued, 3), (claimed, 4), (claimed, 5), (claimed, 6), (completed, 8), (failed, 9)):
+    for make, days in (
+        (added, 2),
+        (added, 7),
+        (queued, 3),
+        (claimed, 4),
+        (claimed, 5),
+        (claimed, 6),
+        (completed, 8),
+        (failed, 9),
+    ):
         await uploaded(images, make, days * DAY)
     await images.mark_deleted((await uploaded(images, queued, 10 * DAY)).id, None, PAST)
 

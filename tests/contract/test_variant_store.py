@@ -36,11 +36,16 @@ async def ask(images, image, width, name=None, *, most=99, quota=None, size_byte
 
 
 async def earlier_size(images, image, width, size_bytes=100, *, priority=Priority.NORMAL):
-    """Adds a waiting size with the columns that 0.19.0 gave it. Only a signed one had a high priority."""
+    """Adds a waiting size with the columns that 0.19.0 gave it.
+
+    Only a signed one had a high priority.
+    """
     job = await ask(images, image, width, size_bytes=size_bytes)
     if isinstance(images, FakeStores):
         row = images.rows[job.id]
-        row.job, row.charged_to, row.use_score = replace(row.job, by_source=True, priority=priority), "shop", TODAY
+        row.job = replace(row.job, by_source=True, priority=priority)
+        row.charged_to = "shop"
+        row.use_score = TODAY
     else:
         columns = {"by_source": True, "priority": priority, "charged_to": "shop", "use_score": TODAY}
         await images.execute(update(IMAGES).where(IMAGES.c.id == job.id).values(columns))
@@ -64,7 +69,8 @@ async def test_a_variant_is_charged_once_until_it_is_removed(images):
 
 
 async def test_variants_of_images_that_are_gone_are_orphans(images):
-    image, deleted = await added(images), await added(images)
+    image = await added(images)
+    deleted = await added(images)
     await images.mark_deleted(deleted.id, None, HOUR)
     kept, *orphans = variants = [VariantId.of(each, "flip") for each in (image.id, deleted.id, uuid7())]
 
@@ -75,7 +81,9 @@ async def test_variants_of_images_that_are_gone_are_orphans(images):
 async def test_a_full_image_keeps_its_used_variants_and_the_oldest_and_newest(images):
     image = await added(images)
     used, _ = [await record(images, image, 0) for _ in range(2)]
-    uses = {VariantId.of(image.id, f"resize:{width}"): VariantUse(1, NOW + timedelta(seconds=width)) for width in (1, 2, 3)}
+    uses = {
+        VariantId.of(image.id, f"resize:{width}"): VariantUse(1, NOW + timedelta(seconds=width)) for width in (1, 2, 3)
+    }
     oldest, middle, newest = uses
 
     assert await images.record("shop", uses, TODAY, 3) == ([], [middle])
@@ -91,7 +99,9 @@ async def test_concurrent_batches_in_any_order_are_all_counted(images):
 
 async def test_bytes_are_freed_from_the_least_used_and_then_the_largest(images):
     image = await added(images)
-    used, small, middle, large = [await record(images, image, width, size) for width, size in enumerate((900, 100, 200, 300))]
+    used, small, middle, large = [
+        await record(images, image, width, size) for width, size in enumerate((900, 100, 200, 300))
+    ]
     await record(images, image, 0, 900)
     await record(images, image, 9, 5000, source="blog")
 
@@ -143,7 +153,8 @@ async def test_earlier_sizes_count_and_go_first(images):
 
 async def test_only_an_earlier_size_is_evicted_by_its_id(images):
     image = await added(images, copy=COPY)
-    size, linked = await earlier_size(images, image, 1), await ask(images, image, 2)
+    size = await earlier_size(images, image, 1)
+    linked = await ask(images, image, 2)
     for job in (size, size, linked, image):
         await images.evict_legacy_variant(job.id)
     assert await widths(images, image) == [2]
@@ -208,7 +219,8 @@ async def test_a_link_loses_no_turn_to_unsigned_earlier_sizes(images):
 
 
 async def test_a_purge_evicts_only_that_images_earlier_sizes(images):
-    image, other = await added(images), await added(images)
+    image = await added(images)
+    other = await added(images)
     for each, width in ((image, 1), (image, 2), (other, 1)):
         await earlier_size(images, each, width)
     await ask(images, image, 3)

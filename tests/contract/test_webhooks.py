@@ -44,16 +44,15 @@ async def taken(store: SqlStores, webhook: Webhook, hold: timedelta = HOUR) -> D
 
 
 async def test_an_event_is_delivered_to_the_webhooks_that_want_it(store: SqlStores) -> None:
-    all_of_alice, everybodys, failures, bobs, disabled = (
-        await added(store),
-        await added(store, owner="*"),
-        await added(store, types=(EventType.IMAGE_FAILED,)),
-        await added(store, owner="bob"),
-        await added(store),
-    )
+    all_of_alice = await added(store)
+    everybodys = await added(store, owner="*")
+    failures = await added(store, types=(EventType.IMAGE_FAILED,))
+    bobs = await added(store, owner="bob")
+    disabled = await added(store)
     assert await store.disable_webhook(disabled.id, "Because.")
 
-    done, lost = await completed(store, owner="alice"), await failed(store, owner="alice")
+    done = await completed(store, owner="alice")
+    lost = await failed(store, owner="alice")
 
     told = [(EventType.IMAGE_FAILED, lost.id), (EventType.IMAGE_COMPLETED, done.id)]
     assert await waiting(store, all_of_alice) == await waiting(store, everybodys) == told
@@ -76,7 +75,8 @@ async def test_a_delivery_whose_worker_died_is_due_again(store: SqlStores) -> No
     hook = await added(store)
     await completed(store, owner="alice")
 
-    first, second = await taken(store, hook, NOW), await taken(store, hook)
+    first = await taken(store, hook, NOW)
+    second = await taken(store, hook)
 
     assert first.event == second.event
     assert (first.attempts, second.attempts) == (1, 2)
@@ -147,7 +147,11 @@ async def test_changing_and_removing(store: SqlStores) -> None:
     changed = await store.change_webhook(hook.id, url="https://example.com/new", types=[EventType.IMAGE_DELETED])
 
     assert changed is not None
-    assert (changed.url, changed.types, changed.enabled) == ("https://example.com/new", (EventType.IMAGE_DELETED,), True)
+    assert (changed.url, changed.types, changed.enabled) == (
+        "https://example.com/new",
+        (EventType.IMAGE_DELETED,),
+        True,
+    )
     assert await store.remove_webhook(hook.id)
     assert not await store.remove_webhook(hook.id)
     assert await store.webhook(hook.id) is None
@@ -169,7 +173,13 @@ async def test_deliveries_are_forgotten_when_they_are_old(store: SqlStores) -> N
 async def test_event_types_of_a_later_version_are_left_out(store: SqlStores) -> None:
     hook = await added(store)
     await store.execute(update(WEBHOOKS).values(types='["image.failed", "image.future"]'))
-    event = {"id": uuid7(), "image_id": uuid7(), "row_id": uuid7(), "owner": hook.owner, "created_at": datetime.now(UTC)}
+    event = {
+        "id": uuid7(),
+        "image_id": uuid7(),
+        "row_id": uuid7(),
+        "owner": hook.owner,
+        "created_at": datetime.now(UTC),
+    }
     await store.execute(insert(EVENTS).values(**event, type="image.future"))
     assert len((await store.execute(select(DELIVERIES))).all()) == 1
 
@@ -187,7 +197,9 @@ async def test_a_retry_that_is_asked_for_during_an_attempt_is_sent(store, status
     first = await taken(store, hook)
 
     await store.retry_delivery(hook.id, first.event.id)
-    await (store.note_delivered(first, status) if status == 204 else store.note_failed(first, status, "Broken.", due_in))
+    await (
+        store.note_delivered(first, status) if status == 204 else store.note_failed(first, status, "Broken.", due_in)
+    )
 
     second = await taken(store, hook)
     assert (second.status, second.attempts, second.last_status) == (DeliveryStatus.PENDING, 2, status)

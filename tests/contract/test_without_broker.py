@@ -18,7 +18,9 @@ from tests.support.remakes import Library
 from tests.support.world import LEASE
 from worker.app import run_worker
 
-pytestmark = pytest.mark.parametrize("images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True)
+pytestmark = pytest.mark.parametrize(
+    "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True
+)
 AT_ONCE = timedelta(0)
 
 
@@ -31,8 +33,11 @@ def world(images, tmp_path, monkeypatch):
 
 @asynccontextmanager
 async def working_without_broker(world):
-    refuse, stop = AsyncMock(side_effect=Unavailable("queue", "refused")), asyncio.Event()
-    broker = Mock(is_receiving=False, deliveries=MemoryQueue().deliveries, publish=refuse, publish_dead=refuse, depths=refuse)
+    refuse = AsyncMock(side_effect=Unavailable("queue", "refused"))
+    stop = asyncio.Event()
+    broker = Mock(
+        is_receiving=False, deliveries=MemoryQueue().deliveries, publish=refuse, publish_dead=refuse, depths=refuse
+    )
     world.ports = replace(world.ports, queue=broker, messages=broker, gauge=broker, dead_letters=broker)
     settings = load(worker_processes=1, dispatch_interval_seconds=0.1)
     working = asyncio.create_task(run_worker(settings, world.ports, world.renderer, stop, with_health=False))
@@ -69,7 +74,8 @@ async def test_every_kind_of_waiting_job_completes(world):
 
 
 async def test_a_quarantined_job_and_a_dead_letter_stay_due_and_delay_no_other_job(world):
-    deadly, bad = await world.submit(), await world.submit(world.upload_of(b"bad"))
+    deadly = await world.submit()
+    bad = await world.submit(world.upload_of(b"bad"))
     for _ in range(2):
         await world.images.claim(deadly.id, AT_ONCE)
 

@@ -4,7 +4,8 @@ from common.domain.change import Change
 from tests.contract.keyed_images import end, replacing
 
 OTHER = "archive/red.jpg"
-TRASH, RESTORE = Change(trashed=True), Change(trashed=False)
+TRASH = Change(trashed=True)
+RESTORE = Change(trashed=False)
 
 
 def to(key, **more):

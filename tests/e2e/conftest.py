@@ -29,7 +29,11 @@ def management(settings: Settings, method: str, path: str, **body: Any) -> None:
     parts = urlsplit(settings.rabbitmq_url.get_secret_value())
     address = os.environ.get("RABBITMQ_MANAGEMENT_URL", f"http://{parts.hostname}:15672")
     response = httpx.request(
-        method, f"{address}/api/{path}", auth=(parts.username or "guest", parts.password or "guest"), json=body, timeout=30
+        method,
+        f"{address}/api/{path}",
+        auth=(parts.username or "guest", parts.password or "guest"),
+        json=body,
+        timeout=30,
     )
     assert response.is_success, response.text
 
@@ -46,7 +50,10 @@ def _sql(url: str, statement: str) -> None:
 
 
 async def _make_buckets(settings: Settings) -> None:
-    """In a deployment, the first probe or worker makes them. A test may have neither."""
+    """In a deployment, the first probe or worker makes them.
+
+    A test may have neither.
+    """
     async with open_blobs(settings) as blobs:
         await blobs.check()
 
@@ -61,7 +68,8 @@ def service_environment(settings: Settings) -> Iterator[dict[str, str]]:
 @contextmanager
 def own_services(settings: Settings) -> Iterator[dict[str, str]]:
     """Returns where a database, a vhost and a database of the cache are that nobody else uses."""
-    postgres, rabbitmq = settings.postgres_url.get_secret_value(), settings.rabbitmq_url.get_secret_value()
+    postgres = settings.postgres_url.get_secret_value()
+    rabbitmq = settings.rabbitmq_url.get_secret_value()
     redis = settings.redis_url.get_secret_value()
     require_services(settings)
     asyncio.run(_make_buckets(settings))
@@ -137,9 +145,12 @@ def nginx_stack(services_stack: Stack) -> Iterator[Stack]:
 
 @pytest.fixture(scope="session", params=["serve", "services"])
 def stack(request: pytest.FixtureRequest) -> Stack:
-    """The running service, for each way of running it. All go on until the session ends, because a start takes seconds.
+    """The running service, for each way of running it.
 
-    `standalone` differs from `serve` in its login, so only the tests about that ask for "embedded"."""
+    All go on until the session ends, because a start takes seconds.
+
+    `standalone` differs from `serve` in its login, so only the tests about that ask for "embedded".
+    """
     running: Stack = request.getfixturevalue(f"{request.param}_stack")
     return running
 
@@ -152,7 +163,10 @@ on_one_stack = pytest.mark.parametrize("stack", ["serve"], indirect=True)
 
 @pytest.fixture(params=["serve", "services"])
 def own_stack(request: pytest.FixtureRequest, settings: Settings, tmp_path: Path) -> Iterator[Stack]:
-    """The same for tests that kill and restart it. Nobody else's workers do its work."""
+    """The same for tests that kill and restart it.
+
+    Nobody else's workers do its work.
+    """
     with stack_of_its_own(request.param, settings, tmp_path) as stack:
         yield stack
 

@@ -1,4 +1,7 @@
-"""The tests of the project that test_django.py builds from the guide. Django's own runner runs them."""
+"""The tests of the project that test_django.py builds from the guide.
+
+Django's own runner runs them.
+"""
 
 import io
 import os
@@ -41,7 +44,8 @@ PDF = b"%PDF-1.7"
 
 
 def jpeg(width=60, height=40, orientation=1):
-    exif, file = Image.Exif(), io.BytesIO()
+    exif = Image.Exif()
+    file = io.BytesIO()
     exif[0x0112] = orientation
     Image.frombytes("L", (width, height), os.urandom(width * height)).save(file, "JPEG", exif=exif)
     return file.getvalue()
@@ -56,7 +60,8 @@ def uploads():
 
 
 def elements(text):
-    found, parser = [], HTMLParser()
+    found = []
+    parser = HTMLParser()
     parser.handle_starttag = lambda tag, attributes: found.append(dict(attributes)) if tag != "style" else None
     parser.feed(text)
     return found
@@ -71,7 +76,9 @@ class Forms(TestCase):
         self.client.force_login(User.objects.create_superuser("root"))
 
     def add(self, name, content):
-        return self.client.post("/admin/shop/product/add/", {"name": 'A "red" <b>', "photo": SimpleUploadedFile(name, content)})
+        return self.client.post(
+            "/admin/shop/product/add/", {"name": 'A "red" <b>', "photo": SimpleUploadedFile(name, content)}
+        )
 
     def test_a_portrait_from_the_admin_is_shown_by_the_template(self):
         content = jpeg(900, 600, orientation=6)
@@ -94,7 +101,11 @@ class Forms(TestCase):
         assert shown(large["src"]) == (600, 900)
 
     def test_an_svg_is_accepted_and_measured(self):
-        assert self.add("logo.svg", b"<html></html>").context["adminform"].form.has_error("photo", "unsupported-media-type")
+        assert (
+            self.add("logo.svg", b"<html></html>")
+            .context["adminform"]
+            .form.has_error("photo", "unsupported-media-type")
+        )
         assert self.add("logo.svg", SVG).status_code == 302
 
         product = Product.objects.get()
@@ -129,10 +140,16 @@ class Forms(TestCase):
     def test_an_unavailable_service_is_an_error_of_the_form(self):
         self.add("stored.jpg", jpeg())
         closed = ImageProcessorStorage(url=os.environ["CLOSED_URL"], max_seconds=0)
-        with patch.object(Product._meta.get_field("photo"), "storage", closed), self.assertLogs("image_processor_client"):
+        with (
+            patch.object(Product._meta.get_field("photo"), "storage", closed),
+            self.assertLogs("image_processor_client"),
+        ):
             for name, content in (("a.jpg", jpeg()), ("a.svg", SVG)):
                 assert self.add(name, content).context["adminform"].form.has_error("photo", "unavailable")
-            assert self.client.post(f"/admin/shop/product/{Product.objects.get().pk}/change/", {"name": "b"}).status_code == 302
+            assert (
+                self.client.post(f"/admin/shop/product/{Product.objects.get().pk}/change/", {"name": "b"}).status_code
+                == 302
+            )
         assert Product.objects.values_list("name", "photo_width").get() == ("b", 60)
 
     def test_a_trial_that_no_worker_finishes_is_deleted_and_can_be_repeated(self):
@@ -148,7 +165,10 @@ class Forms(TestCase):
         product.full_clean()
 
     def test_a_file_field_takes_a_pdf(self):
-        assert self.client.post("/admin/shop/manual/add/", {"file": SimpleUploadedFile("manual.pdf", PDF)}).status_code == 302
+        assert (
+            self.client.post("/admin/shop/manual/add/", {"file": SimpleUploadedFile("manual.pdf", PDF)}).status_code
+            == 302
+        )
 
         assert (Manual.objects.get().file.read(), Manual.objects.get().file.url) == (PDF, "/media/manual.pdf")
 
@@ -161,25 +181,32 @@ class Forms(TestCase):
 
     def test_a_plain_image_field_keeps_to_its_max_length(self):
         form = forms.modelform_factory(Plain, fields=["photo"])
-        first, second = (form({}, {"photo": SimpleUploadedFile("a_long_file_name.jpg", jpeg())}).save() for _ in range(2))
+        first, second = (
+            form({}, {"photo": SimpleUploadedFile("a_long_file_name.jpg", jpeg())}).save() for _ in range(2)
+        )
 
         assert first.photo.name == "a_long_file_name.jpg" != second.photo.name
         assert len(second.photo.name) == 20
         assert Plain.objects.get(pk=second.pk).photo.width == 60
         first.photo.delete()
-        assert (default_storage.exists("a_long_file_name.jpg"), default_storage.exists(second.photo.name)) == (False, True)
+        assert (default_storage.exists("a_long_file_name.jpg"), default_storage.exists(second.photo.name)) == (
+            False,
+            True,
+        )
 
 
 class Storage(TestCase):
     def test_a_file_is_saved_read_and_deleted(self):
-        content, name = jpeg(), "a b/#1? 100%+é%20.jpg"
+        content = jpeg()
+        name = "a b/#1? 100%+é%20.jpg"
         assert default_storage.save(name, io.BytesIO(content)) == name
 
         with default_storage.open(name) as file:
             assert (file.read(), default_storage.size(name)) == (content, len(content))
         assert abs(default_storage.get_modified_time(name) - timezone.now()) < timedelta(minutes=5)
         with override_settings(USE_TZ=False, TIME_ZONE="Asia/Tokyo"):
-            assert abs(default_storage.get_modified_time(name) - datetime.now()) < timedelta(minutes=5)  # noqa: DTZ005 - as Django's
+            # as Django's
+            assert abs(default_storage.get_modified_time(name) - datetime.now()) < timedelta(minutes=5)  # noqa: DTZ005
         assert shown(default_storage.url(name, w=30)) == (30, 20)
         for _ in range(2):
             default_storage.delete(name)
@@ -188,7 +215,11 @@ class Storage(TestCase):
                 method(name)
 
     def test_a_private_source_takes_signed_urls_of_a_backend(self):
-        options = {"login": ClientCredentials("my-backend", "secret"), "source_url": f"{URL}/s/private", "key_prefix": "private/"}
+        options = {
+            "login": ClientCredentials("my-backend", "secret"),
+            "source_url": f"{URL}/s/private",
+            "key_prefix": "private/",
+        }
         storage = ImageProcessorStorage(**options, link_key=KEY)
         name = storage.save("it's #1? 100%+é.jpg", ContentFile(jpeg()))
 
@@ -196,7 +227,8 @@ class Storage(TestCase):
         assert httpx.get(ImageProcessorStorage(**options).url(name)).status_code == 403
 
     def test_threads_that_save_under_one_name_get_a_file_each(self):
-        storage, contents = ImageProcessorStorage(), [jpeg(), jpeg()] * 4
+        storage = ImageProcessorStorage()
+        contents = [jpeg(), jpeg()] * 4
         with ThreadPoolExecutor(8) as threads:
             names = list(threads.map(lambda content: storage.save("threads.jpg", ContentFile(content), 15), contents))
 
@@ -214,7 +246,9 @@ class Storage(TestCase):
             assert default_storage.open(name).read() == other
 
     def test_a_name_in_the_trash_is_not_given_to_another_file(self):
-        trashed = default_storage.client.trash(default_storage.image(default_storage.save("slip.jpg", ContentFile(jpeg())))["id"])
+        trashed = default_storage.client.trash(
+            default_storage.image(default_storage.save("slip.jpg", ContentFile(jpeg())))["id"]
+        )
 
         assert default_storage.save("slip.jpg", ContentFile(jpeg())) != "slip.jpg"
 
@@ -238,7 +272,9 @@ class Storage(TestCase):
 
         assert default_storage.listdir("list") == default_storage.listdir("/list/") == (["ö %"], ["a.jpg", "b.jpg"])
         assert {"list", "listed"} <= set(default_storage.listdir("")[0])
-        assert default_storage.listdir("none") == ImageProcessorStorage(login=Password("admin-user", "password")).listdir("list")
+        assert default_storage.listdir("none") == ImageProcessorStorage(
+            login=Password("admin-user", "password")
+        ).listdir("list")
         assert default_storage.listdir("none") == ([], [])
         assert [source["key_prefix"] for source in default_storage.client.sources()] == ["media/"]
 
@@ -268,8 +304,16 @@ class Storage(TestCase):
     def test_a_migration_has_no_secrets(self):
         storage = ImageProcessorStorage(login=Password("user", "password"), link_key=KEY, key_prefix="a/")
 
-        assert MigrationWriter.serialize(storage)[0] == "image_processor_client.django.ImageProcessorStorage(key_prefix='a/')"
-        assert Product._meta.get_field("photo").deconstruct()[3].keys() == {"blank", "upload_to", "width_field", "height_field"}
+        assert (
+            MigrationWriter.serialize(storage)[0]
+            == "image_processor_client.django.ImageProcessorStorage(key_prefix='a/')"
+        )
+        assert Product._meta.get_field("photo").deconstruct()[3].keys() == {
+            "blank",
+            "upload_to",
+            "width_field",
+            "height_field",
+        }
         assert "image_processor_client.django.PictureField(" in Path("shop/migrations/0001_initial.py").read_text()
 
     def test_a_forked_process_has_its_own_client(self):
@@ -282,7 +326,12 @@ class Storage(TestCase):
 
 class OtherFiles(TestCase):
     def test_a_file_is_saved_read_and_deleted(self):
-        for name, content in (("other/a.pdf", PDF), ("other/README", b"BMW"), ("other/empty", b""), ("other/a.csv", "größe")):
+        for name, content in (
+            ("other/a.pdf", PDF),
+            ("other/README", b"BMW"),
+            ("other/empty", b""),
+            ("other/a.csv", "größe"),
+        ):
             assert default_storage.save(name, ContentFile(content)) == name
 
             with default_storage.open(name, "r" if isinstance(content, str) else "rb") as file:
@@ -298,7 +347,8 @@ class OtherFiles(TestCase):
     def test_a_pdf_goes_to_the_service_only_with_the_option(self):
         file = io.BytesIO()
         Image.new("RGB", (60, 40)).save(file, "PDF")
-        content, storage = file.getvalue(), ImageProcessorStorage(other_storage="files", pdf=True)
+        content = file.getvalue()
+        storage = ImageProcessorStorage(other_storage="files", pdf=True)
         with pytest.raises(Refused, match='option "pdf"'):
             ImageProcessorStorage().save("manuals/refused.pdf", ContentFile(content))
         with pytest.raises(Refused, match='option "pdf"'):
@@ -307,7 +357,11 @@ class OtherFiles(TestCase):
 
         name = storage.save("manuals/new.pdf", ContentFile(content))
 
-        assert (storage.image(name)["pages"], storage.open(name).read(), storages["files"].exists(name)) == (1, content, False)
+        assert (storage.image(name)["pages"], storage.open(name).read(), storages["files"].exists(name)) == (
+            1,
+            content,
+            False,
+        )
         assert storage.url(earlier) == f"/media/{earlier}"
 
     @skipUnless(find_spec("rawpy"), "raw files are an extra")
@@ -371,7 +425,12 @@ class OtherFiles(TestCase):
             assert storages["files"].exists(name) != ImageProcessorStorage().exists(name)
 
     def test_a_folder_lists_both(self):
-        for name, content in (("mixed/a.pdf", PDF), ("mixed/b.jpg", jpeg()), ("mixed/c/a.pdf", PDF), ("mixed/c/b.jpg", jpeg())):
+        for name, content in (
+            ("mixed/a.pdf", PDF),
+            ("mixed/b.jpg", jpeg()),
+            ("mixed/c/a.pdf", PDF),
+            ("mixed/c/b.jpg", jpeg()),
+        ):
             default_storage.save(name, ContentFile(content))
 
         assert default_storage.listdir("mixed") == (["c"], ["a.pdf", "b.jpg"])
@@ -402,7 +461,11 @@ class Tag(TestCase):
         with patch("image_processor_client.django.templatetags.image_processor.default_storage", signing):
             [element] = tag("""name alt="" widths=30 parameters="invert=true&lossless=1&cs=origin" """, name=name)
 
-        made = httpx.get(element["src"], headers={"Accept": "image/avif,image/webp"}, timeout=60).raise_for_status().content
+        made = (
+            httpx.get(element["src"], headers={"Accept": "image/avif,image/webp"}, timeout=60)
+            .raise_for_status()
+            .content
+        )
         assert b"VP8L" in made
         assert Image.open(io.BytesIO(made)).convert("RGB").getpixel((0, 0)) == (0, 255, 255)
 
@@ -417,7 +480,10 @@ class Tag(TestCase):
             default_storage.url("a.jpg", steps="flip")
 
     @override_settings(DEBUG=True)
-    @patch("image_processor_client.django.templatetags.image_processor.default_storage", ImageProcessorStorage(link_key=KEY))
+    @patch(
+        "image_processor_client.django.templatetags.image_processor.default_storage",
+        ImageProcessorStorage(link_key=KEY),
+    )
     def test_a_text_becomes_a_step(self):
         [element] = tag("""'a.jpg' alt="" text=title text_options="size=6p" """, title='"|flip' + "a" * 300)
 

@@ -86,7 +86,8 @@ def test_over_the_limit_without_a_content_length(stack: Stack) -> None:
 def test_a_body_without_end_costs_no_memory(stack: Stack, length_is_told: bool) -> None:
     # given
     assert stack.gateway is not None
-    user, size = stack.as_user(), 128 << 20
+    user = stack.as_user()
+    size = 128 << 20
     stack.upload(user, b"\xff" * LIMIT)
     before = _peak_kibibytes(stack.gateway.pid)
 
@@ -112,7 +113,8 @@ def _peak_kibibytes(pid: int) -> int:
 
 def test_a_truncated_jpeg_ends_and_says_why(stack: Stack) -> None:
     # given
-    user, whole = stack.as_user(), photo_jpeg(800, 600)
+    user = stack.as_user()
+    whole = photo_jpeg(800, 600)
 
     # when
     response = stack.upload(user, whole[: len(whole) // 2])
@@ -120,7 +122,12 @@ def test_a_truncated_jpeg_ends_and_says_why(stack: Stack) -> None:
     # then it is refused at once, or fails at its first attempt with words a person understands
     if response.status_code == 202:
         image = stack.final(user, response.json()["id"])
-        assert (image["status"], image["error"]["code"], image["attempts"], image["result"]) == ("failed", "corrupt-image", 1, None)
+        assert (image["status"], image["error"]["code"], image["attempts"], image["result"]) == (
+            "failed",
+            "corrupt-image",
+            1,
+            None,
+        )
         assert len(image["error"]["detail"]) > 20
         content = stack.http.get(image["links"]["content"], headers=user)
         assert (content.status_code, content.json()["type"]) == (409, "urn:image-processor:problem:processing-failed")

@@ -1,4 +1,7 @@
-"""The stories in which the broker matters, on Kafka and Redis; and the move to one of them. All other tests use RabbitMQ."""
+"""The stories in which the broker matters, on Kafka and Redis; and the move to one of them.
+
+All other tests use RabbitMQ.
+"""
 
 import json
 import signal
@@ -42,10 +45,14 @@ class Installation(ForkedStack):
             return "{}"
 
     def wait_for_worker(self):
-        wait_until(lambda: json.loads(self.ask_worker("/health/ready")).get("status") == "ok", "the worker to be ready", 90)
+        wait_until(
+            lambda: json.loads(self.ask_worker("/health/ready")).get("status") == "ok", "the worker to be ready", 90
+        )
 
     def accept(self, count, picture=PICTURE):
-        responses = [self.upload(self.as_user(), picture, priority=("high", "normal", "low")[each % 3]) for each in range(count)]
+        responses = [
+            self.upload(self.as_user(), picture, priority=("high", "normal", "low")[each % 3]) for each in range(count)
+        ]
         return [response.raise_for_status().json()["id"] for response in responses]
 
     def backlog(self, count):
@@ -61,7 +68,11 @@ class Installation(ForkedStack):
         return Counter(self.final(self.as_user(), each)["status"] for each in ids)
 
     def confirmed_publishes(self):
-        return float(self.http.get("/metrics").text.partition('image_processor_publishes_total{result="confirmed"} ')[2].split()[0])
+        return float(
+            self.http.get("/metrics")
+            .text.partition('image_processor_publishes_total{result="confirmed"} ')[2]
+            .split()[0]
+        )
 
     def command(self, *arguments):
         ended = run_command(*arguments, environment=self.environment)
@@ -73,7 +84,10 @@ class Installation(ForkedStack):
 def installed(folder, settings, more):
     # In the buckets that all tests share, the sweep would log an error about the others' objects.
     more = more | {"STORAGE_TYPE": "local", "STORAGE_PATH": str(folder / "pictures")}
-    with own_services(settings) as services, closing(Installation(folder, services | QUICK | more, settings.issuer)) as stack:
+    with (
+        own_services(settings) as services,
+        closing(Installation(folder, services | QUICK | more, settings.issuer)) as stack,
+    ):
         migrate(services)
         stack.start_worker()
         stack.start_gateway()
@@ -114,15 +128,24 @@ class TestOnEachBroker:
         assert found["queue"]["level"] == "ok"
 
     def test_the_trace_and_the_request_id_reach_the_worker(self, installation, collector):
-        request_id, before = uuid4().hex, set(collector.services)
+        request_id = uuid4().hex
+        before = set(collector.services)
         installation.upload(installation.as_user() | {"X-Request-ID": request_id}, PICTURE)
 
         def is_joined():
-            spans = [span for span in collector.spans if span.trace not in before and len(collector.services[span.trace]) == 2]
-            return {span.id for span in spans if span.name == "publish"} & {span.parent for span in spans if span.name == "process"}
+            spans = [
+                span
+                for span in collector.spans
+                if span.trace not in before and len(collector.services[span.trace]) == 2
+            ]
+            return {span.id for span in spans if span.name == "publish"} & {
+                span.parent for span in spans if span.name == "process"
+            }
 
         wait_until(is_joined, "the worker's span below the gateway's")
-        wait_until(lambda: request_id in installation.workers[0].log.read_text(), "the request's id in the worker's log")
+        wait_until(
+            lambda: request_id in installation.workers[0].log.read_text(), "the request's id in the worker's log"
+        )
 
     def test_a_failed_image_is_listed_and_tried_again(self, installation):
         user = installation.as_user()
@@ -137,7 +160,8 @@ class TestOnEachBroker:
         wait_until(lambda: f"{counted} 2.0" in installation.ask_worker("/metrics"), "the image to fail again")
 
     def test_the_next_worker_finishes_the_backlog_of_a_killed_one(self, installation):
-        ids, worker = installation.backlog(18), installation.workers[0]
+        ids = installation.backlog(18)
+        worker = installation.workers[0]
         worker.send(signal.SIGCONT)
         installation.outcomes(ids[:1])
 

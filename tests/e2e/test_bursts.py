@@ -1,4 +1,7 @@
-"""A shop's backend is one account. All that it sends at once succeeds, and another account is served meanwhile."""
+"""A shop's backend is one account.
+
+All that it sends at once succeeds, and another account is served meanwhile.
+"""
 
 import asyncio
 import io
@@ -22,7 +25,10 @@ on_serve_and_through_nginx = pytest.mark.parametrize("stack", ["serve", "nginx"]
 
 
 async def ask(stack, path, headers, body=b"", together=None):
-    """Returns status and body. `together`: a barrier to pass twice before the last byte. httpx is slow with so many connections."""
+    """Returns status and body.
+
+    `together`: a barrier to pass twice before the last byte. httpx is slow with so many connections.
+    """
     reader, writer = await asyncio.open_connection("127.0.0.1", stack.port)
     lines = [f"{'POST' if body else 'GET'} {path} HTTP/1.1", "Host: localhost", "Connection: close", FORM]
     lines += [f"Content-Length: {len(body)}", *(f"{name}: {value}" for name, value in headers.items()), "", ""]
@@ -44,7 +50,9 @@ def _open_files():
 
 @on_serve_and_through_nginx
 async def test_300_uploads_at_once_succeed_and_another_account_passes_them_while_they_stall(stack):
-    user, other, together = stack.as_user(), stack.as_user("other"), asyncio.Barrier(BURST + 1)
+    user = stack.as_user()
+    other = stack.as_user("other")
+    together = asyncio.Barrier(BURST + 1)
     body = b'--x\r\nContent-Disposition: form-data; name="processing"\r\n\r\nflip\r\n' + PART + SMALL + END
     burst = asyncio.gather(*(ask(stack, "/upload", user, body, together) for _ in range(BURST)))
     await together.wait()
@@ -59,10 +67,13 @@ async def test_300_uploads_at_once_succeed_and_another_account_passes_them_while
 
 
 async def test_300_searches_at_once_succeed(stack):
-    user, together = stack.as_user(), asyncio.Barrier(BURST)
+    user = stack.as_user()
+    together = asyncio.Barrier(BURST)
     image_id = stack.upload(user, SMALL, "needle.jpg").json()["id"]
 
-    responses = await asyncio.gather(*(ask(stack, "/api/v1/images?name=needle&limit=1", user, b"", together) for _ in range(BURST)))
+    responses = await asyncio.gather(
+        *(ask(stack, "/api/v1/images?name=needle&limit=1", user, b"", together) for _ in range(BURST))
+    )
 
     assert [status for status, _ in responses] == [200] * BURST
     assert {json.loads(content)["items"][0]["id"] for _, content in responses} == {image_id}
@@ -70,7 +81,9 @@ async def test_300_searches_at_once_succeed(stack):
 
 @on_serve_and_through_nginx
 async def test_a_gallery_gets_60_new_links_at_once(stack):
-    user, photo, paths = stack.as_user(), photo_jpeg(1600, 1200), []
+    user = stack.as_user()
+    photo = photo_jpeg(1600, 1200)
+    paths = []
     for image_id in [stack.upload(user, photo, processing="resize:16").json()["id"] for _ in range(60)]:
         stack.final(user, image_id)
         link = stack.http.post(f"/api/v1/images/{image_id}/links", headers=user, json={"processing": "resize:1280"})

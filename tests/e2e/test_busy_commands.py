@@ -1,4 +1,7 @@
-"""`import` and `push` while the gateway refuses most uploads. The client's clock is simulated."""
+"""`import` and `push` while the gateway refuses most uploads.
+
+The client's clock is simulated.
+"""
 
 from collections import Counter
 from contextvars import ContextVar
@@ -33,8 +36,13 @@ async def outage():
 
 @pytest.fixture
 def run(command, embedded_stack, tmp_path, monkeypatch):
-    """Runs the command, while each upload waits in vain so many times. Returns how it ended, and the number of its images."""
-    now, attempts, tag = ContextVar("now", default=0.0), Counter(), uuid4().hex
+    """Runs the command, while each upload waits in vain so many times.
+
+    Returns how it ended, and the number of its images.
+    """
+    now = ContextVar("now", default=0.0)
+    attempts = Counter()
+    tag = uuid4().hex
     send = httpx.AsyncHTTPTransport.handle_async_request
 
     async def sleep(_, seconds):
@@ -56,7 +64,9 @@ def run(command, embedded_stack, tmp_path, monkeypatch):
         for number in range(files):
             (tmp_path / f"photos/{tag}{number}.jpg").write_bytes(photo_jpeg(64, 48, seed=number))
         ended = run_command(command, "--url", embedded_stack.url, "--tag", tag, "photos", cwd=tmp_path)
-        return ended, len(embedded_stack.http.get(f"/api/v1/images?tag={tag}", headers=embedded_stack.as_user()).json()["items"])
+        return ended, len(
+            embedded_stack.http.get(f"/api/v1/images?tag={tag}", headers=embedded_stack.as_user()).json()["items"]
+        )
 
     monkeypatch.setattr(Awaiting, "sleep", sleep)
     monkeypatch.setattr(service, "time", SimpleNamespace(monotonic=now.get, time=service.time.time))

@@ -90,12 +90,15 @@ async def test_the_life_of_an_image(client: Either, tmp_path: Path) -> None:
 
 @on_each_stack
 async def test_an_image_is_found_by_its_tags_and_key(client):
-    tag, key = uuid4().hex, f"Öl & co/{uuid4()}.jpg"
+    tag = uuid4().hex
+    key = f"Öl & co/{uuid4()}.jpg"
     image = await client.upload(photo_jpeg(64, 48), processing="none", tags=tag, key=key, metadata={"a": "ö", "b": 2})
     assert (image["tags"], image["renditions"]) == ([tag], {})
     _, etag = await client.get_with_etag(image["id"])
 
-    changed = await client.update(image["id"], tags={tag, "sale"}, metadata={"b": None}, filename="new.jpg", if_match=etag)
+    changed = await client.update(
+        image["id"], tags={tag, "sale"}, metadata={"b": None}, filename="new.jpg", if_match=etag
+    )
 
     assert (changed["metadata"], changed["filename"]) == ({"a": "ö"}, "new.jpg")
     for requested in ({"tags": [tag, "sale"]}, {"key": key}):
@@ -109,7 +112,8 @@ async def test_an_image_is_found_by_its_tags_and_key(client):
 
 @on_each_stack
 async def test_a_large_picture_replaces_one_and_gets_a_focus(client):
-    folder, large = f"{uuid4()}/", photo_jpeg(64, 48) + os.urandom(11 * 2**20)
+    folder = f"{uuid4()}/"
+    large = photo_jpeg(64, 48) + os.urandom(11 * 2**20)
     options = {"processing": "none", "key": f"{folder}a/b.jpg"}
     old = await client.upload(photo_jpeg(32, 32), tags="kept", **options)
 

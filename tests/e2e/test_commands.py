@@ -102,10 +102,15 @@ def test_it_does_without_what_only_linux_has(tmp_path: Path) -> None:
     (tmp_path / "sitecustomize.py").write_text(NOT_LINUX)
     (tmp_path / "cat.jpg").write_bytes(photo_jpeg(64, 48))
 
-    ended = run(PROGRAM, "standalone", "--once", "--port", str(free_port()), "cat.jpg", cwd=tmp_path, PYTHONPATH=str(tmp_path))
+    ended = run(
+        PROGRAM, "standalone", "--once", "--port", str(free_port()), "cat.jpg", cwd=tmp_path, PYTHONPATH=str(tmp_path)
+    )
 
     # on a busy machine it says that it waits
-    assert (ended.returncode, [line for line in ended.stderr.splitlines() if "waiting for the result" not in line]) == (0, [])
+    assert (ended.returncode, [line for line in ended.stderr.splitlines() if "waiting for the result" not in line]) == (
+        0,
+        [],
+    )
     assert (tmp_path / "processed/cat.jpg").exists()
 
 
@@ -121,8 +126,12 @@ def test_libraries_that_render_wrongly_end_it_with_a_line_that_says_so(tmp_path:
 
 
 def test_two_services_on_one_folder_or_one_port_are_refused(embedded_stack: Stack, tmp_path: Path) -> None:
-    same_folder = run_command("standalone", "--port", str(free_port()), "--data", str(embedded_stack.folder / "data"), cwd=tmp_path)
-    same_port = run_command("standalone", "--port", str(embedded_stack.port), "--data", str(tmp_path / "other"), cwd=tmp_path)
+    same_folder = run_command(
+        "standalone", "--port", str(free_port()), "--data", str(embedded_stack.folder / "data"), cwd=tmp_path
+    )
+    same_port = run_command(
+        "standalone", "--port", str(embedded_stack.port), "--data", str(tmp_path / "other"), cwd=tmp_path
+    )
 
     assert (same_folder.returncode, same_port.returncode) == (2, 2)
     assert f"is in use by the service at {embedded_stack.url}. Use that one" in same_folder.stderr
@@ -135,14 +144,22 @@ def test_once_works_beside_a_service_on_its_port(embedded_stack, tmp_path, has_s
     data = embedded_stack.folder / "data" if has_same_folder else tmp_path / "data"
 
     ended = run_command(
-        "standalone", "--once", "--data", str(data), "cat.jpg", cwd=tmp_path, environment={"GATEWAY_PORT": str(embedded_stack.port)}
+        "standalone",
+        "--once",
+        "--data",
+        str(data),
+        "cat.jpg",
+        cwd=tmp_path,
+        environment={"GATEWAY_PORT": str(embedded_stack.port)},
     )
 
     assert ended.returncode == 0, ended.stderr
     assert (tmp_path / "processed/cat.jpg").exists()
 
 
-@pytest.mark.parametrize(("typed", "meant"), [("server", "serve"), ("start", "standalone"), ("upload", "push"), ("swep", "sweep")])
+@pytest.mark.parametrize(
+    ("typed", "meant"), [("server", "serve"), ("start", "standalone"), ("upload", "push"), ("swep", "sweep")]
+)
 def test_a_command_that_does_not_exist_leads_to_the_one_that_is_meant(typed, meant):
     ended = run_command(typed)
 
@@ -185,20 +202,32 @@ def test_the_readmes_upload_gets_the_response_that_it_shows(embedded_stack: Stac
 
     pasted = run("bash", "-euc", commands.replace("http://localhost:3000", embedded_stack.url), cwd=ROOT)
 
-    image, expected = json.loads(pasted.stdout), json.loads(shown)
+    image = json.loads(pasted.stdout)
+    expected = json.loads(shown)
     assert image["result"]["url"].endswith(expected["result"].pop("url").partition("…")[2])
     assert image["status"] == expected["status"]
     assert image["result"].items() >= expected["result"].items()
 
 
 def test_push_replaces_no_picture(embedded_stack: Stack, tmp_path: Path) -> None:
-    original, another = photo_jpeg(64, 48), photo_jpeg(48, 64)
+    original = photo_jpeg(64, 48)
+    another = photo_jpeg(48, 64)
     (tmp_path / "a").mkdir()
     (tmp_path / "cat.jpg").write_bytes(original)
     (tmp_path / "a/cat.jpg").write_bytes(another)
 
     pushed = run_command(
-        *("push", "--url", embedded_stack.url, "--out", ".", "--processing", "resize:20x20:stretch", "cat.jpg", "a/cat.jpg"),
+        *(
+            "push",
+            "--url",
+            embedded_stack.url,
+            "--out",
+            ".",
+            "--processing",
+            "resize:20x20:stretch",
+            "cat.jpg",
+            "a/cat.jpg",
+        ),
         cwd=tmp_path,
     )
 
@@ -219,8 +248,12 @@ def test_push_says_what_is_wrong_with_a_processing(embedded_stack: Stack, tmp_pa
     assert refused.stderr.startswith("image-processor: melt: ")
 
 
-def test_the_embedded_mode_listens_on_loopback_only_and_refuses_production(embedded_stack: Stack, tmp_path: Path) -> None:
-    refused = run_command("standalone", "--port", str(free_port()), cwd=tmp_path, environment={"ENVIRONMENT": "production"})
+def test_the_embedded_mode_listens_on_loopback_only_and_refuses_production(
+    embedded_stack: Stack, tmp_path: Path
+) -> None:
+    refused = run_command(
+        "standalone", "--port", str(free_port()), cwd=tmp_path, environment={"ENVIRONMENT": "production"}
+    )
 
     assert refused.returncode == 2
     assert refused.stderr.startswith("image-processor: ENVIRONMENT: ")
@@ -230,9 +263,12 @@ def test_the_embedded_mode_listens_on_loopback_only_and_refuses_production(embed
 
 def test_it_serves_although_its_picture_has_no_room_and_the_lines_that_it_prints_work(tmp_path: Path) -> None:
     # given room for the sample, but not for the picture that it starts with
-    port, room_bytes = free_port(), 1_000_000
+    port = free_port()
+    room_bytes = 1_000_000
     (tmp_path / "large.jpg").write_bytes(photo_jpeg(64, 48) + bytes(room_bytes))
-    service = Process(["standalone", "--port", str(port), "large.jpg"], {"MAX_STORED_BYTES": str(room_bytes)}, tmp_path / "log")
+    service = Process(
+        ["standalone", "--port", str(port), "large.jpg"], {"MAX_STORED_BYTES": str(room_bytes)}, tmp_path / "log"
+    )
     try:
         wait_until(lambda: "Ctrl-C" in service.log.read_text() or not service.is_running(), "the service", 60)
         said = service.log.read_text()

@@ -17,7 +17,8 @@ from tests.support.pictures import photo_jpeg, photo_png
 from tests.support.polling import wait_until
 from tests.support.stack import Stack
 
-JPEG, PNG = photo_jpeg(320, 240), photo_png(64, 48)
+JPEG = photo_jpeg(320, 240)
+PNG = photo_png(64, 48)
 
 
 @pytest.fixture
@@ -183,7 +184,9 @@ def test_every_step_and_format(
     ],
 )
 @on_one_stack
-def test_a_processing_that_cannot_be_done_names_the_step(stack: Stack, user: dict[str, str], processing: str, said: str) -> None:
+def test_a_processing_that_cannot_be_done_names_the_step(
+    stack: Stack, user: dict[str, str], processing: str, said: str
+) -> None:
     response = stack.upload(user, JPEG, processing=processing)
 
     assert _slug(response) == (422, "invalid-processing")

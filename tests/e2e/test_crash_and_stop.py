@@ -1,4 +1,7 @@
-"""A program that is told to stop finishes its work. tests/chaos kills programs."""
+"""A program that is told to stop finishes its work.
+
+tests/chaos kills programs.
+"""
 
 import os
 import signal
@@ -59,14 +62,21 @@ def _freeze_if_rendering(pid: int) -> bool:
 
 
 def _frozen_render(stack: Stack) -> tuple[str, int]:
-    """Uploads a picture, and stops its render halfway. Returns the ids of the image and of the render process."""
-    ids, worker = [], stack.processes()[-1]
+    """Uploads a picture, and stops its render halfway.
+
+    Returns the ids of the image and of the render process.
+    """
+    ids = []
+    worker = stack.processes()[-1]
 
     def freeze() -> int | None:
         # On a busy machine, a whole render may pass unseen.
         if not ids or _status(stack, stack.as_user(), ids[-1]) == "completed":
             ids.append(stack.upload(stack.as_user(), PICTURE, processing=LONG).json()["id"])
-        return next((pid for server in children_of(worker.pid) for pid in children_of(server) if _freeze_if_rendering(pid)), None)
+        return next(
+            (pid for server in children_of(worker.pid) for pid in children_of(server) if _freeze_if_rendering(pid)),
+            None,
+        )
 
     pid = wait_until(freeze, "a render to begin", 90)
     return ids[-1], pid
@@ -75,7 +85,8 @@ def _frozen_render(stack: Stack) -> tuple[str, int]:
 @pytest.mark.parametrize("shared_stack", ["serve", "services", "embedded"], indirect=True)
 def test_sigterm_finishes_what_runs_and_the_next_start_finds_everything_as_it_was(own_stack: Stack) -> None:
     # given a busy service
-    user, earlier_tracebacks = own_stack.as_user(), own_stack.log().count("Traceback")
+    user = own_stack.as_user()
+    earlier_tracebacks = own_stack.log().count("Traceback")
     done_id = own_stack.upload(user, photo_jpeg(400, 300)).json()["id"]
     done = own_stack.final(user, done_id)
     running, render_process = _frozen_render(own_stack)
@@ -110,11 +121,15 @@ def _status(stack: Stack, user: dict[str, str], image_id: str) -> str:
 def test_a_stopping_gateway_finishes_the_upload_in_progress(own_stack: Stack) -> None:
     # given a body of which the gateway has the first half, in a temporary file
     assert own_stack.gateway is not None
-    gateway, picture = own_stack.gateway, photo_jpeg(1600, 1200) + bytes(2 * IN_MEMORY_BYTES)
+    gateway = own_stack.gateway
+    picture = photo_jpeg(1600, 1200) + bytes(2 * IN_MEMORY_BYTES)
     go_on = threading.Event()
 
     def body() -> Iterator[bytes]:
-        yield b'--x\r\nContent-Disposition: form-data; name="image"; filename="a.jpg"\r\n\r\n' + picture[: len(picture) // 2]
+        yield (
+            b'--x\r\nContent-Disposition: form-data; name="image"; filename="a.jpg"\r\n\r\n'
+            + picture[: len(picture) // 2]
+        )
         go_on.wait(30)
         yield picture[len(picture) // 2 :] + b"\r\n--x--\r\n"
 

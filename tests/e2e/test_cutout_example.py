@@ -1,4 +1,7 @@
-"""examples/cutout in the sandbox of `serve`, with a tiny model. A release also fetches and runs the real one."""
+"""examples/cutout in the sandbox of `serve`, with a tiny model.
+
+A release also fetches and runs the real one.
+"""
 
 import hashlib
 import io
@@ -52,7 +55,9 @@ def opacities(response, points=((1 / 6, 0.5), (0.5, 0.5), (5 / 6, 0.5))):
 
 
 def run_python(plugin, *arguments):
-    return subprocess.run([sys.executable, *arguments], env=os.environ | onnx_environment(plugin), capture_output=True, text=True)
+    return subprocess.run(
+        [sys.executable, *arguments], env=os.environ | onnx_environment(plugin), capture_output=True, text=True
+    )
 
 
 def readme_commands(word):
@@ -141,10 +146,18 @@ def test_readme_installs_and_finds_its_command_after_the_quickstart(tmp_path):
     (tmp_path / "examples").symlink_to(ROOT / "examples")
     commands = readme_commands("cutout-fetch-model").replace("cutout-fetch-model", "cutout-fetch-model --help")
     commands = commands.replace("pip install", "pip install --no-deps")
-    # The plugin's imports come from this environment, but none of its programs do. Only the new one may be installed into.
-    terminal = {"PATH": os.defpath, "PYTHONPATH": os.pathsep.join(sys.path), "PIP_REQUIRE_VIRTUALENV": "1", "VIRTUAL_ENV": ""}
+    # The plugin's imports come from this environment, but none of its programs do. Only the new one may be installed
+    # into.
+    terminal = {
+        "PATH": os.defpath,
+        "PYTHONPATH": os.pathsep.join(sys.path),
+        "PIP_REQUIRE_VIRTUALENV": "1",
+        "VIRTUAL_ENV": "",
+    }
 
-    ended = subprocess.run(["sh", "-ec", commands], cwd=tmp_path, env=os.environ | terminal, capture_output=True, text=True)
+    ended = subprocess.run(
+        ["sh", "-ec", commands], cwd=tmp_path, env=os.environ | terminal, capture_output=True, text=True
+    )
 
     assert ended.returncode == 0, ended.stderr
     assert "--url" in ended.stdout
@@ -167,16 +180,22 @@ def test_readme_makes_a_source_and_shows_a_cut_by_path(tiny_plugin, tmp_path):
 
 
 def test_telemetry_is_off_before_onnxruntime_is_imported(plugin):
-    (plugin / "onnxruntime.py").write_text("import os; print(os.environ.get('ORT_DISABLE_TELEMETRY')); raise SystemExit")
+    (plugin / "onnxruntime.py").write_text(
+        "import os; print(os.environ.get('ORT_DISABLE_TELEMETRY')); raise SystemExit"
+    )
     (plugin / MODEL).parent.mkdir()
     (plugin / MODEL).touch()
-    script = "import os; del os.environ['ORT_DISABLE_TELEMETRY']; import cutout; print('imported'); cutout.Cutout().load()"
+    script = (
+        "import os; del os.environ['ORT_DISABLE_TELEMETRY']; import cutout; print('imported'); cutout.Cutout().load()"
+    )
 
     assert run_python(plugin, "-c", script).stdout.split() == ["imported", "1"]
 
 
 def test_missing_model_names_the_command(plugin):
-    assert "is missing. Run cutout-fetch-model" in run_python(plugin, "-c", "import cutout; cutout.Cutout().load()").stderr
+    assert (
+        "is missing. Run cutout-fetch-model" in run_python(plugin, "-c", "import cutout; cutout.Cutout().load()").stderr
+    )
 
 
 def test_fetch_installs_only_the_pinned_file_and_only_once(plugin, tmp_path):
@@ -204,11 +223,16 @@ def test_real_model_cuts_a_person_and_a_product_beside_plain_pictures(plugin, tm
     points = {"astronaut": ((0.44, 0.25), (0.82, 0.3)), "cup": ((0.15, 0.75), (0.8, 0.3))}
 
     with serving(tmp_path, plugin) as server:
-        ids = {name: upload(server, encoded(Image.open(ROOT / f"docs/images/recipes/{name}-original.webp"))) for name in points}
+        ids = {
+            name: upload(server, encoded(Image.open(ROOT / f"docs/images/recipes/{name}-original.webp")))
+            for name in points
+        }
         for shade in range(4):
             upload(server, stripes(f"#{shade}00"), RENDITIONS[:1])
         with ThreadPoolExecutor(24) as visitors:
             page = visitors.map(server.http.get, [f"/s/shop/a.jpg?w={width}" for width in range(20, 44)])
             assert [each.status_code for each in page] == [200] * 24
         for name, image_id in ids.items():
-            assert [opacities(each, points[name]) for each in results(server, image_id)] == [pytest.approx([255, 0], abs=15)] * 4
+            assert [opacities(each, points[name]) for each in results(server, image_id)] == [
+                pytest.approx([255, 0], abs=15)
+            ] * 4

@@ -1,6 +1,7 @@
 """New Django and Wagtail projects that follow docs/guides/django.md, on the embedded mode.
 
-django_tests.py and wagtail_tests.py have their tests."""
+django_tests.py and wagtail_tests.py have their tests.
+"""
 
 import os
 import re
@@ -40,7 +41,9 @@ def blocks(language):
 
 def python(folder, *arguments, **environment):
     command = [sys.executable, *arguments]
-    ended = subprocess.run(command, cwd=folder, env=os.environ | environment, capture_output=True, text=True, timeout=150)
+    ended = subprocess.run(
+        command, cwd=folder, env=os.environ | environment, capture_output=True, text=True, timeout=150
+    )
     assert ended.returncode == 0, ended.stdout + ended.stderr
     return ended.stdout + ended.stderr
 
@@ -69,7 +72,8 @@ def write_project(folder, url):
 
 
 def test_the_guide_works(tmp_path):
-    project, owner = tmp_path / "django", str(uuid5(SUBJECTS, f"service-account-{BACKEND}"))
+    project = tmp_path / "django"
+    owner = str(uuid5(SUBJECTS, f"service-account-{BACKEND}"))
     (tmp_path / "config.yaml").write_text(f"{blocks('yaml')[0]}  private:\n    owner: {owner}\n")
     with closing(ForkedStack(tmp_path, {}, None)) as stack:
         stack.start()
@@ -77,7 +81,10 @@ def test_the_guide_works(tmp_path):
         # The guide's part for production: a backend's own account, and a source that isn't public.
         login = "from django.conf import settings; from image_processor_client import ClientCredentials; "
         login += "settings.IMAGE_PROCESSOR['login'] = ClientCredentials('my-backend', 'secret'); "
-        assert python(project, "manage.py", "shell", "-v", "0", "-c", login + blocks("sh")[1].split('"')[1]).strip() == owner
+        assert (
+            python(project, "manage.py", "shell", "-v", "0", "-c", login + blocks("sh")[1].split('"')[1]).strip()
+            == owner
+        )
 
         output = python(project, "manage.py", "test", CLOSED_URL=f"http://127.0.0.1:{free_port()}")
 
@@ -92,7 +99,12 @@ def test_the_guide_works_in_wagtail_and_the_rest_framework(tmp_path):
     python(tmp_path, "-m", "wagtail.bin.wagtail", "start", "project")
     with closing(ForkedStack(tmp_path, {}, None)) as stack:
         stack.start()
-        write_shop(project, "project/settings/base.py", settings_for(stack.url) + blocks("python")[2] + WAGTAIL, "wagtail_tests.py")
+        write_shop(
+            project,
+            "project/settings/base.py",
+            settings_for(stack.url) + blocks("python")[2] + WAGTAIL,
+            "wagtail_tests.py",
+        )
 
         output = python(project, "manage.py", "test", "shop", CLOSED_URL=f"http://127.0.0.1:{free_port()}")
 

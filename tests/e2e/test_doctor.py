@@ -84,8 +84,11 @@ def test_failed_checks_are_named_without_secrets(
     assert "Traceback" not in said
 
 
-def test_a_database_account_without_rights_on_the_tables(migrated_environment: dict[str, str], settings: Settings) -> None:
-    url, role = migrated_environment["POSTGRES_URL"], f"doctor_{uuid4().hex[:12]}"
+def test_a_database_account_without_rights_on_the_tables(
+    migrated_environment: dict[str, str], settings: Settings
+) -> None:
+    url = migrated_environment["POSTGRES_URL"]
+    role = f"doctor_{uuid4().hex[:12]}"
     asyncio.run(execute(url, f"CREATE ROLE {role} LOGIN PASSWORD 'not-to-be-told'"))
     try:
         parts = urlsplit(url)
@@ -153,7 +156,10 @@ def test_an_issuer_that_is_not_the_one_in_tokens_is_a_warning(migrated_environme
 
 
 def test_a_public_store_to_which_anybody_can_write(migrated_environment: dict[str, str], settings: Settings) -> None:
-    """This fails once the tests run on a MinIO without CVE-2026-41145. Then see whether the documents still need their warning."""
+    """This fails once the tests run on a MinIO without CVE-2026-41145.
+
+    Then see whether the documents still need their warning.
+    """
     status, found, said = doctor(migrated_environment | {"MINIO_PUBLIC_ENDPOINT": settings.minio_endpoint})
 
     assert (status, levels(found)) == (1, {"download URLs": "failed"}), said

@@ -39,12 +39,19 @@ def test_authorize_logs_in_with_code_and_pkce(stack: Stack) -> None:
     assert redirect_path
     assert re.search(r'"usePkceWithAuthorizationCodeGrant":\s*true', page)
     assert stack.http.get(redirect_path[1]).status_code == 200
-    flow = stack.http.get("/openapi.json").json()["components"]["securitySchemes"]["realm"]["flows"]["authorizationCode"]
+    flow = stack.http.get("/openapi.json").json()["components"]["securitySchemes"]["realm"]["flows"][
+        "authorizationCode"
+    ]
     # The realm knows the gateway's usual address; the embedded issuer its own.
     origin = stack.url if stack.embedded else "http://localhost:3000"
     verifier = base64.urlsafe_b64encode(os.urandom(32)).rstrip(b"=").decode()
     challenge = base64.urlsafe_b64encode(hashlib.sha256(verifier.encode()).digest()).rstrip(b"=").decode()
-    asked = {"response_type": "code", "client_id": client_id[1], "redirect_uri": origin + redirect_path[1], "state": "a state"}
+    asked = {
+        "response_type": "code",
+        "client_id": client_id[1],
+        "redirect_uri": origin + redirect_path[1],
+        "state": "a state",
+    }
 
     with httpx.Client(trust_env=False, timeout=30) as browser:
         # when the user logs in
@@ -52,7 +59,10 @@ def test_authorize_logs_in_with_code_and_pkce(stack: Stack) -> None:
         login = browser.get(f"{flow['authorizationUrl']}?{urlencode(asked)}")
         form = re.search(r'<form[^>]*action="([^"]+)"', login.text)
         hidden = dict(re.findall(r'<input type="hidden" name="([^"]+)" value="([^"]*)"', login.text))
-        fields = {name: unescape(value) for name, value in hidden.items()} | {"username": "user", "password": "password"}
+        fields = {name: unescape(value) for name, value in hidden.items()} | {
+            "username": "user",
+            "password": "password",
+        }
         action = urljoin(str(login.url), unescape(form[1])) if form else str(login.url)
         # Its cookies are for TLS or this machine; a browser knows that localhost is this machine, httpx does not.
         cookies = "; ".join(cookie.partition(";")[0] for cookie in login.headers.get_list("Set-Cookie"))
@@ -87,13 +97,28 @@ def test_the_description_is_true(fresh_stack: Stack, tmp_path: Path, monkeypatch
     """Schemathesis finds nothing: responses to valid and invalid requests made from /openapi.json match that description."""
     # given a token that lasts as long as this test may take
     monkeypatch.setattr("common.adapters.dev_issuer.ACCESS_SECONDS", 600)
-    token = open_dev_issuer(embedded_settings(fresh_stack.port, fresh_stack.folder / "data")).issue("user")["access_token"]
-    command = [SCHEMATHESIS, "--config-file", str(CONFIGURATION), "run", f"{fresh_stack.url}/openapi.json", "--no-color"]
+    token = open_dev_issuer(embedded_settings(fresh_stack.port, fresh_stack.folder / "data")).issue("user")[
+        "access_token"
+    ]
+    command = [
+        SCHEMATHESIS,
+        "--config-file",
+        str(CONFIGURATION),
+        "run",
+        f"{fresh_stack.url}/openapi.json",
+        "--no-color",
+    ]
     environment = {name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")}
-    environment |= {"API_TOKEN": token, "SCHEMATHESIS_HOOKS": "tests.support.schemathesis_hooks", "PYTHONPATH": str(ROOT)}
+    environment |= {
+        "API_TOKEN": token,
+        "SCHEMATHESIS_HOOKS": "tests.support.schemathesis_hooks",
+        "PYTHONPATH": str(ROOT),
+    }
 
     # when
-    finished = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=590, check=False, cwd=tmp_path)
+    finished = subprocess.run(
+        command, env=environment, capture_output=True, text=True, timeout=590, check=False, cwd=tmp_path
+    )
 
     # then
     (tmp_path / "schemathesis.log").write_text(finished.stdout + finished.stderr)

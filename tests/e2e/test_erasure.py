@@ -34,10 +34,15 @@ def on_ports(stack, call):
 
 @pytest.mark.parametrize("stack", ["serve", pytest.param("services", marks=pytest.mark.slow)], indirect=True)
 def test_an_erased_account_leaves_no_trace_and_another_loses_nothing(stack, tmp_path):
-    account, secret, other = f"leaving-{uuid4().hex[:8]}", uuid4().hex, stack.as_user("other")
-    hers = {"Authorization": f"Bearer {on_ports(stack, lambda ports: add_api_key(ports.api_keys, account, account, Role.USER))}"}
+    account = f"leaving-{uuid4().hex[:8]}"
+    secret = uuid4().hex
+    other = stack.as_user("other")
+    hers = {
+        "Authorization": f"Bearer {on_ports(stack, lambda ports: add_api_key(ports.api_keys, account, account, Role.USER))}"
+    }
     sent = stack.upload(hers, JPEG, f"{secret}.jpg", tag=secret, key=f"{secret}/a", metadata=f'{{"note": "{secret}"}}')
-    gone, kept = stack.final(hers, sent.json()["id"]), stack.final(other, stack.upload(other, JPEG).json()["id"])
+    gone = stack.final(hers, sent.json()["id"])
+    kept = stack.final(other, stack.upload(other, JPEG).json()["id"])
     admin = ["--api-key", stack.token("admin-user")] if stack.embedded else ["--user", "admin-user"]
 
     def accounts(*words):
@@ -63,7 +68,9 @@ def test_an_erased_account_leaves_no_trace_and_another_loses_nothing(stack, tmp_
 
     assert on_ports(stack, lambda ports: ports.webhooks.remove_webhook(older.id))
     assert f"{older.id}  {older.url}" in erased.stdout
-    assert (erased.returncode, "1 image" in erased.stdout, erased.stdout.endswith("is erased.\n")) == (0, True, True), erased
+    assert (erased.returncode, "1 image" in erased.stdout, erased.stdout.endswith("is erased.\n")) == (0, True, True), (
+        erased
+    )
     assert account not in accounts("list").stdout
     assert stack.upload(hers, JPEG).status_code == 401
     assert stack.http.get(f"/i/{gone['result']['url'].partition('/i/')[2]}").status_code == 404
@@ -74,21 +81,28 @@ def test_an_erased_account_leaves_no_trace_and_another_loses_nothing(stack, tmp_
 
 @pytest.mark.parametrize("stack", ["serve"], indirect=True)
 def test_erasing_an_admin_ends_and_stops_their_webhook_for_everybody(stack):
-    account, admin, other = f"leaving-{uuid4().hex[:8]}", stack.as_user("admin-user"), stack.as_user("other")
-    hers = {"Authorization": f"Bearer {on_ports(stack, lambda ports: add_api_key(ports.api_keys, account, account, Role.ADMIN))}"}
+    account = f"leaving-{uuid4().hex[:8]}"
+    admin = stack.as_user("admin-user")
+    other = stack.as_user("other")
+    hers = {
+        "Authorization": f"Bearer {on_ports(stack, lambda ports: add_api_key(ports.api_keys, account, account, Role.ADMIN))}"
+    }
     path = f"/api/v1/accounts/{account}"
 
     def upload(caller):
         return stack.final(caller, stack.upload(caller, JPEG).json()["id"])["id"]
 
     with receiving() as (url, received):
-        hook = stack.http.post("/api/v1/webhooks", headers=hers, json={"url": url, "owner": "*"}).raise_for_status().json()
+        hook = (
+            stack.http.post("/api/v1/webhooks", headers=hers, json={"url": url, "owner": "*"}).raise_for_status().json()
+        )
 
         def told(image_id):
             events = [message.verified(hook["secret"]) for message in received]
             return {event["type"] for event in events if event["data"].get("id") == image_id}
 
-        own, before = upload(hers), upload(other)
+        own = upload(hers)
+        before = upload(other)
         wait_until(lambda: told(before), "the event of another's image", 60)
 
         stack.http.delete(path, headers=admin).raise_for_status()

@@ -17,6 +17,7 @@ def test_a_stream_tells_what_becomes_of_an_image(stack: Stack) -> None:
         stack.http.delete(f"/api/v1/images/{image['id']}", headers=user).raise_for_status()
         told = (json.loads(line.removeprefix("data: ")) for line in stream.iter_lines() if line.startswith("data: "))
         own = (event for event in told if event["data"].get("id") == image["id"])
-        completed, deleted = next(own), next(own)
+        completed = next(own)
+        deleted = next(own)
 
     assert (completed["type"], deleted["type"]) == ("image.completed", "image.deleted")

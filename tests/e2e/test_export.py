@@ -19,14 +19,18 @@ from tests.support.pictures import photo_jpeg
 pytestmark = pytest.mark.slow
 
 MANIFEST = "image-processor-export.jsonl"
-CAT, DOG = photo_jpeg(61, 47), photo_jpeg(31, 33)
+CAT = photo_jpeg(61, 47)
+DOG = photo_jpeg(31, 33)
 
 
 class Library:
     """Has a tag of its own, because the stack is shared."""
 
     def __init__(self, client, url, folder):
-        self.client, self.url, self.out, self.tag = client, url, folder / "out", uuid4().hex
+        self.client = client
+        self.url = url
+        self.out = folder / "out"
+        self.tag = uuid4().hex
         self.place = "out"
 
     def add(self, key, content=CAT, processing="none", **more):
@@ -46,7 +50,9 @@ class Library:
         images = list(self.client.images(tags=[self.tag]))
         for image in images:
             self.client.delete(image["id"])
-        return sorted(repr([each[name] for name in ("key", "sha256", "filename", "metadata", "focus")]) for each in images)
+        return sorted(
+            repr([each[name] for name in ("key", "sha256", "filename", "metadata", "focus")]) for each in images
+        )
 
 
 @pytest.fixture
@@ -93,8 +99,11 @@ def test_only_its_own_unedited_files_are_replaced(library, tmp_path):
 
 
 def test_an_unreadable_original_is_named_by_export_and_restored_by_import(library, embedded_stack, monkeypatch):
-    monkeypatch.setattr("image_processor_client.service._shortest_pause", Mock(side_effect=AssertionError("it waits to ask again")))
-    rotten, _ = library.add("rotten"), library.add("whole")
+    monkeypatch.setattr(
+        "image_processor_client.service._shortest_pause", Mock(side_effect=AssertionError("it waits to ask again"))
+    )
+    rotten = library.add("rotten")
+    _ = library.add("whole")
     library.run("export")
     (file := next(embedded_stack.folder.rglob(f"raw-images/{rotten}"))).unlink()
     file.symlink_to(file)
@@ -185,7 +194,8 @@ def test_import_of_the_folder_above_names_the_export(library):
 def bucket(settings, monkeypatch):
     require_services(settings)
     keys = settings.minio_access_key.get_secret_value(), settings.minio_secret_key.get_secret_value()
-    host, name = settings.minio_endpoint.removeprefix("http://"), uuid4().hex
+    host = settings.minio_endpoint.removeprefix("http://")
+    name = uuid4().hex
     monkeypatch.setenv("AWS_ENDPOINT_URL_S3", f"http://{host}")
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", keys[0])
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", keys[1])

@@ -50,7 +50,10 @@ class Operator:
         return [json.loads(line) for line in self.does("list", *arguments, **environment).splitlines()]
 
     def on_a_terminal(self, *arguments: str, types: str = "") -> str:
-        """Returns what is on the screen in the end. That must fit into the terminal's buffer, as nobody reads it meanwhile."""
+        """Returns what is on the screen in the end.
+
+        That must fit into the terminal's buffer, as nobody reads it meanwhile.
+        """
         screen, ours = pty.openpty()
         os.write(screen, types.encode())
         with (
@@ -58,7 +61,11 @@ class Operator:
             os.fdopen(os.dup(ours), "w") as output,
             patch.dict(os.environ, self.stack.environment),
             patch.multiple(
-                sys, argv=["image-processor", "failed", *arguments, *self.where], stdin=keyboard, stdout=output, stderr=output
+                sys,
+                argv=["image-processor", "failed", *arguments, *self.where],
+                stdin=keyboard,
+                stdout=output,
+                stderr=output,
             ),
             pytest.raises(SystemExit) as ended,
         ):
@@ -92,7 +99,10 @@ class Operator:
 
 @pytest.fixture(scope="module")
 def way_to_store(settings: Settings) -> Iterator[Proxy]:
-    """The worker's. The gateway has another one."""
+    """The worker's.
+
+    The gateway has another one.
+    """
     store = urlsplit(f"//{settings.minio_endpoint.rpartition('/')[2]}")
     with Proxy(store.port or 9000, store.hostname or "127.0.0.1") as proxy:
         yield proxy
@@ -100,7 +110,10 @@ def way_to_store(settings: Settings) -> Iterator[Proxy]:
 
 @pytest.fixture(scope="module")
 def services(settings: Settings, way_to_store: Proxy, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
-    """A service with a database of its own, whose failed images are these tests' alone. Its worker gives up at the first outage."""
+    """A service with a database of its own, whose failed images are these tests' alone.
+
+    Its worker gives up at the first outage.
+    """
     with own_services(settings) as environment:
         migrate(environment)
         stack = ForkedStack(tmp_path_factory.mktemp("failed"), environment | QUICK, settings.issuer)
@@ -144,7 +157,8 @@ def test_a_corrupt_picture_is_listed_and_shown_and_fails_again_after_a_retry(ope
 
 def test_an_image_completes_on_retry_after_a_store_outage(operator: Operator, way_to_store: Proxy) -> None:
     # given
-    stack, user = operator.stack, operator.stack.as_user()
+    stack = operator.stack
+    user = operator.stack.as_user()
     way_to_store.cut()
     try:
         image_id = str(stack.upload(user, photo_jpeg(64, 48)).json()["id"])

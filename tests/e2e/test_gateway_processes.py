@@ -58,7 +58,10 @@ class Two(Stack):
         return self.gateway
 
     def children(self) -> set[int]:
-        """The processes that serve. Python's multiprocessing starts one more, which doesn't."""
+        """The processes that serve.
+
+        Python's multiprocessing starts one more, which doesn't.
+        """
         started = processes.tree(self.parent.pid) - {self.parent.pid}
         return {pid for pid in started if "spawn_main" in " ".join(processes.command(pid))}
 
@@ -66,11 +69,17 @@ class Two(Stack):
         """How many requests this process has counted itself."""
         files = [str(file) for file in self.folder.glob(f"image-processor-*/counter_{pid}.db")]
         families = MultiProcessCollector.merge(files)  # type: ignore[no-untyped-call]  # the library's
-        return float(sum(one.value for family in families for one in family.samples if one.labels.get("route") == ROUTE))
+        return float(
+            sum(one.value for family in families for one in family.samples if one.labels.get("route") == ROUTE)
+        )
 
     def ask_until_all_have_responded(self) -> int:
-        """Sends requests, each on its own connection, until every process has served some. Returns how many there were."""
-        before, asked = {pid: self.counted_by(pid) for pid in self.children()}, 0
+        """Sends requests, each on its own connection, until every process has served some.
+
+        Returns how many there were.
+        """
+        before = {pid: self.counted_by(pid) for pid in self.children()}
+        asked = 0
         with ThreadPoolExecutor(12) as threads:
 
             def crowd() -> bool:
@@ -84,7 +93,9 @@ class Two(Stack):
 
             wait_until(crowd, "all processes to have answered")
         # A process counts a request after it has sent the response.
-        wait_until(lambda: sum(self.counted_by(pid) - count for pid, count in before.items()) >= asked, "all to be counted")
+        wait_until(
+            lambda: sum(self.counted_by(pid) - count for pid, count in before.items()) >= asked, "all to be counted"
+        )
         return asked
 
     def refused(self) -> float:
@@ -96,7 +107,9 @@ class Two(Stack):
 
 
 @pytest.fixture(scope="module")
-def shared(migrated_environment: dict[str, str], settings: Settings, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Two]:
+def shared(
+    migrated_environment: dict[str, str], settings: Settings, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Two]:
     with closing(Two(tmp_path_factory.mktemp("two"), migrated_environment, settings.issuer)) as stack:
         yield stack
 
@@ -119,7 +132,8 @@ def test_every_process_reports_for_all(two: Two) -> None:
 
 
 def test_metrics_return_after_a_cleaner(two: Two) -> None:
-    starts, old = two.starts(), two.children()
+    starts = two.starts()
+    old = two.children()
 
     for folder in list(two.folder.glob("image-processor-*")):
         shutil.rmtree(folder)
@@ -132,7 +146,9 @@ def test_metrics_return_after_a_cleaner(two: Two) -> None:
 def test_a_killed_process_is_replaced_and_no_number_goes_back(two: Two) -> None:
     # given
     two.ask_until_all_have_responded()
-    before, starts, victim = two.refused(), two.starts(), min(two.children())
+    before = two.refused()
+    starts = two.starts()
+    victim = min(two.children())
 
     # when
     os.kill(victim, signal.SIGKILL)
@@ -178,8 +194,11 @@ def test_a_process_that_cannot_start_again_is_tried_again_and_without_their_pare
 
 def test_sigterm_lets_uploads_finish(two: Two) -> None:
     # given uploads of which the gateway has all but the end, in temporary files
-    user, picture, crowd = two.as_user(), photo_jpeg(640, 480) + bytes(IN_MEMORY_BYTES), 8
-    children, go_on = two.children(), threading.Event()
+    user = two.as_user()
+    picture = photo_jpeg(640, 480) + bytes(IN_MEMORY_BYTES)
+    crowd = 8
+    children = two.children()
+    go_on = threading.Event()
 
     def body() -> Iterator[bytes]:
         yield b'--x\r\nContent-Disposition: form-data; name="image"; filename="a.jpg"\r\n\r\n' + picture[:-100]
@@ -188,7 +207,9 @@ def test_sigterm_lets_uploads_finish(two: Two) -> None:
 
     def upload() -> int:
         headers = user | {"Content-Type": "multipart/form-data; boundary=x"}
-        return httpx.post(f"{two.url}/api/v1/upload", headers=headers, content=body(), timeout=60, verify=TLS).status_code
+        return httpx.post(
+            f"{two.url}/api/v1/upload", headers=headers, content=body(), timeout=60, verify=TLS
+        ).status_code
 
     with ThreadPoolExecutor(crowd) as threads:
         uploads = [threads.submit(upload) for _ in range(crowd)]
@@ -216,22 +237,33 @@ def listens(port: int) -> bool:
 
 def test_a_starting_gateway_refuses_connections_so_that_a_proxy_asks_another(migrated_environment, tmp_path):
     with socket.create_server(("127.0.0.1", 0)) as silent:
-        port, database = free_port(), f"postgresql://a:b@127.0.0.1:{silent.getsockname()[1]}/c"
+        port = free_port()
+        database = f"postgresql://a:b@127.0.0.1:{silent.getsockname()[1]}/c"
         process = Process(
             ["gateway"], migrated_environment | {"GATEWAY_PORT": str(port), "POSTGRES_URL": database}, tmp_path / "log"
         )
         silent.settimeout(60)
         try:
-            with silent.accept()[0], pytest.raises(ConnectionRefusedError), socket.create_connection(("127.0.0.1", port)):
+            with (
+                silent.accept()[0],
+                pytest.raises(ConnectionRefusedError),
+                socket.create_connection(("127.0.0.1", port)),
+            ):
                 pass
         finally:
             process.kill()
 
 
-def test_a_startup_error_of_all_processes_is_reported_once(migrated_environment: dict[str, str], tmp_path: Path) -> None:
+def test_a_startup_error_of_all_processes_is_reported_once(
+    migrated_environment: dict[str, str], tmp_path: Path
+) -> None:
     with socket.create_server(("127.0.0.1", 0)) as other:
         taken = other.getsockname()[1]
-        environment = migrated_environment | {"GATEWAY_PROCESSES": "2", "GATEWAY_PORT": str(taken), "LOG_LEVEL": "error"}
+        environment = migrated_environment | {
+            "GATEWAY_PROCESSES": "2",
+            "GATEWAY_PORT": str(taken),
+            "LOG_LEVEL": "error",
+        }
         process = Process(["gateway"], environment, tmp_path / "log")
         port = process.wait(60), process.log.read_text()
         number = run_command("gateway", environment=environment | {"GATEWAY_PROCESSES": "0"})

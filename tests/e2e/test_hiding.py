@@ -48,7 +48,8 @@ SOURCES = (
 
 @pytest.fixture(scope="module")
 def url(tmp_path_factory):
-    folder, port = tmp_path_factory.mktemp("hiding"), free_port()
+    folder = tmp_path_factory.mktemp("hiding")
+    port = free_port()
     (folder / "config.yaml").write_text(SOURCES)
     service = ForkedProcess(["standalone", "--port", str(port), f"--source=origin={SAMPLES}"], {}, folder / "log")
     try:
@@ -108,8 +109,14 @@ def is_hidden(content):
 
 
 def test_the_area_is_hidden_everywhere_and_another_picture_of_the_key_stays(url, client, tmp_path):
-    options = {"key": "shop/my car", "replace": True, "renditions": {"wide": "resize:400|format:webp", "small": "resize:200"}}
-    unrelated, earlier, old = [upload(client, tmp_path, color, tags=["car"], **options) for color in ("pink", "yellow", "white")]
+    options = {
+        "key": "shop/my car",
+        "replace": True,
+        "renditions": {"wide": "resize:400|format:webp", "small": "resize:200"},
+    }
+    unrelated, earlier, old = [
+        upload(client, tmp_path, color, tags=["car"], **options) for color in ("pink", "yellow", "white")
+    ]
     client.add_rendition(old["id"], "later", "resize:300")
     by_path = [f"{url}/s/shop/my%20car?w=400", f"{url}/cloudinary/acme/image/upload/w_400/my%20car.jpg"]
     assert not any(is_hidden(get(each).content) for each in by_path)
@@ -120,7 +127,11 @@ def test_the_area_is_hidden_everywhere_and_another_picture_of_the_key_stays(url,
     assert re.findall(r"^still public: (.*)", output, re.MULTILINE) == [unrelated["id"]]
     [new] = client.images(key=old["key"])
     assert (new["rendition"], new["tags"], (new["width"], new["height"])) == ("wide", ["car"], SIZE)
-    assert {name: each["result"]["width"] for name, each in new["renditions"].items()} == {"wide": 400, "small": 200, "later": 300}
+    assert {name: each["result"]["width"] for name, each in new["renditions"].items()} == {
+        "wide": 400,
+        "small": 200,
+        "later": 300,
+    }
     for each in by_path + [each["result"]["url"] for each in new["renditions"].values()]:
         assert is_hidden(get(each).content), each
     with ZipFile(BytesIO(get(client.create_archive(key_prefix="shop/")["url"]).content)) as archive:
@@ -142,7 +153,8 @@ def test_the_area_is_hidden_in_an_image_without_key_or_renditions(url, client, t
 
 def test_an_image_without_a_key_stays_private_where_a_source_shows_every_key(url, tmp_path):
     with Client(url, Password("other", "password")) as client:
-        old, path = upload(client, tmp_path, "white", (40, 30)), f"{url}/s/all/"
+        old = upload(client, tmp_path, "white", (40, 30))
+        path = f"{url}/s/all/"
         Image.effect_noise((400, 300), 50).save(tmp_path / "cut.jpg")
         # With its end marker, the file is uploaded, and only the worker finds the damage.
         (tmp_path / "cut.jpg").write_bytes((tmp_path / "cut.jpg").read_bytes()[:9000] + b"\xff\xd9")
@@ -262,7 +274,9 @@ def test_frames_full_metadata_and_many_renditions_are_kept(url, client, tmp_path
     first, second = [Image.new("RGB", (40, 30), color) for color in ("white", "yellow")]
     first.save(tmp_path / "a.gif", save_all=True, append_images=[second])
     renditions = {f"r{number}": "resize:20" for number in range(20)}
-    old = client.wait(client.upload(tmp_path / "a.gif", key="gif", metadata={"a": "x" * 4088}, renditions=renditions)["id"])
+    old = client.wait(
+        client.upload(tmp_path / "a.gif", key="gif", metadata={"a": "x" * 4088}, renditions=renditions)["id"]
+    )
     client.add_rendition(old["id"], "z", "resize:10")
 
     assert hide(url, old, CORNER).returncode == 0
@@ -287,7 +301,9 @@ def cut_after(requests):
 @pytest.mark.parametrize("has_key", [True, False])
 async def test_the_same_command_finishes_after_a_cut_at_any_request(url, client, tmp_path, has_key):
     for requests in count(1):
-        old = upload(client, tmp_path, "white", (40, 30), processing="resize:20", key=f"cut/{requests}" if has_key else None)
+        old = upload(
+            client, tmp_path, "white", (40, 30), processing="resize:20", key=f"cut/{requests}" if has_key else None
+        )
         try:
             await hide_with_hook(url, old, cut_after(requests))
             break
@@ -300,7 +316,9 @@ async def test_the_same_command_finishes_after_a_cut_at_any_request(url, client,
 
 @pytest.mark.parametrize("moment", ["preview", "last read", "upload"])
 async def test_nothing_is_trashed_if_somebody_replaces_the_image_meanwhile(url, client, tmp_path, moment):
-    old, reads, rivals = upload(client, tmp_path, "white", (40, 30), key=moment), count(1), []
+    old = upload(client, tmp_path, "white", (40, 30), key=moment)
+    reads = count(1)
+    rivals = []
 
     async def interfere(response):
         path = response.url.path
@@ -378,7 +396,9 @@ def test_another_upload_of_the_file_fails_every_run_until_it_is_trashed(url, cli
     assert hide(url, old, CORNER).returncode == 0
 
 
-@pytest.mark.parametrize(("name", "start"), [("my.car.png", "my.car-hidden-"), ('ä"' * 125 + ".png", "ä")], ids=["short", "long"])
+@pytest.mark.parametrize(
+    ("name", "start"), [("my.car.png", "my.car-hidden-"), ('ä"' * 125 + ".png", "ä")], ids=["short", "long"]
+)
 def test_the_copy_has_the_old_name_and_is_recognized_however_often_it_is_hidden(url, client, tmp_path, name, start):
     old = client.update(upload(client, tmp_path, "white", (40, 30), key=tmp_path.name)["id"], filename=name)
 
@@ -415,7 +435,14 @@ def test_an_import_replaces_a_copy_only_after_it_is_renamed(url, client, tmp_pat
     else:
         hide(url, old, CORNER)
     [copy] = client.images(key=old["key"])
-    arguments = ["import", str(tmp_path), "--url", url, f"--key-prefix={tmp_path.name}/", f"--out={tmp_path}/.report.csv"]
+    arguments = [
+        "import",
+        str(tmp_path),
+        "--url",
+        url,
+        f"--key-prefix={tmp_path.name}/",
+        f"--out={tmp_path}/.report.csv",
+    ]
 
     for options in ([], ["--verify"], ["--replace"]):
         code, _, errors = run_command(*arguments, *options)
@@ -439,7 +466,14 @@ def test_an_import_skips_a_hidden_original_whose_copy_has_lost_the_key(url, clie
     else:
         client.wait(client.upload(photo_jpeg(40, 30), key=old["key"], replace=True)["id"])
 
-    arguments = ["import", str(tmp_path), "--url", url, f"--key-prefix={tmp_path.name}/", f"--out={tmp_path}/.report.csv"]
+    arguments = [
+        "import",
+        str(tmp_path),
+        "--url",
+        url,
+        f"--key-prefix={tmp_path.name}/",
+        f"--out={tmp_path}/.report.csv",
+    ]
     code, _, errors = run_command(*arguments, "--replace")
 
     assert (code, "`hide` has removed" in errors) == (1, True)
@@ -468,7 +502,8 @@ def test_an_export_doesnt_bring_back_a_hidden_image_without_a_key(url, client, t
 
 @pytest.mark.parametrize("name", ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"])
 def test_a_signal_removes_the_private_folder_and_warns(url, client, tmp_path, name):
-    old, log = upload(client, tmp_path, "white", (40, 30)), tmp_path / "log"
+    old = upload(client, tmp_path, "white", (40, 30))
+    log = tmp_path / "log"
     keyboard, terminal = os.openpty()
     # The tests may run where these signals are ignored, as under nohup.
     program = f"import signal, cli; signal.signal(signal.{name}, signal.SIG_DFL); cli.start()"

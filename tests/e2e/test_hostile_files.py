@@ -57,7 +57,9 @@ REFUSED = {
 RENDERED = {
     "most pixels": _most_pixels(),
     "polyglot": photo_jpeg(160, 120) + b"<script>alert(1)</script>PK\x03\x04",
-    "bomb in a png's text": raw_png(16, 16, 8, 0, bytes(17 * 16), before=chunk(b"zTXt", b"a\0\0" + zlib.compress(bytes(80 << 20)))),
+    "bomb in a png's text": raw_png(
+        16, 16, 8, 0, bytes(17 * 16), before=chunk(b"zTXt", b"a\0\0" + zlib.compress(bytes(80 << 20)))
+    ),
     "bomb in a png's profile": raw_png(
         16, 16, 8, 0, bytes(17 * 16), before=chunk(b"iCCP", b"a\0\0" + zlib.compress(bytes(80 << 20)))
     ),
@@ -70,10 +72,13 @@ def test_hostile_files_end_and_their_neighbours_are_unharmed(stack: Stack) -> No
     # given
     user = stack.as_user()
     processes = [process.pid for process in stack.processes()]
-    dice, whole = random.Random(7), seeds()
+    dice = random.Random(7)
+    whole = seeds()
 
     # when each hostile one has a good one behind it
-    good, hostile, responses = [], [], {}
+    good = []
+    hostile = []
+    responses = {}
     broken = {f"mutated {number}": mutated(dice.choice(whole), dice, whole) for number in range(60)}
     broken["cut jpeg"] = _saved("JPEG")[:-20]
     for name, content in (REFUSED | RENDERED | broken).items():

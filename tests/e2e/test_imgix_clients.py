@@ -1,4 +1,7 @@
-"""URLs that imgix's own clients and unpic make, sent to the embedded service. The clients only compute them."""
+"""URLs that imgix's own clients and unpic make, sent to the embedded service.
+
+The clients only compute them.
+"""
 
 import io
 import json
@@ -17,7 +20,9 @@ from tests.support.repeats import repeats
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("imgix")]
 
-TOKEN, PRIVATE, PUBLIC = "FOO123bar", "private.example.com", "public.example.com"
+TOKEN = "FOO123bar"
+PRIVATE = "private.example.com"
+PUBLIC = "public.example.com"
 ODD_PATHS = ["with space.jpg", "Köln/straße 猫.jpg", "a+b,c&d=e.jpg", "100%.jpg", "what?#.jpg", "(1)[2]@~'!$;:.jpg"]
 # The parameters, and the size that they make of 600 × 400.
 SIGNED = [
@@ -83,7 +88,9 @@ def stack(tmp_path_factory):
 def node(tmp_path_factory):
     folder = tmp_path_factory.mktemp("node")
     npm_install(folder, "@imgix/js-core@3.8.0", "js-base64@3.7.8", "md5@2.3.0", "ufo@1.6.4", "unpic@4.2.2")
-    return lambda script, data: json.loads(run_in(folder, "node", "--input-type=module", "-e", script, json.dumps(data)))
+    return lambda script, data: json.loads(
+        run_in(folder, "node", "--input-type=module", "-e", script, json.dumps(data))
+    )
 
 
 @pytest.fixture(scope="module", params=["python", *repeats("javascript")])
@@ -91,8 +98,11 @@ def made(request, tmp_path_factory):
     data = [PRIVATE, TOKEN, CASES]
     if request.param == "javascript":
         return request.getfixturevalue("node")(JAVASCRIPT, data)
-    folder, uv = tmp_path_factory.mktemp("python"), Path(sys.executable).with_name("uv")
-    subprocess.run([uv, "pip", "install", "--quiet", "--python", sys.executable, "--target", folder, "imgix==4.0.0"], check=True)
+    folder = tmp_path_factory.mktemp("python")
+    uv = Path(sys.executable).with_name("uv")
+    subprocess.run(
+        [uv, "pip", "install", "--quiet", "--python", sys.executable, "--target", folder, "imgix==4.0.0"], check=True
+    )
     return json.loads(subprocess.check_output([sys.executable, "-c", PYTHON, json.dumps(data)], cwd=folder))
 
 

@@ -23,7 +23,8 @@ console.log(generateImageUrl({ endpoint: "http://localhost/", key: "6b6579", sal
 
 @pytest.fixture(scope="module")
 def service(tmp_path_factory):
-    folder, pictures = tmp_path_factory.mktemp("imgproxy"), tmp_path_factory.mktemp("pictures")
+    folder = tmp_path_factory.mktemp("imgproxy")
+    pictures = tmp_path_factory.mktemp("pictures")
     for name in ("wide.png", "Köln 1.png"):
         shutil.copy(DATA / "wide.png", pictures / name)
     with Image.open(DATA / "wide.png") as wide:
@@ -63,7 +64,11 @@ def shown(response):
 
 @pytest.mark.parametrize("display", ["base64", "plain"])
 def test_a_signed_url_shows_what_imgproxy_shows(service, signed, display):
-    options = {"resize": {"resizing_type": "fill", "width": 250, "height": 60}, "gravity": {"type": "so"}, "rotate": 270}
+    options = {
+        "resize": {"resizing_type": "fill", "width": 250, "height": 60},
+        "gravity": {"type": "so"},
+        "rotate": 270,
+    }
 
     picture = shown(service.http.get(signed("wide.png", display, **options)))
 

@@ -21,14 +21,17 @@ from tests.support.stack import Process
 
 pytestmark = pytest.mark.slow
 
-CAT, DOG = photo_jpeg(64, 48), photo_jpeg(32, 32)
+CAT = photo_jpeg(64, 48)
+DOG = photo_jpeg(32, 32)
 
 
 class Collection:
     """Imports under a tag and a prefix of its own, because the stack is shared."""
 
     def __init__(self, stack, folder):
-        self.stack, self.folder, self.name = stack, folder, uuid4().hex
+        self.stack = stack
+        self.folder = folder
+        self.name = uuid4().hex
         self.command = ["import", "--url", stack.url, "--tag", self.name, "--key-prefix", self.name]
 
     def write(self, files):
@@ -45,7 +48,9 @@ class Collection:
         return self._by_key(csv.DictReader(io.StringIO((self.folder / "imported.csv").read_text())))
 
     def stored(self):
-        return self._by_key(self.stack.http.get(f"/api/v1/images?tag={self.name}", headers=self.stack.as_user()).json()["items"])
+        return self._by_key(
+            self.stack.http.get(f"/api/v1/images?tag={self.name}", headers=self.stack.as_user()).json()["items"]
+        )
 
     def _by_key(self, items):
         return {item["key"].removeprefix(self.name): item for item in items}
@@ -65,7 +70,11 @@ class OldShop(BaseHTTPRequestHandler):
             return
         body = {"/page": b"<html>", "/large": CAT * 2}.get(self.path, self.server.picture)
         self.send_response({"/gone": 404, "/moved": 302, "/busy": 503 if is_first else 200}.get(self.path, 200))
-        for header in {"Location": "/cat.jpg", "Retry-After": "0", "Content-Length": len(body) + (self.path == "/cut")}.items():
+        for header in {
+            "Location": "/cat.jpg",
+            "Retry-After": "0",
+            "Content-Length": len(body) + (self.path == "/cut"),
+        }.items():
             self.send_header(*header)
         self.end_headers()
         self.wfile.write(body)
@@ -77,7 +86,9 @@ class OldShop(BaseHTTPRequestHandler):
 @pytest.fixture
 def shop():
     with ThreadingHTTPServer(("127.0.0.1", 0), OldShop) as server:
-        server.url, server.asked, server.picture = f"http://127.0.0.1:{server.server_port}", [], CAT
+        server.url = f"http://127.0.0.1:{server.server_port}"
+        server.asked = []
+        server.picture = CAT
         server.ended = threading.Event()
         threading.Thread(target=server.serve_forever, args=(0.02,)).start()
         yield server
@@ -111,11 +122,14 @@ def test_pdfs_are_imported_only_on_request(collection):
 
 
 def test_a_folder_is_stored_once(collection):
-    collection.write({"in/a/O\u0308l.jpg": CAT, "in/b.jpg": CAT, "in/empty.jpg": b"", "in/notes.txt": b"x", "in/@eaDir/b.jpg": CAT})
+    collection.write(
+        {"in/a/O\u0308l.jpg": CAT, "in/b.jpg": CAT, "in/empty.jpg": b"", "in/notes.txt": b"x", "in/@eaDir/b.jpg": CAT}
+    )
 
     assert "2 imported, 1 failed, 1 without a picture" in collection.run("in", exit_code=1)
 
-    rows, stored = collection.rows(), collection.stored()
+    rows = collection.rows()
+    stored = collection.stored()
     assert list(rows) == ["a/Öl.jpg", "b.jpg", "empty.jpg"]
     assert (rows["b.jpg"]["id"], stored["b.jpg"]["renditions"]) == (stored["b.jpg"]["id"], {})
     assert collection.stack.http.get(rows["b.jpg"]["link"]).headers["Content-Type"] == "image/jpeg"
@@ -137,10 +151,13 @@ def test_a_name_that_cannot_be_a_key_fails_only_a_picture(collection):
 
 
 def test_a_changed_file_replaces_its_picture_unless_it_is_damaged(collection):
-    damaged, large = photo_jpeg(640, 480)[:9000] + uuid4().bytes, DOG + bytes(11 * 2**20)
+    damaged = photo_jpeg(640, 480)[:9000] + uuid4().bytes
+    large = DOG + bytes(11 * 2**20)
     collection.write({"in/a.jpg": CAT, "in/b.jpg": CAT, "in/Öl.jpg": CAT})
     collection.run("in")
-    old, http, user = collection.rows(), collection.stack.http, collection.stack.as_user()
+    old = collection.rows()
+    http = collection.stack.http
+    user = collection.stack.as_user()
     http.patch(f"/api/v1/images/{old['a.jpg']['id']}", json={"metadata": {"alt": "A cat"}}, headers=user)
     collection.write({"in/a.jpg": large, "in/b.jpg": damaged, "in/O\u0308l.jpg": DOG})
 
@@ -170,22 +187,43 @@ def test_with_steps_a_damaged_picture_is_reported(collection):
 
 def test_no_bad_row_stops_the_rest(collection, shop, monkeypatch):
     monkeypatch.setattr("cli.importing.inputs.PAUSES_SECONDS", (0, 0))
-    lines = ["URL;Key;Tags;Alt", "http://127.0.0.1:port/a;port", f"{shop.url}/a;tag;{'x' * 65}", f"{shop.url}/a;{'k' * 600}"]
+    lines = [
+        "URL;Key;Tags;Alt",
+        "http://127.0.0.1:port/a;port",
+        f"{shop.url}/a;tag;{'x' * 65}",
+        f"{shop.url}/a;{'k' * 600}",
+    ]
     lines += [f"{shop.url}/{name};{name};Red, sale;Öl" for name in ("gone", "page", "large", "cut", "moved", "busy")]
     collection.write({"list.csv": "\r\n".join(lines).encode("utf-16")})
 
     assert "2 imported, 7 failed" in collection.run("list.csv", exit_code=1, MAX_UPLOAD_BYTES=str(len(CAT)))
 
-    rows, stored = collection.rows(), collection.stored()
-    for key, cause in {"port": "port", "tag": "64", "gone": "404", "page": "415", "large": "MAX_FI", "cut": "download"}.items():
+    rows = collection.rows()
+    stored = collection.stored()
+    for key, cause in {
+        "port": "port",
+        "tag": "64",
+        "gone": "404",
+        "page": "415",
+        "large": "MAX_FI",
+        "cut": "download",
+    }.items():
         assert cause in rows[key]["error"]
     assert sorted(stored) == ["busy", "moved"]
-    assert (set(stored["busy"]["tags"]), stored["busy"]["metadata"]) == ({collection.name, "red", "sale"}, {"alt": "Öl"})
+    assert (set(stored["busy"]["tags"]), stored["busy"]["metadata"]) == (
+        {collection.name, "red", "sale"},
+        {"alt": "Öl"},
+    )
 
 
 def test_a_shops_export_is_stored_once(collection, shop):
     tags = ", ".join(f"t{number}" for number in range(20))
-    rows = ["Nr,Bilder,Tags", f'mug,"{shop.url}/a.jpg?v=1, {shop.url}/b.jpg?v=1",', "card,,", f'cap,{shop.url}/a.jpg,"{tags}"']
+    rows = [
+        "Nr,Bilder,Tags",
+        f'mug,"{shop.url}/a.jpg?v=1, {shop.url}/b.jpg?v=1",',
+        "card,,",
+        f'cap,{shop.url}/a.jpg,"{tags}"',
+    ]
     collection.write({"shop.csv": "\n".join(rows).encode()})
     command = "shop.csv", "--url-column", "Bilder", "--key-column", "Nr"
 
@@ -198,7 +236,9 @@ def test_a_shops_export_is_stored_once(collection, shop):
     assert len(collection.stored()) == len(shop.asked) == 3
 
 
-@pytest.mark.parametrize(("number", "exit_code"), [(signal.SIGINT, 130), pytest.param(signal.SIGKILL, -9, marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    ("number", "exit_code"), [(signal.SIGINT, 130), pytest.param(signal.SIGKILL, -9, marks=pytest.mark.slow)]
+)
 def test_it_goes_on_and_fetches_only_what_is_missing(collection, shop, number, exit_code):
     collection.write({"list.txt": f"{shop.url}/a\n{shop.url}/held\n{shop.url}/b\n".encode()})
     first = Process([*collection.command, "list.txt"], {}, collection.folder / "log")
@@ -219,7 +259,8 @@ def test_it_goes_on_and_fetches_only_what_is_missing(collection, shop, number, e
 
 
 def test_verify_restores_lost_originals(collection):
-    large, names = CAT + bytes(600_000), ("missing", "cut", "zeroed", "whole")
+    large = CAT + bytes(600_000)
+    names = ("missing", "cut", "zeroed", "whole")
     collection.write({f"photos/{name}.jpg": large for name in names})
     collection.run("photos")
     stored = collection.stored()
@@ -238,10 +279,18 @@ def test_verify_restores_lost_originals(collection):
 def test_a_folder_of_a_bucket(collection, settings):
     require_services(settings)
     keys = settings.minio_access_key.get_secret_value(), settings.minio_secret_key.get_secret_value()
-    host, bucket = settings.minio_endpoint.removeprefix("http://"), collection.name
+    host = settings.minio_endpoint.removeprefix("http://")
+    bucket = collection.name
     aws = {"AWS_ENDPOINT_URL_S3": f"http://{host}", "AWS_ACCESS_KEY_ID": keys[0], "AWS_SECRET_ACCESS_KEY": keys[1]}
     aws["AWS_EC2_METADATA_DISABLED"] = "true"
-    objects = {"in/a/Ö +%.jpg": CAT, "in/b": CAT, "in/c/": b"", "in/notes.txt": b"x", "in/#recycle/a.jpg": CAT, "inner/a.jpg": CAT}
+    objects = {
+        "in/a/Ö +%.jpg": CAT,
+        "in/b": CAT,
+        "in/c/": b"",
+        "in/notes.txt": b"x",
+        "in/#recycle/a.jpg": CAT,
+        "inner/a.jpg": CAT,
+    }
     objects["in/mac/Icon\r"] = b""
     assert "NoSuchBucket" in collection.run(f"s3://{bucket}", exit_code=1, **aws)
     assert "bucket name" in collection.run("s3://a b", exit_code=1, **aws)

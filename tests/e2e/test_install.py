@@ -18,7 +18,9 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
 ROOT = Path(__file__).parents[2]
 UV = Path(sys.executable).with_name("uv")
 PHOTO = ROOT / "samples/sample.jpg"
-SERVICE, CLIENT = (tomllib.loads((folder / "pyproject.toml").read_text())["project"] for folder in (ROOT, ROOT / "client"))
+SERVICE, CLIENT = (
+    tomllib.loads((folder / "pyproject.toml").read_text())["project"] for folder in (ROOT, ROOT / "client")
+)
 VERSION = SERVICE["version"]
 
 
@@ -82,7 +84,17 @@ def test_the_wheel_brings_everything_and_takes_a_plugin(wheel, programs, tmp_pat
     with closing(Stack(tmp_path, {}, None, [program])) as stack:
         stack.start()
         run(program, "push", "--url", stack.url, "--out", "pushed", PHOTO)
-        run(program, "push", "--url", stack.url, "--out", "painted", "--processing", "resize:80|duotone:ff0000:ff0000", PHOTO)
+        run(
+            program,
+            "push",
+            "--url",
+            stack.url,
+            "--out",
+            "painted",
+            "--processing",
+            "resize:80|duotone:ff0000:ff0000",
+            PHOTO,
+        )
         assert "duotone (duotone 1.0)" in stack.log()
         assert "<title>" in stack.http.get("/", headers={"Accept": "text/html"}, follow_redirects=True).text
         assert stack.http.get("/static/client/index.js").text == (ROOT / "client/js/index.js").read_text()
@@ -107,7 +119,9 @@ def test_uvx_runs_it_from_a_git_address(repository):
 
 def test_the_client_works_alone_and_beside_the_service(repository, wheel, programs):
     def imported_client():
-        return Path(run(programs / "python", "-c", "import image_processor_client as client; print(client.__file__)").strip())
+        return Path(
+            run(programs / "python", "-c", "import image_processor_client as client; print(client.__file__)").strip()
+        )
 
     run(UV, "pip", "install", f"git+{repository.as_uri()}#subdirectory=client")
     own = imported_client()
@@ -126,7 +140,9 @@ def test_the_client_works_alone_and_beside_the_service(repository, wheel, progra
     own.write_text("raise ImportError('another version')")
     assert run(programs / "image-processor", "--version") == f"image-processor {VERSION}\n"
     nobody = f"http://127.0.0.1:{free_port()}"
-    token = subprocess.run([programs / "image-processor", "token", "--url", nobody], capture_output=True, text=True, check=False)
+    token = subprocess.run(
+        [programs / "image-processor", "token", "--url", nobody], capture_output=True, text=True, check=False
+    )
     assert nobody in token.stderr
 
     # The client goes, and the service's copy takes its place.

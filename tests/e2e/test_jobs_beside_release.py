@@ -1,4 +1,7 @@
-"""One version pauses, passes on or cancels a job, and the other takes it up. The versions are the last release and today's."""
+"""One version pauses, passes on or cancels a job, and the other takes it up.
+
+The versions are the last release and today's.
+"""
 
 import asyncio
 from contextlib import ExitStack, closing
@@ -58,10 +61,14 @@ def check_passing_on_and_undo(today, first, second):
     text = pause(today, first, WITHOUT_FONT, "passed-on")
     sql(today, REVIVE_WORKERS)
     cancelled = first.upload(first.as_user(), PHOTO, tag="batch").json()["id"]
-    admin, owner = first.as_user("admin-user"), first.account()
+    admin = first.as_user("admin-user")
+    owner = first.account()
     response = first.http.post("/api/v1/cancellations", headers=admin, json={"owner": owner, "tag": "batch"}).json()
     assert second.final(second.as_user(), cancelled)["error"]["code"] == "cancelled"
-    assert second.http.post("/api/v1/retries", headers=admin, json={"failed_since": response["started_at"]}).json()["jobs"] == 0
+    assert (
+        second.http.post("/api/v1/retries", headers=admin, json={"failed_since": response["started_at"]}).json()["jobs"]
+        == 0
+    )
     undo = {"owner": owner, "code": "cancelled", "failed_since": response["started_at"]}
     assert second.http.post("/api/v1/retries", headers=admin, json=undo).json()["jobs"] == 1
 
@@ -73,7 +80,10 @@ def check_passing_on_and_undo(today, first, second):
 
 
 def pause(today, version, processing, code):
-    """Runs a worker of the version until today's gateway shows this delay for a new image. Returns the image's id."""
+    """Runs a worker of the version until today's gateway shows this delay for a new image.
+
+    Returns the image's id.
+    """
     image_id = today.upload(today.as_user(), PHOTO, processing=processing).raise_for_status().json()["id"]
 
     def is_paused():

@@ -21,7 +21,10 @@ def test_nginx_passes_ranges_and_conditions_on_and_keeps_nothing(tmp_path):
     sources = json.dumps({"media": {"origin": str(tmp_path / "media"), "public": True, "files": ["mp4"]}})
     with closing(ForkedServer(tmp_path, {"SOURCES": sources})) as stack:
         stack.start()
-        with nginx_before(stack.port, tmp_path, LINK_CACHE_SECONDS="60") as nginx, httpx.Client(base_url=nginx.url) as http:
+        with (
+            nginx_before(stack.port, tmp_path, LINK_CACHE_SECONDS="60") as nginx,
+            httpx.Client(base_url=nginx.url) as http,
+        ):
             for path in ("film.mp4", "film.mp4?w=9", "film.m%704"):
                 end = http.get(f"/s/media/{path}", headers={"Range": "bytes=-3"}, timeout=60)
                 assert (end.status_code, end.content) == (206, b"end")
@@ -30,7 +33,9 @@ def test_nginx_passes_ranges_and_conditions_on_and_keeps_nothing(tmp_path):
             assert http.get("/s/media/film.mp4?v=2", headers={"If-None-Match": end.headers["ETag"]}).status_code == 304
             assert http.head("/s/media/film.mp4").headers["Content-Length"] == str(SIZE)
             asked = {"Origin": "http://127.0.0.1:9", "Access-Control-Request-Method": "GET"}
-            preflight = http.options("/s/media/film.mp4", headers=asked | {"Access-Control-Request-Headers": "if-range,range"})
+            preflight = http.options(
+                "/s/media/film.mp4", headers=asked | {"Access-Control-Request-Headers": "if-range,range"}
+            )
             assert (preflight.status_code, preflight.headers["Access-Control-Allow-Origin"]) == (204, "*")
             assert "Range, If-Range" in preflight.headers["Access-Control-Allow-Headers"]
 

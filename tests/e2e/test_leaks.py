@@ -152,7 +152,8 @@ async def test_brokers_stay_level(broker, reconnects, settings):
 @pytest.mark.usefixtures("short_pauses")
 async def test_reconnections_to_database_cache_and_store_stay_level(services):
     with ExitStack() as cleanup:
-        values, proxies = {name.lower(): value for name, value in services.items()}, []
+        values = {name.lower(): value for name, value in services.items()}
+        proxies = []
         for name in ("postgres_url", "redis_url", "minio_endpoint"):
             port = urlsplit(f"//{values[name].rpartition('//')[2]}").port
             proxies.append(cleanup.enter_context(Proxy(port)))

@@ -27,7 +27,10 @@ STEPS = "resize:4000|blur:2|blur:3|blur:4|blur:5|resize:300"
 
 @pytest.fixture(scope="module")
 def shared_stacks(settings: Settings, tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Stack]]:
-    """Two gateways of one service. The first has the worker."""
+    """Two gateways of one service.
+
+    The first has the worker.
+    """
     allow_open_files()
     with own_services(settings) as environment, ExitStack() as running:
         migrate(environment)
@@ -63,7 +66,10 @@ def renders_held(worker: int) -> Iterator[None]:
 
 
 async def ask(stack: Stack, path: str) -> bytes | None:
-    """Returns the picture, or None if the gateway died. httpx would take minutes for so many connections."""
+    """Returns the picture, or None if the gateway died.
+
+    httpx would take minutes for so many connections.
+    """
     try:
         reader, writer = await asyncio.open_connection("127.0.0.1", stack.port)
         with closing(writer):
@@ -80,7 +86,8 @@ async def test_all_get_the_picture_and_it_is_made_once(stacks: list[Stack], kill
     # given
     first, second = stacks
     worker = first.workers[-1]
-    user, database = first.as_user(), first.environment["POSTGRES_URL"]
+    user = first.as_user()
+    database = first.environment["POSTGRES_URL"]
     image = first.final(user, first.upload(user, photo_jpeg(640, 480)).json()["id"])
     link = first.http.post(f"/api/v1/images/{image['id']}/links", headers=user, json={"processing": STEPS})
     path = urlsplit(link.json()["url"]).path

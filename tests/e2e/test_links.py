@@ -20,7 +20,9 @@ def test_a_crowd_sees_a_picture_in_a_new_size_until_it_is_deleted(stack: Stack) 
     image = stack.final(user, stack.upload(user, photo_jpeg(640, 480)).json()["id"])
     assert stack.http.get(urlsplit(image["result"]["url"]).path).headers["ETag"] == f'"{image["result"]["sha256"]}"'
     requested = {"processing": "resize:320|format:auto"}
-    path = urlsplit(stack.http.post(f"/api/v1/images/{image['id']}/links", headers=user, json=requested).json()["url"]).path
+    path = urlsplit(
+        stack.http.post(f"/api/v1/images/{image['id']}/links", headers=user, json=requested).json()["url"]
+    ).path
 
     # when many browsers ask at once
     def ask(_: int) -> httpx.Response:

@@ -18,7 +18,10 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def volume(tmp_path: Path) -> Path:
-    """The folder that every gateway and worker has mounted. Nothing else of theirs outlives a pod."""
+    """The folder that every gateway and worker has mounted.
+
+    Nothing else of theirs outlives a pod.
+    """
     folder = tmp_path / "volume"
     folder.mkdir()
     return folder

@@ -57,12 +57,16 @@ def test_a_png_stays_a_png(stack: Stack) -> None:
         assert (result.format, result.mode, result.size) == ("PNG", "L", (800, 533))
 
 
-@pytest.mark.parametrize(("path", "field"), [("/api/v1/upload", "image"), ("/api/v1/images", "file"), ("/upload", "document")])
+@pytest.mark.parametrize(
+    ("path", "field"), [("/api/v1/upload", "image"), ("/api/v1/images", "file"), ("/upload", "document")]
+)
 @on_one_stack
 def test_every_path_and_field_name_of_an_upload(stack: Stack, path: str, field: str) -> None:
     user = stack.as_user()
 
-    accepted = stack.http.post(path, headers=user, files={field: ("a.jpg", photo_jpeg(64, 48))}, data={"priority": "high"})
+    accepted = stack.http.post(
+        path, headers=user, files={field: ("a.jpg", photo_jpeg(64, 48))}, data={"priority": "high"}
+    )
 
     assert accepted.status_code == 202, accepted.text
     assert stack.final(user, accepted.json()["id"])["priority"] == "high"
@@ -81,7 +85,8 @@ def test_the_status_routes_agree_with_the_resource(stack: Stack) -> None:
 
 def test_nobody_else_sees_an_image_but_an_admin_does(stack: Stack) -> None:
     image_id = stack.upload(stack.as_user(), photo_jpeg(64, 48)).json()["id"]
-    other, admin = stack.as_user("other"), stack.as_user("admin-user")
+    other = stack.as_user("other")
+    admin = stack.as_user("admin-user")
 
     for suffix in ("", "/status", "/content", "/original"):
         hidden = stack.http.get(f"/api/v1/images/{image_id}{suffix}", headers=other)
@@ -110,7 +115,8 @@ def test_many_at_once_are_all_right(stack: Stack) -> None:
 @pytest.mark.slow
 def test_unread_downloads_do_not_keep_an_image_from_being_deleted(services_stack: Stack) -> None:
     # given
-    stack, user = services_stack, services_stack.as_user()
+    stack = services_stack
+    user = services_stack.as_user()
     done = stack.final(user, stack.upload(user, photo_jpeg(3000, 2000), processing="format:bmp").json()["id"])
 
     def have_stalled() -> bool:

@@ -1,5 +1,7 @@
-"""What dashboards, alerts and objectives name is really exported: by a gateway, a worker, RabbitMQ and MinIO in use, as Prometheus
-reads them with our own configuration. And what is exported does not grow with what is asked for."""
+"""What dashboards, alerts and objectives name is really exported: by a gateway, a worker, RabbitMQ and MinIO in use, as Prometheus reads them with our own configuration.
+
+And what is exported does not grow with what is asked for.
+"""
 
 import re
 import time
@@ -82,11 +84,17 @@ def observed(settings: Settings, tmp_path_factory: pytest.TempPathFactory) -> It
         ports = {"gateway": stack.port, "worker": free_port(), "prometheus": free_port()}
         addresses = {name: f"127.0.0.1:{port}" for name, port in ports.items()}
         at_rabbitmq = f"{rabbitmq}:{RABBITMQ_METRICS_PORT}"
-        targets = addresses | {"rabbitmq": at_rabbitmq, "rabbitmq-queues": at_rabbitmq, "minio": settings.minio_endpoint}
+        targets = addresses | {
+            "rabbitmq": at_rabbitmq,
+            "rabbitmq-queues": at_rabbitmq,
+            "minio": settings.minio_endpoint,
+        }
         worker = prometheus = None
         try:
             stack.start_gateway()
-            worker = ForkedProcess(["worker"], stack.environment | {"WORKER_PORT": str(ports["worker"])}, folder / "worker.log")
+            worker = ForkedProcess(
+                ["worker"], stack.environment | {"WORKER_PORT": str(ports["worker"])}, folder / "worker.log"
+            )
             prometheus = start_prometheus(folder, targets, settings)
             with httpx.Client(base_url=f"http://{addresses['prometheus']}/api/v1", timeout=30) as client:
                 metrics = {name: addresses[name] for name in ("gateway", "worker")}
@@ -117,7 +125,11 @@ def start_prometheus(folder: Path, targets: dict[str, str], settings: Settings) 
             group.pop("interval", None)
         (folder / "rules" / path.name).write_text(yaml.safe_dump(content), encoding="utf-8")
     (folder / "prometheus.yml").write_text(yaml.safe_dump(configuration), encoding="utf-8")
-    arguments = ["--config.file=prometheus.yml", "--storage.tsdb.path=data", f"--web.listen-address={targets['prometheus']}"]
+    arguments = [
+        "--config.file=prometheus.yml",
+        "--storage.tsdb.path=data",
+        f"--web.listen-address={targets['prometheus']}",
+    ]
     return Process(arguments, {}, folder / "prometheus.log", program=(str(ROOT / "scripts" / "prometheus"),))
 
 
@@ -154,7 +166,12 @@ def use(stack: Stack, settings: Settings) -> None:
     for image_id in (*completed, failed, str(uuid4()), uuid4().hex):
         for path in ("", "/status", "/content", "/original"):
             stack.http.get(f"/api/v1/images/{image_id}{path}", headers=user)
-        for path in (f"/status/{image_id}", f"/image/{image_id}", f"/{image_id}/{uuid4()}", f"/api/v1/images/{image_id}/{uuid4()}"):
+        for path in (
+            f"/status/{image_id}",
+            f"/image/{image_id}",
+            f"/{image_id}/{uuid4()}",
+            f"/api/v1/images/{image_id}/{uuid4()}",
+        ):
             stack.http.get(path, headers=user)
         stack.http.delete(f"/api/v1/images/{image_id}", headers=user)
         stack.http.request(uuid4().hex.upper(), f"/api/v1/images/{image_id}", headers=user)
@@ -176,14 +193,17 @@ def questions() -> dict[str, str]:
 def healthy(selector: Selector) -> Selector:
     """Without what is only there when something has gone wrong: how a request ended."""
     return Selector(
-        selector.metric, tuple(each for each in selector.matchers if each.label != "status" or selector.metric[-5:] != "total")
+        selector.metric,
+        tuple(each for each in selector.matchers if each.label != "status" or selector.metric[-5:] != "total"),
     )
 
 
 def test_every_metric_and_label_that_is_asked_for_is_exported(observed: Observed) -> None:
     # given
     asked = {place: read_query(text) for place, text in questions().items()}
-    selectors = {healthy(selector) for query in asked.values() for selector in query.selectors if selector.metric != BUILT_IN}
+    selectors = {
+        healthy(selector) for query in asked.values() for selector in query.selectors if selector.metric != BUILT_IN
+    }
     assert len(selectors) > 100
 
     # when

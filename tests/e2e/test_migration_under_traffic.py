@@ -1,4 +1,7 @@
-"""`migrate` runs while the last release's gateway and worker serve 100,000 images. Then today's programs join them."""
+"""`migrate` runs while the last release's gateway and worker serve 100,000 images.
+
+Then today's programs join them.
+"""
 
 import asyncio
 import threading
@@ -30,7 +33,8 @@ from tests.support.stack import Process, Stack
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 IMAGES = 100_000
-CROPPED = saved("JPEG", photo(96, 64), quality=20, optimize=True).replace(b"\x08\0\x40\0\x60", b"\x08\0\x31\0\x60", 1)  # to 49 rows
+# to 49 rows
+CROPPED = saved("JPEG", photo(96, 64), quality=20, optimize=True).replace(b"\x08\0\x40\0\x60", b"\x08\0\x31\0\x60", 1)
 EDGE_BLOCKS = CROPPED[-50:]
 BUCKET = "processed-images"
 FORGET_ADDED_IMAGES = """
@@ -44,8 +48,13 @@ class Traffic:
     """Three clients, each of which uploads, reads, lists, deletes, follows links and asks for new pictures by path."""
 
     def __init__(self, stack, origin):
-        self.stack, self.origin, self.ended = stack, origin, threading.Event()
-        self.kept, self.sizes, self.failures, self.rounds = {}, {}, [], Counter()
+        self.stack = stack
+        self.origin = origin
+        self.ended = threading.Event()
+        self.kept = {}
+        self.sizes = {}
+        self.failures = []
+        self.rounds = Counter()
         user = stack.as_user()
         first = stack.final(user, stack.upload(user, PHOTO, processing="resize:48").json()["id"])
         self.link = urlsplit(first["result"]["url"]).path
@@ -65,13 +74,16 @@ class Traffic:
         """Waits until each client has begun and ended a round."""
         before = self.rounds.copy()
         wait_until(
-            lambda: any(each.done() for each in self.clients) or len(self.rounds - before - Counter("abc")) == 3, "traffic", 120
+            lambda: any(each.done() for each in self.clients) or len(self.rounds - before - Counter("abc")) == 3,
+            "traffic",
+            120,
         )
 
     def _client(self, name):
         http = self.stack.http
         for number in count():
-            user, key = self.stack.as_user(), f"{name}/{number}.jpg"
+            user = self.stack.as_user()
+            key = f"{name}/{number}.jpg"
             sent = self._check(self.stack.upload(user, PHOTO, processing="resize:32", key=key))
             for path in (self.link, "/api/v1/images?limit=3"):
                 self._check(http.get(path, headers=user))
@@ -108,10 +120,15 @@ def sources_of(folder):
 
 def test_the_last_release_serves_during_the_migration_and_beside_todays_programs(settings, tmp_path):
     program, origin = program_of(LAST_RELEASE, tmp_path / "code"), tmp_path / "origin"
-    store, prefix = object_store(settings), f"upgrade-{uuid4().hex}"  # the sweep must not see the objects of other tests
+    # the sweep must not see the objects of other tests
+    store = object_store(settings)
+    prefix = f"upgrade-{uuid4().hex}"
 
     def results():
-        return {each.object_name.removeprefix(f"{prefix}/") for each in store.list_objects(BUCKET, f"{prefix}/", recursive=True)}
+        return {
+            each.object_name.removeprefix(f"{prefix}/")
+            for each in store.list_objects(BUCKET, f"{prefix}/", recursive=True)
+        }
 
     (tmp_path / "last").mkdir()
     with ExitStack() as cleanup:
@@ -172,7 +189,9 @@ def test_the_last_release_serves_during_the_migration_and_beside_todays_programs
         assert results() & {orphan, *variants} == variants
 
         # Today's gateway has made the first two copies, and hasn't stored the folder's file.
-        listed = today.http.get("/api/v1/images?owner=source:folder&key=folder/folder.jpg", headers=today.as_user("admin-user"))
+        listed = today.http.get(
+            "/api/v1/images?owner=source:folder&key=folder/folder.jpg", headers=today.as_user("admin-user")
+        )
         assert not list(store.list_objects("raw-images", f"{prefix}/{listed.json()['items'][0]['id']}"))
         (origin / "new.jpg").write_bytes(PHOTO)
         for path in ("folder/folder.jpg", "web/web.jpg", "folder/new.jpg", "web/new.jpg"):
@@ -180,19 +199,25 @@ def test_the_last_release_serves_during_the_migration_and_beside_todays_programs
 
 
 def start_remake(today, last, image):
-    user, path = last.as_user(), f"{image['links']['self']}/renditions/default"
+    user = last.as_user()
+    path = f"{image['links']['self']}/renditions/default"
     assert last.http.put(path, headers=user, json={"processing": "resize:24", "remake": True}).status_code == 202
     assert is_remaking(today, image)
     assert [width_of(each, f"{image['links']['self']}/content", user) for each in (last, today)] == [32, 32]
 
 
 def is_remaking(stack, image):
-    return stack.http.get(image["links"]["self"], headers=stack.as_user()).json()["renditions"]["default"].get("remaking")
+    return (
+        stack.http.get(image["links"]["self"], headers=stack.as_user()).json()["renditions"]["default"].get("remaking")
+    )
 
 
 def check_remake_ends(today, last, image, results):
-    user, path = last.as_user(), image["links"]["self"]
-    wait_until(lambda: {width_of(each, f"{path}/content", user) for each in (last, today)} == {24}, "the new picture", 60)
+    user = last.as_user()
+    path = image["links"]["self"]
+    wait_until(
+        lambda: {width_of(each, f"{path}/content", user) for each in (last, today)} == {24}, "the new picture", 60
+    )
     assert not is_remaking(today, image)
     files = {key for key in results() if key.startswith(image["id"])}
     assert last.http.delete(path, headers=user).is_success
@@ -208,11 +233,14 @@ def max_age_of_cropped(stack):
 def check_shared_purges(origin, *stacks):
     """Each release's purge holds for the other."""
     for number, (purges, shows) in enumerate((stacks, stacks[::-1])):
-        file, url = origin / f"purged{number}.jpg", f"/s/web/purged{number}.jpg?auto=format"
+        file = origin / f"purged{number}.jpg"
+        url = f"/s/web/purged{number}.jpg?auto=format"
         for width in (None, 80, 70):
             if width:
                 file.write_bytes(photo_jpeg(width, 50))
-                assert purges.http.post("/api/v1/purges", json={"url": url}, headers=purges.as_user("admin-user")).is_success
+                assert purges.http.post(
+                    "/api/v1/purges", json={"url": url}, headers=purges.as_user("admin-user")
+                ).is_success
                 wait_until(partial(has_width, shows, url, width), "the purge to count", 30)
             else:
                 assert shows.http.get(url).status_code == 404
@@ -223,7 +251,10 @@ def has_width(stack, path, width):
 
 
 def check_shared_svg(uploads, adds):
-    """The releases store an SVG's type and processing differently. Each finds the other's rendition, and adds no second one."""
+    """The releases store an SVG's type and processing differently.
+
+    Each finds the other's rendition, and adds no second one.
+    """
     user = uploads.as_user()
     image = uploads.final(user, uploads.upload(user, LOGO, processing="resize:32").json()["id"])
     assert (image["status"], image["processing"]) == ("completed", "resize:32")
@@ -237,8 +268,12 @@ def check_stored_images(stack, traffic):
     user = stack.as_user()
     assert stack.http.get(traffic.link).status_code == 200
     for folder in ("a/", "b/", "c/"):
-        listed = stack.http.get("/api/v1/images", headers=user, params={"key_prefix": folder, "limit": 100}).json()["items"]
+        listed = stack.http.get("/api/v1/images", headers=user, params={"key_prefix": folder, "limit": 100}).json()[
+            "items"
+        ]
         newest = sorted((each for each, key in traffic.kept.items() if key.startswith(folder)), reverse=True)[:100]
         assert [each["id"] for each in listed] == newest
-    earliest = stack.http.get("/api/v1/images?owner=owner-2&key_prefix=products/2/", headers=stack.as_user("admin-user"))
+    earliest = stack.http.get(
+        "/api/v1/images?owner=owner-2&key_prefix=products/2/", headers=stack.as_user("admin-user")
+    )
     assert [each["key"] for each in earliest.json()["items"]] == ["products/2/front.jpg"]

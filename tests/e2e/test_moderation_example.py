@@ -1,4 +1,7 @@
-"""examples/moderation beside `serve`. Red stands for a forbidden picture."""
+"""examples/moderation beside `serve`.
+
+Red stands for a forbidden picture.
+"""
 
 import io
 import json
@@ -50,12 +53,18 @@ def service(server):
 @pytest.fixture
 def run(server, tmp_path):
     def run(*arguments, program="moderate.py", status=0, answer="", model=tmp_path):
-        own = {"IMAGE_PROCESSOR_KEY": server.token("visitors"), "MODERATION_MODEL": str(model), "PYTHONDONTWRITEBYTECODE": "1"}
+        own = {
+            "IMAGE_PROCESSOR_KEY": server.token("visitors"),
+            "MODERATION_MODEL": str(model),
+            "PYTHONDONTWRITEBYTECODE": "1",
+        }
         command = [sys.executable, EXAMPLE / program, *arguments, *(["--url", server.url] if arguments else [])]
         environment = os.environ | onnx_environment(tmp_path) | own
         if model is None:
             del environment["MODERATION_MODEL"]
-        done = subprocess.run(command, env=environment, cwd=tmp_path, input=answer, capture_output=True, text=True, timeout=300)
+        done = subprocess.run(
+            command, env=environment, cwd=tmp_path, input=answer, capture_output=True, text=True, timeout=300
+        )
         assert done.returncode == status, done.stderr
         return done.stdout + (done.stderr if status else "")
 
@@ -69,13 +78,19 @@ def picture(*colours, kind="PNG", size=(32, 32)):
 
 
 def upload(service, content):
-    return httpx.post(example.issue_ticket(service)["url"], files={"image": content}, timeout=60).raise_for_status().json()["id"]
+    return (
+        httpx.post(example.issue_ticket(service)["url"], files={"image": content}, timeout=60)
+        .raise_for_status()
+        .json()["id"]
+    )
 
 
 def state(server, service, image_id):
     """Returns the image's tag, and checks that it is public only if it is accepted."""
     (tag,) = service.get(image_id)["tags"]
-    assert httpx.get(f"{server.url}/s/visitors/{image_id}", timeout=60).status_code == (200 if tag == example.ACCEPTED else 404)
+    assert httpx.get(f"{server.url}/s/visitors/{image_id}", timeout=60).status_code == (
+        200 if tag == example.ACCEPTED else 404
+    )
     return tag.removeprefix("moderation:")
 
 
@@ -101,7 +116,9 @@ def test_only_accepted_uploads_become_public(server, service, run, tmp_path):
     ids = {name: upload(service, content) for name, (content, _) in cases.items()}
     assert state(server, service, ids["harmless"]) == "pending"
     run("once")
-    assert {name: state(server, service, ids[name]) for name in cases} == {name: tag for name, (_, tag) in cases.items()}
+    assert {name: state(server, service, ids[name]) for name in cases} == {
+        name: tag for name, (_, tag) in cases.items()
+    }
     assert example.reason_for_review(service.get(ids["harmless"]) | {"frames": None})
 
 
@@ -120,7 +137,12 @@ def test_a_fetched_model_decides_only_if_it_is_chosen(server, service, run, tmp_
 
 def test_a_person_accepts_refuses_and_changes_their_mind(server, service, run):
     image_id = upload(service, picture("blue"))
-    for command, expected in [("refuse", "refused"), ("accept", "accepted"), ("refuse", "refused"), ("accept", "accepted")]:
+    for command, expected in [
+        ("refuse", "refused"),
+        ("accept", "accepted"),
+        ("refuse", "refused"),
+        ("accept", "accepted"),
+    ]:
         run(command, image_id)
         assert state(server, service, image_id) == expected
 
@@ -155,7 +177,11 @@ def test_accept_asks_before_it_publishes_unseen_pages(server, service, run):
 
 
 def test_accept_asks_about_every_file_that_may_hold_more(server, service, run):
-    files = {"2 frames": picture("blue", "red", kind="GIF"), "video": video(), "image/tiff": picture("blue", "red", kind="TIFF")}
+    files = {
+        "2 frames": picture("blue", "red", kind="GIF"),
+        "video": video(),
+        "image/tiff": picture("blue", "red", kind="TIFF"),
+    }
     for warning, content in files.items():
         image_id = upload(service, content)
         assert warning in run("accept", image_id, status=1)
@@ -179,7 +205,12 @@ def test_the_readmes_model_json_names_the_class_that_marqos_model_calls_nsfw():
 
 def test_a_visitor_gets_no_link_and_chooses_nothing(server, service, run):
     ticket = run("ticket").strip()
-    assert httpx.post(ticket, files={"image": b'<svg xmlns="http://www.w3.org/2000/svg" width="9" height="9"/>'}).status_code == 415
+    assert (
+        httpx.post(
+            ticket, files={"image": b'<svg xmlns="http://www.w3.org/2000/svg" width="9" height="9"/>'}
+        ).status_code
+        == 415
+    )
     form = {"processing": "resize:9", "key": "visitors/mine", "replace": "true", "tag": example.ACCEPTED}
     sent = httpx.post(ticket, files={"image": picture("red")}, data=form, headers={"Prefer": "wait=30"}, timeout=60)
     image_id = sent.json()["id"]
@@ -211,10 +242,14 @@ def test_colours_under_transparent_pixels_are_seen_or_not_published(server, serv
 def test_a_poison_picture_goes_to_a_person(server, service, run, tmp_path, failure, status):
     code = f"import os\ndef classify(picture): return dict(fine=0, red={failure} if picture.getpixel((0, 0))[0] > 200 else 0)"
     (tmp_path / "frail.py").write_text(code)
-    poison, harmless = upload(service, picture("red")), upload(service, picture("blue"))
+    poison = upload(service, picture("red"))
+    harmless = upload(service, picture("blue"))
     service.update(poison, metadata={"moderation_attempts": example.MAX_ATTEMPTS - 1})
     run("once", "--classifier", "frail:classify", status=status)
-    assert [state(server, service, each) for each in (poison, harmless)] == ["pending", "accepted" if status == 1 else "pending"]
+    assert [state(server, service, each) for each in (poison, harmless)] == [
+        "pending",
+        "accepted" if status == 1 else "pending",
+    ]
     run("once", "--classifier", "frail:classify")
     assert [state(server, service, each) for each in (poison, harmless)] == ["review", "accepted"]
 
@@ -226,9 +261,12 @@ def test_a_broken_classifier_uses_up_no_attempt(server, service, run, tmp_path):
     assert (state(server, service, image_id), service.get(image_id)["metadata"]) == ("pending", {})
 
 
-@pytest.mark.parametrize("decision", [{"tags": [example.PENDING, example.REFUSED]}, {"trashed": True}, {"key": "private/a.png"}])
+@pytest.mark.parametrize(
+    "decision", [{"tags": [example.PENDING, example.REFUSED]}, {"trashed": True}, {"key": "private/a.png"}]
+)
 def test_a_persons_decision_stands(service, decision):
-    image_id, decided = upload(service, picture("blue")), []
+    image_id = upload(service, picture("blue"))
+    decided = []
 
     def classify(_):
         decided.append(service.update(image_id, **decision))
@@ -246,6 +284,9 @@ def test_the_real_model_tells_a_cup_from_other_pictures(server, service, run, tm
     model = json.loads((tmp_path / "model.json").read_text())
     model["unwanted"]["cup"] = [504, 967, 968]  # a coffee mug, an espresso and a cup
     (tmp_path / "model.json").write_text(json.dumps(model))
-    ids = [upload(service, (ROOT / name).read_bytes()) for name in ("docs/images/recipes/cup-original.webp", "samples/sample.jpg")]
+    ids = [
+        upload(service, (ROOT / name).read_bytes())
+        for name in ("docs/images/recipes/cup-original.webp", "samples/sample.jpg")
+    ]
     printed = run("once")
     assert [state(server, service, each) for each in ids] == ["review", "accepted"], printed  # the cup scores 0.52

@@ -1,4 +1,7 @@
-"""Programs that start while a service is unavailable. tests/chaos takes services from programs that run."""
+"""Programs that start while a service is unavailable.
+
+tests/chaos takes services from programs that run.
+"""
 
 import asyncio
 from collections.abc import Iterator
@@ -42,7 +45,10 @@ def stack_without(request: pytest.FixtureRequest, settings: Settings, tmp_path: 
 
 
 def upload_and_read(stack: Stack) -> str:
-    """Asserts that both work on a degraded gateway. Returns the image's id."""
+    """Asserts that both work on a degraded gateway.
+
+    Returns the image's id.
+    """
     user = stack.as_user()
 
     accepted = stack.upload(user, photo_jpeg(64, 48))
@@ -61,16 +67,24 @@ def test_without_the_cache_uploads_and_reads_go_on(stack_without: Stack) -> None
 
 @pytest.mark.timeout(400)
 def test_a_worker_that_starts_without_the_broker_works_and_the_outage_shows(settings, tmp_path):
-    missing, port = {"RABBITMQ_URL": f"amqp://127.0.0.1:{free_port()}", "WORKER_PROCESSES": "1"}, free_port()
-    with own_services(settings) as services, closing(ForkedStack(tmp_path, services | missing, settings.issuer)) as stack:
+    missing = {"RABBITMQ_URL": f"amqp://127.0.0.1:{free_port()}", "WORKER_PROCESSES": "1"}
+    port = free_port()
+    with (
+        own_services(settings) as services,
+        closing(ForkedStack(tmp_path, services | missing, settings.issuer)) as stack,
+    ):
         migrate(services)
-        stack.workers.append(ForkedProcess(["worker"], stack.environment | {"WORKER_PORT": str(port)}, tmp_path / "worker.log"))
+        stack.workers.append(
+            ForkedProcess(["worker"], stack.environment | {"WORKER_PORT": str(port)}, tmp_path / "worker.log")
+        )
         stack.start_gateway()
 
         assert stack.final(stack.as_user(), upload_and_read(stack), 180)["status"] == "completed"
 
         assert stack.http.get(f"http://127.0.0.1:{port}/health/ready").json()["checks"]["consumer"] == "unavailable"
-        assert 'image_processor_queue_depth{queue="normal"} NaN' in stack.http.get(f"http://127.0.0.1:{port}/metrics").text
+        assert (
+            'image_processor_queue_depth{queue="normal"} NaN' in stack.http.get(f"http://127.0.0.1:{port}/metrics").text
+        )
         assert "; the broker can't be used" in run_command("status", environment=stack.environment).stdout
         assert stack.stop() == [0, 0]
 

@@ -1,6 +1,7 @@
 """More than can be done now: uploads are taken or told to come back, in bounded memory.
 
-On the real services, with a database and queues of their own."""
+On the real services, with a database and queues of their own.
+"""
 
 import asyncio
 from collections.abc import Iterator
@@ -71,7 +72,11 @@ class Overload:
         wait_until(lambda: "worker started" in log.read_text(), "the worker to start", 90)
 
     def limit_queue(self, queue: str, messages: int) -> None:
-        policy = {"pattern": f"^{queue}$".replace(".", "[.]"), "apply-to": "queues", "definition": {"max-length": messages}}
+        policy = {
+            "pattern": f"^{queue}$".replace(".", "[.]"),
+            "apply-to": "queues",
+            "definition": {"max-length": messages},
+        }
         management(self.settings, "PUT", f"policies/{self.vhost}/full", **policy)
 
     def lift_limits(self) -> None:
@@ -79,10 +84,14 @@ class Overload:
 
     def rows(self) -> list[asyncpg.Record]:
         """The status of each of this test's images."""
-        return self._loop.run(self._connection.fetch("SELECT status FROM images WHERE id <> ALL($1)", self._earlier_ids))
+        return self._loop.run(
+            self._connection.fetch("SELECT status FROM images WHERE id <> ALL($1)", self._earlier_ids)
+        )
 
     def wait_until_done(self, seconds: float) -> None:
-        wait_until(lambda: {row["status"] for row in self.rows()} == {"completed"}, "all images to be completed", seconds)
+        wait_until(
+            lambda: {row["status"] for row in self.rows()} == {"completed"}, "all images to be completed", seconds
+        )
 
     def completed_at_least(self, count: int) -> bool:
         return [row["status"] for row in self.rows()].count("completed") >= count
@@ -95,7 +104,9 @@ class Overload:
 
 
 def resident_bytes(process: Process) -> int:
-    line = next(line for line in Path(f"/proc/{process.pid}/status").read_text().splitlines() if line.startswith("VmRSS"))
+    line = next(
+        line for line in Path(f"/proc/{process.pid}/status").read_text().splitlines() if line.startswith("VmRSS")
+    )
     return int(line.split()[1]) * 1024
 
 
@@ -178,7 +189,11 @@ def test_hundreds_of_waiting_images(overload: Overload) -> None:
 def test_a_store_that_stops_responding(settings: Settings, tmp_path: Path) -> None:
     store = urlsplit(f"//{settings.minio_endpoint.rpartition('/')[2]}")
     with Proxy(store.port or 9000, store.hostname or "127.0.0.1") as proxy:
-        slow = {"MINIO_ENDPOINT": f"127.0.0.1:{proxy.port}", "SERVICE_TIMEOUT_SECONDS": "4", "MAX_CONCURRENT_UPLOADS": "6"}
+        slow = {
+            "MINIO_ENDPOINT": f"127.0.0.1:{proxy.port}",
+            "SERVICE_TIMEOUT_SECONDS": "4",
+            "MAX_CONCURRENT_UPLOADS": "6",
+        }
         with running_gateway(settings, tmp_path, **slow) as stack, closing(Overload(stack, settings)) as overload:
             # given
             proxy.freeze()

@@ -25,7 +25,8 @@ INSIDE = "words-inside-the-picture"
 
 def telling_pictures() -> dict[str, bytes]:
     """With words in their metadata, and what libraries log when they read it: good ones, and one that is cut off."""
-    picture, exif = Image.new("RGB", (32, 24), "red"), Image.Exif()
+    picture = Image.new("RGB", (32, 24), "red")
+    exif = Image.Exif()
     exif[0x010E] = INSIDE  # ImageDescription
     text = PngImagePlugin.PngInfo()
     text.add_text("Comment", INSIDE)
@@ -55,12 +56,16 @@ def ask_in_every_way(stack: Stack, tokens: dict[str, str]) -> None:
     for token in tokens.values():
         for place in (f"Bearer {token}", f"Basic {token}", token, f"Bearer {token[:-9]}", f"Bearer {token} {token}"):
             stack.http.get("/api/v1/images", headers={"Authorization": place})
-        stack.http.get("/api/v1/images", headers={"Cookie": f"token={token}", "X-Request-ID": token}, params={"token": token})
+        stack.http.get(
+            "/api/v1/images", headers={"Cookie": f"token={token}", "X-Request-ID": token}, params={"token": token}
+        )
         for path in (f"/status/{token}", f"/{token}", f"/api/v1/images/{token}/content", f"/docs/assets/{token}"):
             stack.http.get(path, headers=good, params={"access_token": token})
         stack.http.post("/upload", headers=good, data={"access_token": token, token: "x"})
         stack.http.post("/upload", headers=good, data={"processing": token, "priority": token})
-        stack.http.post("/upload", headers=good | {"Idempotency-Key": token, "Prefer": token}, files={"image": (token, b"x")})
+        stack.http.post(
+            "/upload", headers=good | {"Idempotency-Key": token, "Prefer": token}, files={"image": (token, b"x")}
+        )
         stack.http.get("/api/v1/images", headers=good, params={"cursor": token, "limit": token})
         stack.http.request(token[:20], "/upload", headers=good)
         stack.http.post(f"/realms/ImageProcessor/protocol/openid-connect/{token}", data={"refresh_token": token})
@@ -90,7 +95,12 @@ def test_the_log_of_a_service_that_is_used_well_and_badly(embedded: Stack) -> No
     # given
     tokens = tokens_of(embedded)
     good = {"Authorization": f"Bearer {tokens['access_token']}"}
-    form = {"grant_type": "password", "client_id": "api-gateway-client", "username": "user", "password": "a-mistyped-password"}
+    form = {
+        "grant_type": "password",
+        "client_id": "api-gateway-client",
+        "username": "user",
+        "password": "a-mistyped-password",
+    }
 
     # when
     for name, content in telling_pictures().items():
@@ -129,7 +139,9 @@ def locked_out(
 ) -> Iterator[Stack]:
     """A gateway and a worker with secrets of their own, at addresses where nobody is, or where the services know others."""
     urls = {"POSTGRES_URL": postgres_url, "REDIS_URL": redis_url, "RABBITMQ_URL": rabbitmq_url}
-    addresses = {name: urlsplit(url).netloc.rpartition("@")[2] for name, url in urls.items()} | {"MINIO_ENDPOINT": minio_endpoint}
+    addresses = {name: urlsplit(url).netloc.rpartition("@")[2] for name, url in urls.items()} | {
+        "MINIO_ENDPOINT": minio_endpoint
+    }
     if request.param == "away":
         addresses = {name: f"127.0.0.1:{free_port()}" for name in addresses}
     environment = {name: value.format(addresses.get(name, "")) for name, value in PASSWORDS.items()}
@@ -151,7 +163,9 @@ def test_the_log_of_a_service_that_reaches_nothing(locked_out: Stack) -> None:
     assert locked_out.upload(good, photo_jpeg(64, 48)).status_code == 503
     assert locked_out.http.get("/health/ready").status_code == 503
     ask_in_every_way(locked_out, tokens)
-    wait_until(lambda: "waiting for the database" in locked_out.workers[0].log.read_text(), "the worker to find nobody", 90)
+    wait_until(
+        lambda: "waiting for the database" in locked_out.workers[0].log.read_text(), "the worker to find nobody", 90
+    )
     locked_out.stop()
 
     assert_silent(locked_out.log(), SECRET)

@@ -46,7 +46,9 @@ def uploads(stack: Stack) -> int:
 
 def files(folder: Path) -> list[str]:
     return sorted(
-        str(path.relative_to(folder)) for path in folder.rglob("*") if path.is_file() and ".image-processor" not in path.parts
+        str(path.relative_to(folder))
+        for path in folder.rglob("*")
+        if path.is_file() and ".image-processor" not in path.parts
     )
 
 
@@ -204,7 +206,9 @@ def test_another_program_on_the_usual_port_is_left_alone(tmp_path: Path) -> None
     assert files(tmp_path / "processed") == ["cat.jpg"]
 
 
-def test_two_that_need_a_service_of_their_own_run_one_after_the_other(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_two_that_need_a_service_of_their_own_run_one_after_the_other(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     # given that the first can end only when the second has looked
     def look(data: Path) -> str | None:
         found = service_using(data)
@@ -337,10 +341,13 @@ def test_a_moved_folder_keeps_one_result_for_each_picture(embedded_stack, tmp_pa
     if change == "edited":
         write(tmp_path / "new/in/a.jpg", photo_jpeg(48, 64))
     if change == "released notes":
-        file, notes = (tmp_path / "new/in/a.jpg").stat(), tmp_path / "new/out/.image-processor/notes.db"
+        file = (tmp_path / "new/in/a.jpg").stat()
+        notes = tmp_path / "new/out/.image-processor/notes.db"
         notes.unlink()
         with closing(sqlite3.connect(notes, isolation_level=None)) as released:
-            released.execute("CREATE TABLE results (target TEXT PRIMARY KEY COLLATE NOCASE, source TEXT, name TEXT, version TEXT)")
+            released.execute(
+                "CREATE TABLE results (target TEXT PRIMARY KEY COLLATE NOCASE, source TEXT, name TEXT, version TEXT)"
+            )
             row = str(tmp_path / "old/in/a.jpg"), f"{file.st_size}\n{file.st_mtime_ns}\n'a.jpg'\n"
             released.execute("INSERT INTO results VALUES ('a.jpg', ?, 'default', ?)", row)
 
@@ -375,7 +382,13 @@ def test_other_steps_keep_a_result_that_was_edited(stack, tmp_path):
     (tmp_path / "cat.jpg").write_bytes(photo_jpeg(64, 48))
     for width in (10, 20, 30):
         ended = run_command(
-            "push", "--url", stack.url.removeprefix("http://"), "--processing", f"resize:{width}", "cat.jpg", cwd=tmp_path
+            "push",
+            "--url",
+            stack.url.removeprefix("http://"),
+            "--processing",
+            f"resize:{width}",
+            "cat.jpg",
+            cwd=tmp_path,
         )
         assert ended.returncode == 0, ended.stderr
         if width == 10:
@@ -391,4 +404,6 @@ def test_token_finds_the_service_that_push_finds(stack, tmp_path):
     assert stack.http.get("/api/v1/images", headers={"Authorization": f"Bearer {token}"}).status_code == 200
     wrong = run_command("token", "--user", "nobody", "--url", stack.url.removeprefix("http://"), cwd=tmp_path)
     assert f"(asked {stack.url}); check --user" in wrong.stderr
-    assert "check --client-id" in run_command("token", "--client-id", "unknown", "--url", stack.url, cwd=tmp_path).stderr
+    assert (
+        "check --client-id" in run_command("token", "--client-id", "unknown", "--url", stack.url, cwd=tmp_path).stderr
+    )

@@ -20,7 +20,10 @@ ROOT = Path(__file__).parents[2]
 
 
 def get_when_made(client, url):
-    """Hiding faces takes seconds of CPU time. On a busy machine, that outlasts one request's wait, and the render goes on."""
+    """Hiding faces takes seconds of CPU time.
+
+    On a busy machine, that outlasts one request's wait, and the render goes on.
+    """
 
     def answer():
         response = client.get(url)
@@ -30,7 +33,8 @@ def get_when_made(client, url):
 
 
 def test_every_url_of_the_recipes_works_as_printed(tmp_path):
-    page, port = (ROOT / "docs/recipes.md").read_text(), free_port()
+    page = (ROOT / "docs/recipes.md").read_text()
+    port = free_port()
     urls = dict.fromkeys(re.findall(r"http://localhost:3000(/s/[^\s>\"]+)", page))
     assert len(urls) >= 7
     shutil.copytree(ROOT / "samples", tmp_path / "samples")

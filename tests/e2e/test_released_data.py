@@ -1,4 +1,7 @@
-"""Today's programs open what each release wrote, and respond as it did. See tests/data/released/README.md."""
+"""Today's programs open what each release wrote, and respond as it did.
+
+See tests/data/released/README.md.
+"""
 
 import asyncio
 import hashlib
@@ -39,7 +42,8 @@ def unpack(archive, folder):
 
 def restored(folder, settings, cleanup):
     """Puts the dump and the objects on the services, and returns the programs' environment."""
-    services, store = cleanup.enter_context(own_services(settings)), object_store(settings)
+    services = cleanup.enter_context(own_services(settings))
+    store = object_store(settings)
     asyncio.run(execute(services["POSTGRES_URL"], (folder / "database.sql").read_text(encoding="utf-8")))
     migrate(services)
     # The unfinished image has no message here. This skips the minutes until it gets another.
@@ -70,7 +74,8 @@ def move_origin(folder, services):
     """A copy's validator begins with a checksum of its file's absolute path, and that of another origin is never shown."""
     checksum = f"{zlib.crc32(f'{folder}/origin/pets/cat.jpg'.encode()):08x}"
     moved = f"'{checksum}' || substr(copy_validator, 9)"
-    change_rows(folder, services, f"UPDATE images SET copy_validator = {moved} WHERE copy_validator IS NOT NULL")  # noqa: S608 - a number
+    # a number
+    change_rows(folder, services, f"UPDATE images SET copy_validator = {moved} WHERE copy_validator IS NOT NULL")  # noqa: S608
 
 
 def change_rows(folder, services, statement):
@@ -91,7 +96,8 @@ def push_again(stack, notes):
 @pytest.mark.parametrize("archive", ARCHIVES, ids=lambda path: f"{path.parent.name}-{path.name}")
 def test_the_data_of_a_release_opens_whole(archive, settings, keycloak_url, tmp_path):
     """The owners are Keycloak's demo users."""
-    seen, is_embedded = unpack(archive, tmp_path), (tmp_path / "data").exists()
+    seen = unpack(archive, tmp_path)
+    is_embedded = (tmp_path / "data").exists()
     with ExitStack() as cleanup:
         services = {} if is_embedded else restored(tmp_path, settings, cleanup)
         if ticket := seen.get("ticket"):
@@ -105,7 +111,9 @@ def test_the_data_of_a_release_opens_whole(archive, settings, keycloak_url, tmp_
         user = stack.as_user()
 
         quality = "&q=85" if archive.parent.name in WITH_QUALITY_85 else ""
-        responses = {path: response_of(stack, user, path + quality * path.startswith("/s/")) for path in seen["answers"]}
+        responses = {
+            path: response_of(stack, user, path + quality * path.startswith("/s/")) for path in seen["answers"]
+        }
         assert cut_to(responses, seen["answers"]) == seen["answers"]
         made = [json.loads(line)["image_id"] for line in stack.log().splitlines() if '"image completed"' in line]
         assert set(made) <= {seen["unfinished"]}, "a stored size wasn't found, and was made again"
@@ -149,8 +157,10 @@ def test_the_export_of_a_release_is_imported_exactly(release, tmp_path):
 @pytest.mark.parametrize("release", WITH_EXPORT)
 def test_the_export_of_a_release_is_continued(release, tmp_path):
     """The unfinished image takes the key of an exported one, whose file must move aside."""
-    seen, export = unpack(RECORDS / release / "embedded.tar.xz", tmp_path), tmp_path / "exported"
-    before, key = pictures_in(export), seen["wanted_key"]
+    seen = unpack(RECORDS / release / "embedded.tar.xz", tmp_path)
+    export = tmp_path / "exported"
+    before = pictures_in(export)
+    key = seen["wanted_key"]
     lines = (export / "image-processor-export.jsonl").read_text(encoding="utf-8").splitlines()
     [old] = [line for line in map(json.loads, lines) if line["key"] == key]
     with closing(ForkedStack(tmp_path, ENVIRONMENT, None)) as stack:

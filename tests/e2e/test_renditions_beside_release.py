@@ -36,7 +36,10 @@ CHANGES = [
 
 
 def change_names(stacks):
-    """The gateways take turns. Returns the widths that an image's names, and all links that it has had, must show."""
+    """The gateways take turns.
+
+    Returns the widths that an image's names, and all links that it has had, must show.
+    """
     user = stacks[0].as_user()
     image = stacks[0].final(user, stacks[0].upload(user, PHOTO, processing="resize:32").json()["id"])
     widths = {urlsplit(image["result"]["url"]).path: 32}

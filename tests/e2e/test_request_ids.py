@@ -33,7 +33,10 @@ OF_PROGRAMS = {
 
 
 async def create_queues(url: str) -> None:
-    """RabbitMQ sometimes closes a connection that uses a queue while another one is still creating it. A worker opens four."""
+    """RabbitMQ sometimes closes a connection that uses a queue while another one is still creating it.
+
+    A worker opens four.
+    """
     queue = RabbitMqQueue(url, 60)
     try:
         await queue.check()
@@ -47,7 +50,9 @@ def split(settings: Settings, tmp_path: Path) -> Iterator[Stack]:
     with own_services(settings) as addresses:
         migrate(addresses)
         asyncio.run(create_queues(addresses["RABBITMQ_URL"]))
-        stack = ForkedStack(tmp_path, addresses | {"RABBITMQ_URL": f"amqp://guest:guest@127.0.0.1:{free_port()}/"}, settings.issuer)
+        stack = ForkedStack(
+            tmp_path, addresses | {"RABBITMQ_URL": f"amqp://guest:guest@127.0.0.1:{free_port()}/"}, settings.issuer
+        )
         try:
             stack.start_gateway()
             stack.environment |= addresses
@@ -61,8 +66,10 @@ ACCEPTED = ["publish left to the dispatcher", "upload accepted", "request", "ima
 
 
 def life_in_the_log(stack: Stack, request_id: str, picture: bytes, last: str) -> list[dict[str, Any]]:
-    """Sends the picture with that id, waits for its end. → the lines that speak of it, but for those about later
-    requests for it, which have ids of their own."""
+    """Sends the picture with that id, waits for its end.
+
+    → the lines that speak of it, but for those about later requests for it, which have ids of their own.
+    """
     user = stack.as_user()
     image_id = stack.upload(user | {"X-Request-ID": request_id}, picture).json()["id"]
     stack.final(user, image_id)

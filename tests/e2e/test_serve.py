@@ -1,4 +1,7 @@
-"""`serve` as its operator starts it. The scenarios that it shares with the other modes are elsewhere."""
+"""`serve` as its operator starts it.
+
+The scenarios that it shares with the other modes are elsewhere.
+"""
 
 import base64
 import hmac
@@ -20,7 +23,12 @@ def imgproxy_path(rest):
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory):
-    environment = {"ENVIRONMENT": "production", "IMGPROXY_KEY": "aa11", "IMGPROXY_SALT": "bb22", "REDIS_URL": "redis://unused"}
+    environment = {
+        "ENVIRONMENT": "production",
+        "IMGPROXY_KEY": "aa11",
+        "IMGPROXY_SALT": "bb22",
+        "REDIS_URL": "redis://unused",
+    }
     server = OneServer(tmp_path_factory.mktemp("serve"), environment)
     command = server.command()
     server.command = lambda: [*command, "--source", f"private={SAMPLES}", "--public-source", f"public={SAMPLES}"]
@@ -32,7 +40,10 @@ def server(tmp_path_factory):
 def test_serve_has_nothing_of_the_demo(server):
     key = server.folder / "data/link.key"
     assert httpx.get(f"{server.url}/realms/ImageProcessor/protocol/openid-connect/certs").status_code == 404
-    assert httpx.get(f"{server.url}/api/v1/images", headers={"Authorization": f"Bearer {server.token()}"}).status_code == 200
+    assert (
+        httpx.get(f"{server.url}/api/v1/images", headers={"Authorization": f"Bearer {server.token()}"}).status_code
+        == 200
+    )
     assert httpx.get(server.url, headers={"Host": "img.example.com"}).status_code == 200
     assert not (server.folder / "data/issuer.pem").exists()
     assert stat.S_IMODE(key.stat().st_mode) == 0o600

@@ -22,7 +22,9 @@ def _one_process(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_an_upload_and_a_new_size_do_not_wait_for_them(own_stack: Stack) -> None:
     # given
-    stack, user, other = own_stack, own_stack.as_user(), own_stack.as_user("other")
+    stack = own_stack
+    user = own_stack.as_user()
+    other = own_stack.as_user("other")
 
     def slow_statuses() -> set[str]:
         return {each["status"] for each in stack.http.get("/api/v1/images", headers=user).json()["items"]}

@@ -22,7 +22,9 @@ PACKAGES = {"curl": ("curl", "8"), "java": ("openjdk", "21"), "go": ("go-nocgo",
 @pytest.mark.parametrize("name", ["curl", *repeats("java", "go", "node")])
 def test_an_upload_arrives_whole(embedded_stack, name, tmp_path):
     stack = embedded_stack
-    url, token, file = f"http://127.0.0.1:{stack.port}/api/v1/images", stack.as_user()["Authorization"], tmp_path / "cat.jpg"
+    url = f"http://127.0.0.1:{stack.port}/api/v1/images"
+    token = stack.as_user()["Authorization"]
+    file = tmp_path / "cat.jpg"
     file.write_bytes(photo_jpeg(1600, 1200))
     arguments = {
         "curl": ["-sS", "--http2", "--noproxy", "*", url, "-H", f"Authorization: {token}", "-F", f"image=@{file}"],
@@ -33,7 +35,9 @@ def test_an_upload_arrives_whole(embedded_stack, name, tmp_path):
     # Java needs its compiler to run a source file.
     program = name if shutil.which("javac" if name == "java" else name) else from_conda_forge(*PACKAGES[name]) / name
 
-    image = json.loads(subprocess.check_output([program, *arguments], env=os.environ | {"CGO_ENABLED": "0"}, timeout=400))
+    image = json.loads(
+        subprocess.check_output([program, *arguments], env=os.environ | {"CGO_ENABLED": "0"}, timeout=400)
+    )
 
     assert image.get("sha256") == hashlib.sha256(file.read_bytes()).hexdigest(), image
     assert image["filename"] == "cat.jpg"

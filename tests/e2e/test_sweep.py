@@ -71,7 +71,8 @@ def test_a_database_that_knows_little_of_what_is_stored_is_doubted(embedded: Sta
 
 
 def test_orphaned_objects_are_removed_and_images_are_still_served(embedded: Stack) -> None:
-    user, data = embedded.as_user(), str(embedded.folder / "data")
+    user = embedded.as_user()
+    data = str(embedded.folder / "data")
     image_id = embedded.upload(user, photo_jpeg(64, 48)).json()["id"]
     embedded.final(user, image_id)
     strays = [litter(embedded, f"raw-images/{uuid7()}"), litter(embedded, f"processed-images/{image_id}/7")]

@@ -1,4 +1,7 @@
-"""The thumbor dialect, compared with a real thumbor. THUMBOR_SAMPLES sets the number of random URLs."""
+"""The thumbor dialect, compared with a real thumbor.
+
+THUMBOR_SAMPLES sets the number of random URLs.
+"""
 
 import base64
 import hmac
@@ -75,7 +78,8 @@ def real(tmp_path_factory, origin):
     """A client of a thumbor that may fetch from the origin alone."""
     if not THUMBOR.is_installed and (reason := install(THUMBOR)):
         missing(f"thumbor can't be installed: {reason}")
-    folder, port = tmp_path_factory.mktemp("thumbor"), free_port()
+    folder = tmp_path_factory.mktemp("thumbor")
+    port = free_port()
     (folder / "thumbor.conf").write_text(
         f"import re\nSECURITY_KEY = {KEY!r}\nALLOW_UNSAFE_URL = False\nSTORAGE = 'thumbor.storages.no_storage'\n"
         f"ALLOWED_SOURCES = [re.compile(re.escape('http://{origin}/'))]\n"
@@ -110,7 +114,10 @@ def signature_of(path):
 
 
 def difference(one, other, path):
-    """Says how two files differ. It is empty if they have one format, each side within a pixel, and about the same colours."""
+    """Says how two files differ.
+
+    It is empty if they have one format, each side within a pixel, and about the same colours.
+    """
     # thumbor's `saturation` goes towards a lighter gray, as docs/reference/thumbor.md says.
     levels = 20 if "saturation" in path else 8
     with Image.open(io.BytesIO(one)) as first, Image.open(io.BytesIO(other)) as second:
@@ -118,7 +125,8 @@ def difference(one, other, path):
             return f"{first.format} {first.size}, not {second.format} {second.size}"
         # The mean of each sixteenth, so that an edge may lie a pixel further.
         small = [picture.convert("RGB").resize((4, 4), Image.Resampling.BOX) for picture in (first, second)]
-        most, allowed = max(high for _, high in ImageChops.difference(*small).getextrema()), levels + 2 * 255 // min(first.size)
+        most = max(high for _, high in ImageChops.difference(*small).getextrema())
+        allowed = levels + 2 * 255 // min(first.size)
         return f"colours differ by {most}" if most > allowed else ""
 
 
@@ -134,13 +142,15 @@ def random_paths(seed, count, origin):
 @pytest.mark.release
 def test_random_urls_give_thumbors_pictures(real, origin, pictures, tmp_path):
     paths, names = zip(*random_paths(1, SAMPLES, origin), strict=True)
-    compared, wrong = 0, {}
+    compared = 0
+    wrong = {}
     for path, name, signature in zip(paths, names, signatures(paths), strict=True):
         assert thumbor.is_signed(thumbor.Config(KEY.encode()), signature, path)
         try:
             made = ours(tmp_path, path, (pictures / name).read_bytes())
         except UnsupportedOptions as error:
-            assert all(option.startswith("trim with") for option in error.names)  # noqa: PT017 - most URLs raise nothing
+            # most URLs raise nothing
+            assert all(option.startswith("trim with") for option in error.names)  # noqa: PT017
             continue
         response = real.get(f"/{signature}/{path}")
         # Several of thumbor's filters fail if a side is `orig`.
@@ -157,7 +167,9 @@ def test_random_urls_give_thumbors_pictures(real, origin, pictures, tmp_path):
 
 def test_meta_has_thumbors_operations(real, origin, pictures):
     """thumbor's `source` has the size after the operations, and its `target` leaves out most filters."""
-    chosen = [(f"meta/{path}", name) for path, name in random_paths(3, SAMPLES, origin) if not re.search("trim|filters", path)]
+    chosen = [
+        (f"meta/{path}", name) for path, name in random_paths(3, SAMPLES, origin) if not re.search("trim|filters", path)
+    ]
     for (path, name), signature in zip(chosen, signatures([path for path, _ in chosen]), strict=True):
         response = real.get(f"/{signature}/{path}")
         if response.status_code == 500 and "orig" in path:  # thumbor fails on `0xorig`
@@ -179,7 +191,9 @@ def test_meta_has_thumbors_operations(real, origin, pictures):
 
 def test_service_takes_thumbors_place(real, origin, tmp_path):
     stack = ForkedStack(
-        tmp_path, {"SOURCES": f"site=http://{origin}/", "THUMBOR_SECURITY_KEY": KEY, "THUMBOR_HOST": "thumbor.test"}, None
+        tmp_path,
+        {"SOURCES": f"site=http://{origin}/", "THUMBOR_SECURITY_KEY": KEY, "THUMBOR_HOST": "thumbor.test"},
+        None,
     )
     paths = [path for path, _ in random_paths(2, SAMPLES // 8, origin) if "orig" not in path and "trim" not in path]
     paths += [f"trim/90x90/{origin}/framed.png", f"90x0/{origin}/K%C3%B6ln%20am%20Rhein.png"]
@@ -218,7 +232,8 @@ def test_service_takes_thumbors_place(real, origin, tmp_path):
     ],
 )
 def test_filter_has_about_thumbors_strength(real, origin, pictures, tmp_path, filters, name):
-    path, content = f"filters:{filters}/{origin}/{name}", (pictures / name).read_bytes()
+    path = f"filters:{filters}/{origin}/{name}"
+    content = (pictures / name).read_bytes()
     files = real.get(f"/{signature_of(path)}/{path}").content, ours(tmp_path, path, content), content
     theirs, made, before = (Image.open(io.BytesIO(file)).convert("RGBA").convert("RGBa") for file in files)
 

@@ -65,7 +65,9 @@ def test_programs_send_one_tree_to_a_collector(traced: Stack, collector: Collect
     assert tree(span for span in collector.spans if span.trace == trace) == {
         "POST /api/v1/upload": {"store original": {}, "commit row": {}, "publish": {"process": process}}
     }
-    programs = {"image-processor-standalone"} if traced.embedded else {"image-processor-gateway", "image-processor-worker"}
+    programs = (
+        {"image-processor-standalone"} if traced.embedded else {"image-processor-gateway", "image-processor-worker"}
+    )
     assert collector.services[trace] == programs
     # and probes are in no trace
     assert not [span.name for span in collector.spans if "health" in span.name]

@@ -42,14 +42,21 @@ def test_nothing_is_lost_while_old_and_new_programs_run_side_by_side(versions: t
     old, new = versions
     user = old.as_user()
 
-    # The old worker rejects the new gateway's messages. Their images are due again, and it sends messages that it can read.
+    # The old worker rejects the new gateway's messages. Their images are due again, and it sends messages that it can
+    # read.
     worker = old.start_worker()
-    uploaded = [str(stack.upload(user, photo_jpeg(64, 48, seed=seed)).json()["id"]) for seed, stack in enumerate((new, old) * 4)]
-    wait_until(lambda: worker.log.read_text().count("message not processed") >= 4, "the new messages to be rejected", 90)
+    uploaded = [
+        str(stack.upload(user, photo_jpeg(64, 48, seed=seed)).json()["id"]) for seed, stack in enumerate((new, old) * 4)
+    ]
+    wait_until(
+        lambda: worker.log.read_text().count("message not processed") >= 4, "the new messages to be rejected", 90
+    )
     for image_id in uploaded:
         assert old.final(user, image_id)["status"] == "completed"
 
     new.start_worker()
-    uploaded = [str(stack.upload(user, photo_jpeg(64, 48, seed=seed)).json()["id"]) for seed, stack in enumerate((new, old) * 4)]
+    uploaded = [
+        str(stack.upload(user, photo_jpeg(64, 48, seed=seed)).json()["id"]) for seed, stack in enumerate((new, old) * 4)
+    ]
     for image_id in uploaded:
         assert new.final(user, image_id)["status"] == "completed"

@@ -21,7 +21,8 @@ pytestmark = pytest.mark.slow
 @pytest.fixture(scope="module", params=["services", *repeats("serve")])
 def site(request, settings, tmp_path_factory):
     """Yields the service, and the folder of its source `m`."""
-    media, folder = tmp_path_factory.mktemp("media"), tmp_path_factory.mktemp("stack")
+    media = tmp_path_factory.mktemp("media")
+    folder = tmp_path_factory.mktemp("stack")
     source = {"origin": str(media), "public": True, "files": ["mp4"], "video": True, "raw": True}
     sources = {"SOURCES": json.dumps({"m": source})}
     with ExitStack() as running:
@@ -58,7 +59,8 @@ def test_a_video_gets_a_poster(site):
 def test_a_raw_file_gets_pictures(site):
     (stack, media), content = site, dng((1280, 960))  # large enough for renditions to share one decode
     (media / "a.dng").write_bytes(content)
-    user, renditions = stack.as_user(), {"rendition": ["small=resize:40", "large=resize:80"]}
+    user = stack.as_user()
+    renditions = {"rendition": ["small=resize:40", "large=resize:80"]}
 
     sent = stack.http.post("/api/v1/images", headers=user, files={"image": ("a.dng", content)}, data=renditions)
 

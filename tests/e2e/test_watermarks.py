@@ -20,7 +20,8 @@ def test_marked_pictures_and_their_links_outlive_the_mark(stack):
     def link(steps):
         return stack.http.post(f"{path}/links", headers=user, json={"processing": steps}).json()["url"]
 
-    used, unused = link(f"resize:80|{step}|format:auto"), link(f"resize:90|{step}|format:auto")
+    used = link(f"resize:80|{step}|format:auto")
+    unused = link(f"resize:90|{step}|format:auto")
     stack.http.get(used, headers={"Accept": "image/webp"}).raise_for_status()
 
     stack.http.delete(mark["links"]["self"], headers=user).raise_for_status()
@@ -31,4 +32,7 @@ def test_marked_pictures_and_their_links_outlive_the_mark(stack):
         )
         assert is_near(picture.getpixel((picture.width // 2, picture.height // 2)), RED, 20)
     assert stack.http.get(unused, headers={"Accept": "image/webp"}).status_code == 422
-    assert stack.http.put(f"{path}/renditions/c", headers=user, json={"processing": image["processing"]}).status_code == 200
+    assert (
+        stack.http.put(f"{path}/renditions/c", headers=user, json={"processing": image["processing"]}).status_code
+        == 200
+    )

@@ -19,7 +19,9 @@ def test_a_receiver_is_told_what_becomes_of_an_image(stack: Stack) -> None:
 
         def told() -> list[str]:
             events = [message.verified(hook["secret"]) for message in received]
-            return sorted(event["type"] for event in events if event["type"] == "test" or event["data"].get("id") == image["id"])
+            return sorted(
+                event["type"] for event in events if event["type"] == "test" or event["data"].get("id") == image["id"]
+            )
 
         wait_until(lambda: len(told()) >= 3, "all events", 20)
         stack.http.delete(path, headers=user).raise_for_status()

@@ -1,4 +1,7 @@
-"""The tests of the Wagtail project that test_django.py builds from the guide. It also has Django REST framework."""
+"""The tests of the Wagtail project that test_django.py builds from the guide.
+
+It also has Django REST framework.
+"""
 
 import io
 import os
@@ -68,7 +71,11 @@ class Wagtail(TestCase):
         assert not list(Path(settings.MEDIA_ROOT).glob("images/*"))
 
     def test_a_document_downloads_as_its_own_bytes(self):
-        for name, content in (("terms.pdf", b"%PDF-1.7"), ("press.jpg", picture("JPEG")), ("cut.png", picture("PNG")[:20])):
+        for name, content in (
+            ("terms.pdf", b"%PDF-1.7"),
+            ("press.jpg", picture("JPEG")),
+            ("cut.png", picture("PNG")[:20]),
+        ):
             document = self.add("documents", name, content)
 
             assert self.client.get(document.url).getvalue() == content
@@ -119,7 +126,10 @@ class RestFramework(TestCase):
 
     def test_an_unavailable_service_is_a_400(self):
         closed = ImageProcessorStorage(url=os.environ["CLOSED_URL"], max_seconds=0)
-        with patch.object(Product._meta.get_field("photo"), "storage", closed), self.assertLogs("image_processor_client"):
+        with (
+            patch.object(Product._meta.get_field("photo"), "storage", closed),
+            self.assertLogs("image_processor_client"),
+        ):
             response = self.post(picture("JPEG"))
 
         assert (response.status_code, response.data["photo"][0].code) == (400, "unavailable")

@@ -1,8 +1,7 @@
-"""Thousands of broken files through the gateway's header check and the worker's real child processes: refused or rendered whole, in
-time, by children that stay alive and small.
+"""Thousands of broken files through the gateway's header check and the worker's real child processes: refused or rendered whole, in time, by children that stay alive and small.
 
-`FUZZ_FILES` and `FUZZ_SEED` say how many and which; scripts/fuzz runs it for longer. A file that did harm is kept in fuzz-failures,
-and belongs into tests/data/fuzz once it is mended, where it is a seed and is tried whole each time.
+`FUZZ_FILES` and `FUZZ_SEED` say how many and which; scripts/fuzz runs it for longer. A file that did harm is kept in
+fuzz-failures, and belongs into tests/data/fuzz once it is mended, where it is a seed and is tried whole each time.
 """
 
 import asyncio
@@ -51,15 +50,20 @@ PROCESSINGS = (
 
 
 class Run:
-    """What happened, by kind. `harm` says what must not."""
+    """What happened, by kind.
+
+    `harm` says what must not.
+    """
 
     def __init__(self, folder: Path, pool: RenderPool) -> None:
-        self.folder, self.pool = folder, pool
+        self.folder = folder
+        self.pool = pool
         self.happened: Counter[str] = Counter()
         self.harm: list[str] = []
 
     async def try_file(self, number: int, content: bytes, steps: str) -> None:
-        source, target = self.folder / f"{number}.source", self.folder / f"{number}.target"
+        source = self.folder / f"{number}.source"
+        target = self.folder / f"{number}.target"
         source.write_bytes(content)
         try:
             harm = await self._inspected(source) + await self._rendered(source, target, steps)
@@ -111,7 +115,10 @@ def _untrue(rendered: Rendered, target: Path) -> list[str]:
 
 
 def _children(pool: RenderPool) -> dict[int, int]:
-    """Resident bytes of the pool's processes, by process id. Programs of other tests may still run below this process."""
+    """Resident bytes of the pool's processes, by process id.
+
+    Programs of other tests may still run below this process.
+    """
     sizes = {}
     for pid in tree(pool._server.pid):
         try:
@@ -144,7 +151,9 @@ async def test_no_mutated_file_does_harm(run: Run, count: int) -> None:
     # given
     whole = seeds()
     # All at once, so that both render processes start.
-    await asyncio.gather(*(run.try_file(-1 - number, content, "resize:40|grayscale") for number, content in enumerate(whole)))
+    await asyncio.gather(
+        *(run.try_file(-1 - number, content, "resize:40|grayscale") for number, content in enumerate(whole))
+    )
     warm = _children(run.pool)
     dice = random.Random(SEED)
     numbers = iter(range(count))

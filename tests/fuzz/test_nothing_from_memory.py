@@ -1,8 +1,8 @@
 """No result shows what was in memory before: another's picture, as a rule.
 
 Files, whole, hostile and broken, are rendered twice: once all memory comes filled with one byte, once with another.
-Where results differ, such bytes are in them. `FUZZ_FILES` and `FUZZ_SEED` say how many and which; a file that shows something is
-kept in fuzz-failures, and belongs into tests/data/fuzz once it is mended.
+Where results differ, such bytes are in them. `FUZZ_FILES` and `FUZZ_SEED` say how many and which; a file that shows
+something is kept in fuzz-failures, and belongs into tests/data/fuzz once it is mended.
 """
 
 import os
@@ -29,7 +29,11 @@ ROOT = Path(__file__).parents[2]
 def _rendered(folder: Path, fill: int) -> "subprocess.Popen[str]":
     environment = os.environ | {"MALLOC_PERTURB_": str(fill), "PYTHONMALLOC": "malloc"}
     return subprocess.Popen(
-        [sys.executable, "-m", "tests.support.outcomes", folder], cwd=ROOT, env=environment, stdout=subprocess.PIPE, text=True
+        [sys.executable, "-m", "tests.support.outcomes", folder],
+        cwd=ROOT,
+        env=environment,
+        stdout=subprocess.PIPE,
+        text=True,
     )
 
 
@@ -38,7 +42,8 @@ def _rendered(folder: Path, fill: int) -> "subprocess.Popen[str]":
 @pytest.mark.parametrize("count", [200, *repeats(FILES)])
 def test_results_do_not_depend_on_what_was_in_memory(tmp_path: Path, count: int) -> None:
     # given
-    dice, whole = random.Random(SEED), [*seeds(), *hostile(), png(photo(1001, 701))]
+    dice = random.Random(SEED)
+    whole = [*seeds(), *hostile(), png(photo(1001, 701))]
     broken = (mutated(dice.choice(whole), dice, whole) for _ in range(count))
     for name, content in [(f"0.{place}", content) for place, content in enumerate(whole)] + [
         (f"{number}.0", content) for number, content in enumerate(broken, 1)

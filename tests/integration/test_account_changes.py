@@ -22,7 +22,9 @@ def test_a_new_redis_password_replaces_the_old_one(settings):
     with Redis.from_url(url) as administrator, Redis.from_url(url) as program:
         try:
             for password in ("old", "new"):
-                administrator.execute_command("ACL", "SETUSER", user, *(rule.replace(PASSWORD, password) for rule in rules))
+                administrator.execute_command(
+                    "ACL", "SETUSER", user, *(rule.replace(PASSWORD, password) for rule in rules)
+                )
             assert program.auth("new", user)
             with pytest.raises(AuthenticationError):
                 program.auth("old", user)
@@ -37,7 +39,8 @@ def psql(url, text):
 
 def test_the_first_role_is_removed_without_a_superuser(settings):
     require_services(settings)
-    name, superuser = f"accounts_{uuid4().hex[:12]}", settings.postgres_url.get_secret_value()
+    name = f"accounts_{uuid4().hex[:12]}"
+    superuser = settings.postgres_url.get_secret_value()
     login = f"{PASSWORD}@{urlsplit(superuser).netloc.rpartition('@')[2]}"
     administrator = f"postgresql://{name}_admin:{login}/postgres"
     manual = (ACCOUNTS.parent / "docs/operations/security.md").read_text()

@@ -129,7 +129,10 @@ def test_the_programs_read_and_write_the_tables_of_later_migrations(made: Instal
     ],
 )
 def test_redis_refuses_what_the_programs_do_not_need(made: Installation, use: Callable[..., object]) -> None:
-    with Redis.from_url(made.programs["REDIS_URL"]) as redis, pytest.raises((NoPermissionError, ResponseError)) as refused:
+    with (
+        Redis.from_url(made.programs["REDIS_URL"]) as redis,
+        pytest.raises((NoPermissionError, ResponseError)) as refused,
+    ):
         use(redis)
     # Redis 7 and 8 have words of their own for what a script may not do.
     assert isinstance(refused.value, NoPermissionError) or re.search("can't access|No permissions", str(refused.value))
@@ -145,7 +148,9 @@ def test_redis_refuses_what_the_programs_do_not_need(made: Installation, use: Ca
         lambda minio: minio.set_bucket_policy("raw-images", "{}"),
     ],
 )
-def test_minio_refuses_what_the_programs_do_not_need(made: Installation, settings: Settings, use: Callable[..., object]) -> None:
+def test_minio_refuses_what_the_programs_do_not_need(
+    made: Installation, settings: Settings, use: Callable[..., object]
+) -> None:
     keys = made.programs["MINIO_ACCESS_KEY"], made.programs["MINIO_SECRET_KEY"]
     with pytest.raises(S3Error) as refused:
         use(Minio(settings.minio_endpoint, *keys, secure=False, region=settings.minio_region))

@@ -1,6 +1,7 @@
 """Which requests and commands leave which entries in the audit trail, on a data folder.
 
-test_calls_per_image.py shows that a plain upload, a status and a picture get no further query."""
+test_calls_per_image.py shows that a plain upload, a status and a picture get no further query.
+"""
 
 import asyncio
 import shutil
@@ -23,7 +24,8 @@ from tests.support.fake_cloud import API, BLUE, LOGIN, RED, cloud, same_second, 
 from tests.support.gateway import ADMIN, ALICE, BOB, unavailable
 from tests.support.tickets import ticket
 
-IMAGES, WEBHOOKS = "/api/v1/images", "/api/v1/webhooks"
+IMAGES = "/api/v1/images"
+WEBHOOKS = "/api/v1/webhooks"
 # Carol works in alice's library.
 CAROL = {"Authorization": "Bearer carol-token"}
 EXEMPT = {
@@ -52,14 +54,23 @@ EXEMPT = {
 
 
 class Site:
-    """A gateway. `entries`: those that the database has taken. `recorded`: the routes that were seen to write one."""
+    """A gateway.
+
+    `entries`: those that the database has taken. `recorded`: the routes that were seen to write one.
+    """
 
     def __init__(self, shop, entries):
-        self.shop, self.world, self.entries, self.recorded = shop, shop.world, entries, set()
+        self.shop = shop
+        self.world = shop.world
+        self.entries = entries
+        self.recorded = set()
         self.routes = list(iter_route_contexts(self.world.app.router.routes))
 
     async def send(self, method, url, headers=CAROL, status=None, **how):
-        """Sends a request, and returns its entries. The response's JSON is then in `body`."""
+        """Sends a request, and returns its entries.
+
+        The response's JSON is then in `body`.
+        """
         self.entries.clear()
         response = await self.world.http.request(method, url, headers=headers, **how)
         assert response.status_code == status if status else response.is_success, response.text
@@ -67,7 +78,9 @@ class Site:
         if self.entries:
             assert {each.request_id for each in self.entries} == {response.headers["X-Request-ID"]}
             route = next(
-                each for each in self.routes if method in (each.methods or ()) and each.path_regex.match(response.url.path)
+                each
+                for each in self.routes
+                if method in (each.methods or ()) and each.path_regex.match(response.url.path)
             )
             self.recorded.add(f"{method} {route.path}")
         return described(self.entries)
@@ -91,7 +104,8 @@ def by(actor, target, *actions):
 
 @pytest.fixture
 def entries(monkeypatch):
-    stored, add_entries = [], SqlAuditLog.add_entries
+    stored = []
+    add_entries = SqlAuditLog.add_entries
 
     async def add_and_note(self, new):
         await add_entries(self, new)
@@ -135,7 +149,9 @@ async def walk_cloudinary(site):
     assert await post("image/destroy", public_id="z") == by("source:shop", one, "image.trash", "image.delete")
     assert await post("image/destroy", public_id="z") == []
     found = await site.send("DELETE", f"{API}/resources/image/upload?public_ids[]=b&public_ids[]=c", {}, auth=LOGIN)
-    assert sorted(found) == sorted(entry for each in others for entry in by("source:shop", each, "image.trash", "image.delete"))
+    assert sorted(found) == sorted(
+        entry for each in others for entry in by("source:shop", each, "image.trash", "image.delete")
+    )
 
 
 async def walk_images(site):
@@ -165,9 +181,14 @@ async def walk_replacements(site):
     replaced = by("user:carol", old, "image.replace")
     for path in (IMAGES, "/api/v1/upload", "/upload"):
         for expected in (replaced, []):
-            assert await site.send("POST", path, CAROL | {"Idempotency-Key": path}, files={"file": BLUE}, data=options) == expected
+            assert (
+                await site.send("POST", path, CAROL | {"Idempotency-Key": path}, files={"file": BLUE}, data=options)
+                == expected
+            )
     waiting = site.body["id"]
-    assert await site.send("PATCH", f"{IMAGES}/{waiting}", json={"trashed": True}) == by("user:carol", waiting, "image.trash")
+    assert await site.send("PATCH", f"{IMAGES}/{waiting}", json={"trashed": True}) == by(
+        "user:carol", waiting, "image.trash"
+    )
 
     await site.send("POST", "/api/v1/tickets", status=422, json=options)
     assert await site.send("POST", await ticket(site.world), {}, files={"file": BLUE}) == []
@@ -208,7 +229,11 @@ async def test_every_changing_route_is_recorded_or_exempt(tmp_path, entries):
         for walk in (walk_images, walk_replacements, walk_webhooks, walk_accounts):
             await walk(site)
 
-    changing = {f"{method} {each.path}" for each in site.routes for method in set(each.methods or ()) - {"GET", "HEAD", "OPTIONS"}}
+    changing = {
+        f"{method} {each.path}"
+        for each in site.routes
+        for method in set(each.methods or ()) - {"GET", "HEAD", "OPTIONS"}
+    }
     assert changing - site.recorded == EXEMPT
 
 
@@ -226,7 +251,9 @@ async def test_deletion_is_recorded_if_the_request_fails_afterwards(site, monkey
 
 
 async def test_deletion_is_recorded_if_the_request_is_cancelled(site, monkeypatch):
-    image, add_entries, written = await site.image(), site.world.ports.audit.add_entries, asyncio.Event()
+    image = await site.image()
+    add_entries = site.world.ports.audit.add_entries
+    written = asyncio.Event()
 
     async def cancel_and_add(new):
         request.cancel()

@@ -22,8 +22,11 @@ ROLES = "/latest/meta-data/iam/security-credentials/"
 
 class FakeAws:
     def __init__(self):
-        self.key, self.minutes, self.is_unavailable = "FIRST", 60, False
-        self.issued, self.puts = 0, []
+        self.key = "FIRST"
+        self.minutes = 60
+        self.is_unavailable = False
+        self.issued = 0
+        self.puts = []
 
     async def __call__(self, reader, writer):
         while True:
@@ -31,7 +34,9 @@ class FakeAws:
             headers = {name.lower(): value for name, value in (field.split(": ", 1) for field in fields)}
             body = await reader.readexactly(int(headers.get("content-length", 0)))
             response = None if self.is_unavailable else self.respond(line.split()[1], headers, parse_qs(body.decode()))
-            writer.write(http_response("403 Forbidden") if response is None else http_response("200 OK", response.encode()))
+            writer.write(
+                http_response("403 Forbidden") if response is None else http_response("200 OK", response.encode())
+            )
 
     def respond(self, path, headers, form):
         if path.startswith("/raw-images/"):
@@ -69,14 +74,20 @@ async def aws(monkeypatch):
 
 @pytest.fixture
 def offer(aws, tmp_path, monkeypatch):
-    token, config = tmp_path / "token", tmp_path / "config"
+    token = tmp_path / "token"
+    config = tmp_path / "config"
     token.write_text("identity")
-    config.write_text("[profile shop]\naws_access_key_id=FIRST\naws_secret_access_key=secret\naws_session_token=session-FIRST\n")
+    config.write_text(
+        "[profile shop]\naws_access_key_id=FIRST\naws_secret_access_key=secret\naws_session_token=session-FIRST\n"
+    )
     sources = {
         "environment": {"ACCESS_KEY_ID": "FIRST", "SECRET_ACCESS_KEY": "secret", "SESSION_TOKEN": "session-FIRST"},
         "profile": {"CONFIG_FILE": config, "PROFILE": "shop"},
         "web identity": {"WEB_IDENTITY_TOKEN_FILE": token, "ROLE_ARN": "arn:aws:iam::123456789012:role/pictures"},
-        "container": {"CONTAINER_CREDENTIALS_FULL_URI": f"{aws.url}/container", "CONTAINER_AUTHORIZATION_TOKEN_FILE": token},
+        "container": {
+            "CONTAINER_CREDENTIALS_FULL_URI": f"{aws.url}/container",
+            "CONTAINER_AUTHORIZATION_TOKEN_FILE": token,
+        },
         "instance": {"EC2_METADATA_SERVICE_ENDPOINT": aws.url, "EC2_METADATA_DISABLED": "false"},
     }
 
@@ -102,11 +113,14 @@ def signer_of_put(aws, store, tmp_path):
         await store.put(Bucket.RAW, "key", tmp_path / "token", "image/png")
         headers = aws.puts[-1]
         said = dict(part.rstrip(",").split("=") for part in headers["authorization"].split()[1:])
-        key, names = said["Credential"].split("/")[0], said["SignedHeaders"].split(";")
+        key = said["Credential"].split("/")[0]
+        names = said["SignedHeaders"].split(";")
         request = AWSRequest("PUT", f"{aws.url}/raw-images/key", {name: headers[name] for name in names})
         request.context["timestamp"] = headers["x-amz-date"]
         auth = S3SigV4Auth(Credentials(key, "secret"), "s3", "eu-west-1")
-        assert said["Signature"] == auth.signature(auth.string_to_sign(request, auth.canonical_request(request)), request)
+        assert said["Signature"] == auth.signature(
+            auth.string_to_sign(request, auth.canonical_request(request)), request
+        )
         assert {"content-md5", "x-amz-security-token"} <= set(names)
         assert headers["x-amz-security-token"] == f"session-{key}"
         return key
@@ -128,7 +142,9 @@ async def test_a_roles_credentials_are_renewed_before_they_end_and_then_kept(sou
     aws.minutes = 4
     assert await signer_of_put() == "FIRST"
 
-    aws.key, aws.minutes, aws.issued = "SECOND", 60, 0
+    aws.key = "SECOND"
+    aws.minutes = 60
+    aws.issued = 0
 
     assert (await signer_of_put(), await signer_of_put(), aws.issued) == ("SECOND", "SECOND", 1)
 
@@ -155,7 +171,8 @@ async def test_a_link_is_signed_only_by_credentials_that_outlast_it(aws, offer, 
     offer("container")
     aws.minutes = 4
     await signer_of_put()
-    aws.key, aws.minutes = "SECOND", 60
+    aws.key = "SECOND"
+    aws.minutes = 60
 
     assert await link() is None
     await eventually(link, "new credentials")

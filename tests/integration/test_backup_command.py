@@ -40,7 +40,8 @@ def fill_disk(monkeypatch):
 
 
 def test_second_backup_copies_new_pictures_and_removes_deleted_ones(data, target):
-    kept, deleted = data.add(b"kept"), data.add(b"deleted")
+    kept = data.add(b"kept")
+    deleted = data.add(b"deleted")
     assert "2 images: 4 files copied, 0 removed" in back_up(data, target).stdout
     data.delete(deleted)
     new = data.add(b"new", is_processed=False)
@@ -86,7 +87,8 @@ def test_backup_leaves_out_variants_and_their_rows(data, target):
 
 def test_backup_shows_one_moment_despite_deletions_and_uploads(data, target, monkeypatch):
     deleted = data.add(b"deleted")
-    before, copy_database = files_in(data.path / "blobs"), backup.copy_database
+    before = files_in(data.path / "blobs")
+    copy_database = backup.copy_database
 
     def copy_and_change(*paths):
         copy_database(*paths)
@@ -101,7 +103,9 @@ def test_backup_shows_one_moment_despite_deletions_and_uploads(data, target, mon
 
 
 def test_backup_has_only_the_result_of_its_moment_despite_remakes(data, target, monkeypatch):
-    image, copy_database, seen = data.add(b"one"), backup.copy_database, set()
+    image = data.add(b"one")
+    copy_database = backup.copy_database
+    seen = set()
     monkeypatch.setattr(backup, "copy_database", lambda *paths: (copy_database(*paths), data.remake(image)))
 
     for _ in range(2):
@@ -170,7 +174,15 @@ def test_damaged_picture_is_named_and_the_rest_is_copied(data, target):
 
 
 @pytest.mark.parametrize(
-    "case", ["another server's backup", "other files", "served since", "lost database", "new database in use", "damaged database"]
+    "case",
+    [
+        "another server's backup",
+        "other files",
+        "served since",
+        "lost database",
+        "new database in use",
+        "damaged database",
+    ],
 )
 def test_backup_refuses_to_overwrite(case, data, target, tmp_path):
     data.add(b"one")

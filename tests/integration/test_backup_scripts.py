@@ -1,4 +1,7 @@
-"""What scripts/backup and scripts/restore refuse. Compose only reads its files; a stand-in notes its other commands."""
+"""What scripts/backup and scripts/restore refuse.
+
+Compose only reads its files; a stand-in notes its other commands.
+"""
 
 import os
 import subprocess
@@ -28,7 +31,12 @@ def script(tmp_path):
     (tmp_path / "docker").write_text(DOCKER)
     (tmp_path / "docker").chmod(0o700)
     (tmp_path / "env").write_text("RETENTION_DAYS=30\n")
-    own = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "HERE": tmp_path, "ENV_FILE": tmp_path / "env", "REAL_COMPOSE": compose}
+    own = {
+        "PATH": f"{tmp_path}:{os.environ['PATH']}",
+        "HERE": tmp_path,
+        "ENV_FILE": tmp_path / "env",
+        "REAL_COMPOSE": compose,
+    }
 
     def run(name, *options, status=0, **environment):
         command = [ROOT / "scripts" / name, *options, tmp_path / "last night"]
@@ -62,7 +70,9 @@ def test_only_a_stack_with_the_backups_settings_is_replaced(script, tmp_path):
 @pytest.mark.parametrize(("name", "lacking"), [("MINIO_ENDPOINT", "pictures"), ("POSTGRES_URL", "database")])
 def test_a_backup_without_the_data_is_no_success(script, tmp_path, name, lacking):
     (tmp_path / "own.yml").write_text(f"services:\n  gateway:\n    environment:\n      {name}: other.invalid\n")
-    assert f"lacks the {lacking}," in script("backup", status=3, COMPOSE_FILE=f"docker-compose.prod.yml:{tmp_path}/own.yml")
+    assert f"lacks the {lacking}," in script(
+        "backup", status=3, COMPOSE_FILE=f"docker-compose.prod.yml:{tmp_path}/own.yml"
+    )
 
 
 def test_a_restore_without_the_certificate_changes_nothing(script, tmp_path):

@@ -1,4 +1,7 @@
-"""CORS_ORIGINS reaches the bucket, and the operator's rules stay. tests/contract/test_blob_store.py tries it on a real one."""
+"""CORS_ORIGINS reaches the bucket, and the operator's rules stay.
+
+tests/contract/test_blob_store.py tries it on a real one.
+"""
 
 import re
 
@@ -23,15 +26,15 @@ def error(status, code):
     return http_response(f"{status} No", f"<Error><Code>{code}</Code></Error>".encode())
 
 
-OK, NO_RULES, DENIED = http_response("200 OK"), error(404, "NoSuchCORSConfiguration"), error(403, "AccessDenied")
+OK = http_response("200 OK")
+NO_RULES = error(404, "NoSuchCORSConfiguration")
+DENIED = error(403, "AccessDenied")
 
 
 async def logged(settings, address, **changes):
     keys = settings.minio_access_key.get_secret_value(), settings.minio_secret_key.get_secret_value()
-    blobs, changes = (
-        MinioBlobStore(address, *keys, "us-east-1", 20),
-        {"cors_origins": [SHOP], "public_url": SHOP, "minio_upload_endpoint": address} | changes,
-    )
+    blobs = MinioBlobStore(address, *keys, "us-east-1", 20)
+    changes = {"cors_origins": [SHOP], "public_url": SHOP, "minio_upload_endpoint": address} | changes
     if address == settings.minio_endpoint:
         await blobs.check()  # creates the bucket
     with capture_logs() as logs:
@@ -42,7 +45,8 @@ async def logged(settings, address, **changes):
 
 async def applied(settings, *responses, **changes):
     """Returns what was written to a store that gives these responses, and the log."""
-    written, left = [], list(responses)
+    written = []
+    left = list(responses)
 
     async def store(reader, writer):
         while left:  # each attempt has a connection of its own
@@ -73,7 +77,9 @@ async def test_only_our_own_rule_changes(settings, before, after):
 
 async def test_nothing_is_written_until_the_rules_could_be_read(settings, monkeypatch):
     monkeypatch.setattr("gateway.tickets.routes.bucket_cors.FIRST_PAUSE_SECONDS", 0)
-    written, logs = await applied(settings, error(404, "NoSuchBucket"), http_response("200 OK", b"<html/>"), NO_RULES, OK)
+    written, logs = await applied(
+        settings, error(404, "NoSuchBucket"), http_response("200 OK", b"<html/>"), NO_RULES, OK
+    )
     assert written == [document(OURS)]
     assert [line["log_level"] for line in logs[:2]] == ["warning"] * 2
 
@@ -85,7 +91,9 @@ async def test_a_refusal_is_one_line_that_names_the_rights(settings, answers):
 
 
 async def test_origins_share_a_rule_if_the_store_refuses_one_for_each(settings):
-    written, (line,) = await applied(settings, NO_RULES, error(400, "InvalidRequest"), OK, cors_origins=["https://b.example"])
+    written, (line,) = await applied(
+        settings, NO_RULES, error(400, "InvalidRequest"), OK, cors_origins=["https://b.example"]
+    )
     assert [(each.count(b"<CORSRule>"), each.count(b"<AllowedOrigin>")) for each in written] == [(2, 2), (1, 2)]
     assert line["log_level"] == "info"
 

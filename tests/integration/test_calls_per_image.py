@@ -1,13 +1,13 @@
 """What an image costs in calls to the services, counted on the wire; and that none of them needs a connection of its own.
 
-The straight path goes from an upload to its acknowledged message: it is taken in, published, received, rendered, stored, completed,
-and whoever waits for it is told. Counted are, of a gateway and a worker together: in PostgreSQL every statement that is executed,
-and BEGIN and COMMIT as statements; in the object store every request; in RabbitMQ every message that is published; in Redis every
-command that is sent, whatever a script does there.
+The straight path goes from an upload to its acknowledged message: it is taken in, published, received, rendered,
+stored, completed, and whoever waits for it is told. Counted are, of a gateway and a worker together: in PostgreSQL
+every statement that is executed, and BEGIN and COMMIT as statements; in the object store every request; in RabbitMQ
+every message that is published; in Redis every command that is sent, whatever a script does there.
 
-Not in it, because it costs by the request or by the time and not by the image: the caller's rate, which with RATE_LIMIT takes one
-command of Redis a request; reads of the status, which are counted on their own; the dispatcher, and what else workers do now
-and then.
+Not in it, because it costs by the request or by the time and not by the image: the caller's rate, which with RATE_LIMIT
+takes one command of Redis a request; reads of the status, which are counted on their own; the dispatcher, and what else
+workers do now and then.
 """
 
 import asyncio
@@ -54,7 +54,9 @@ pytestmark = pytest.mark.slow
 PICTURE = photo_jpeg(320, 240)
 PROTOCOLS = {"postgres": wire.postgres, "redis": wire.redis, "rabbitmq": wire.amqp, "minio": wire.http}
 PORTS = {"postgres": 5432, "redis": 6379, "rabbitmq": 5672, "minio": 9000}
-POOL, UPLOADS_AT_ONCE, RENDERS_AT_ONCE = 3, 8, 2
+POOL = 3
+UPLOADS_AT_ONCE = 8
+RENDERS_AT_ONCE = 2
 # The first image waits for the render processes to start.
 RENDER_WAIT_SECONDS = 90
 
@@ -126,9 +128,18 @@ def _pauses_cost_the_pool_nothing(monkeypatch):
 
 @pytest.fixture
 async def system(
-    postgres_url: str, postgres_template: str, redis_url: str, rabbitmq_url: str, minio_endpoint: str, tmp_path, monkeypatch
+    postgres_url: str,
+    postgres_template: str,
+    redis_url: str,
+    rabbitmq_url: str,
+    minio_endpoint: str,
+    tmp_path,
+    monkeypatch,
 ) -> AsyncIterator[System]:
-    """Behind the wires, on names of its own. What it stores is gone afterwards."""
+    """Behind the wires, on names of its own.
+
+    What it stores is gone afterwards.
+    """
     monkeypatch.setattr("common.adapters.sql.jobs.render_queue.IDLE_POLL_SECONDS", 3600)
     monkeypatch.setattr("common.adapters.sql.accounts.quotas.CACHED_SECONDS", 3600)
     own_number = own_database(redis_url)
@@ -141,7 +152,8 @@ async def system(
         await declaring.check()
         store = minio_endpoint if "://" in minio_endpoint else f"http://{minio_endpoint}"
         urls = {"postgres": f"{database}?sslmode=disable", "redis": own_number, "rabbitmq": broker.url, "minio": store}
-        wires, through = {}, {}
+        wires = {}
+        through = {}
         for name, url in urls.items():
             parts = urlsplit(url)
             wires[name] = await stack.enter_async_context(
@@ -253,7 +265,8 @@ async def test_a_final_status_is_read_from_the_cache_alone(system: System, monke
     # given an entry that lasts, however much later the other image is completed
     monkeypatch.setattr("common.adapters.redis.status_cache.CACHED_SECONDS", 600)
     monkeypatch.setattr(mark_queued, "BATCH_SECONDS", 0)
-    earlier, image_id = await system.upload(), await system.upload()
+    earlier = await system.upload()
+    image_id = await system.upload()
     await system.until_acked(2)
     await system.status(earlier)
     system.forget_calls()
@@ -266,7 +279,9 @@ async def test_a_final_status_is_read_from_the_cache_alone(system: System, monke
     assert system.calls("redis") == {"GET": 1}
 
 
-async def test_connections_are_as_many_as_there_is_work_at_once_and_not_as_there_are_images(system: System, monkeypatch) -> None:
+async def test_connections_are_as_many_as_there_is_work_at_once_and_not_as_there_are_images(
+    system: System, monkeypatch
+) -> None:
     # aiohttp drops a connection after 15 idle seconds, and the render processes may take longer to start.
     monkeypatch.setattr("common.adapters.minio.client.TCPConnector", partial(TCPConnector, keepalive_timeout=600))
     images = 10 * UPLOADS_AT_ONCE

@@ -29,7 +29,8 @@ async def world(minio, tmp_path, monkeypatch):
     monkeypatch.setattr("cli.renditions.run_tasks.PROGRESS_SECONDS", 0.5)
     monkeypatch.setattr("common.adapters.http_retries.pause_seconds", lambda _: 0)
     async with opened(sqlite_database(tmp_path)) as stores:
-        world, blobs = Operated(tmp_path, stores), minio.store()
+        world = Operated(tmp_path, stores)
+        blobs = minio.store()
         world.ports = replace(world.ports, blobs=blobs)
         await blobs.check()
         world.rotten, world.other = await world.stored(), await world.stored()
@@ -44,7 +45,10 @@ async def test_verify_names_rotten_files_and_repairs_the_result(world, minio, re
 
     assert await world.verify(reads_data=reads_data, repairs=True) == (1, 1)
 
-    assert [line.split()[0] for line in world.lines if "is unreadable" in line] == [str(world.rotten.id), str(world.other.id)]
+    assert [line.split()[0] for line in world.lines if "is unreadable" in line] == [
+        str(world.rotten.id),
+        str(world.other.id),
+    ]
     assert await world.ports.blobs.read(Bucket.PROCESSED, (await world.images.get(world.other.id)).result.key, 1000)
 
 
@@ -61,14 +65,18 @@ async def test_a_rotten_original_is_named(world, command):
 
 @pytest.mark.parametrize("rotten", ["original", "watermark"])
 async def test_no_command_waits_behind_another_names_postponed_remake(world, rotten):
-    image, steps = (world.rotten, "resize:30") if rotten == "original" else (world.other, f"watermark:{world.rotten.id}")
+    image, steps = (
+        (world.rotten, "resize:30") if rotten == "original" else (world.other, f"watermark:{world.rotten.id}")
+    )
     await world.remake(image, "alias", "resize:10")
     await world.remake(image, "thumb", steps)
     await world.work()
 
     assert await world.apply(Update("alias", NEW, RENDITIONS, only_existing=True, force=True)) == (0, 0, 1, 1)
 
-    assert [line.split()[0] for line in world.lines if "failed: " in line and "is unreadable" in line] == [str(image.id)]
+    assert [line.split()[0] for line in world.lines if "failed: " in line and "is unreadable" in line] == [
+        str(image.id)
+    ]
     assert (await world.images.get(image.id)).named()["thumb"].remake
 
 

@@ -1,4 +1,7 @@
-"""Which containers Compose would recreate, and what the scripts make of that. Compose only reads its files here."""
+"""Which containers Compose would recreate, and what the scripts make of that.
+
+Compose only reads its files here.
+"""
 
 import json
 import os
@@ -49,12 +52,19 @@ def shell(tmp_path):
     (tmp_path / "docker").chmod(0o700)
     shutil.copy(ROOT / "docker-compose.prod.yml", tmp_path)
     compose = from_conda_forge("docker-compose", "5.5.1") / "docker-compose"
-    own = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "HERE": tmp_path, "ENV_FILE": tmp_path / ".env", "REAL_COMPOSE": compose}
+    own = {
+        "PATH": f"{tmp_path}:{os.environ['PATH']}",
+        "HERE": tmp_path,
+        "ENV_FILE": tmp_path / ".env",
+        "REAL_COMPOSE": compose,
+    }
     (tmp_path / "clock").write_text(FAST_CLOCK)
     own["BASH_ENV"] = tmp_path / "clock"
 
     def run(command, status=0, **variables):
-        ended = subprocess.run(["sh", "-ec", command], cwd=tmp_path, env=own | variables, capture_output=True, text=True)
+        ended = subprocess.run(
+            ["sh", "-ec", command], cwd=tmp_path, env=own | variables, capture_output=True, text=True
+        )
         assert ended.returncode == status, ended.stderr
         return ended.stderr if status else ended.stdout
 
@@ -87,15 +97,20 @@ def services_with(shell, *lines):
     ],
 )
 def test_a_variable_changes_only_the_containers_that_it_is_for(shell, lines, recreated):
-    before, after = services_with(shell), services_with(shell, *lines)
+    before = services_with(shell)
+    after = services_with(shell, *lines)
 
     assert {name for name in before if before[name] != after[name]} == recreated
 
 
 def test_every_variable_of_the_stack_is_hidden_from_the_gateway(shell):
     files = [ROOT / "docker-compose.prod.yml", *(each for each in ROOT.glob("compose/*.yml") if each.stem != "workers")]
-    names = {"".join(found) for file in files for found in re.findall(r"\$\{(\w+)|^ +([A-Z_]+):$", file.read_text(), re.M)}
-    own = {name for name in names if not {name.lower(), name.lower().removesuffix("_file")} & set(Settings.model_fields)}
+    names = {
+        "".join(found) for file in files for found in re.findall(r"\$\{(\w+)|^ +([A-Z_]+):$", file.read_text(), re.M)
+    }
+    own = {
+        name for name in names if not {name.lower(), name.lower().removesuffix("_file")} & set(Settings.model_fields)
+    }
 
     environment = services_with(shell)["gateway"]["environment"]
 
@@ -108,7 +123,9 @@ def rotate(shell, tmp_path):
     shell("echo 'PRESETS=a$$b' >> .env; docker compose config --hash '*' > hashes")
 
     def run(arguments, status=0, **variables):
-        return shell(f"'{ROOT}/scripts/rotate' --yes {arguments}", status, **variables), (tmp_path / "commands").read_text()
+        return shell(f"'{ROOT}/scripts/rotate' --yes {arguments}", status, **variables), (
+            tmp_path / "commands"
+        ).read_text()
 
     return run
 
@@ -125,7 +142,12 @@ def test_link_keys_change_side_by_side(rotate, shell, arguments, rounds):
 
 @pytest.mark.parametrize(
     ("setting", "variables"),
-    [("MAX_ATTEMPTS=9", {}), ("", {"TAGGED": "new"}), ("", {"TAGGED": "new", "OLD_IS_GONE": "1"}), ("", {"DEGRADED": "1"})],
+    [
+        ("MAX_ATTEMPTS=9", {}),
+        ("", {"TAGGED": "new"}),
+        ("", {"TAGGED": "new", "OLD_IS_GONE": "1"}),
+        ("", {"DEGRADED": "1"}),
+    ],
 )
 def test_programs_restart_in_place_if_new_ones_would_differ_or_fail(rotate, shell, setting, variables):
     shell(f"echo {setting} >> .env")
@@ -165,7 +187,12 @@ def test_rotation_waits_for_a_service_that_is_starting(rotate):
 def test_an_unfinished_rotation_waits_and_then_goes_on(rotate):
     said, commands = rotate("link_keys", STARTING="rabbitmq", CHECKS="99", UNFINISHED="link_keys", DEGRADED="1")
 
-    steps = ["Waiting up to a minute for: rabbitmq.", "rabbitmq: ", "It restarts: worker gateway. Requests may fail", "Restarting"]
+    steps = [
+        "Waiting up to a minute for: rabbitmq.",
+        "rabbitmq: ",
+        "It restarts: worker gateway. Requests may fail",
+        "Restarting",
+    ]
     assert sorted(steps, key=said.index) == steps
     assert "finish link_keys" in commands
 
@@ -197,7 +224,9 @@ def test_an_upgrade_ends_with_what_the_next_up_would_recreate(shell, setting, en
     ],
 )
 def test_a_script_warns_of_an_old_compose_and_goes_on(shell, version, is_old):
-    said = shell(f"bash -ec '. \"{ROOT}/scripts/lib/production-stack.sh\"; warn_of_old_compose; echo on' 2>&1", VERSION=version)
+    said = shell(
+        f"bash -ec '. \"{ROOT}/scripts/lib/production-stack.sh\"; warn_of_old_compose; echo on' 2>&1", VERSION=version
+    )
 
     assert ("2.29.3 or later" in said, said.endswith("on\n")) == (is_old, True)
 
@@ -206,6 +235,8 @@ def test_a_script_warns_of_an_old_compose_and_goes_on(shell, version, is_old):
     "command", ["upgrade", "rotate link_keys", "share 127.0.0.2", "join 0", "backup $HERE/new", "restore $HERE"]
 )
 def test_each_script_checks_composes_version(shell, command):
-    said = shell(f"WORKERS_FILE=$HERE/workers.env '{ROOT}'/scripts/{command} 2>&1 < /dev/null || true", VERSION="2.26.1")
+    said = shell(
+        f"WORKERS_FILE=$HERE/workers.env '{ROOT}'/scripts/{command} 2>&1 < /dev/null || true", VERSION="2.26.1"
+    )
 
     assert said.count("2.29.3 or later") == 1

@@ -59,7 +59,8 @@ def files_in(folder):
 
 
 def test_services_get_readable_and_current_copies_of_a_private_checkout(tmp_path):
-    checkout, given = tmp_path / "checkout", tmp_path / "for"
+    checkout = tmp_path / "checkout"
+    given = tmp_path / "for"
     for name in ("accounts", "nginx", "observability"):
         shutil.copytree(ROOT / name, checkout / name)
     (checkout / "observability/rules/my own.yml").write_text("groups: []")
@@ -87,7 +88,9 @@ def test_services_get_readable_and_current_copies_of_a_private_checkout(tmp_path
 
 
 @pytest.mark.parametrize("command", ["make", "check"])
-@pytest.mark.parametrize(("file", "spoil"), [("certificate.pem", Path.mkdir), ("key.pem", Path.mkdir), ("key.pem", Path.touch)])
+@pytest.mark.parametrize(
+    ("file", "spoil"), [("certificate.pem", Path.mkdir), ("key.pem", Path.mkdir), ("key.pem", Path.touch)]
+)
 def test_a_folder_or_an_empty_file_for_tls_is_refused_by_its_path(tmp_path, command, file, spoil):
     for place in (tmp_path / "tls", tmp_path / "for/nginx"):
         place.mkdir(parents=True)

@@ -29,7 +29,9 @@ def data_sources(value: Any) -> list[dict[str, str]]:
 
 
 def test_every_question_goes_to_the_provisioned_data_source(dashboard: dict[str, Any]) -> None:
-    provisioned = yaml.safe_load((PROVISIONING / "datasources" / "prometheus.yml").read_text(encoding="utf-8"))["datasources"]
+    provisioned = yaml.safe_load((PROVISIONING / "datasources" / "prometheus.yml").read_text(encoding="utf-8"))[
+        "datasources"
+    ]
     known = [{"type": source["type"], "uid": source["uid"]} for source in provisioned]
 
     assert all(source in known for source in data_sources(dashboard))
@@ -39,9 +41,7 @@ def test_every_question_goes_to_the_provisioned_data_source(dashboard: dict[str,
 
 
 def test_gauges_that_every_worker_reports_are_never_summed(dashboard: dict[str, Any]) -> None:
-    gauges = (
-        "backlog|oldest_seconds|dispatch_lag_seconds|queue_depth|rows_without_object|webhook_undelivered_seconds|workers_wanted"
-    )
+    gauges = "backlog|oldest_seconds|dispatch_lag_seconds|queue_depth|rows_without_object|webhook_undelivered_seconds|workers_wanted"
     for place, text in expressions(dashboard).items():
         for around in re.findall(rf"(\w+)(?: by \([^)]*\))? ?\(image_processor_(?:{gauges})", text):
             assert around == "max", place

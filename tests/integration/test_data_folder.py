@@ -116,12 +116,16 @@ def test_start_after_a_crash_applies_its_own_log(start, data):
 
 @pytest.mark.parametrize("fault", [None, "NULL value in images.owner"])
 def test_index_that_sqlite_3_44_cannot_check_is_no_damage_and_hides_none(data, monkeypatch, fault):
-    unchecked = "unable to validate the inverted index for FTS5 table main.image_trigrams: attempt to write a readonly database"
+    unchecked = (
+        "unable to validate the inverted index for FTS5 table main.image_trigrams: attempt to write a readonly database"
+    )
 
     class Sqlite344(sqlite3.Connection):
         def execute(self, statement):
             limit = int(statement.removeprefix("PRAGMA quick_check").strip("()"))
-            return super().execute("SELECT * FROM (VALUES (?), (?)) WHERE column1 NOTNULL LIMIT ?", (unchecked, fault, limit))
+            return super().execute(
+                "SELECT * FROM (VALUES (?), (?)) WHERE column1 NOTNULL LIMIT ?", (unchecked, fault, limit)
+            )
 
     monkeypatch.setattr(sqlite3, "connect", partial(sqlite3.connect, factory=Sqlite344))
     assert serve.find_damage(data.path / "images.db") == fault

@@ -84,7 +84,9 @@ async def test_a_program_that_declares_finds_what_was_imported_as_it_must_be(imp
     await queue.close()
 
 
-async def test_an_account_that_may_declare_nothing_publishes_receives_and_counts(imported: Broker, queue: RabbitMqQueue) -> None:
+async def test_an_account_that_may_declare_nothing_publishes_receives_and_counts(
+    imported: Broker, queue: RabbitMqQueue
+) -> None:
     job = JobMessage(job_id=uuid4(), request_id="request-1")
 
     await queue.check()
@@ -103,7 +105,9 @@ async def test_an_account_that_may_declare_nothing_publishes_receives_and_counts
 @pytest.mark.parametrize(
     "missing", ["exchanges/{}/images", "exchanges/{}/images.dlx", "queues/{}/images.low", "queues/{}/images.dead"]
 )
-async def test_what_is_missing_is_named_and_stops_a_worker(imported: Broker, queue: RabbitMqQueue, missing: str) -> None:
+async def test_what_is_missing_is_named_and_stops_a_worker(
+    imported: Broker, queue: RabbitMqQueue, missing: str
+) -> None:
     # given
     await imported.ask("DELETE", missing)
 
@@ -119,7 +123,9 @@ async def test_what_is_missing_is_named_and_stops_a_worker(imported: Broker, que
     assert "import rabbitmq/definitions.json" in caught.value.detail
 
 
-async def test_an_account_that_may_not_declare_and_tries_is_told_of_the_setting(imported: Broker, restricted: str) -> None:
+async def test_an_account_that_may_not_declare_and_tries_is_told_of_the_setting(
+    imported: Broker, restricted: str
+) -> None:
     queue = RabbitMqQueue(restricted, 10)
 
     with pytest.raises(WrongConfiguration) as caught:

@@ -15,7 +15,9 @@ PROJECT = tomllib.loads((Path(__file__).parents[2] / "pyproject.toml").read_text
 ALLOWED = {each.name: each.specifier for each in map(Requirement, PROJECT["dependencies"])}
 
 
-@pytest.mark.parametrize("name", ["aiohttp", "aiokafka", "asyncpg", "limits", "pamqp", "redis", "sqlalchemy", "uvicorn"])
+@pytest.mark.parametrize(
+    "name", ["aiohttp", "aiokafka", "asyncpg", "limits", "pamqp", "redis", "sqlalchemy", "uvicorn"]
+)
 def test_a_library_whose_private_names_we_use_is_capped_at_the_tested_version(name):
     tested = Version(version(name))
     assert tested in ALLOWED[name]

@@ -28,7 +28,9 @@ on_minio = pytest.mark.parametrize("client", ["minio"], indirect=True)
 
 class Client:
     def __init__(self, world, blobs, outside):
-        self.world, self.blobs, self._outside = world, blobs, outside
+        self.world = world
+        self.blobs = blobs
+        self._outside = outside
         self.ports = world.app.state.gateway.ports = replace(world.ports, blobs=blobs)
 
     async def announce(self, content=PICTURE, **options):
@@ -73,7 +75,10 @@ async def client(request, settings, tmp_path):
             address, *keys, settings.minio_region, 30, locations=own, upload_endpoint=address, upload_proxy=proxy
         )
     await blobs.check()
-    async with running() as world, httpx.AsyncClient(trust_env=False, timeout=30, headers={"Connection": "close"}) as outside:
+    async with (
+        running() as world,
+        httpx.AsyncClient(trust_env=False, timeout=30, headers={"Connection": "close"}) as outside,
+    ):
         yield (client := Client(world, blobs, outside))
     for key in await client.stored():
         await blobs.delete(Bucket.RAW, key)
@@ -94,7 +99,8 @@ async def test_any_number_of_completions_make_one_image(client):
 
 
 async def test_only_the_announced_bytes_are_taken(client):
-    upload, others = await client.announce(), (await client.announce(OTHER))["upload"]["headers"]
+    upload = await client.announce()
+    others = (await client.announce(OTHER))["upload"]["headers"]
 
     responses = [await client.put(upload, content) for content in (OTHER, PICTURE[:-1], PICTURE + b"x")]
     responses += [await client.put(upload, OTHER, headers=headers) for headers in ({}, others)]
@@ -119,7 +125,8 @@ async def test_an_address_that_is_used_again_changes_no_image_and_brings_none_ba
 
 
 async def test_an_upload_that_is_not_completed_in_time_is_swept(client):
-    late, tickets = await client.sent(), client.world.images.tickets
+    late = await client.sent()
+    tickets = client.world.images.tickets
     tickets |= {key: replace(each, expires_at=datetime.now(UTC)) for key, each in tickets.items()}
     in_time = await client.sent()
 
@@ -140,7 +147,10 @@ async def test_the_checks_are_those_of_an_upload(client):
         )
     assert await client.stored() == []
     for change, status in (({"size_bytes": 51 << 20}, 413), ({"size_bytes": 0}, 415), ({"sha256": "abc"}, 422)):
-        assert slug(await client.world.http.post(UPLOADS, headers=ALICE, json=announcement(PICTURE, **change)))[0] == status
+        assert (
+            slug(await client.world.http.post(UPLOADS, headers=ALICE, json=announcement(PICTURE, **change)))[0]
+            == status
+        )
 
 
 @on_minio
@@ -187,12 +197,24 @@ async def test_nginx_passes_nothing_else_to_the_store(tmp_path):
         heads.append((await reader.readuntil(b"\r\n\r\nx")).decode().lower().split("\r\n")[1:-2])
         writer.write(http_response("200 OK"))
 
-    async with Server(store) as server, httpx.AsyncClient(trust_env=False, timeout=30, headers={"Connection": "close"}) as http:
+    async with (
+        Server(store) as server,
+        httpx.AsyncClient(trust_env=False, timeout=30, headers={"Connection": "close"}) as http,
+    ):
         with nginx_before(free_port(), tmp_path, STORE_ADDRESS=server.address) as nginx:
-            blobs = MinioBlobStore(server.address, "a", "b", "us-east-1", 1, upload_endpoint=server.address, upload_proxy=nginx.url)
+            blobs = MinioBlobStore(
+                server.address, "a", "b", "us-east-1", 1, upload_endpoint=server.address, upload_proxy=nginx.url
+            )
             url, headers = blobs.upload_link(Bucket.RAW, f"uploads/{uuid4()}", 1, "00" * 32, 60)
-            response = await http.put(url, content=b"x", headers=headers | {"X-Amz-Copy-Source": "a/b", "Authorization": "x"})
-            for other in (url.replace("uploads/", ""), f"{url}&tagging=", url.partition("?")[0], f"{nginx.url}/.upload"):
+            response = await http.put(
+                url, content=b"x", headers=headers | {"X-Amz-Copy-Source": "a/b", "Authorization": "x"}
+            )
+            for other in (
+                url.replace("uploads/", ""),
+                f"{url}&tagging=",
+                url.partition("?")[0],
+                f"{nginx.url}/.upload",
+            ):
                 await http.put(other, content=b"x")
             for method in ("GET", "POST", "DELETE", "OPTIONS"):
                 await http.request(method, url, content=b"x")
@@ -214,7 +236,9 @@ async def test_a_page_can_read_the_etag_of_its_put(client):
 async def test_two_uploads_with_one_idempotency_key_give_one_image(client):
     once = ALICE | {"Idempotency-Key": "once"}
 
-    first, second, other = [await client.complete(await client.sent(content), once) for content in (PICTURE, PICTURE, OTHER)]
+    first, second, other = [
+        await client.complete(await client.sent(content), once) for content in (PICTURE, PICTURE, OTHER)
+    ]
 
     assert (second.json()["id"], other.status_code) == (first.json()["id"], 409)
 

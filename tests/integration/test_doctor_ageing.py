@@ -33,7 +33,13 @@ async def warnings_of(database, *endpoints):
 
 
 async def test_only_keys_in_use_near_their_end_are_named(database):
-    lives = {"ending": (-300, 13, 0), "later": (-300, 15, 0), "idle": (-300, 1, -40), "young": (-7, 3, 0), "short": (-9, 1, 0)}
+    lives = {
+        "ending": (-300, 13, 0),
+        "later": (-300, 15, 0),
+        "idle": (-300, 1, -40),
+        "young": (-7, 3, 0),
+        "short": (-9, 1, 0),
+    }
     async with opened(database) as store:
         for name, days in lives.items():
             start, end, used = map(in_days, days)
@@ -47,9 +53,12 @@ async def test_only_keys_in_use_near_their_end_are_named(database):
     assert [each.detail.split()[0] for each in found] == ["ending", "short"]
 
 
-@pytest.mark.parametrize(("days", "negotiates", "said"), [(13, False, ["expires"]), (-1, True, ["expired"]), (15, False, [])])
+@pytest.mark.parametrize(
+    ("days", "negotiates", "said"), [(13, False, ["expires"]), (-1, True, ["expired"]), (15, False, [])]
+)
 async def test_a_certificate_near_its_end_is_named(database, days, negotiates, said):
-    tls, served = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), asyncio.Event()
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    served = asyncio.Event()
     trustme.CA().issue_cert("127.0.0.1", not_before=in_days(-300), not_after=in_days(days)).configure_cert(tls)
 
     async def serve(reader, writer):

@@ -10,7 +10,9 @@ from common.wiring import migrate
 
 async def test_doctor_fails_for_a_missing_folder(tmp_path, capsys):
     (tmp_path / "data").mkdir()
-    settings = embedded_settings(data=tmp_path / "data", sources={"here": tmp_path, "gone": tmp_path / "gone", "uploads": None})
+    settings = embedded_settings(
+        data=tmp_path / "data", sources={"here": tmp_path, "gone": tmp_path / "gone", "uploads": None}
+    )
     await asyncio.to_thread(migrate, settings)
 
     assert not await run_doctor(settings, as_json=True)

@@ -39,7 +39,9 @@ def test_lost_uploads_fail_and_lost_copies_do_not(data):
     assert (status, found["pictures"]) == (1, "failed")
 
 
-@pytest.mark.parametrize(("files", "status"), [(None, 2), ([], 2), (["images.db"], 1)], ids=["no folder", "empty", "empty file"])
+@pytest.mark.parametrize(
+    ("files", "status"), [(None, 2), ([], 2), (["images.db"], 1)], ids=["no folder", "empty", "empty file"]
+)
 def test_a_folder_without_a_database_is_not_ok(tmp_path, files, status):
     path = tmp_path / "mistyped"
     if files is not None:

@@ -13,14 +13,19 @@ from tests.support.polling import eventually
 
 @pytest.fixture
 async def restricted(database):
-    role, parts = f"test_{uuid4().hex}", urlsplit(database)
-    await execute(database, f"CREATE ROLE {role} LOGIN PASSWORD 'secret'; GRANT SELECT ON alembic_version, events TO {role}")
+    role = f"test_{uuid4().hex}"
+    parts = urlsplit(database)
+    await execute(
+        database, f"CREATE ROLE {role} LOGIN PASSWORD 'secret'; GRANT SELECT ON alembic_version, events TO {role}"
+    )
     async with opened(parts._replace(netloc=f"{role}:secret@{parts.netloc.rpartition('@')[2]}").geturl()) as store:
         yield SimpleNamespace(**store.ports, queue=SimpleNamespace(advice=""))
     await execute(database, f"DROP OWNED BY {role}; DROP ROLE {role}")
 
 
-@pytest.mark.parametrize("holding", ["SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SELECT 1", "SELECT txid_current()"])
+@pytest.mark.parametrize(
+    "holding", ["SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SELECT 1", "SELECT txid_current()"]
+)
 async def test_a_restricted_role_names_another_roles_old_snapshot(database, restricted, holding, monkeypatch):
     async def naming_it():
         found = await examine(restricted, 30, without={*ADVICE, "queue"} - {"database"})

@@ -22,7 +22,11 @@ def primary():
 async def test_doctor_tells_a_working_standby_from_a_missing_one(primary, monkeypatch):
     async def finding_with(standby, words):
         async def matching():
-            return [each for each in await examine(ports, 30, without={*ADVICE, "queue"} - {"database"}) if words in each.detail]
+            return [
+                each
+                for each in await examine(ports, 30, without={*ADVICE, "queue"} - {"database"})
+                if words in each.detail
+            ]
 
         primary.ask(f"ALTER SYSTEM SET synchronous_standby_names = '{standby}'")
         primary.ask("SELECT pg_reload_conf()")
@@ -34,7 +38,11 @@ async def test_doctor_tells_a_working_standby_from_a_missing_one(primary, monkey
 
         assert "standby" not in (await finding_with("", "responds")).detail
         missing = await finding_with("gone", "commits hang")
-        assert (missing.level, "(gone)" in missing.detail, "Start the standby" in missing.advice) == (Grade.FAILED, True, True)
+        assert (missing.level, "(gone)" in missing.detail, "Start the standby" in missing.advice) == (
+            Grade.FAILED,
+            True,
+            True,
+        )
         assert (await finding_with("*", "(*), which confirms them")).level is Grade.OK
 
     assert primary.ask("SELECT count(*) FROM chores WHERE name LIKE 'probe%'") == "0"

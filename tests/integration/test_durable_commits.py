@@ -33,7 +33,8 @@ NUMBERS = table("numbers", column("number"))
 
 def synced_commits(ran):
     """For each commit in SQLite's trace of one connection, whether it was synced."""
-    level, commits = None, []
+    level = None
+    commits = []
     for statement in ran:
         if statement.startswith("PRAGMA synchronous"):
             level = statement.split()[-1]
@@ -57,7 +58,9 @@ async def watched(url):
     async def was_synced():
         if not is_postgres:
             return synced_commits(ran)[-1]
-        return (await store.execute(text("SELECT setting FROM commits ORDER BY number DESC LIMIT 1"))).scalar_one() == "on"
+        return (
+            await store.execute(text("SELECT setting FROM commits ORDER BY number DESC LIMIT 1"))
+        ).scalar_one() == "on"
 
     try:
         with traced() as ran:
@@ -70,9 +73,12 @@ async def watched(url):
 
 async def test_only_a_sources_bookkeeping_is_written_without_waiting_for_the_disk(watched):
     store, was_synced = watched
-    upload, copy = image(), copy_at()
-    link, variant = rendition_of(upload, "resize:2", asked_by=AskedBy.LINK), VariantId.of(copy.id, "flip")
-    picture, uses = replace(RESULT, color="#ff0000", thumbhash="abcd"), {variant: VariantUse(1, copy.created_at)}
+    upload = image()
+    copy = copy_at()
+    link = rendition_of(upload, "resize:2", asked_by=AskedBy.LINK)
+    variant = VariantId.of(copy.id, "flip")
+    picture = replace(RESULT, color="#ff0000", thumbhash="abcd")
+    uses = {variant: VariantUse(1, copy.created_at)}
 
     for of_source, of_owner in (
         (lambda: store.add_copy(copy), lambda: store.add(upload, HOUR)),
@@ -121,7 +127,8 @@ async def test_sqlite_fails_only_the_wrong_write_of_a_shared_commit(numbers):
 async def test_sqlite_commits_what_it_confirms_beside_a_cancelled_write(numbers):
     add, committed, ran = numbers
     for steps in range(8):
-        cancelled, kept = asyncio.create_task(add(-1 - steps, durable=False)), asyncio.create_task(add(steps))
+        cancelled = asyncio.create_task(add(-1 - steps, durable=False))
+        kept = asyncio.create_task(add(steps))
         for _ in range(steps):
             await asyncio.sleep(0)
         cancelled.cancel()

@@ -1,4 +1,7 @@
-"""The scripts read `.env` as Compose does. Compose only reads its files; a stand-in notes its other commands."""
+"""The scripts read `.env` as Compose does.
+
+Compose only reads its files; a stand-in notes its other commands.
+"""
 
 import json
 import os
@@ -32,7 +35,9 @@ def shell(tmp_path):
     }
 
     def run(command, text=""):
-        ended = subprocess.run(["/bin/bash", "-euc", command], cwd=ROOT, env=own, input=text, capture_output=True, text=True)
+        ended = subprocess.run(
+            ["/bin/bash", "-euc", command], cwd=ROOT, env=own, input=text, capture_output=True, text=True
+        )
         assert ended.returncode == 0, ended.stderr
         return ended
 
@@ -67,9 +72,13 @@ def test_a_variable_is_found_and_removed_wherever_compose_reads_it(shell, tmp_pa
     assert read_by_compose() == others
 
 
-@pytest.mark.parametrize(("start", "is_set"), [("\ufeffCOMPOSE_FILE=", True), ("COMPOSE_FILE: ", True), ("#COMPOSE_FILE=", False)])
+@pytest.mark.parametrize(
+    ("start", "is_set"), [("\ufeffCOMPOSE_FILE=", True), ("COMPOSE_FILE: ", True), ("#COMPOSE_FILE=", False)]
+)
 def test_the_named_compose_files_are_not_overridden(shell, tmp_path, start, is_set):
-    (tmp_path / "env").write_bytes(f"{start}docker-compose.prod.yml:compose/redis.yml\nSHARED_ADDRESS=10.8.0.1\n".encode())
+    (tmp_path / "env").write_bytes(
+        f"{start}docker-compose.prod.yml:compose/redis.yml\nSHARED_ADDRESS=10.8.0.1\n".encode()
+    )
 
     shell("scripts/share")
 
@@ -82,5 +91,8 @@ def test_join_warns_of_overrides_and_of_a_changed_name(shell, tmp_path):
 
     ended = shell("scripts/join 1")
 
-    assert [line.split()[:2] for line in ended.stderr.splitlines()] == [["Warning:", "MACHINE_NAME"], ["Warning:", "BROKER"]]
+    assert [line.split()[:2] for line in ended.stderr.splitlines()] == [
+        ["Warning:", "MACHINE_NAME"],
+        ["Warning:", "BROKER"],
+    ]
     assert "Workers on office-pc: 1." in ended.stdout

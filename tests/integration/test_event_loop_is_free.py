@@ -1,6 +1,7 @@
 """Nothing that a gateway or a worker does keeps its event loop from turning: they are used on real services under a watch.
 
-A finding counts when it comes with every use. What comes less often is a first use, which may read a file or build a table.
+A finding counts when it comes with every use. What comes less often is a first use, which may read a file or build a
+table.
 """
 
 import os
@@ -67,7 +68,8 @@ def stack(settings: Settings, tmp_path: Path, findings: Path) -> Iterator[Stack]
 
 def test_a_gateway_and_a_worker_in_use(stack: Stack, findings: Path) -> None:
     # given programs that have started, which may take its time
-    user, picture = stack.as_user(), photo_jpeg(4000, 3000)
+    user = stack.as_user()
+    picture = photo_jpeg(4000, 3000)
     wait_until(lambda: "worker started" in stack.log(), "the worker to start", 60)
     findings.write_text("")
 
@@ -79,9 +81,19 @@ def test_a_gateway_and_a_worker_in_use(stack: Stack, findings: Path) -> None:
         address = f"/api/v1/images/{image_id}"
         assert stack.final(user, image_id)["status"] == "completed"
         waited = stack.http.get(f"{address}/status", headers=user | {"Prefer": "wait=5"})
-        for path in (address, f"{address}/status", f"{address}/content", f"{address}/original", "/api/v1/images", "/health/ready"):
+        for path in (
+            address,
+            f"{address}/status",
+            f"{address}/content",
+            f"{address}/original",
+            "/api/v1/images",
+            "/health/ready",
+        ):
             assert stack.http.get(path, headers=user).status_code == 200
-        assert stack.http.get(f"{address}/status", headers=user | {"If-None-Match": waited.headers["ETag"]}).status_code == 304
+        assert (
+            stack.http.get(f"{address}/status", headers=user | {"If-None-Match": waited.headers["ETag"]}).status_code
+            == 304
+        )
         assert stack.upload(user, b"no picture").status_code == 415
         assert stack.http.get(address).status_code == 401
         assert stack.http.delete(address, headers=user).status_code == 200
@@ -103,7 +115,11 @@ CULPRITS = {
 def test_the_watch_sees(tmp_path: Path, findings: Path, minio_endpoint: str, planted: str, found: str) -> None:
     program = tmp_path / "program.py"
     program.write_text(PLANTED.format(planted=planted, rounds=ROUNDS))
-    environment = {"WATCHED": str(findings), "PYTHONPATH": str(ROOT), "ASKED": f"http://{minio_endpoint}/minio/health/live"}
+    environment = {
+        "WATCHED": str(findings),
+        "PYTHONPATH": str(ROOT),
+        "ASKED": f"http://{minio_endpoint}/minio/health/live",
+    }
 
     subprocess.run([sys.executable, str(program)], env=os.environ | environment, check=True, timeout=60)
 
@@ -112,7 +128,9 @@ def test_the_watch_sees(tmp_path: Path, findings: Path, minio_endpoint: str, pla
 
 def test_awaiting_does_not_count_as_blocking(tmp_path: Path, findings: Path) -> None:
     program = tmp_path / "program.py"
-    program.write_text(PLANTED.format(planted="await asyncio.sleep(0.2); await asyncio.to_thread(time.sleep, 0.2)", rounds=ROUNDS))
+    program.write_text(
+        PLANTED.format(planted="await asyncio.sleep(0.2); await asyncio.to_thread(time.sleep, 0.2)", rounds=ROUNDS)
+    )
 
     subprocess.run(
         [sys.executable, str(program)],

@@ -18,7 +18,8 @@ from worker.imaging.faces.detector import FAR, Detector
 from worker.pool.renderer import RenderPool
 
 SAMPLE = Path(__file__).parents[2] / "samples" / "sample.jpg"
-SKIN, HAIR = (196, 142, 110), "#33241c"
+SKIN = (196, 142, 110)
+HAIR = "#33241c"
 
 
 @pytest.fixture(scope="module")
@@ -42,7 +43,8 @@ def _two_people():
         draw.ellipse((x - 2, 42, x + 2, 47), fill=HAIR)
     draw.polygon((50, 46, 46, 56, 54, 56), fill="#a87558")
     draw.ellipse((43, 61, 57, 65), fill="#8c3c3c")
-    person, picture = person.filter(ImageFilter.GaussianBlur(0.7)), Image.new("RGB", (500, 300), "silver")
+    person = person.filter(ImageFilter.GaussianBlur(0.7))
+    picture = Image.new("RGB", (500, 300), "silver")
     picture.paste(person.resize((200, 200)), (280, 40))
     picture.paste(person, (30, 150))
     return picture
@@ -95,7 +97,9 @@ def has_eyes(picture, box):
 
 
 async def test_no_crop_frame_or_watermark_shows_a_hidden_face(detector, tmp_path):
-    people, source, out = _two_people(), tmp_path / "source", tmp_path / "out"
+    people = _two_people()
+    source = tmp_path / "source"
+    out = tmp_path / "out"
     scene = Image.new("RGB", (1600, 1000), "silver")
     scene.paste(people, (1000, 600))
     eyes = (1050, 780, 1110, 805), (1340, 715, 1420, 745)

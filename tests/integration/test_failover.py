@@ -1,4 +1,7 @@
-"""A promoted replica lacks the last commits of its primary. That costs no picture."""
+"""A promoted replica lacks the last commits of its primary.
+
+That costs no picture.
+"""
 
 import asyncio
 from dataclasses import replace
@@ -27,7 +30,8 @@ def servers():
 async def test_lost_commits_cost_no_picture(servers, tmp_path):
     (primary, replica), world = servers, World(tmp_path)
     async with opened(primary.url) as old, opened(replica.url) as new:
-        before, after = replace(world.ports, **old.ports), replace(world.ports, **new.ports)
+        before = replace(world.ports, **old.ports)
+        after = replace(world.ports, **new.ports)
         claimed, completed, deleted = [await world.submit(ports=before) for _ in range(3)]
         await world.process(deleted, before)
         await asyncio.to_thread(replica.part_from, primary)

@@ -16,7 +16,9 @@ from tests.support.pgbouncer import through_pgbouncer
 from tests.support.polling import wait_until
 
 LOCK = "SELECT pg_advisory_xact_lock(1)"
-TIMEOUTS = select(*(func.current_setting(f"{name}_timeout").label(name) for name in ("idle_in_transaction_session", "statement")))
+TIMEOUTS = select(
+    *(func.current_setting(f"{name}_timeout").label(name) for name in ("idle_in_transaction_session", "statement"))
+)
 
 
 @pytest.fixture(params=["direct", "pooler"])
@@ -30,10 +32,15 @@ async def freeze_and_recover(url, database, pooler_log=None):
         async with store.database.transaction() as connection:
             await connection.exec_driver_sql(LOCK)
             with ThreadPoolExecutor(1) as thread:  # blocks this event loop until another session has the lock
-                errors.append(thread.submit(asyncio.run, execute(database, f"SET lock_timeout = '10s'; {LOCK}")).exception())
-            # On waking, the program cancels its call. PgBouncer 1.18 can crash if it passes that on while the session ends.
+                errors.append(
+                    thread.submit(asyncio.run, execute(database, f"SET lock_timeout = '10s'; {LOCK}")).exception()
+                )
+            # On waking, the program cancels its call. PgBouncer 1.18 can crash if it passes that on while the session
+            # ends.
             if pooler_log:
-                wait_until(lambda: "server conn crashed" in pooler_log.read_text(), "PgBouncer to notice the session's end")
+                wait_until(
+                    lambda: "server conn crashed" in pooler_log.read_text(), "PgBouncer to notice the session's end"
+                )
 
     errors = []
     async with opened(url, 1, 1.5) as store:
@@ -54,7 +61,10 @@ async def test_a_frozen_program_loses_its_lock_and_recovers(database):
 @pytest.mark.parametrize("is_pooled", [False, True], ids=["direct", "pooler"])
 async def test_a_longer_transaction_timeout_of_the_role_keeps_no_lock(database, tmp_path, is_pooled):
     try:
-        await execute(database, f"ALTER ROLE CURRENT_USER IN DATABASE {urlsplit(database).path[1:]} SET transaction_timeout = '1h'")
+        await execute(
+            database,
+            f"ALTER ROLE CURRENT_USER IN DATABASE {urlsplit(database).path[1:]} SET transaction_timeout = '1h'",
+        )
     except asyncpg.UndefinedObjectError:
         pytest.skip("transaction_timeout came with PostgreSQL 17")
     with through_pgbouncer(database, tmp_path) if is_pooled else nullcontext(database) as url:

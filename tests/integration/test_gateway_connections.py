@@ -1,4 +1,7 @@
-"""Where a request ends, and how long a connection lasts. Behind a proxy, a mistake would leak another client's response."""
+"""Where a request ends, and how long a connection lasts.
+
+Behind a proxy, a mistake would leak another client's response.
+"""
 
 import asyncio
 import logging
@@ -48,11 +51,16 @@ async def statuses(server, *pieces):
 
 @pytest.mark.parametrize("chunked", [False, True])
 async def test_uploads_with_upgrade_are_served_wherever_the_packets_end(server, chunked):
-    sent, dice = post(PART + PICTURE + HIDDEN + END, TOKEN, UPGRADE, chunked=chunked) * 2 + LAST, random.Random(1)
+    sent = post(PART + PICTURE + HIDDEN + END, TOKEN, UPGRADE, chunked=chunked) * 2 + LAST
+    dice = random.Random(1)
     for count in range(15):
         cuts = sorted(dice.sample(range(len(sent)), count))
 
-        assert await statuses(server, *(sent[a:b] for a, b in zip([0, *cuts], [*cuts, None], strict=True))) == [202, 202, 404]
+        assert await statuses(server, *(sent[a:b] for a, b in zip([0, *cuts], [*cuts, None], strict=True))) == [
+            202,
+            202,
+            404,
+        ]
 
 
 @pytest.mark.parametrize("chunked", [False, True])
@@ -69,7 +77,9 @@ async def test_a_refused_body_is_never_taken_for_a_request(server, chunked):
         assert await http.is_closed()
 
 
-@pytest.mark.parametrize("trailer", ["Connection: close", "Proxy-Connection: close", "Content-Length: 9", UPGRADE, TOKEN])
+@pytest.mark.parametrize(
+    "trailer", ["Connection: close", "Proxy-Connection: close", "Content-Length: 9", UPGRADE, TOKEN]
+)
 async def test_a_trailer_changes_neither_the_connection_nor_the_headers(server, trailer):
     assert await statuses(server, post(b"a", chunked=True, trailer=trailer) + LAST) == [401, 404]
 
@@ -107,7 +117,10 @@ async def test_a_refused_body_is_not_waited_for_for_ever(server, monkeypatch):
 
 
 async def send_steadily(server, chunks):
-    """Sends a body without a token, and only then reads. Returns the status."""
+    """Sends a body without a token, and only then reads.
+
+    Returns the status.
+    """
     async with client(server) as http:
         http.head("POST", "/upload", FORM, f"Content-Length: {chunks * 1000}")
         for _ in range(chunks):

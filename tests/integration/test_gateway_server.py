@@ -156,7 +156,9 @@ async def test_a_client_that_hangs_up_in_the_middle_of_a_download_ends_the_readi
     server: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # given a store whose second chunk takes long, and cannot be cancelled
-    slow, read, closed = asyncio.Event(), [], asyncio.Event()
+    slow = asyncio.Event()
+    read = []
+    closed = asyncio.Event()
 
     async def chunks() -> AsyncIterator[bytes]:
         for number in range(100):
@@ -192,7 +194,9 @@ async def test_a_client_that_hangs_up_in_the_middle_of_a_download_ends_the_readi
     assert read == [0, 1]
 
 
-async def test_a_client_that_does_not_read_its_response_is_not_waited_for(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_client_that_does_not_read_its_response_is_not_waited_for(
+    server: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
     # given a response larger than what all the buffers on the way hold
     closed = asyncio.Event()
 
@@ -316,7 +320,10 @@ async def test_a_client_that_has_forgotten_its_token_can_send_all_of_a_chunked_b
 
 async def test_pipelined_requests_get_their_responses_in_order(server: Server) -> None:
     body = PART + PICTURE + END
-    upload = f"POST /upload HTTP/1.1\r\nHost: gateway\r\n{FORM}\r\n{TOKEN}\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body
+    upload = (
+        f"POST /upload HTTP/1.1\r\nHost: gateway\r\n{FORM}\r\n{TOKEN}\r\nContent-Length: {len(body)}\r\n\r\n".encode()
+        + body
+    )
     async with client(server) as http:
         http.writer.write((HIDDEN + upload + b"GET /nothing HTTP/1.1\r\nHost: gateway\r\n\r\n") * 20)
 
@@ -394,7 +401,12 @@ async def test_a_body_that_stops_coming_is_not_waited_for(server: Server, monkey
 
 @pytest.mark.parametrize(
     "request_line",
-    [b"GET / HTTP/1.1", b"GET /\xff HTTP/1.1", b"nonsense", b"GET / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\nContent-Length: 2"],
+    [
+        b"GET / HTTP/1.1",
+        b"GET /\xff HTTP/1.1",
+        b"nonsense",
+        b"GET / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\nContent-Length: 2",
+    ],
 )
 async def test_a_request_that_is_not_http_gets_a_problem_too(server: Server, request_line: bytes) -> None:
     async with client(server) as http:

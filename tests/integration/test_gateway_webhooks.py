@@ -82,7 +82,12 @@ async def test_changing_disabling_and_deleting(hooks: Hooks, own_address: str) -
 
     changed = await hooks.ask("PATCH", path, {"url": "http://localhost:1/", "enabled": False})
 
-    assert changed.json() == {**changed.json(), "url": "http://localhost:1/", "enabled": False, "types": created["types"]}
+    assert changed.json() == {
+        **changed.json(),
+        "url": "http://localhost:1/",
+        "enabled": False,
+        "types": created["types"],
+    }
     assert slug(await hooks.ask("PATCH", path, {"url": f"https://{own_address}/"})) == (422, "validation")
     refused = await hooks.ask("POST", f"{path}/test")
     assert slug(refused) == (422, "validation")

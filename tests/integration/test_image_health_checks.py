@@ -41,7 +41,10 @@ def test_the_check_needs_only_bash_and_passes_only_on_200(dockerfile, setting, t
 
 
 def test_the_guides_wait_needs_no_health_check_and_outlasts_a_start():
-    """Podman's builds drop HEALTHCHECK. Docker accepts and closes connections to a published port until the program listens."""
+    """Podman's builds drop HEALTHCHECK.
+
+    Docker accepts and closes connections to a published port until the program listens.
+    """
     command = re.search(r"^curl .*/health\b", (ROOT / "docs/guides/one-server.md").read_text(), re.MULTILINE)[0]
 
     def start():

@@ -39,7 +39,9 @@ def fetch(settings, tmp_path):
         async with Server(serve) as server, open_source(limited, str(tmp_path / "list"), [], ListOptions()) as source:
             tracemalloc.start()
             try:
-                return (await source.fetch(Entry("a", f"http://me:secret@{server.address}/a"), tmp_path / "file")).read_bytes()
+                return (
+                    await source.fetch(Entry("a", f"http://me:secret@{server.address}/a"), tmp_path / "file")
+                ).read_bytes()
             finally:
                 fetched.peak_bytes = tracemalloc.get_traced_memory()[1]
                 tracemalloc.stop()

@@ -1,4 +1,7 @@
-"""Imports by URL. The resolver is a table, and every connection ends at the test's own server, whatever the guard lets through."""
+"""Imports by URL.
+
+The resolver is a table, and every connection ends at the test's own server, whatever the guard lets through.
+"""
 
 import asyncio
 import random
@@ -15,9 +18,11 @@ from tests.support.certified_server import certified
 from tests.support.gateway import ALICE, ORIGINAL, PICTURE, running, slug
 from tests.support.sockets import Server, http_response, request_line
 
-PRIVATE, PUBLIC = "127.0.0.1", "127.0.0.2"
+PRIVATE = "127.0.0.1"
+PUBLIC = "127.0.0.2"
 NAMES = {"cdn.test": [PUBLIC], "other.test": [PUBLIC], "inner.test": [PRIVATE], "mixed.test": [PUBLIC, PRIVATE]}
-FILE, OK = http_response("200 OK", PICTURE), b"HTTP/1.1 200 OK\r\n"
+FILE = http_response("200 OK", PICTURE)
+OK = b"HTTP/1.1 200 OK\r\n"
 CHUNKED = OK + b"Transfer-Encoding: chunked\r\n\r\n"
 FAILED = (422, "import-failed")
 
@@ -29,10 +34,17 @@ def one_loopback_address_counts_as_public(monkeypatch):
 
 
 class Internet(httpcore.AnyIOBackend):
-    """Sends one of its `answers` on each connection; None is silence. `dialled`: the addresses that the guard has allowed."""
+    """Sends one of its `answers` on each connection; None is silence.
+
+    `dialled`: the addresses that the guard has allowed.
+    """
 
     def __init__(self, world, responses):
-        self.world, self.answers, self.dialled, self.requests, self.port = world, list(responses), [], [], None
+        self.world = world
+        self.answers = list(responses)
+        self.dialled = []
+        self.requests = []
+        self.port = None
 
     async def connect_tcp(self, host, port, timeout=None):
         self.dialled.append(host)
@@ -49,7 +61,9 @@ class Internet(httpcore.AnyIOBackend):
 
 
 @asynccontextmanager
-async def internet(*answers, hosts=("*",), seconds=30, tls=None, ca_file=None, look_up=lambda host, _: NAMES.get(host, [])):
+async def internet(
+    *answers, hosts=("*",), seconds=30, tls=None, ca_file=None, look_up=lambda host, _: NAMES.get(host, [])
+):
     async with (
         running(max_upload_bytes=100_000, max_file_bytes=500_000) as world,
         Server((net := Internet(world, answers)).serve, tls=tls) as server,
@@ -66,14 +80,19 @@ def redirect(url):
 
 
 async def test_an_import_is_an_upload_of_what_the_address_leads_to(tmp_path):
-    authority, content = trustme.CA(), PICTURE + random.Random(1).randbytes(400_000)
+    authority = trustme.CA()
+    content = PICTURE + random.Random(1).randbytes(400_000)
     authority.cert_pem.write_to_path(tmp_path / "ca.pem")
     responses = redirect("../größer?a=%20"), http_response("200 OK", content)
     async with internet(*responses, tls=certified(authority, "cdn.test"), ca_file=tmp_path / "ca.pem") as net:
         image = (await net.imported(" HTTPS://CDN.test/a/Kätzchen 1.jpg?v=2#top", processing="resize:20")).json()
 
         assert net.requests == ["GET /a/K%C3%A4tzchen%201.jpg?v=2", "GET /gr%C3%B6%C3%9Fer?a=%20"]
-        assert (image["filename"], image["content_type"], image["processing"]) == ("Kätzchen 1.jpg", "image/jpeg", "resize:20")
+        assert (image["filename"], image["content_type"], image["processing"]) == (
+            "Kätzchen 1.jpg",
+            "image/jpeg",
+            "resize:20",
+        )
         assert (await net.world.get(ORIGINAL, image["id"])).content == content
 
 
@@ -99,7 +118,8 @@ async def test_a_forbidden_address_is_never_dialled(is_redirected):
     )
     async with internet() as net:
         for url in (*(f"http://{host}/" for host in hosts), "file:///cat.jpg", "ftp://cdn.test/"):
-            net.answers, net.dialled = [redirect(url)] * is_redirected + [FILE], []
+            net.answers = [redirect(url)] * is_redirected + [FILE]
+            net.dialled = []
             response = await (net.imported() if is_redirected else net.imported(url))
             assert (slug(response), net.dialled) == (FAILED, [PUBLIC] * is_redirected), url
             assert "not allowed" in response.text
@@ -161,7 +181,10 @@ async def test_any_framing_gives_the_whole_file_or_none():
             whole = dice.choice((b"", b"HTTP/1.1 103 Early Hints\r\n\r\n")) + dice.choice(
                 (chunked, http_response("200 OK", content))
             )
-            net.answers = [whole[: dice.randrange(len(whole))], dice.choice((whole, whole + FILE, OK + b"\r\n" + content))]
+            net.answers = [
+                whole[: dice.randrange(len(whole))],
+                dice.choice((whole, whole + FILE, OK + b"\r\n" + content)),
+            ]
 
             assert slug(await net.imported()) == FAILED
             assert (await net.world.get(ORIGINAL, (await net.imported()).json()["id"])).content == content

@@ -60,7 +60,8 @@ async def _migrate_with_images(url: str) -> None:
             image_id = IDS[name].hex if url.startswith("sqlite") else str(IDS[name])
             failure = "'corrupt-image'" if status == "failed" else "NULL"
             await connection.exec_driver_sql(
-                f"INSERT INTO images ({_COLUMNS}) VALUES ('{image_id}', 'alice', 'cat.jpg', 'image/jpeg', 1, '0', 1, 1, '', "  # noqa: S608 - named above
+                # named above
+                f"INSERT INTO images ({_COLUMNS}) VALUES ('{image_id}', 'alice', 'cat.jpg', 'image/jpeg', 1, '0', 1, 1, '', "  # noqa: S608
                 f"'normal', 1, {_TIME}, {_TIME}, '', {_DUE}, 'normal', {_TIME}, '{status}', {counts}, {failure})"
             )
     await engine.dispose()

@@ -8,7 +8,9 @@ from common.adapters.keycloak import RemoteJwks
 from tests.support.key_sets import OLD, FakeClock
 
 
-async def test_a_realm_on_this_machine_is_reached_without_the_proxy_of_the_environment(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_realm_on_this_machine_is_reached_without_the_proxy_of_the_environment(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     # given a proxy address where nothing listens, and a key set served on loopback
     for name in ("HTTP_PROXY", "http_proxy", "ALL_PROXY"):
         monkeypatch.setenv(name, "http://127.0.0.1:9")

@@ -35,13 +35,22 @@ class Realm(KeycloakRealm):
         self.admin("PUT", f"/clients/{client['id']}", changed)
 
     def add_key(self) -> str:
-        """A new signing key, preferred to the old one. → its provider's id."""
+        """A new signing key, preferred to the old one.
+
+        → its provider's id.
+        """
         provider = {
             "name": "rotated",
             "providerId": "rsa-generated",
             "providerType": "org.keycloak.keys.KeyProvider",
             "parentId": self.admin("GET", "")["id"],
-            "config": {"priority": ["200"], "enabled": ["true"], "active": ["true"], "algorithm": ["RS256"], "keySize": ["2048"]},
+            "config": {
+                "priority": ["200"],
+                "enabled": ["true"],
+                "active": ["true"],
+                "algorithm": ["RS256"],
+                "keySize": ["2048"],
+            },
         }
         return str(self.admin("POST", "/components", provider)).rpartition("/")[2]
 

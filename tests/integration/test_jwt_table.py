@@ -1,5 +1,4 @@
-"""Every wrong token against the whole gateway: 401 with one challenge; and a real Keycloak's tokens, of which only the right ones
-come in."""
+"""Every wrong token against the whole gateway: 401 with one challenge; and a real Keycloak's tokens, of which only the right ones come in."""
 
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import replace
@@ -42,7 +41,9 @@ def bearer(token: str) -> list[tuple[bytes, bytes]]:
 
 def assert_refused(response: httpx.Response, detail: str, token: str) -> None:
     assert slug(response) == (401, "unauthorized")
-    assert response.headers.get_list("WWW-Authenticate") == [f'{UNCHALLENGED}, error="invalid_token", error_description="{detail}"']
+    assert response.headers.get_list("WWW-Authenticate") == [
+        f'{UNCHALLENGED}, error="invalid_token", error_description="{detail}"'
+    ]
     assert response.headers["Cache-Control"] == "no-store"
     assert token not in response.text
 
@@ -82,7 +83,10 @@ HEADERS_REFUSED: dict[str, tuple[list[str], str]] = {
     "two Authorization headers, a good one last": (["Bearer nonsense", f"Bearer {GOOD_TOKEN}"], SEVERAL),
     "two Authorization headers of two schemes": (["Basic dXNlcjpwYXNzd29yZA==", f"Bearer {GOOD_TOKEN}"], SEVERAL),
     "two Authorization headers, one empty": ([f"Bearer {GOOD_TOKEN}", ""], SEVERAL),
-    "two tokens in one header, by a comma": ([f"Bearer {GOOD_TOKEN}, Bearer {GOOD_TOKEN}"], "The token is not a signed JWT."),
+    "two tokens in one header, by a comma": (
+        [f"Bearer {GOOD_TOKEN}, Bearer {GOOD_TOKEN}"],
+        "The token is not a signed JWT.",
+    ),
     "two tokens in one header, by a space": ([f"Bearer {GOOD_TOKEN} {GOOD_TOKEN}"], "The token is not a signed JWT."),
     "a parameter after the token": ([f"Bearer {GOOD_TOKEN},realm=x"], "The token is not a signed JWT."),
     "the scheme twice": ([f"Bearer Bearer {GOOD_TOKEN}"], "The token is not a signed JWT."),
@@ -91,7 +95,9 @@ HEADERS_REFUSED: dict[str, tuple[list[str], str]] = {
 
 @pytest.mark.parametrize(("given", "detail"), HEADERS_REFUSED.values(), ids=HEADERS_REFUSED.keys())
 async def test_a_header_that_gives_no_one_token_is_401(world: World, given: list[str], detail: str) -> None:
-    assert_refused(await world.http.get(ADDRESS, headers=[("Authorization", value) for value in given]), detail, GOOD_TOKEN)
+    assert_refused(
+        await world.http.get(ADDRESS, headers=[("Authorization", value) for value in given]), detail, GOOD_TOKEN
+    )
 
 
 NO_TOKEN: dict[str, dict[str, Any]] = {
@@ -106,7 +112,9 @@ NO_TOKEN: dict[str, dict[str, Any]] = {
     "a tab after the scheme": {"headers": {"Authorization": f"Bearer\t{GOOD_TOKEN}"}},
     "a token in the query": {"params": {"access_token": GOOD_TOKEN}},
     "a token in a cookie": {"headers": {"Cookie": f"access_token={GOOD_TOKEN}"}},
-    "a token in another header": {"headers": {"X-Access-Token": GOOD_TOKEN, "Proxy-Authorization": f"Bearer {GOOD_TOKEN}"}},
+    "a token in another header": {
+        "headers": {"X-Access-Token": GOOD_TOKEN, "Proxy-Authorization": f"Bearer {GOOD_TOKEN}"}
+    },
 }
 
 
@@ -184,7 +192,9 @@ async def test_keycloaks_own_tokens_open_what_is_theirs(
     await guarded.images.add(theirs, DAY)
 
     # when
-    response = await guarded.http.get(f"/api/v1/images/{theirs.id}", headers=bearer((await tokens(name))["access_token"]))
+    response = await guarded.http.get(
+        f"/api/v1/images/{theirs.id}", headers=bearer((await tokens(name))["access_token"])
+    )
 
     # then
     assert response.status_code == sees
@@ -208,7 +218,9 @@ KEYCLOAKS_OTHERS: dict[str, tuple[str, dict[str, str], str]] = {
 
 
 @pytest.mark.parametrize(("kind", "form", "detail"), KEYCLOAKS_OTHERS.values(), ids=KEYCLOAKS_OTHERS.keys())
-async def test_keycloaks_other_tokens_are_401(guarded: World, tokens: Tokens, kind: str, form: dict[str, str], detail: str) -> None:
+async def test_keycloaks_other_tokens_are_401(
+    guarded: World, tokens: Tokens, kind: str, form: dict[str, str], detail: str
+) -> None:
     token = (await tokens("admin" if form.get("realm") == "master" else "admin-user", **form))[kind]
 
     assert_refused(await guarded.http.get(ADDRESS, headers=bearer(token)), detail, token)

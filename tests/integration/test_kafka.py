@@ -70,7 +70,11 @@ async def test_no_client_keeps_a_connection_idle_for_as_long_as_azure_allows(que
     with patch.object(AIOKafkaClient, "__init__", autospec=True, side_effect=AIOKafkaClient.__init__) as created:
         async with consuming(queues.open()):
             pass
-    limits = [call.kwargs[name] for call in created.call_args_list for name in ("connections_max_idle_ms", "metadata_max_age_ms")]
+    limits = [
+        call.kwargs[name]
+        for call in created.call_args_list
+        for name in ("connections_max_idle_ms", "metadata_max_age_ms")
+    ]
     assert max(limits) < 240_000
     # A NAT may allow only two minutes.
     assert max(call.kwargs["connections_max_idle_ms"] for call in created.call_args_list) < 120_000
@@ -78,12 +82,18 @@ async def test_no_client_keeps_a_connection_idle_for_as_long_as_azure_allows(que
 
 @pytest.fixture(scope="module")
 def secured(tmp_path_factory):
-    """A Kafka of its own, on which the account `app` may do everything, and `guest` nothing. Yields settings by protocol."""
-    folder, ca = tmp_path_factory.mktemp("kafka"), trustme.CA()
+    """A Kafka of its own, on which the account `app` may do everything, and `guest` nothing.
+
+    Yields settings by protocol.
+    """
+    folder = tmp_path_factory.mktemp("kafka")
+    ca = trustme.CA()
     ca.cert_pem.write_to_path(folder / "ca.pem")
     certificate = ca.issue_cert("127.0.0.1")
     key = serialization.load_pem_private_key(certificate.private_key_pem.bytes(), None)
-    pkcs8 = key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+    pkcs8 = key.private_bytes(
+        serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
+    )
     (folder / "server.pem").write_bytes(pkcs8 + certificate.cert_chain_pems[0].bytes())
     with free_set() as taken:
         ports = {"PLAINTEXT": taken.port("kafka"), "CONTROLLER": taken.port("kafka") + 1}
@@ -94,7 +104,11 @@ def secured(tmp_path_factory):
             with patch.dict(os.environ, KAFKA_PROPERTIES=properties(ports, folder), KAFKA_FORMAT_OPTIONS=accounts):
                 taken.do("up", "kafka")
             yield {
-                protocol: {"kafka_brokers": f"127.0.0.1:{port}", "kafka_tls": "SSL" in protocol, "tls_ca_file": folder / "ca.pem"}
+                protocol: {
+                    "kafka_brokers": f"127.0.0.1:{port}",
+                    "kafka_tls": "SSL" in protocol,
+                    "tls_ca_file": folder / "ca.pem",
+                }
                 for protocol, port in ports.items()
             }
         finally:
@@ -139,7 +153,12 @@ def account(mechanism="PLAIN", name="app", password=PASSWORD):
 
 @pytest.mark.parametrize(
     ("protocol", "given"),
-    [("SSL", {}), ("SASL_SSL", account()), ("SASL_SSL", account("SCRAM-SHA-512")), ("SASL_PLAINTEXT", account("SCRAM-SHA-256"))],
+    [
+        ("SSL", {}),
+        ("SASL_SSL", account()),
+        ("SASL_SSL", account("SCRAM-SHA-512")),
+        ("SASL_PLAINTEXT", account("SCRAM-SHA-256")),
+    ],
 )
 async def test_a_job_arrives_with_tls_and_sasl(connect, protocol, given):
     queue = connect(protocol, **given)
@@ -195,7 +214,9 @@ async def test_a_certificate_for_another_host_is_refused(connect, secured):
 async def test_topics_that_may_not_be_created_are_named(connect):
     queue = connect("SASL_SSL", kafka_topic="thumbs", **account(name="guest"))
     for call in (queue.check, lambda: take(queue.deliveries(1))):
-        with pytest.raises(WrongConfiguration, match=r"KAFKA_TOPIC: .* thumbs.dead, thumbs.high, thumbs.low, thumbs.normal"):
+        with pytest.raises(
+            WrongConfiguration, match=r"KAFKA_TOPIC: .* thumbs.dead, thumbs.high, thumbs.low, thumbs.normal"
+        ):
             await call()
     with pytest.raises(Unavailable):
         await send(queue)

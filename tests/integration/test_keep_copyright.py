@@ -7,8 +7,11 @@ from worker.app import open_renderer
 
 
 async def test_the_setting_keeps_the_credit(tmp_path):
-    source, target = tmp_path / "source", tmp_path / "target"
-    of_windows = [saved("JPEG", exif=exif(fields)) for fields in ({315: b"Zo\xeb"}, {0x9C9D: "Zoë".encode("utf-16-le")})]
+    source = tmp_path / "source"
+    target = tmp_path / "target"
+    of_windows = [
+        saved("JPEG", exif=exif(fields)) for fields in ({315: b"Zo\xeb"}, {0x9C9D: "Zoë".encode("utf-16-le")})
+    ]
     async with open_renderer(Settings(_env_file=None, keep_copyright=True, worker_processes=1)) as renderer:
         for content in (*sources(), *of_windows):
             source.write_bytes(content)

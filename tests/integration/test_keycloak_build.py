@@ -1,4 +1,7 @@
-"""When keycloak/start.sh builds, with a stand-in for kc.sh. tests/compose runs it with Keycloak."""
+"""When keycloak/start.sh builds, with a stand-in for kc.sh.
+
+tests/compose runs it with Keycloak.
+"""
 
 import os
 import shutil
@@ -21,7 +24,12 @@ esac
 
 def test_a_new_container_builds_only_for_another_image_or_option(tmp_path):
     home = tmp_path / "keycloak"
-    script = (ROOT / "keycloak/start.sh").read_text().replace("=/opt/", f"={tmp_path}/").replace("=/var/tmp/", f"={tmp_path}/")
+    script = (
+        (ROOT / "keycloak/start.sh")
+        .read_text()
+        .replace("=/opt/", f"={tmp_path}/")
+        .replace("=/var/tmp/", f"={tmp_path}/")
+    )
 
     def new_container(version, **variables):
         shutil.rmtree(home, ignore_errors=True)
@@ -31,7 +39,9 @@ def test_a_new_container_builds_only_for_another_image_or_option(tmp_path):
             (home / name).chmod(0o700)
             os.utime(home / name, (0, 0))
         environment = {"PATH": os.environ["PATH"]} | variables
-        return subprocess.run(["bash", "-c", script, "-", "start"], env=environment, capture_output=True, text=True).stdout.split()
+        return subprocess.run(
+            ["bash", "-c", script, "-", "start"], env=environment, capture_output=True, text=True
+        ).stdout.split()
 
     assert new_container("26", FAILS="1") == ["building"]
     assert new_container("26") == ["building", "start", "26"]

@@ -34,7 +34,9 @@ def _heic(size):
 
 
 def _animated_avif():
-    frames = (Frame(image=Image.new("RGBA", (16, 16), (level, 0, 0, level)), duration_ms=50) for level in range(50, 250, 40))
+    frames = (
+        Frame(image=Image.new("RGBA", (16, 16), (level, 0, 0, level)), duration_ms=50) for level in range(50, 250, 40)
+    )
     return encode(frames, Format.AVIF, 75, count=5, loops=0)
 
 

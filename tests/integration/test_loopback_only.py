@@ -11,7 +11,9 @@ from tests.support.gateway_server import Server, client, serving
 pytestmark = pytest.mark.slow
 
 REALM = "/realms/ImageProcessor"
-FORM = urlencode({"grant_type": "password", "client_id": "api-gateway-client", "username": "admin-user", "password": "password"})
+FORM = urlencode(
+    {"grant_type": "password", "client_id": "api-gateway-client", "username": "admin-user", "password": "password"}
+)
 
 
 @pytest.fixture
@@ -57,7 +59,15 @@ async def test_the_server_accepts_its_own_host_names(server: Server, host: str) 
             "127.0.0.1.evil.example",
             "0.0.0.0:3000",
         ),
-        *("192.168.1.7:3000", "[::]", "user@localhost", "localhost:3000:1", "localhost/", "", "localhost, evil.example"),
+        *(
+            "192.168.1.7:3000",
+            "[::]",
+            "user@localhost",
+            "localhost:3000:1",
+            "localhost/",
+            "",
+            "localhost, evil.example",
+        ),
     ],
 )
 async def test_by_others_it_does_not(server: Server, host: str) -> None:
@@ -117,7 +127,9 @@ async def test_every_origin_is_every_one_of_this_machine(server: Server, origin:
             "Content-Type: application/x-www-form-urlencoded",
             f"Content-Length: {len(FORM)}",
         ]
-        http.writer.write("\r\n".join([f"POST {REALM}/protocol/openid-connect/token HTTP/1.1", *headers, "", FORM]).encode())
+        http.writer.write(
+            "\r\n".join([f"POST {REALM}/protocol/openid-connect/token HTTP/1.1", *headers, "", FORM]).encode()
+        )
 
         _, response, _ = await http.response()
 

@@ -46,7 +46,9 @@ async def url(request: pytest.FixtureRequest, tmp_path: Path, settings: Settings
         yield database
 
 
-@pytest.fixture(params=["sqlite_url", pytest.param("postgres_copy", marks=pytest.mark.slow)], ids=["sqlite", "postgres"])
+@pytest.fixture(
+    params=["sqlite_url", pytest.param("postgres_copy", marks=pytest.mark.slow)], ids=["sqlite", "postgres"]
+)
 def migrated(request: pytest.FixtureRequest) -> str:
     """A copy of a database that went through all revisions."""
     return str(request.getfixturevalue(request.param))
@@ -139,7 +141,8 @@ async def test_definitions_checks_and_images_in_every_state_survive_the_revision
     assert last_definitions != first_definitions
     for change in ("deleted = true, due_at = NULL", "status = 'lost'", "status = 'failed'", "size_bytes = 0"):
         with pytest.raises(exc.IntegrityError, match="images_"):
-            await on(url, methodcaller("exec_driver_sql", f"UPDATE images SET {change} WHERE filename = 'completed'"))  # noqa: S608 - named above
+            # named above
+            await on(url, methodcaller("exec_driver_sql", f"UPDATE images SET {change} WHERE filename = 'completed'"))  # noqa: S608
     ids = {row["filename"]: row["id"] for row in before}
     async with opened(url) as store:
         found = await store.page(ListFilter(owner="alice"), before=None, limit=10)
@@ -170,12 +173,17 @@ async def test_definitions_checks_and_images_in_every_state_survive_the_revision
     assert await on(url, _definitions) == last_definitions
     async with opened(url) as store:
         assert {row.filename for row in await store.page(ListFilter(owner="alice"), before=None, limit=10)} == left
-        assert {row.filename for row in await store.take_due(10, timedelta(0), deleted=True)} == {"processing", "completed"}
+        assert {row.filename for row in await store.take_due(10, timedelta(0), deleted=True)} == {
+            "processing",
+            "completed",
+        }
 
 
 async def test_keys_from_before_get_their_folders_and_few_rows(migrated: str) -> None:
     async with opened(migrated) as store:
-        kept, gone, *_ = [(await store.add(image(key=key), timedelta(0))).image for key in ("a/b/c", "gone/c", "/" * 512, None)]
+        kept, gone, *_ = [
+            (await store.add(image(key=key), timedelta(0))).image for key in ("a/b/c", "gone/c", "/" * 512, None)
+        ]
         await store.mark_deleted(gone.id, None, timedelta(0))
     await on(migrated, lambda connection: command.downgrade(config_for(connection), "0021"))
 
@@ -211,7 +219,10 @@ def advice_for(url: str) -> str:
 async def test_an_empty_database_is_refused_with_what_to_do(url: str) -> None:
     with pytest.raises(NotMigrated) as refusal:
         await checked(url)
-    assert refusal.value.detail == f"The database is not migrated (found nothing, need {head_revision()}); {advice_for(url)}"
+    assert (
+        refusal.value.detail
+        == f"The database is not migrated (found nothing, need {head_revision()}); {advice_for(url)}"
+    )
 
 
 async def test_an_earlier_revision_is_refused_with_what_to_do(url: str) -> None:
@@ -265,14 +276,14 @@ def _tables(connection: Connection) -> set[str]:
 
 
 def _definitions(connection: Connection) -> dict[str, object]:
-    """Of all tables: the columns with type, nullness and default, the constraints, and as the database words them, the indexes and
-    triggers."""
+    """Of all tables: the columns with type, nullness and default, the constraints, and as the database words them, the indexes and triggers."""
     inspector = inspect(connection)
     found: dict[str, object] = {}
     for name in sorted(_tables(connection) - {"alembic_version"}):
         found[name] = {
             "columns": {
-                each["name"]: (str(each["type"]), each["nullable"], each["default"]) for each in inspector.get_columns(name)
+                each["name"]: (str(each["type"]), each["nullable"], each["default"])
+                for each in inspector.get_columns(name)
             },
             "key": inspector.get_pk_constraint(name)["constrained_columns"],
             "checks": {check["name"]: _plain(check["sqltext"]) for check in inspector.get_check_constraints(name)},
@@ -307,9 +318,30 @@ def _plain(sql: str) -> str:
 # What today's columns were called in the first revision, and those that it didn't have.
 _RENAMED = {"fence": "attempts", "due_at": "dispatch_after"}
 _RENDITIONS = ("frames", "upload_id", "has_more", "asked_by", "names", "result_color", "result_thumbhash")
-_SOURCES = {"copy_validator", "copy_checked_at", "replaces", "wanted_key", "former_key", "accepted_at", "focus", "by_source"}
+_SOURCES = {
+    "copy_validator",
+    "copy_checked_at",
+    "replaces",
+    "wanted_key",
+    "former_key",
+    "accepted_at",
+    "focus",
+    "by_source",
+}
 _SOURCES |= {"charged_to", "use_score", "trashed_at", "trashed_key"}
-_LATER = {"attempts", "queued_at", "deaths", "tags", "metadata_json", "key", "is_legacy", "turn", "cost", *_RENDITIONS, *_SOURCES}
+_LATER = {
+    "attempts",
+    "queued_at",
+    "deaths",
+    "tags",
+    "metadata_json",
+    "key",
+    "is_legacy",
+    "turn",
+    "cost",
+    *_RENDITIONS,
+    *_SOURCES,
+}
 _LATER |= {"remade_at", "repair_asked_at", *(each.name for each in IMAGES.c if each.name.startswith("remake_"))}
 _LATER |= {"cause_code", "tried_by", "cause_at", "failed_at", "failed_fence"}
 _FIRST_COLUMNS = [column(_RENAMED.get(each.name, each.name), each.type) for each in IMAGES.c if each.name not in _LATER]
@@ -324,9 +356,18 @@ def _insert_images(connection: Connection) -> None:
         row = {_RENAMED.get(name, name): value for name, value in new.items() if name not in _LATER}
         match filename:
             case ImageStatus.COMPLETED:
-                row |= {"status": filename, "result_key": "a/2", "result_size_bytes": 4_000_000_000, "completed_at": time}
+                row |= {
+                    "status": filename,
+                    "result_key": "a/2",
+                    "result_size_bytes": 4_000_000_000,
+                    "completed_at": time,
+                }
             case ImageStatus.FAILED:
-                row |= {"status": filename, "failure_code": "corrupt-image", "failure_detail": "It ends before its end."}
+                row |= {
+                    "status": filename,
+                    "failure_code": "corrupt-image",
+                    "failure_detail": "It ends before its end.",
+                }
             case "dead letter to send":
                 row |= {"status": ImageStatus.FAILED, "failure_code": "time-limit", "dispatch_after": time}
             case _:

@@ -18,7 +18,10 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def wheel(tmp_path, monkeypatch):
-    """Yields the only file of an index on loopback. The tools get no other settings."""
+    """Yields the only file of an index on loopback.
+
+    The tools get no other settings.
+    """
     (project := tmp_path / "index" / "mediapipe").mkdir(parents=True)
     wheel = wheel_with(project, CONTENTS)
     use_small_models(monkeypatch)

@@ -1,4 +1,7 @@
-"""nginx/ in a real nginx, before a made-up gateway that says what it was asked. tests/e2e runs it before the real one."""
+"""nginx/ in a real nginx, before a made-up gateway that says what it was asked.
+
+tests/e2e runs it before the real one.
+"""
 
 import json
 import os
@@ -58,7 +61,10 @@ class Echo(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
     def do_POST(self):
-        """Responds with the path, and without a token before the body. At /crash, it doesn't respond."""
+        """Responds with the path, and without a token before the body.
+
+        At /crash, it doesn't respond.
+        """
         if self.path == "/crash":
             return
         if has_token := "Authorization" in self.headers:
@@ -77,7 +83,9 @@ class Names(BaseRequestHandler):
 
     def handle(self):
         question, connection = self.request
-        records = [struct.pack("!HHHIH", 0xC00C, 1, 1, 600, 4) + socket.inet_aton(each) for each in self.server.addresses]
+        records = [
+            struct.pack("!HHHIH", 0xC00C, 1, 1, 600, 4) + socket.inet_aton(each) for each in self.server.addresses
+        ]
         head = question[:2] + struct.pack("!5H", 0x8180, 1, len(records), 0, 0)
         connection.sendto(head + question[12:] + b"".join(records), self.client_address)
 
@@ -135,10 +143,14 @@ def test_an_unavailable_gateway_is_a_503_and_no_secret_is_logged(tmp_path):
     paths = ["/i/secret/id/resize:1", "/t/secret", "/t/secret/images/1", "//t/secret", "/%74/secret", "/?code=secret"]
     paths.append("/api/v1/archives/secret")
     with nginx_before(free_port(), tmp_path) as nginx:
-        responses = [sent(nginx.port, f"GET {path} HTTP/1.1\r\nReferer: /t/secret\r\nX-Request-ID: mine") for path in paths]
+        responses = [
+            sent(nginx.port, f"GET {path} HTTP/1.1\r\nReferer: /t/secret\r\nX-Request-ID: mine") for path in paths
+        ]
         sent(nginx.port, "GET /t/secret%zz HTTP/1.1")
 
-    assert {(*problem_of(response), response.headers["Retry-After"]) for response in responses} == {(503, "unavailable", "2")}
+    assert {(*problem_of(response), response.headers["Retry-After"]) for response in responses} == {
+        (503, "unavailable", "2")
+    }
     log = nginx.process.log.read_text()
     assert [json.loads(line)["request_id"] for line in log.splitlines()].count("mine") == len(paths)
     assert "secret" not in log
@@ -157,7 +169,9 @@ def test_what_is_for_operators_is_hidden_from_strangers(nginx, path):
 def test_only_a_trusted_proxy_may_name_the_client(gateway, tmp_path, trusted, seen):
     with nginx_before(gateway, tmp_path, TRUSTED_PROXIES=trusted) as nginx:
         for path in ("/", "/i/a"):
-            assert client.get(nginx.url + path, headers={"X-Forwarded-For": "10.0.0.1, 192.0.2.1"}).json()["client"] == [seen]
+            assert client.get(nginx.url + path, headers={"X-Forwarded-For": "10.0.0.1, 192.0.2.1"}).json()[
+                "client"
+            ] == [seen]
 
 
 def test_a_stranger_stays_one_behind_two_proxies(nginx):
@@ -168,8 +182,12 @@ def test_a_stranger_stays_one_behind_two_proxies(nginx):
         assert problem_of(client.get(url, headers=headers)) == (404, "not-found")
 
 
-@pytest.mark.parametrize("length", [{"Content-Length": "5000000"}, {"Content-Length": "9"}, {"Transfer-Encoding": "chunked"}])
-@pytest.mark.parametrize(("method", "path", "status"), [("POST", "/", 401), ("PUT", DIRECT_UPLOAD, 401), ("POST", "/crash", 503)])
+@pytest.mark.parametrize(
+    "length", [{"Content-Length": "5000000"}, {"Content-Length": "9"}, {"Transfer-Encoding": "chunked"}]
+)
+@pytest.mark.parametrize(
+    ("method", "path", "status"), [("POST", "/", 401), ("PUT", DIRECT_UPLOAD, 401), ("POST", "/crash", 503)]
+)
 def test_a_retry_works_after_a_response_that_came_before_the_body(nginx, length, method, path, status):
     with closing(HTTPConnection("127.0.0.1", nginx.port, timeout=10)) as connection:
         connection.request(method, path, headers=length)
@@ -179,7 +197,11 @@ def test_a_retry_works_after_a_response_that_came_before_the_body(nginx, length,
 
         connection.request("POST", "/a%2Fb?c=%20", b"picture", {"Authorization": "Bearer new"})
         with connection.getresponse() as accepted:
-            assert (accepted.status, accepted.getheader("Connection"), accepted.read()) == (200, "keep-alive", b"/a%2Fb?c=%20")
+            assert (accepted.status, accepted.getheader("Connection"), accepted.read()) == (
+                200,
+                "keep-alive",
+                b"/a%2Fb?c=%20",
+            )
 
 
 def test_one_address_meets_the_rate_and_others_go_on(gateway, tmp_path):
@@ -231,13 +253,18 @@ def test_queries_and_made_up_accept_headers_share_one_copy(nginx):
 
     assert {(response.text, response.headers["Vary"]) for response in responses} == {(responses[0].text, "Accept")}
     assert client.get(link, headers={"Accept": CHROME, "Range": "bytes=12-19"}).content == responses[0].content[12:20]
-    assert problem_of(client.get(link, headers={"Accept": CHROME, "Range": "bytes=9999-"})) == (416, "range-not-satisfiable")
+    assert problem_of(client.get(link, headers={"Accept": CHROME, "Range": "bytes=9999-"})) == (
+        416,
+        "range-not-satisfiable",
+    )
 
 
 @pytest.mark.parametrize("path", ["/i/logo/format:svg", "/s/shop/logo.svg"])
 def test_a_cached_svg_keeps_its_security_headers(nginx, path):
     url = nginx.url + path
-    responses = [client.get(url, headers=headers) for headers in ({}, {"Range": "bytes=0-9"}, {"If-None-Match": '"svg"'})]
+    responses = [
+        client.get(url, headers=headers) for headers in ({}, {"Range": "bytes=0-9"}, {"If-None-Match": '"svg"'})
+    ]
     responses.append(client.head(url))
 
     assert [each.status_code for each in responses] == [200, 206, 304, 200]
@@ -246,20 +273,31 @@ def test_a_cached_svg_keeps_its_security_headers(nginx, path):
 
 @pytest.mark.parametrize("step", ["format:auto", "Format%3A%41uto"])
 def test_the_cache_gives_each_client_the_format_that_the_gateway_would(nginx, step):
-    usual = [CHROME, "image/webp,*/*", "*/*", "IMAGE/WEBP, */*", "image/webp", "image/avif-sequence,*/*", "image/jxl,*/*"]
+    usual = [
+        CHROME,
+        "image/webp,*/*",
+        "*/*",
+        "IMAGE/WEBP, */*",
+        "image/webp",
+        "image/avif-sequence,*/*",
+        "image/jxl,*/*",
+    ]
     weighed = ["image/avif;q=0,*/*", "image/avif;q=0.5,image/webp,*/*", "image/jpeg;q=0,image/webp,*/*"]
     for accept in (usual + weighed) * 2:
         response = client.get(f"{nginx.url}/i/a/{step}", headers={"Accept": accept})
         assert response.json()["formats"] == picture_formats(accept, Format.JPEG, with_jxl=True), accept
 
 
-@pytest.mark.parametrize("path", ["/i/a/expires:1", "/i/a/expires:1:private", "/i/a/%45xpires%3A1", "/i/missing", "/api/v1/images"])
+@pytest.mark.parametrize(
+    "path", ["/i/a/expires:1", "/i/a/expires:1:private", "/i/a/%45xpires%3A1", "/i/missing", "/api/v1/images"]
+)
 def test_links_with_an_end_errors_and_the_api_are_never_cached(nginx, path):
     assert client.get(nginx.url + path).text != client.get(nginx.url + path).text
 
 
 def test_a_certificate_turns_tls_on_with_only_the_usual_key_exchanges(gateway, program, tmp_path):
-    authority, trust = trustme.CA(), ssl.create_default_context()
+    authority = trustme.CA()
+    trust = ssl.create_default_context()
     authority.configure_trust(trust)
     authority.issue_cert("127.0.0.1").private_key_and_cert_chain_pem.write_to_path(tmp_path / "a & b.pem")
     variables = {"TLS_CERT_FILE": str(tmp_path / "a & b.pem"), "KEYCLOAK_ADDRESS": f"127.0.0.1:{gateway}"}

@@ -24,7 +24,9 @@ from tests.support.polling import wait_until
 pytestmark = pytest.mark.slow
 
 HOSTS = {
-    "SOURCES": json.dumps({"host": {"origin": "http://host:1/", "host": "Img.test"}, "other": {"host": None}}, indent=2),
+    "SOURCES": json.dumps(
+        {"host": {"origin": "http://host:1/", "host": "Img.test"}, "other": {"host": None}}, indent=2
+    ),
     "IMGPROXY_HOST": "imgproxy.test",
     "THUMBOR_HOST": "https://thumbor.test:8443/",
     "CLOUDINARY_HOST": "cloudinary.test",
@@ -40,7 +42,11 @@ PLACES = [
     ("img.test", "/i"),
 ]
 # A CLOUDINARY_HOST in config.yaml reaches nginx as one of PICTURE_HOSTS.
-CLOUDINARY_APIS = [("localhost", "/cloudinary/v1_1/shop"), ("cloudinary.test:8443", "/v1_1/shop"), ("more.test", "/v1_1/shop")]
+CLOUDINARY_APIS = [
+    ("localhost", "/cloudinary/v1_1/shop"),
+    ("cloudinary.test:8443", "/v1_1/shop"),
+    ("more.test", "/v1_1/shop"),
+]
 
 
 class Gateway(BaseHTTPRequestHandler):
@@ -71,14 +77,21 @@ class Gateway(BaseHTTPRequestHandler):
 @pytest.fixture(scope="module")
 def gateway():
     with serving(ThreadingHTTPServer(("127.0.0.1", 0), Gateway)) as server:
-        server.asked, server.received = [], 0
+        server.asked = []
+        server.received = 0
         yield server
 
 
 @pytest.fixture(scope="module")
 def nginx(gateway, program, tmp_path_factory):
-    variables = {"NGINX_PROGRAM": program, "LINK_CACHE_SECONDS": "600", "KEYCLOAK_ADDRESS": f"127.0.0.1:{gateway.server_port}"}
-    with nginx_before(gateway.server_port, tmp_path_factory.mktemp("nginx"), one_process=True, **variables, **HOSTS) as running:
+    variables = {
+        "NGINX_PROGRAM": program,
+        "LINK_CACHE_SECONDS": "600",
+        "KEYCLOAK_ADDRESS": f"127.0.0.1:{gateway.server_port}",
+    }
+    with nginx_before(
+        gateway.server_port, tmp_path_factory.mktemp("nginx"), one_process=True, **variables, **HOSTS
+    ) as running:
         yield running
 
 
@@ -92,7 +105,11 @@ def ask(port, host, path, method="GET", **headers):
 
 @pytest.mark.parametrize(("host", "prefix"), PLACES)
 def test_path_query_and_host_arrive_as_they_were_sent(nginx, host, prefix):
-    for rest in ("/a=/rs:fit:9/plain/https://b.test//c%2Fd%2fe%0D%0A%20%25.jpg@webp?f=%41+|&&s=", "//a/./b(c)?", "/" + "a" * 8000):
+    for rest in (
+        "/a=/rs:fit:9/plain/https://b.test//c%2Fd%2fe%0D%0A%20%25.jpg@webp?f=%41+|&&s=",
+        "//a/./b(c)?",
+        "/" + "a" * 8000,
+    ):
         said = ask(nginx.port, host, prefix + rest, Authorization="Bearer a").json()
         assert (said["path"], said["Host"], said["Authorization"]) == (prefix + rest, host, None)
 
@@ -166,7 +183,9 @@ def test_cloudinary_api_gets_its_credentials_and_is_never_cached(nginx, host, pr
     path = f"{prefix}/resources/image/upload/a%2Fb?public_ids[]=c"
     headers = {"Authorization": "Basic a", "X-Forwarded-For": "192.0.2.1"}
 
-    responses = [ask(nginx.port, host, path, method, **headers).json() for method in ("GET", "GET", "DELETE", "OPTIONS")]
+    responses = [
+        ask(nginx.port, host, path, method, **headers).json() for method in ("GET", "GET", "DELETE", "OPTIONS")
+    ]
 
     assert all(said.items() >= {"path": path, "Host": host, **headers}.items() for said in responses)
     assert len({said["response"] for said in responses}) == 4
@@ -214,7 +233,13 @@ def test_nothing_is_kept_by_default_and_no_signature_is_logged(gateway, tmp_path
         assert ask(nginx.port, "img.test", "/secret/a", "TRACE").status_code == 405
 
     log = nginx.process.log.read_text()
-    assert {json.loads(line)["path"] for line in log.splitlines()} == {"/s", "/imgproxy", "/thumbor", "/cloudinary", "/"}
+    assert {json.loads(line)["path"] for line in log.splitlines()} == {
+        "/s",
+        "/imgproxy",
+        "/thumbor",
+        "/cloudinary",
+        "/",
+    }
     assert "secret" not in log
 
 

@@ -1,4 +1,7 @@
-"""Other issuers than Keycloak. The tokens have the claims that the providers' documentation or source lists."""
+"""Other issuers than Keycloak.
+
+The tokens have the claims that the providers' documentation or source lists.
+"""
 
 import json
 
@@ -16,12 +19,37 @@ from tests.conftest import require_services
 from tests.support.oidc_issuer import API, mint, running_issuer
 
 APP = "6e74172b-be56-4843-9ff4-e66a39bb12e3"
-AUTH0 = {"sub": "auth0|123456", "aud": [API, "https://example.auth0.com/userinfo"], "azp": "page", "scope": "openid profile"}
-ENTRA = {"sub": "HKZpfaHyWadeOouYlitjrI-KffTm222X5rrV3xDqfKQ", "aud": APP, "tid": "t", "oid": "o", "ver": "2.0", "roles": ["admin"]}
-COGNITO = {"sub": "aaaaaaaa-bbbb", "token_use": "access", "client_id": APP, "scope": "openid", "cognito:groups": ["admin"]}
-ZITADEL, ZITADEL_ROLES = {"sub": "2231", "aud": [APP], "client_id": "page", "jti": "j"}, "urn:zitadel:iam:org:project:roles"
+AUTH0 = {
+    "sub": "auth0|123456",
+    "aud": [API, "https://example.auth0.com/userinfo"],
+    "azp": "page",
+    "scope": "openid profile",
+}
+ENTRA = {
+    "sub": "HKZpfaHyWadeOouYlitjrI-KffTm222X5rrV3xDqfKQ",
+    "aud": APP,
+    "tid": "t",
+    "oid": "o",
+    "ver": "2.0",
+    "roles": ["admin"],
+}
+COGNITO = {
+    "sub": "aaaaaaaa-bbbb",
+    "token_use": "access",
+    "client_id": APP,
+    "scope": "openid",
+    "cognito:groups": ["admin"],
+}
+ZITADEL = {"sub": "2231", "aud": [APP], "client_id": "page", "jti": "j"}
+ZITADEL_ROLES = "urn:zitadel:iam:org:project:roles"
 GRANTED = {"2019": "shop.example.com"}
-AUTHENTIK_ID = {"sub": "9f86d081", "aud": APP, "acr": "goauthentik.io/providers/oauth2/default", "nonce": "n", "groups": ["admin"]}
+AUTHENTIK_ID = {
+    "sub": "9f86d081",
+    "aud": APP,
+    "acr": "goauthentik.io/providers/oauth2/default",
+    "nonce": "n",
+    "groups": ["admin"],
+}
 AUTHENTIK = AUTHENTIK_ID | {"azp": APP, "uid": "u"}
 
 
@@ -40,7 +68,12 @@ def settings_for(issuer, **more):
     [
         ({"typ": "JWT"}, AUTH0 | {"permissions": ["admin"]}, "permissions", {"admin"}),
         ({"typ": "JWT"}, AUTH0 | {"https://example.com/roles": ["vip"]}, "https://example.com/roles", {"vip"}),
-        ({"typ": "JWT"}, {"sub": "shop@clients", "aud": API, "azp": "shop", "gty": "client-credentials"}, "permissions", set()),
+        (
+            {"typ": "JWT"},
+            {"sub": "shop@clients", "aud": API, "azp": "shop", "gty": "client-credentials"},
+            "permissions",
+            set(),
+        ),
         ({"typ": "at+jwt"}, {"sub": "auth0|1", "aud": API, "client_id": "page", "scope": "a b"}, "scope", {"a", "b"}),
         ({"typ": "JWT"}, ENTRA | {"scp": "use", "azp": APP, "azpacr": "0"}, "roles", {"admin"}),
         ({"typ": "JWT"}, ENTRA | {"azp": "shop", "azpacr": "1"}, "roles", {"admin"}),
@@ -86,7 +119,8 @@ async def test_other_tokens_of_the_issuer_are_refused(issuer):
 
 
 async def test_an_issuer_with_another_name_is_not_trusted_until_that_is_mended(issuer):
-    settings, token = settings_for(issuer, jwks_cooldown_seconds=1e-9), mint({"iss": issuer.url} | AUTH0)
+    settings = settings_for(issuer, jwks_cooldown_seconds=1e-9)
+    token = mint({"iss": issuer.url} | AUTH0)
     issuer.document["issuer"] = f"{issuer.url}{{tenantid}}/v2.0"
     async with open_ports(settings) as ports:
         with pytest.raises(Unavailable):

@@ -129,7 +129,9 @@ async def test_an_invalid_index_is_built_again(url):
         await old_snapshot.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SELECT 1")
         interrupted = asyncio.ensure_future(asyncio.to_thread(upgrade, url))
         await poll(url, BUILDS_THAT_WAIT, 1)
-        await execute(url, "SELECT pg_cancel_backend(pid) FROM pg_stat_progress_create_index WHERE datname = current_database()")
+        await execute(
+            url, "SELECT pg_cancel_backend(pid) FROM pg_stat_progress_create_index WHERE datname = current_database()"
+        )
         with pytest.raises(Unavailable):
             await interrupted
     assert await fetch(url, INVALID_INDEXES) == [(1,)]
@@ -146,7 +148,9 @@ async def test_the_build_of_a_killed_run_is_waited_for(url, logs):
     await execute(url, "UPDATE alembic_version SET version_num = '0040'; DROP INDEX images_job_turn")
     async with transaction(url) as old_snapshot:
         await old_snapshot.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SELECT 1")
-        orphan = asyncio.ensure_future(execute(url, "CREATE INDEX CONCURRENTLY IF NOT EXISTS images_job_turn ON images (turn, id)"))
+        orphan = asyncio.ensure_future(
+            execute(url, "CREATE INDEX CONCURRENTLY IF NOT EXISTS images_job_turn ON images (turn, id)")
+        )
         await poll(url, BUILDS_THAT_WAIT, 1)
         built = await fetch(url, "SELECT 'images_job_turn'::regclass::oid")
         async with migrating(url):
@@ -184,7 +188,8 @@ async def test_runs_that_are_interrupted_after_each_commit_give_the_same_databas
         monkeypatch.setattr(online, "commit", interrupted_commit)
 
     # Each run gets one commit further into the revision than the run before.
-    commits, interruptions = 1, 0
+    commits = 1
+    interruptions = 0
     while (before := await fetch(url, "SELECT version_num FROM alembic_version")) != [(head_revision(),)]:
         interrupt_after(commits)
         with pytest.raises(Unavailable):
@@ -198,7 +203,8 @@ async def test_runs_that_are_interrupted_after_each_commit_give_the_same_databas
 
 async def test_a_key_that_changes_while_it_is_copied_has_only_its_new_folders(url, logs, monkeypatch):
     await upgrade_to(url, "0021")
-    loop, in_batches = asyncio.get_running_loop(), online.in_batches
+    loop = asyncio.get_running_loop()
+    in_batches = online.in_batches
     monkeypatch.setattr(online, "PROGRESS_SECONDS", 0)
     moving = await asyncpg.connect(url)
 
@@ -218,6 +224,9 @@ async def test_a_key_that_changes_while_it_is_copied_has_only_its_new_folders(ur
         finally:
             await moving.close()
 
-    assert await fetch(url, "SELECT folder, count(*) FROM image_folders GROUP BY 1 ORDER BY 1") == [("", 60), ("new/", 60)]
+    assert await fetch(url, "SELECT folder, count(*) FROM image_folders GROUP BY 1 ORDER BY 1") == [
+        ("", 60),
+        ("new/", 60),
+    ]
     progress = [(each["done"], each["total"]) for each in logs if each["event"] == "migration is going through rows"]
     assert progress == [(20, 30), (30, 30)] * 2  # keys, and then texts

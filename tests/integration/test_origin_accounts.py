@@ -24,7 +24,9 @@ SECRET = "of-the-account"
 
 def by_command(name, sources, admin, folder):
     keys = {"MINIO_ADMIN_ACCESS_KEY": "minioadmin", "MINIO_ADMIN_SECRET_KEY": "minioadmin", "MINIO_SECRET_KEY": SECRET}
-    ended = run_command("accounts", environment=keys | {"MINIO_ACCESS_KEY": name, "S3_BUCKET_NAME": name, "SOURCES": sources})
+    ended = run_command(
+        "accounts", environment=keys | {"MINIO_ACCESS_KEY": name, "S3_BUCKET_NAME": name, "SOURCES": sources}
+    )
     assert ended.returncode == 0, ended.stderr
 
 
@@ -42,11 +44,18 @@ def by_script(name, sources, admin, folder):
 @pytest.mark.parametrize(("make", "as_json"), [(by_command, True), (by_script, True), (by_script, False)])
 def test_the_account_reads_an_origin_and_nothing_beside_it(settings, tmp_path, make, as_json):
     require_services(settings)
-    name, store = f"made{uuid4().hex[:12]}", object_store(settings)
+    name = f"made{uuid4().hex[:12]}"
+    store = object_store(settings)
     bucket = f"{name}-shop"
-    sources = {"a": {"origin": f"s3://{bucket}/a b/"}, "b": {"origin": "https://b.test/"}, "c": {"origin": f"s3://{bucket}/c"}}
+    sources = {
+        "a": {"origin": f"s3://{bucket}/a b/"},
+        "b": {"origin": "https://b.test/"},
+        "c": {"origin": f"s3://{bucket}/c"},
+    }
     pairs = f"a=s3://{bucket}/a b/ , b=https://b.test/\nc=s3://{bucket}/c\n"
-    admin = MinioAdmin(endpoint=settings.minio_endpoint, credentials=StaticProvider("minioadmin", "minioadmin"), secure=False)
+    admin = MinioAdmin(
+        endpoint=settings.minio_endpoint, credentials=StaticProvider("minioadmin", "minioadmin"), secure=False
+    )
     with ExitStack() as cleanup:
         for each in (name, bucket):
             store.make_bucket(each)

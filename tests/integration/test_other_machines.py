@@ -30,7 +30,9 @@ pytestmark = pytest.mark.slow
 def test_windows_gets_one_line(command):
     program = "import sys; sys.platform = 'win32'; sys.modules['fcntl'] = None; import cli; cli.start()"
 
-    ended = subprocess.run([sys.executable, "-c", program, command], cwd=ROOT, capture_output=True, text=True, check=False)
+    ended = subprocess.run(
+        [sys.executable, "-c", program, command], cwd=ROOT, capture_output=True, text=True, check=False
+    )
 
     assert (ended.returncode, ended.stdout, ended.stderr.count("\n")) == (1, "", 1)
     assert "WSL or Docker" in ended.stderr
@@ -80,7 +82,8 @@ async def test_avif_needs_only_pillow(tmp_path, monkeypatch):
     """Python 3.15 has no pillow-avif-plugin, and an upgrade with pip leaves it installed elsewhere."""
     (tmp_path / "pillow_avif.py").write_text("raise RuntimeError('the plugin was imported')")
     monkeypatch.syspath_prepend(tmp_path)
-    frames, source = [photo(64, 48), photo(64, 48).rotate(180)], io.BytesIO()
+    frames = [photo(64, 48), photo(64, 48).rotate(180)]
+    source = io.BytesIO()
     frames[0].save(source, "AVIF", save_all=True, append_images=frames[1:], duration=100)
     target = ResultBuffer(pytest.fail)
 
@@ -93,7 +96,10 @@ async def test_avif_needs_only_pillow(tmp_path, monkeypatch):
 
 
 async def test_passed_socket_stays_open_until_it_has_arrived(monkeypatch):
-    pairs, open_at_send, make_pair, send = [], [], socket.socketpair, socket.send_fds
+    pairs = []
+    open_at_send = []
+    make_pair = socket.socketpair
+    send = socket.send_fds
 
     def noted_send(*arguments):
         open_at_send.append(pairs[-1][1].fileno() >= 0)
@@ -109,9 +115,14 @@ async def test_passed_socket_stays_open_until_it_has_arrived(monkeypatch):
         assert pairs[-1][1].fileno() == -1
 
 
-@pytest.mark.parametrize(("minors", "chosen", "warns"), [((15, 13), 13, False), ((15,), 15, True), ((12, 14), 12, False)])
+@pytest.mark.parametrize(
+    ("minors", "chosen", "warns"), [((15, 13), 13, False), ((15,), 15, True), ((12, 14), 12, False)]
+)
 def test_setup_prefers_a_python_with_all_wheels(minors, chosen, warns, tmp_path):
-    """The first of these Pythons is `python3`. Each only pretends its version, and stops the setup at the first real work."""
+    """The first of these Pythons is `python3`.
+
+    Each only pretends its version, and stops the setup at the first real work.
+    """
     shutil.copytree(ROOT / "requirements", tmp_path / "requirements")
     for name in ("scripts/setup", "scripts/lib/install_simd_kernels.py", "pyproject.toml", "client/pyproject.toml"):
         (tmp_path / name).parent.mkdir(exist_ok=True)
@@ -127,7 +138,9 @@ def test_setup_prefers_a_python_with_all_wheels(minors, chosen, warns, tmp_path)
         (tools / f"python3.{minor}").chmod(0o755)
     (tools / "python3").symlink_to(f"python3.{minors[0]}")
 
-    ended = subprocess.run([tmp_path / "scripts/setup"], env={"PATH": str(tools)}, capture_output=True, text=True, check=False)
+    ended = subprocess.run(
+        [tmp_path / "scripts/setup"], env={"PATH": str(tools)}, capture_output=True, text=True, check=False
+    )
 
     assert ended.stdout == f"{chosen}\n", ended.stderr
     assert ("resvg has no wheel" in ended.stderr) is warns

@@ -24,8 +24,14 @@ _JAPANESE = (
 async def test_fonts_that_are_not_embedded_have_substitutes(tmp_path):
     (tmp_path / "Heavy.ttf").write_bytes((files("font_source_sans_pro") / "files/SourceSansPro-Black.ttf").read_bytes())
     names = "Helvetica", "Times-Roman", "Courier", "ZapfDingbats", "Unheard", "Heavy"
-    polish = text_page("/Subtype /Type1 /BaseFont /Helvetica /Encoding <</Differences [129 /aogonek /zdotaccent]>>", "<8182>")
-    data = pdf(*(text_page(f"/Subtype /Type1 /BaseFont /{name}") for name in names), text_page(_JAPANESE, "<65e5672c3042>"), polish)
+    polish = text_page(
+        "/Subtype /Type1 /BaseFont /Helvetica /Encoding <</Differences [129 /aogonek /zdotaccent]>>", "<8182>"
+    )
+    data = pdf(
+        *(text_page(f"/Subtype /Type1 /BaseFont /{name}") for name in names),
+        text_page(_JAPANESE, "<65e5672c3042>"),
+        polish,
+    )
     ink = []
     async with RenderPool(Settings(worker_processes=1, fonts_dir=tmp_path)) as pool:
         assert await pool.measure(data, "owner", 3, page=2) == Measured(width=400, height=200, pages=8)
@@ -50,6 +56,8 @@ async def test_a_costly_page_fails_alone(tmp_path):
     async with RenderPool(Settings(worker_processes=1, render_memory_bytes=256 << 20)) as pool:
         for number, seconds, code in ((2, 0.3, FailureCode.TIME_LIMIT), (3, None, FailureCode.MEMORY_LIMIT)):
             with pytest.raises(PictureRefused) as raised:
-                await pool.render(data, tmp_path / "out", parse(f"page:{number}|resize:2000"), "owner", cpu_seconds=seconds)
+                await pool.render(
+                    data, tmp_path / "out", parse(f"page:{number}|resize:2000"), "owner", cpu_seconds=seconds
+                )
             assert raised.value.failure_code is code
         assert (await pool.render(data, tmp_path / "out", parse("page:1"), "owner")).width == 400

@@ -101,7 +101,9 @@ async def test_a_picture_that_takes_too_much_computing_is_refused_and_the_next_i
         await render(tmp_path / "next")
 
 
-async def test_a_picture_that_takes_too_long_to_share_is_refused_at_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_picture_that_takes_too_long_to_share_is_refused_at_once(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("worker.pool.renderer.SHARE", f"{obey.__module__}:obey")
     monkeypatch.setattr("worker.pool.renderer.HANG_FACTOR", 200)
 
@@ -118,7 +120,9 @@ async def test_a_picture_is_not_to_blame_for_a_busy_machine(tmp_path: Path) -> N
         await render(tmp_path / "pause")
 
 
-async def test_a_hanging_child_is_ended_and_the_next_picture_is_rendered(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_hanging_child_is_ended_and_the_next_picture_is_rendered(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async with _open(render_seconds=0.1) as render:
         rendering = render(tmp_path / "hang")
         pid = await _pid(tmp_path / "hang")
@@ -180,20 +184,30 @@ async def test_no_secret_setting_reaches_a_child(tmp_path: Path, monkeypatch: py
 
 @pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
 def test_a_child_has_only_its_own_socket_and_keeps_no_file(tmp_path: Path) -> None:
-    """With its server's sockets, it could take the requests for other children. uvloop leaves a second copy of one open."""
+    """With its server's sockets, it could take the requests for other children.
+
+    uvloop leaves a second copy of one open.
+    """
 
     async def open_in_child() -> list[str]:
         async with RenderPool(load(worker_processes=1), obey) as pool:
             _, pid = await _pids_for(pool, tmp_path, "ab")
             return [str(each.readlink()) for each in Path(f"/proc/{pid}/fd").iterdir()]
 
-    files = [name for name in uvloop.run(open_in_child()) if not name.startswith(("/dev/null", "pipe:")) and "statm" not in name]
+    files = [
+        name
+        for name in uvloop.run(open_in_child())
+        if not name.startswith(("/dev/null", "pipe:")) and "statm" not in name
+    ]
 
     assert [name.partition(":")[0] for name in files] == ["socket"]
 
 
 async def _pids_for(pool: RenderPool, folder: Path, owners: str, order: str = "source") -> list[int]:
-    """Renders for one owner after another. Each letter is an owner."""
+    """Renders for one owner after another.
+
+    Each letter is an owner.
+    """
     pids = []
     for owner in owners:
         await pool.render(_order(folder / order), folder / "target", STEPS, owner)
@@ -202,7 +216,10 @@ async def _pids_for(pool: RenderPool, folder: Path, owners: str, order: str = "s
 
 
 def _counts() -> list[float]:
-    used = (REGISTRY.get_sample_value("image_processor_children_used_total", {"process": each}) for each in ("new", "reused"))
+    used = (
+        REGISTRY.get_sample_value("image_processor_children_used_total", {"process": each})
+        for each in ("new", "reused")
+    )
     return [*used, REGISTRY.get_sample_value("image_processor_children_kept")]
 
 
@@ -269,7 +286,9 @@ asyncio.run(main())
 
 
 def test_a_started_worker_has_one_fork_server_no_render_process_and_no_decoder() -> None:
-    done = subprocess.run([sys.executable, "-c", _STARTED_WORKER], cwd=Path(__file__).parents[2], capture_output=True, text=True)
+    done = subprocess.run(
+        [sys.executable, "-c", _STARTED_WORKER], cwd=Path(__file__).parents[2], capture_output=True, text=True
+    )
 
     assert done.stdout.splitlines()[-1:] == ["[]"], done.stderr
 
@@ -310,7 +329,8 @@ async def test_killed_renders_are_repeated_one_by_one_after_their_neighbour(tmp_
 
 async def test_cancelling_a_killed_render_frees_all_slots(tmp_path: Path) -> None:
     async with _open(worker_processes=2) as render:
-        victim, neighbour = render(tmp_path / "hang"), render(tmp_path / "wait")
+        victim = render(tmp_path / "hang")
+        neighbour = render(tmp_path / "wait")
         await _kill_beside_others(tmp_path / "hang")
 
         victim.cancel()
@@ -321,16 +341,21 @@ async def test_cancelling_a_killed_render_frees_all_slots(tmp_path: Path) -> Non
         await neighbour
 
 
-async def test_a_render_that_is_killed_alone_too_names_the_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_render_that_is_killed_alone_too_names_the_memory(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("worker.pool.renderer.usable_bytes", lambda: 512 << 20)
     source = tmp_path / "hang"
     async with _open() as render:
-        rendering, pid = render(source), await _pid(source)
+        rendering = render(source)
+        pid = await _pid(source)
         assert Path(f"/proc/{pid}/oom_score_adj").read_bytes() == b"1000\n"
 
         with capture_logs() as lines:
             os.kill(pid, signal.SIGKILL)
-            await asyncio.to_thread(wait_until, lambda: int(_target_of(source).read_bytes() or pid) != pid, "another child")
+            await asyncio.to_thread(
+                wait_until, lambda: int(_target_of(source).read_bytes() or pid) != pid, "another child"
+            )
             os.kill(await _pid(source), signal.SIGKILL)
             with pytest.raises(RenderInterrupted, match="container or machine has 512 MiB") as interrupted:
                 await rendering
@@ -360,7 +385,8 @@ async def test_killing_idle_children_costs_no_picture_anything(tmp_path: Path, *
 
 
 async def test_killing_the_fork_server_ends_its_children_and_costs_no_picture_anything(tmp_path: Path) -> None:
-    others, sources = tree(os.getpid()), [tmp_path / "wait:1", tmp_path / "wait:2"]
+    others = tree(os.getpid())
+    sources = [tmp_path / "wait:1", tmp_path / "wait:2"]
     async with _open(worker_processes=2) as render:
         # given two children at work, which have written more than their results will have
         renders = [render(source) for source in sources]
@@ -499,7 +525,9 @@ async def test_two_processes_render_the_same_as_one_and_leave_no_other_file(tmp_
             )
 
         assert {path.name for path in folder.iterdir()} == {*sources, *(f"{name}.target" for name in sources)}
-        found.append([(each, _target_of(folder / name).read_bytes()) for each, name in zip(rendered, sources, strict=True)])
+        found.append(
+            [(each, _target_of(folder / name).read_bytes()) for each, name in zip(rendered, sources, strict=True)]
+        )
 
     assert found[0] == found[1]
     assert {(each.width, each.height, each.content_type) for each, _ in found[0]} == {(80, 45, "image/jpeg")}
@@ -520,7 +548,8 @@ async def test_many_pictures_at_once_are_all_rendered(tmp_path: Path) -> None:
         await asyncio.gather(*(render(tmp_path / str(number)) for number in range(200)))
 
 
-# The worker as a process of its own, in a process group of its own: it renders until told to stop, then says how it went.
+# The worker as a process of its own, in a process group of its own: it renders until told to stop, then says how it
+# went.
 _WORKER = """
 import asyncio, signal, sys
 from pathlib import Path

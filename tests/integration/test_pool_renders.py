@@ -1,4 +1,7 @@
-"""What becomes of one render in a real child process: its refusal, its memory and its errors. The tests share their pools."""
+"""What becomes of one render in a real child process: its refusal, its memory and its errors.
+
+The tests share their pools.
+"""
 
 import asyncio
 import ctypes
@@ -49,7 +52,10 @@ async def scripted_pool() -> AsyncIterator[RenderPool]:
 
 @pytest.fixture
 def render(scripted_pool: RenderPool, owner: str) -> Render:
-    """Returns a function that has a child do what a source's name says. The target is beside the source."""
+    """Returns a function that has a child do what a source's name says.
+
+    The target is beside the source.
+    """
 
     async def render(source: Path) -> Rendered:
         await asyncio.to_thread(source.write_text, source.name, encoding="ascii")
@@ -59,9 +65,14 @@ def render(scripted_pool: RenderPool, owner: str) -> Render:
 
 
 def _three_hundred_frames(kind: Format) -> bytes:
-    """Repeats two encoded frames, which is quicker than encoding all. A PNG numbers its frames, so it gets all."""
+    """Repeats two encoded frames, which is quicker than encoding all.
+
+    A PNG numbers its frames, so it gets all.
+    """
     count = 300 if kind is Format.PNG else 2
-    frames = (Frame(image=Image.new("RGB", (500, 500), (number * 97 % 256, 90, 0)), duration_ms=40) for number in range(count))
+    frames = (
+        Frame(image=Image.new("RGB", (500, 500), (number * 97 % 256, 90, 0)), duration_ms=40) for number in range(count)
+    )
     file = bytes(encode(frames, kind, 30, count=count, loops=0))
     if kind is Format.GIF:
         return file[:-1] + file[file.index(b"!\xf9\x04") : -1] * 149 + b";"
@@ -84,7 +95,8 @@ async def test_a_refusal_comes_back_with_its_code_and_words(pool: RenderPool, ow
 async def test_several_renders_share_a_decoded_picture_and_a_damaged_one_is_refused_by_each(
     pool: RenderPool, owner: str, tmp_path: Path
 ) -> None:
-    whole, damaged = tmp_path / "whole", tmp_path / "damaged"
+    whole = tmp_path / "whole"
+    damaged = tmp_path / "damaged"
     whole.write_bytes(photo_jpeg(1600, 1200))
     damaged.write_bytes(photo_jpeg(1600, 1200)[:-9000])
 
@@ -99,7 +111,9 @@ async def test_several_renders_share_a_decoded_picture_and_a_damaged_one_is_refu
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only there memory is limited")
-async def test_the_avif_encoder_meets_the_memory_limit_without_a_crash(pool: RenderPool, owner: str, tmp_path: Path) -> None:
+async def test_the_avif_encoder_meets_the_memory_limit_without_a_crash(
+    pool: RenderPool, owner: str, tmp_path: Path
+) -> None:
     source = tmp_path / "source"
     Image.new("RGBA", (3750, 3750), (10, 200, 30, 128)).save(source, "PNG")
 
@@ -108,7 +122,9 @@ async def test_the_avif_encoder_meets_the_memory_limit_without_a_crash(pool: Ren
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only there memory is limited")
-async def test_a_webp_whose_transparency_meets_the_memory_limit_is_refused(pool: RenderPool, owner: str, tmp_path: Path) -> None:
+async def test_a_webp_whose_transparency_meets_the_memory_limit_is_refused(
+    pool: RenderPool, owner: str, tmp_path: Path
+) -> None:
     source = tmp_path / "source"
     Image.merge("LA", [Image.effect_noise((48, 36), 90)] * 2).convert("RGBA").save(source, "PNG")
 

@@ -74,7 +74,9 @@ async def test_a_read_on_a_silent_connection_is_repeated_and_drops_the_others(da
     async with proxied(database, 6) as (store, proxy):
         proxy.silence_old()
 
-        assert (await store.get(uuid4()) if is_prepared else (await store.database.execute(select(1).limit(0))).first()) is None
+        assert (
+            await store.get(uuid4()) if is_prepared else (await store.database.execute(select(1).limit(0))).first()
+        ) is None
         await asyncio.gather(*(store.add(image(), HOUR) for _ in range(8)))
 
 
@@ -190,10 +192,13 @@ async def sessions_of(store, calls, seconds):
 
 @pytest.mark.parametrize("left", [1, 3])
 async def test_calls_wait_for_the_connections_that_are_left(database, left):
-    role, parts = f"test_{uuid4().hex}", urlsplit(database)
+    role = f"test_{uuid4().hex}"
+    parts = urlsplit(database)
     await execute(database, f"CREATE ROLE {role} LOGIN PASSWORD 'secret' CONNECTION LIMIT {left}")
     try:
-        async with opened(parts._replace(netloc=f"{role}:secret@{parts.netloc.rpartition('@')[2]}").geturl(), 10, 60) as store:
+        async with opened(
+            parts._replace(netloc=f"{role}:secret@{parts.netloc.rpartition('@')[2]}").geturl(), 10, 60
+        ) as store:
             await sessions_of(store, 1, 0)
             assert len(await sessions_of(store, 30 * left, 0.04)) <= left
     finally:
@@ -244,7 +249,9 @@ async def test_commands_that_only_read_work_on_a_replica(database, postgres_url)
     setting = f"ALTER DATABASE {urlsplit(database).path[1:]} SET default_transaction_read_only = "
     await execute(postgres_url, setting + "on")
     try:
-        command = partial(asyncio.to_thread, run_with_ports, load(postgres_url=database), lambda ports: ports.images.job(uuid4()))
+        command = partial(
+            asyncio.to_thread, run_with_ports, load(postgres_url=database), lambda ports: ports.images.job(uuid4())
+        )
         assert await command(only_reads=True) is None
         with pytest.raises(Unavailable):
             await command()

@@ -27,7 +27,10 @@ async def ask(store, query):
 @pytest.mark.parametrize(
     ("query", "without_effect"),
     [
-        ("channel_binding=disable&gssencmode=disable&connect_timeout=10&keepalives=1&target_session_attrs=read-write", []),
+        (
+            "channel_binding=disable&gssencmode=disable&connect_timeout=10&keepalives=1&target_session_attrs=read-write",
+            [],
+        ),
         ("channel_binding=prefer&gssencmode=prefer&sslsni=1", ["channel_binding", "gssencmode", "sslsni"]),
         ("pgbouncer=true&connection_limit=1&schema=public&ssl=false&", ["connection_limit", "schema"]),
     ],
@@ -41,7 +44,10 @@ async def test_a_parameter_is_honoured_or_named_at_the_start(database, query, wi
 
 async def test_settings_reach_the_server(database):
     async with opened(f"{database}?fallback_application_name=a%26b&options=-c%20lock_timeout%3D7s") as store:
-        assert await ask(store, "SELECT current_setting('application_name'), current_setting('lock_timeout')") == ("a&b", "7s")
+        assert await ask(store, "SELECT current_setting('application_name'), current_setting('lock_timeout')") == (
+            "a&b",
+            "7s",
+        )
 
 
 @pytest.mark.parametrize("name", ["sslmodus", "lock_timeout", "connect_timeout", "keepalives", "channel_binding"])
@@ -52,11 +58,17 @@ async def test_a_wrong_parameter_is_named(database, name):
 
 
 async def test_keepalives_are_set_on_the_socket(database):
-    async with opened(f"{database}?keepalives_interval=11&keepalives_count=3") as store, store.connected() as connection:
+    async with (
+        opened(f"{database}?keepalives_interval=11&keepalives_count=3") as store,
+        store.connected() as connection,
+    ):
         used = socket_of((await connection.get_raw_connection()).driver_connection)
 
         assert used.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
-        assert [used.getsockopt(socket.IPPROTO_TCP, each) for each in (socket.TCP_KEEPINTVL, socket.TCP_KEEPCNT)] == [11, 3]
+        assert [used.getsockopt(socket.IPPROTO_TCP, each) for each in (socket.TCP_KEEPINTVL, socket.TCP_KEEPCNT)] == [
+            11,
+            3,
+        ]
 
 
 async def test_connect_timeout_ends_the_wait():

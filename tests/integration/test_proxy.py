@@ -30,7 +30,9 @@ REALM = "/realms/ImageProcessor"
 
 
 def _blocks_of(document: str, language: str = "nginx") -> str:
-    return "".join(re.findall(rf"```{language}\n(.*?)```", (ROOT / "docs" / document).read_text(encoding="utf-8"), re.DOTALL))
+    return "".join(
+        re.findall(rf"```{language}\n(.*?)```", (ROOT / "docs" / document).read_text(encoding="utf-8"), re.DOTALL)
+    )
 
 
 @pytest.fixture
@@ -55,7 +57,9 @@ def test_a_login_gets_through_with_all_files_of_its_page(proxy: httpx.Client) ->
 
     assert {proxy.get(path).status_code for path in _files_of(page)} == {200}
     styles = {path: proxy.get(path).text for path in _files_of(page) if path.endswith(".css")}
-    used = {urljoin(path, url) for path, text in styles.items() for url in re.findall(r"url\(['\"]?([\w./-]+)['\")]", text)}
+    used = {
+        urljoin(path, url) for path, text in styles.items() for url in re.findall(r"url\(['\"]?([\w./-]+)['\")]", text)
+    }
     assert {path: proxy.head(path).status_code for path in used} == dict.fromkeys(used, 200) != {}
     assert code_after(proxy, page, "user", "password")
 
@@ -95,7 +99,9 @@ def test_what_a_login_does_not_need_never_reaches_keycloak(proxy: httpx.Client) 
     responses = {path: proxy.get(path) for path in paths}
 
     assert [
-        path for path, response in responses.items() if response.status_code != 404 or "problem:not-found" not in response.text
+        path
+        for path, response in responses.items()
+        if response.status_code != 404 or "problem:not-found" not in response.text
     ] == []
 
 
@@ -126,7 +132,9 @@ def _flood_of_the_firewall(folder: Path, flood: str) -> dict[str, float]:
     (folder / "rules").write_text(_blocks_of("operations/proxy.md", "nftables"), encoding="utf-8")
     # Twice, as after a change.
     script = f'"{NFT}" -f "$1" && "{NFT}" -f "$1" && "{sys.executable}" -m tests.support.connection_flood {flood}'
-    return dict(json.loads(subprocess.check_output([*IN_A_NAMESPACE, "sh", "-c", script, "-", folder / "rules"], cwd=ROOT)))
+    return dict(
+        json.loads(subprocess.check_output([*IN_A_NAMESPACE, "sh", "-c", script, "-", folder / "rules"], cwd=ROOT))
+    )
 
 
 def test_the_firewall_limits_the_open_connections_of_each_address(tmp_path: Path) -> None:

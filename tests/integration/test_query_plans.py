@@ -1,7 +1,8 @@
 """How the databases come to the rows: every statement of the stores, as they send it, finds what it needs in an index.
 
-On PostgreSQL the plan is the one that a connection comes to keep, over 100,000 rows with statistics, run with EXPLAIN ANALYZE: what
-is held against a limit is how many rows were read, so that a sort or a filter over many rows is found out, too.
+On PostgreSQL the plan is the one that a connection comes to keep, over 100,000 rows with statistics, run with EXPLAIN
+ANALYZE: what is held against a limit is how many rows were read, so that a sort or a filter over many rows is found
+out, too.
 """
 
 import sqlite3
@@ -56,7 +57,8 @@ Call = Callable[[SqlStores], Awaitable[object]]
 class Explained:
     """`plan` is the one that a connection comes to keep for a statement; `rows_read` what it reads, of the table or an index.
 
-    `is_kept` is false if PostgreSQL plans each call again."""
+    `is_kept` is false if PostgreSQL plans each call again.
+    """
 
     plan: str
     rows_read: float
@@ -105,14 +107,17 @@ async def _explain(connection: Any, name: str, statement: str, parameters: tuple
 
 def _rows_read(lines: list[str]) -> list[float]:
     """Records what each scan found and what it discarded."""
-    found, inside = [], False
+    found = []
+    inside = False
     for line in lines:
         if "->" in line or line == lines[0]:
             # `one_row` is InIndexOrder's constant, which is in no table.
             inside = " Scan " in line and "(never executed)" not in line and " one_row" not in line
             if inside:
                 actual = line.rpartition("(actual ")[2]
-                found.append(float(actual.partition("rows=")[2].split()[0]) * float(actual.partition("loops=")[2].rstrip(")")))
+                found.append(
+                    float(actual.partition("rows=")[2].split()[0]) * float(actual.partition("loops=")[2].rstrip(")"))
+                )
         elif inside and "Rows Removed by" in line:
             found.append(float(line.rpartition(" ")[2]))
     return found
@@ -143,11 +148,15 @@ SELECT 'owner-' || n % 200, n::text, '1', gen_random_uuid(), now() - n * interva
 
 def id_of(number: int) -> UUID:
     """Of the image of that number."""
-    return UUID(f"{1_700_000_000_000 + number * 1000:012x}70008{md5(str(number).encode()).hexdigest()[:15]}")  # noqa: S324 - as in the rows above
+    # as in the rows above
+    return UUID(f"{1_700_000_000_000 + number * 1000:012x}70008{md5(str(number).encode()).hexdigest()[:15]}")  # noqa: S324
 
 
 async def set_triggers(url: str, action: str, *names: str) -> None:
-    """Enables or disables triggers of `images`. Those for texts and totals take most of the time of a bulk insert."""
+    """Enables or disables triggers of `images`.
+
+    Those for texts and totals take most of the time of a bulk insert.
+    """
     await execute(url, "ALTER TABLE images " + ", ".join(f"{action} TRIGGER images_{name}" for name in names))
 
 
@@ -155,8 +164,9 @@ async def set_triggers(url: str, action: str, *names: str) -> None:
 def template() -> Iterator[str]:
     """A migrated database on a server that does nothing else.
 
-    Autovacuum's snapshots, which other databases' transactions make older, would keep a test's VACUUM from marking pages as
-    visible. The planner then avoids index-only scans."""
+    Autovacuum's snapshots, which other databases' transactions make older, would keep a test's VACUUM from marking
+    pages as visible. The planner then avoids index-only scans.
+    """
     with own_server("autovacuum=off") as server:
         yield server.url
 
@@ -173,7 +183,10 @@ async def large(template: str) -> AsyncIterator[str]:
 
 @pytest.fixture
 async def empty(template: str) -> AsyncIterator[str]:
-    """A migrated database for one test, which needs rows and statistics of its own. It keeps no texts and no usage."""
+    """A migrated database for one test, which needs rows and statistics of its own.
+
+    It keeps no texts and no usage.
+    """
     async with postgres_database(template, template) as url:
         await set_triggers(url, "DISABLE", "texts_added", "texts_changed", "totals_added", "totals_changed")
         yield url
@@ -255,7 +268,9 @@ async def test_a_deletion_finds_the_image_and_its_key(large: str) -> None:
 async def test_without_the_index_of_what_is_due_everything_would_be_read(large: str, deleted: bool) -> None:
     # so that the tests here are known to see it
     [found] = await explained(
-        large, lambda store: store.take_due(10, HOUR, deleted=deleted), without="images_dispatch_at, images_owner_dispatch_at"
+        large,
+        lambda store: store.take_due(10, HOUR, deleted=deleted),
+        without="images_dispatch_at, images_owner_dispatch_at",
     )
     assert found.rows_read > 90_000
 
@@ -288,7 +303,9 @@ async def test_what_an_owner_has_stored_is_read_from_the_totals(large: str) -> N
 async def test_a_sources_bytes_are_added_up_and_freed_by_their_index(empty: str) -> None:
     of_source = "queued_at, by_source, asked_by, upload_id, result_size_bytes, charged_to, use_score)"
     values = "n), true, 'link', md5(n::text)::uuid, n, 'shop-' || n % 2, n % 30\nFROM ("
-    await execute(empty, _MANY_ROWS.replace("100000", "20000").replace("queued_at)", of_source).replace("n)\nFROM (", values))
+    await execute(
+        empty, _MANY_ROWS.replace("100000", "20000").replace("queued_at)", of_source).replace("n)\nFROM (", values)
+    )
     await execute(empty, "VACUUM ANALYZE images")
 
     [added_up] = await explained(empty, lambda store: store.charged_bytes("shop-0"))
@@ -337,7 +354,8 @@ async def test_the_trash_and_earlier_versions_are_found_by_their_indexes(large: 
 
     [old] = await explained(large, lambda store: store.trashed_before(datetime.now(UTC), 100))
     [linked] = await explained(large, lambda store: store.rendition(id_of(500), ""))
-    await execute(large, f"UPDATE images SET key = 'before' WHERE id = '{id_of(900)}'")  # noqa: S608 - the test's own id
+    # the test's own id
+    await execute(large, f"UPDATE images SET key = 'before' WHERE id = '{id_of(900)}'")  # noqa: S608
     moving = await explained(large, move)
 
     assert "images_trashed" in old.plan
@@ -360,7 +378,8 @@ BY_FOLDER: list[tuple[dict[str, Any], int]] = [
     ),
     *(({"key_prefix": prefix}, FEW_KEYS + 100) for prefix in ("arch", "products")),
     ({"key_prefix": "p"}, FEW_KEYS + 2 * NEXT_IMAGES + 100),
-    ({"key_prefix": "archive/", "status": ImageStatus.COMPLETED, "name": "cat"}, 50 + 5 * COMMON_HITS),  # and the sample
+    # and the sample
+    ({"key_prefix": "archive/", "status": ImageStatus.COMPLETED, "name": "cat"}, 50 + 5 * COMMON_HITS),
     ({"key_prefix": "archive/", "status": ImageStatus.FAILED}, 50),
     ({"key_prefix": "archive/", "tags": ["common"]}, 300),
     ({"key_prefix": "products/", "tags": ["rare"]}, 300),
@@ -395,15 +414,21 @@ async def test_folders_and_hashes_are_found_without_reading_other_images(empty: 
 
 OF_THE_TRASH: list[Call] = [
     methodcaller("page", ListFilter(owner=owner, status=status, trashed=True), before=before, limit=21)
-    for owner, status, before in (("owner-0", None, None), ("owner-0", ImageStatus.COMPLETED, uuid7()), (None, None, uuid7()))
+    for owner, status, before in (
+        ("owner-0", None, None),
+        ("owner-0", ImageStatus.COMPLETED, uuid7()),
+        (None, None, uuid7()),
+    )
 ]
 COUNTING = methodcaller("tag_counts", owner="owner-0", after=None, limit=101, earlier=False)
 
 
 async def test_the_trash_and_earlier_versions_are_found_without_reading_other_images(empty: str) -> None:
     await execute(empty, _MANY_ROWS.replace("100000", "10000").replace("n % 200", "0"))
-    await execute(empty, f"UPDATE images SET trashed_at = now(), tags = '[\"a\"]' WHERE id < '{id_of(10)}'")  # noqa: S608 - a constant
-    await execute(empty, f"UPDATE images SET former_key = 'a', tags = '[\"a\"]' WHERE id > '{id_of(9990)}'")  # noqa: S608 - a constant
+    # a constant
+    await execute(empty, f"UPDATE images SET trashed_at = now(), tags = '[\"a\"]' WHERE id < '{id_of(10)}'")  # noqa: S608
+    # a constant
+    await execute(empty, f"UPDATE images SET former_key = 'a', tags = '[\"a\"]' WHERE id > '{id_of(9990)}'")  # noqa: S608
     await execute(empty, "VACUUM ANALYZE")
     for call in (*OF_THE_TRASH, COUNTING):
         [found] = await explained(empty, call)
@@ -470,7 +495,9 @@ async def test_a_page_of_all_owners_reads_the_primary_key(large: str, before: UU
 async def test_a_page_of_one_status_never_reads_everything_to_find_a_few(
     large: str, owner: str | None, status: ImageStatus
 ) -> None:
-    found = await explained(large, lambda store: store.page(ListFilter(owner=owner, status=status), before=None, limit=21))
+    found = await explained(
+        large, lambda store: store.page(ListFilter(owner=owner, status=status), before=None, limit=21)
+    )
     assert "Seq Scan" not in "".join(each.plan for each in found)
     # of 100,000; the most is what one owner has, and all that wait, to find what is both,
     # with what the tests before have left of rows that they changed
@@ -516,7 +543,9 @@ async def test_the_backlog_reads_what_is_not_completed(large: str) -> None:
 async def test_a_large_backlog_is_read_once_for_all_programs(empty: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("common.adapters.sql.jobs.backlog.SMALL_BACKLOG", 50)
     monkeypatch.setattr("common.adapters.sql.jobs.backlog.LIFETIME_PER_JOB", HOUR)
-    await execute(empty, _MANY_ROWS.replace("100000", "6000").replace("n % 1000 = 7", "n > 3001").replace("n - 50000", "n"))
+    await execute(
+        empty, _MANY_ROWS.replace("100000", "6000").replace("n % 1000 = 7", "n > 3001").replace("n - 50000", "n")
+    )
     await execute(empty, "ANALYZE images")
     async with opened(empty, 1) as store:
         assert (await store.figures()).jobs.waiting == 2999
@@ -560,7 +589,10 @@ async def test_an_owners_due_images_are_found_without_reading_those_of_another(e
 
 
 async def select_new_turn(store: SqlStores, owner: str) -> None:
-    """Executes the part of an upload that reads. `explained` leaves the INSERT out."""
+    """Executes the part of an upload that reads.
+
+    `explained` leaves the INSERT out.
+    """
     turn = select(new_turn(OF_ACCOUNT, ONE, is_postgres=store.database.is_postgres).label("turn"))
     await store.database.rows(store.database.prepared(turn), {"of_account": account_name(Account(owner))})
 
@@ -585,7 +617,9 @@ OF_TURNS: dict[str, Call] = {
 
 @pytest.mark.parametrize("is_known", [True, False], ids=["analyzed", "stale statistics"])
 @pytest.mark.parametrize("asked_by", ["upload", "link"])
-async def test_turns_are_given_and_claimed_without_reading_a_backlog(empty: str, asked_by: str, *, is_known: bool) -> None:
+async def test_turns_are_given_and_claimed_without_reading_a_backlog(
+    empty: str, asked_by: str, *, is_known: bool
+) -> None:
     of_one_owner = (
         _MANY_ROWS.replace("n % 200", "0")
         .replace("n % 1000 = 7", "n > 10000")
@@ -601,7 +635,8 @@ async def test_turns_are_given_and_claimed_without_reading_a_backlog(empty: str,
         await execute(empty, "VACUUM ANALYZE images")
 
     for plans in ("custom", "generic"):
-        url, many = f"{empty}?plan_cache_mode=force_{plans}_plan", []
+        url = f"{empty}?plan_cache_mode=force_{plans}_plan"
+        many = []
         for name, call in OF_TURNS.items():
             jobs = MAX_BATCH if name.endswith("followers") else 1
             many += [f"{name}: {each.plan}" for each in await explained(url, call) if each.rows_read > 20 * jobs]
@@ -623,12 +658,16 @@ async def test_a_page_of_a_large_owner_is_found_without_reading_newer_images(emp
     await execute(empty, _MANY_ROWS.replace("100000", "20000").replace("n % 200", "(n > 8000)::int"))
     await execute(empty, "VACUUM ANALYZE images")
     for status, before in product((None, ImageStatus.COMPLETED), (None, id_of(1000))):
-        found = await explained(empty, methodcaller("page", ListFilter(owner="owner-0", status=status), before=before, limit=21))
+        found = await explained(
+            empty, methodcaller("page", ListFilter(owner="owner-0", status=status), before=before, limit=21)
+        )
         assert sum(each.rows_read for each in found) <= 30, (status, before, [each.plan for each in found])
 
 
 async def test_an_image_is_found_without_reading_a_backlog_that_the_statistics_do_not_know(empty: str) -> None:
-    await execute(empty, _MANY_ROWS.replace("100000", "20000").replace("n % 1000 = 7", "false").replace("1000, 2000, 3001", "0"))
+    await execute(
+        empty, _MANY_ROWS.replace("100000", "20000").replace("n % 1000 = 7", "false").replace("1000, 2000, 3001", "0")
+    )
     await execute(
         empty,
         """UPDATE images SET upload_id = md5(left(id::text, 8))::uuid, processing = id::text, asked_by = 'upload'
@@ -664,7 +703,9 @@ OF_A_BACKLOG: dict[str, Call] = {
 async def test_due_jobs_are_taken_without_reading_a_backlog_that_came_after_analyze(empty: str) -> None:
     retries = _MANY_ROWS.replace("'', to_timestamp(1700000000 + n)", "'', NULL").replace("n % 200", "0")
     await execute(empty, retries.replace("100000", "5000").replace("n % 1000 = 7", "n > 3000"))
-    await execute(empty, "UPDATE images SET status = 'completed', result_key = 'a/1', due_at = NULL WHERE status = 'queued'")
+    await execute(
+        empty, "UPDATE images SET status = 'completed', result_key = 'a/1', due_at = NULL WHERE status = 'queued'"
+    )
     await execute(empty, "VACUUM ANALYZE images")
     await execute(empty, retries.replace("1, 100000", "5001, 25000").replace("n % 1000 = 7", "true"))
     for plans, call in product(("custom", "generic"), OF_A_BACKLOG.values()):
@@ -721,18 +762,26 @@ async def test_events_of_a_large_owner_are_found_without_reading_those_of_anothe
         assert sum(each.rows_read for each in found) <= 110, (name, [each.plan for each in found])
 
 
-@pytest.mark.parametrize(("stored", "wanted"), [("image.invalidated", "image.deleted"), ("image.deleted", "image.invalidated")])
-async def test_invalidations_and_other_events_are_not_read_by_each_others_readers(empty: str, stored: str, wanted: str) -> None:
+@pytest.mark.parametrize(
+    ("stored", "wanted"), [("image.invalidated", "image.deleted"), ("image.deleted", "image.invalidated")]
+)
+async def test_invalidations_and_other_events_are_not_read_by_each_others_readers(
+    empty: str, stored: str, wanted: str
+) -> None:
     await execute(empty, _MANY_EVENTS.replace("image.deleted", stored))
     await execute(empty, "ANALYZE events")
     for owner in ("owner-3", None):
-        found = await explained(empty, lambda store, owner=owner: store.events_after(BEGINNING, owner, 100, HOUR, [wanted]))
+        found = await explained(
+            empty, lambda store, owner=owner: store.events_after(BEGINNING, owner, 100, HOUR, [wanted])
+        )
         assert sum(each.rows_read for each in found) <= 110, [each.plan for each in found]
 
 
 async def test_due_webhooks_are_found_without_reading_the_deliveries_of_a_deleted_one(empty: str) -> None:
     async with opened(empty, 1) as store:
-        webhook = Webhook(id=uuid7(), owner="alice", url="https://example.com", secret="", types=(), created_at=datetime.now(UTC))
+        webhook = Webhook(
+            id=uuid7(), owner="alice", url="https://example.com", secret="", types=(), created_at=datetime.now(UTC)
+        )
         await store.add_webhook(webhook, 1)
     await execute(
         empty,
@@ -748,7 +797,9 @@ async def test_due_webhooks_are_found_without_reading_the_deliveries_of_a_delete
 
 async def test_a_delivery_is_taken_without_reading_a_backlog_that_came_after_analyze(empty: str) -> None:
     async with opened(empty, 1) as store:
-        webhook = Webhook(id=uuid7(), owner="alice", url="https://example.com", secret="", types=(), created_at=datetime.now(UTC))
+        webhook = Webhook(
+            id=uuid7(), owner="alice", url="https://example.com", secret="", types=(), created_at=datetime.now(UTC)
+        )
         await store.add_webhook(webhook, 1)
     deliveries = """INSERT INTO deliveries (webhook_id, event_id, type, image_id, row_id, owner, created_at, due_at)
         SELECT id, gen_random_uuid(), 'image.deleted', id, id, owner, now(), now() - n * interval '1 s'
@@ -838,7 +889,9 @@ OF_FOLDERS: list[tuple[dict[str, Any], str]] = [
 
 
 @pytest.mark.parametrize("owner", [None, "alice"])
-async def test_sqlite_looks_for_prefixes_folders_and_hashes_in_their_indexes(sqlite_url: str, owner: str | None) -> None:
+async def test_sqlite_looks_for_prefixes_folders_and_hashes_in_their_indexes(
+    sqlite_url: str, owner: str | None
+) -> None:
     async with opened(sqlite_url, 1) as store:
         ran = recorded(store)
         for (filters, search), oldest_first in product(OF_FOLDERS, (False, True)):
@@ -854,7 +907,9 @@ async def test_sqlite_removes_a_key_without_reading_other_folders(sqlite_url: st
     async with opened(sqlite_url, 1) as store:
         await store.add(image(key="a/b/c"), HOUR)
     with closing(sqlite3.connect(sqlite_url.removeprefix("sqlite:///"))) as connection:
-        connection.executemany("INSERT INTO image_folders VALUES ('alice', 1, 'a/', ?, 'x')", [(n,) for n in range(10_000)])
+        connection.executemany(
+            "INSERT INTO image_folders VALUES ('alice', 1, 'a/', ?, 'x')", [(n,) for n in range(10_000)]
+        )
         # A plan doesn't show what triggers do, so this counts SQLite's instructions.
         instructions: list[None] = []
         connection.set_progress_handler(lambda: instructions.append(None), 1)
@@ -879,15 +934,21 @@ async def test_sqlite_looks_for_a_rare_status_in_its_index(sqlite_url: str, monk
 
 async def test_a_search_reads_few_images_whether_its_word_is_rare_or_common(empty: str) -> None:
     await set_triggers(empty, "ENABLE", "texts_added")
-    await execute(empty, _MANY_ROWS.replace("100000", "10000").replace("n % 200", "0").replace("'cat.jpg'", "'cat' || n || 'x'"))
+    await execute(
+        empty, _MANY_ROWS.replace("100000", "10000").replace("n % 200", "0").replace("'cat.jpg'", "'cat' || n || 'x'")
+    )
     await execute(empty, "VACUUM ANALYZE images, image_texts")
     # Four steps of the plan count the same sample of 1,000 images.
     for filters, max_rows in (({"name": "t123x"}, 4100), ({"words": ["t123x"]}, 4100), ({"name": "cat"}, 50)):
-        found = await explained(empty, methodcaller("page", ListFilter(owner="owner-0", **filters), before=None, limit=21))
+        found = await explained(
+            empty, methodcaller("page", ListFilter(owner="owner-0", **filters), before=None, limit=21)
+        )
         assert sum(each.rows_read for each in found) <= max_rows, "\n".join(each.plan for each in found)
 
 
-_MANY_NAMES = "INSERT INTO names SELECT 'owner-' || n, 'P' || n, 'p' || n, to_timestamp(n) FROM generate_series(1, 10000) AS n"
+_MANY_NAMES = (
+    "INSERT INTO names SELECT 'owner-' || n, 'P' || n, 'p' || n, to_timestamp(n) FROM generate_series(1, 10000) AS n"
+)
 _MANY_ENTRIES = """
 INSERT INTO audit_entries (id, at, actor, action, account, filename_hash, key_hash)
 SELECT gen_random_uuid(), now(), 'user:a', 'image.delete', 'a', md5(n::text), md5(n::text) FROM generate_series(1, 10000) AS n

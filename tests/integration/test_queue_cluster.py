@@ -1,4 +1,7 @@
-"""A RabbitMQ cluster loses a node. The nodes are proxies in front of one real broker."""
+"""A RabbitMQ cluster loses a node.
+
+The nodes are proxies in front of one real broker.
+"""
 
 import asyncio
 from contextlib import aclosing, asynccontextmanager
@@ -158,7 +161,9 @@ async def test_publisher_and_consumer_leave_a_node_that_goes_silent(url, quick_c
         first.ignores = lambda frame: not frame.name.startswith(still_serves)
 
         await publish_eventually(queue)
-        await until(lambda: received and queue.is_receiving and second.connections >= 4, "everybody to use the second node")
+        await until(
+            lambda: received and queue.is_receiving and second.connections >= 4, "everybody to use the second node"
+        )
 
 
 async def test_a_queue_without_a_majority_fails_the_check_and_is_not_received_from(url, quick_checks):
@@ -183,7 +188,9 @@ async def test_a_queue_without_a_majority_fails_the_check_and_is_not_received_fr
 
 def test_the_nodes_must_agree_on_the_account_to_make():
     def accounts(url):
-        return RabbitMqAccounts("http://admin:p@127.0.0.1:1", url, "http://counter:p@127.0.0.1:1/v", 1, None, declares=True)
+        return RabbitMqAccounts(
+            "http://admin:p@127.0.0.1:1", url, "http://counter:p@127.0.0.1:1/v", 1, None, declares=True
+        )
 
     assert accounts("amqp://app:p@a/v;amqp://app:p@b/v").in_use == ["admin", "app", "counter"]
     with pytest.raises(WrongConfiguration, match="same account"):

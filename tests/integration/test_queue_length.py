@@ -38,7 +38,9 @@ async def broker(rabbitmq_url: str) -> AsyncIterator[Broker]:
 def address(url: str) -> str:
     """The scaler's for this virtual host."""
     parts = urlsplit(url)
-    return f"http://{parts.username or 'guest'}:{parts.password or 'guest'}@{parts.hostname}:{MANAGEMENT_PORT}{parts.path}"
+    return (
+        f"http://{parts.username or 'guest'}:{parts.password or 'guest'}@{parts.hostname}:{MANAGEMENT_PORT}{parts.path}"
+    )
 
 
 async def said(where: str, *options: str) -> tuple[int, str, str]:
@@ -65,7 +67,8 @@ async def counted(condition: Callable[[], Awaitable[bool]], what: str) -> None:
 
 
 async def test_it_follows_the_backlog(broker: Broker) -> None:
-    queue, where = RabbitMqQueue(broker.url, 30), address(broker.url)
+    queue = RabbitMqQueue(broker.url, 30)
+    where = address(broker.url)
     seen: list[tuple[int, ...]] = []
 
     async def reads(*expected: int) -> None:
@@ -116,7 +119,9 @@ async def test_it_asks_for_one_worker_a_so_many_messages(broker: Broker) -> None
     # given
     async with await aio_pika.connect(broker.url) as connection, connection.channel() as channel:
         await channel.declare_queue("images.low", durable=True)
-        await asyncio.gather(*(channel.default_exchange.publish(aio_pika.Message(b"x"), "images.low") for _ in range(241)))
+        await asyncio.gather(
+            *(channel.default_exchange.publish(aio_pika.Message(b"x"), "images.low") for _ in range(241))
+        )
 
     async def replicas(*options: str) -> tuple[str, ...]:
         _, out, _ = await said(address(broker.url), *options)

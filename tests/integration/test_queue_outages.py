@@ -85,7 +85,10 @@ class Cable:
     async def carry(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         from_broker, to_broker = await asyncio.open_connection(*self._upstream)
         self._clients.add(writer)
-        copies = [asyncio.create_task(self._copy(reader, to_broker)), asyncio.create_task(self._copy(from_broker, writer))]
+        copies = [
+            asyncio.create_task(self._copy(reader, to_broker)),
+            asyncio.create_task(self._copy(from_broker, writer)),
+        ]
         try:
             await asyncio.wait(copies, return_when=asyncio.FIRST_COMPLETED)
         finally:
@@ -131,7 +134,10 @@ async def send_eventually(queue: RabbitMqQueue, job: JobMessage) -> None:
 
 
 async def all_unavailable(queue: RabbitMqQueue, *calls: Awaitable[None]) -> bool:
-    """Whether all raise Unavailable by the limit that they began with. From then on it is an hour, so a second wait would hang."""
+    """Whether all raise Unavailable by the limit that they began with.
+
+    From then on it is an hour, so a second wait would hang.
+    """
     responses = asyncio.gather(*calls, return_exceptions=True)
     await asyncio.sleep(0)  # their timers begin first
     queue._limit = HOUR
@@ -151,7 +157,9 @@ async def close_connections(broker: Broker, role: str) -> None:
         await broker.close_connection(name)
 
 
-async def test_an_unacknowledged_message_is_redelivered_after_a_disconnect(broker: Broker, queue: RabbitMqQueue) -> None:
+async def test_an_unacknowledged_message_is_redelivered_after_a_disconnect(
+    broker: Broker, queue: RabbitMqQueue
+) -> None:
     # given
     job = a_job()
     await queue.publish(job, Priority.NORMAL)
@@ -202,7 +210,8 @@ async def test_a_full_queue_is_an_outage(broker: Broker, queue: RabbitMqQueue) -
         return ""
 
     # then
-    before, confirmed = publishes("refused"), publishes("confirmed")
+    before = publishes("refused")
+    confirmed = publishes("confirmed")
     assert "Basic.Nack" in await eventually(refused, "the queue to refuse a message")
     assert publishes("refused") == before + 1
     await queue.publish(a_job(), Priority.LOW)
@@ -237,7 +246,8 @@ async def test_sending_goes_on_after_its_connection_was_closed(broker: Broker, q
 
 async def test_receiving_goes_on_after_its_connection_was_closed(broker: Broker, queue: RabbitMqQueue) -> None:
     # given
-    first, second = a_job(), a_job()
+    first = a_job()
+    second = a_job()
     async with aclosing(queue.deliveries(1)) as deliveries:
         await queue.publish(first, Priority.NORMAL)
         held = await take(deliveries)
@@ -270,7 +280,9 @@ async def test_closed_deliveries_keep_their_connections_only_until_the_last_resp
     assert await broker.read("images.normal") == []
 
 
-async def test_a_late_ack_on_a_lost_connection_does_not_disturb_the_next_one(broker: Broker, queue: RabbitMqQueue) -> None:
+async def test_a_late_ack_on_a_lost_connection_does_not_disturb_the_next_one(
+    broker: Broker, queue: RabbitMqQueue
+) -> None:
     # given
     await queue.publish(a_job(), Priority.NORMAL)
     async with aclosing(queue.deliveries(2)) as deliveries:
@@ -374,7 +386,9 @@ async def test_a_receiver_waits_for_an_unavailable_broker(broker: Broker) -> Non
 
 
 @pytest.mark.parametrize("connects", [False, True])
-async def test_a_receiver_ends_though_a_cancellation_was_swallowed(monkeypatch: pytest.MonkeyPatch, *, connects: bool) -> None:
+async def test_a_receiver_ends_though_a_cancellation_was_swallowed(
+    monkeypatch: pytest.MonkeyPatch, *, connects: bool
+) -> None:
     connecting = asyncio.Event()
 
     async def go_on_when_cancelled(*_: object) -> Session:
@@ -404,12 +418,15 @@ async def test_connecting_to_a_silent_broker_times_out() -> None:
     # given
     async with Server(silence) as server, opened(f"amqp://guest:guest@{server.address}/", LIMIT_SECONDS) as queue:
         # when, then
-        assert await all_unavailable(queue, *(queue.publish(a_job(), Priority.NORMAL) for _ in range(20)), queue.check())
+        assert await all_unavailable(
+            queue, *(queue.publish(a_job(), Priority.NORMAL) for _ in range(20)), queue.check()
+        )
         assert server.connections <= 1
 
 
 async def test_a_broker_that_falls_silent_holds_nobody_longer_than_the_limit(broker: Broker) -> None:
-    cable, limit_seconds = Cable(broker.url), 3
+    cable = Cable(broker.url)
+    limit_seconds = 3
     async with Server(cable.carry) as server, opened(through(server, broker), limit_seconds) as queue:
         # given queues, whose creation may take longer than the limit
         await send_eventually(queue, a_job())
@@ -522,7 +539,8 @@ async def test_a_connection_that_fails_is_not_left_to_the_garbage_collector(monk
 
 
 async def test_a_message_that_arrives_during_a_check_is_requeued(queue, monkeypatch):
-    get, taken = aiormq.Channel.basic_get, []
+    get = aiormq.Channel.basic_get
+    taken = []
 
     async def get_after_publish(channel, name):
         if name == "images.normal":

@@ -26,7 +26,14 @@ LOCK = "SELECT pg_advisory_xact_lock(7240114, hashtext('alice'))"
 IS_LOCKED = """SELECT count(*) FROM pg_locks JOIN pg_database ON oid = database
     WHERE locktype = 'advisory' AND classid = 7240114 AND datname = current_database()"""
 WAITING = f"SELECT count(*) {OTHERS} AND wait_event_type = 'Lock'"
-ROUND_TRIPS = {"plain": 1, "idempotency key": 5, "image key": 6, "replacement": 6, "several renditions": 4, "original only": 5}
+ROUND_TRIPS = {
+    "plain": 1,
+    "idempotency key": 5,
+    "image key": 6,
+    "replacement": 6,
+    "several renditions": 4,
+    "original only": 5,
+}
 
 
 @pytest.fixture
@@ -36,7 +43,11 @@ async def url(database):
 
 
 async def upload(store, kind, quota, size_bytes=10):
-    new = several("flip", "mirror", size_bytes=size_bytes) if kind == "several renditions" else image(size_bytes=size_bytes)
+    new = (
+        several("flip", "mirror", size_bytes=size_bytes)
+        if kind == "several renditions"
+        else image(size_bytes=size_bytes)
+    )
     if kind == "original only":
         new = Image.of(new, [original_only_rendition(new, new.created_at)], new.priority, new.created_at)
     if kind == "image key":
@@ -61,7 +72,8 @@ async def test_only_the_commit_is_sent_under_the_lock(url, kind, monkeypatch):
     monkeypatch.setattr("common.adapters.sql.connections.postgres_executor.PING_AFTER_SECONDS", 3600)
     monkeypatch.setattr("common.adapters.sql.connections.postgres_pool.SWEEP_SECONDS", 3600)
     monkeypatch.setattr("common.adapters.sql.images.upload_quota.SHORT_WAIT", HOUR)
-    server, was_locked = urlsplit(url), []
+    server = urlsplit(url)
+    was_locked = []
 
     async def forward(reader, writer):
         read = reader.read
@@ -127,7 +139,9 @@ async def test_racing_gateways_fill_the_quota_exactly(url, sqlite_url, way, tmp_
     async def add(store, kind, quota):
         with suppress(QuotaExceeded):
             if kind == "rendition":  # locks first and writes then, unlike an upload
-                return await store.add_rendition(rendition_of(first, uuid4().hex, expected_bytes=10), None, HOUR, 100, quota)
+                return await store.add_rendition(
+                    rendition_of(first, uuid4().hex, expected_bytes=10), None, HOUR, 100, quota
+                )
             return await upload(store, kind, quota)
 
     async with AsyncExitStack() as stack:
@@ -137,7 +151,9 @@ async def test_racing_gateways_fill_the_quota_exactly(url, sqlite_url, way, tmp_
         first = await upload(stores[0], "plain", 10)
         # In each round, six compete for the room of two.
         for quota in range(30, 270, 20):
-            added = await asyncio.gather(*(add(each, kinds.choice([*ROUND_TRIPS, "rendition"]), quota) for each in stores * 2))
+            added = await asyncio.gather(
+                *(add(each, kinds.choice([*ROUND_TRIPS, "rendition"]), quota) for each in stores * 2)
+            )
 
             assert (added.count(None), (await stores[0].usage("alice")).stored_bytes) == (4, quota)
 

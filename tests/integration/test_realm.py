@@ -71,7 +71,8 @@ class Realm(KeycloakRealm):
             "users": users,
             "roles": sorted(role["name"] for role in self.admin("GET", "/roles")),
             "assigned": [
-                sorted(role["name"] for role in self.admin("GET", f"/users/{user['id']}/role-mappings/realm")) for user in users
+                sorted(role["name"] for role in self.admin("GET", f"/users/{user['id']}/role-mappings/realm"))
+                for user in users
             ],
         }
 
@@ -112,7 +113,10 @@ def spare_realm(http: httpx.Client, keycloak_url: str) -> Iterator[Realm]:
 
 @pytest.fixture
 def changed_realm(spare_realm: Realm, keycloak_url: str) -> Iterator[Realm]:
-    """For a test that changes the client or the user `other`. Both are made anew afterwards."""
+    """For a test that changes the client or the user `other`.
+
+    Both are made anew afterwards.
+    """
     yield spare_realm
     for kind, query in (("clients", f"clientId={CLIENT}"), ("users", "exact=true&username=other")):
         for found in spare_realm.admin("GET", f"/{kind}?{query}"):
@@ -163,7 +167,9 @@ def test_the_code_flow_starts_with_pkce_alone(realm: Realm) -> None:
 
 
 def test_the_code_flow_goes_back_to_known_addresses_alone(realm: Realm) -> None:
-    elsewhere = realm.authorize(redirect_uri="http://example.com/", code_challenge="c" * 43, code_challenge_method="S256")
+    elsewhere = realm.authorize(
+        redirect_uri="http://example.com/", code_challenge="c" * 43, code_challenge_method="S256"
+    )
 
     assert elsewhere.status_code == 400
 
@@ -190,10 +196,17 @@ def test_logins_that_have_begun_are_soon_forgotten(spare_realm: Realm) -> None:
         ("webauthn-register-passwordless", False),
     ],
 )
-def test_users_can_change_their_password_but_add_no_credentials(spare_realm: Realm, action: str, *, is_offered: bool) -> None:
-    with httpx.Client(base_url=spare_realm.http.base_url, trust_env=False, timeout=60, headers={"Cookie": ""}) as browser:
+def test_users_can_change_their_password_but_add_no_credentials(
+    spare_realm: Realm, action: str, *, is_offered: bool
+) -> None:
+    with httpx.Client(
+        base_url=spare_realm.http.base_url, trust_env=False, timeout=60, headers={"Cookie": ""}
+    ) as browser:
         page = Realm(browser, spare_realm.name).authorize(
-            redirect_uri="http://localhost:3000/", code_challenge="c" * 43, code_challenge_method="S256", kc_action=action
+            redirect_uri="http://localhost:3000/",
+            code_challenge="c" * 43,
+            code_challenge_method="S256",
+            kc_action=action,
         )
 
         # Where there is no form to fill in, the login ends with a code.
@@ -237,7 +250,8 @@ def test_setup_restores_missing_parts_and_keeps_an_operators_changes(changed_rea
     # given
     changed_realm.admin("DELETE", f"/users/{changed_realm.user('admin-user')['id']}")
     changed_realm.admin("DELETE", "/roles/admin")
-    other, client = changed_realm.user("other"), changed_realm.client()
+    other = changed_realm.user("other")
+    client = changed_realm.client()
     changed_realm.admin("PUT", f"/users/{other['id']}", {**other, "enabled": False})
     changed_realm.admin("PUT", f"/clients/{client['id']}", {**client, "redirectUris": ["https://example.com/*"]})
 
@@ -282,7 +296,8 @@ def add(url, *arguments):
 
 
 @pytest.mark.parametrize(
-    ("kind", "name", "is_admin"), [("user", "Zoe", False), ("user", "zoe@example.org", True), ("client", "my-backend", True)]
+    ("kind", "name", "is_admin"),
+    [("user", "Zoe", False), ("user", "zoe@example.org", True), ("client", "my-backend", True)],
 )
 def test_one_command_adds_a_login_whose_tokens_are_for_the_gateway(spare_realm, keycloak_url, kind, name, is_admin):
     def log_in(printed):
@@ -349,7 +364,9 @@ def test_an_address_without_a_keycloak_is_one_line(url: str) -> None:
     assert len(finished.stderr.splitlines()) == 1
 
 
-def test_the_production_stacks_realm_has_one_administrator_and_no_demo_users(http: httpx.Client, tmp_path: Path) -> None:
+def test_the_production_stacks_realm_has_one_administrator_and_no_demo_users(
+    http: httpx.Client, tmp_path: Path
+) -> None:
     # given the file that its Keycloak imports, under another name
     password = make_secrets(tmp_path)["administrator_password"]
     file = (tmp_path / "for/realm/ImageProcessor-realm.json").read_text()

@@ -10,7 +10,8 @@ from tests.support.keycloak_realm import KeycloakRealm
 
 pytestmark = pytest.mark.slow
 
-GATEWAY, BACKEND = "api-gateway-client", "backend"
+GATEWAY = "api-gateway-client"
+BACKEND = "backend"
 
 
 class Realm(KeycloakRealm):
@@ -28,7 +29,9 @@ class Realm(KeycloakRealm):
         """Returns the roles in an admin's token, and those in the backend's."""
         responses = (
             self.ask_for_token(grant_type="password", client_id=GATEWAY, username="admin-user", password="password"),
-            self.ask_for_token(grant_type="client_credentials", client_id=BACKEND, client_secret=self.client(BACKEND)["secret"]),
+            self.ask_for_token(
+                grant_type="client_credentials", client_id=BACKEND, client_secret=self.client(BACKEND)["secret"]
+            ),
         )
         claims = [jwt.get_unverified_claims(each.raise_for_status().json()["access_token"]) for each in responses]
         return [set(each.get("realm_access", {}).get("roles", ())) for each in claims]

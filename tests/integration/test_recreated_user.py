@@ -24,7 +24,12 @@ MAPPER = {
     "name": "library",
     "protocol": "openid-connect",
     "protocolMapper": "oidc-usermodel-attribute-mapper",
-    "config": {"user.attribute": "library", "claim.name": "library", "jsonType.label": "String", "access.token.claim": "true"},
+    "config": {
+        "user.attribute": "library",
+        "claim.name": "library",
+        "jsonType.label": "String",
+        "access.token.claim": "true",
+    },
 }
 
 
@@ -110,7 +115,12 @@ async def test_a_user_cannot_set_the_attribute_in_the_account_console(realm, lib
 
 async def test_a_user_cannot_set_the_attribute_in_the_profile_form(realm):
     realm.set_library("other", "")
-    query = {"client_id": CLIENT, "response_type": "code", "redirect_uri": "http://localhost:3000/", "kc_action": "UPDATE_PROFILE"}
+    query = {
+        "client_id": CLIENT,
+        "response_type": "code",
+        "redirect_uri": "http://localhost:3000/",
+        "kc_action": "UPDATE_PROFILE",
+    }
     query |= {"code_challenge": "c" * 43, "code_challenge_method": "S256"}
     login = realm.http.get(f"/realms/{realm.name}/protocol/openid-connect/auth", params=query, headers={"Cookie": ""})
     redirect = realm.submit(login, username="other", password=DEMO_PASSWORD)

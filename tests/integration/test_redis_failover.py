@@ -1,4 +1,7 @@
-"""Two real servers swap roles behind one address. As with a DNS name, open connections stay with the old primary."""
+"""Two real servers swap roles behind one address.
+
+As with a DNS name, open connections stay with the old primary.
+"""
 
 import asyncio
 from contextlib import suppress
@@ -33,14 +36,22 @@ class Pair:
 
     async def until_the_replica_is_left(self):
         # The one client is the one that asks.
-        await until(lambda: self.replica.command("INFO", "clients")["connected_clients"] == 1, "the old connections to close", 10)
+        await until(
+            lambda: self.replica.command("INFO", "clients")["connected_clients"] == 1,
+            "the old connections to close",
+            10,
+        )
 
 
 @pytest.fixture
 async def pair(tmp_path_factory):
-    with running_valkey(tmp_path_factory.mktemp("redis")) as first, running_valkey(tmp_path_factory.mktemp("redis")) as second:
+    with (
+        running_valkey(tmp_path_factory.mktemp("redis")) as first,
+        running_valkey(tmp_path_factory.mktemp("redis")) as second,
+    ):
         pair = Pair(first, second)
-        # No replica gets its copy, however long a test takes. With one, it would serve reads, and count its primary as a client.
+        # No replica gets its copy, however long a test takes. With one, it would serve reads, and count its primary as
+        # a client.
         for server in (pair.primary, pair.replica):
             server.command("CONFIG", "SET", "repl-diskless-sync-delay", 600)
         pair.swap()
@@ -68,7 +79,11 @@ async def until_it_works(call):
 
 @pytest.mark.parametrize("write", ["command", "script"])
 async def test_one_refused_write_moves_all_connections(pair, client, write):
-    call = RedisStatusCache(client).check if write == "command" else lambda: RedisRateLimiter(client, 1000, 60).admit("caller")
+    call = (
+        RedisStatusCache(client).check
+        if write == "command"
+        else lambda: RedisRateLimiter(client, 1000, 60).admit("caller")
+    )
     await asyncio.gather(*(client.pipeline().ping().execute() for _ in range(5)))
     await call()
     pair.swap()
@@ -94,7 +109,8 @@ async def test_a_subscription_moves_to_the_new_primary(pair, client):
     def is_subscribed():
         return pair.primary.command("PUBSUB CHANNELS") == [b"images:final"]
 
-    notifier, image_id = RedisStatusNotifier(client), uuid4()
+    notifier = RedisStatusNotifier(client)
+    image_id = uuid4()
     try:
         with notifier.subscribe(image_id) as notified:
             await until(is_subscribed, "the subscription")
@@ -113,12 +129,15 @@ async def test_a_subscription_moves_to_the_new_primary(pair, client):
 
 async def test_jobs_flow_again_after_each_failover(pair):
     queues = RedisQueues(pair.url)
-    gateway, worker = queues.open(), queues.open()
+    gateway = queues.open()
+    worker = queues.open()
     try:
         async with consuming(worker) as arrived:
             await until_one_gets_through(gateway, arrived)
             for _ in range(2):
-                await until(lambda: pair.primary.command("INFO", "clients")["blocked_clients"], "the worker to block in a read")
+                await until(
+                    lambda: pair.primary.command("INFO", "clients")["blocked_clients"], "the worker to block in a read"
+                )
                 pair.swap()
                 await until_one_gets_through(gateway, arrived)
                 await pair.until_the_replica_is_left()

@@ -1,4 +1,7 @@
-"""The handover when Redis limits its account, is full, or is unavailable. On a Valkey of this module's own."""
+"""The handover when Redis limits its account, is full, or is unavailable.
+
+On a Valkey of this module's own.
+"""
 
 from contextlib import asynccontextmanager
 from pathlib import Path

@@ -43,7 +43,9 @@ class Node(NamedTuple):
 @pytest.fixture
 def start(tmp_path_factory):
     def start(*lines, is_sentinel=False):
-        folder, port, password = tmp_path_factory.mktemp("redis"), free_port(), PASSWORD if is_sentinel else None
+        folder = tmp_path_factory.mktemp("redis")
+        port = free_port()
+        password = PASSWORD if is_sentinel else None
         own = [f"requirepass {password}"] if is_sentinel else ['save ""', "repl-diskless-sync-delay 0"]
         (folder / "conf").write_text("\n".join(["bind 127.0.0.1", f"port {port}", "logfile log", *own, *lines]))
         (log := folder / "log").touch()
@@ -91,7 +93,8 @@ async def test_every_use_follows_a_failover(servers, old_primary, monkeypatch):
     old, new, sentinels = servers
     await asyncio.to_thread(accounts_at(sentinels).apply, None)
     client = RedisClient(url := url_of(sentinels, "app:secret@"), 1)
-    notifier, calls = RedisStatusNotifier(client), RedisCallQueue(client)
+    notifier = RedisStatusNotifier(client)
+    calls = RedisCallQueue(client)
     gateway, worker = (open_broker(load(broker="redis", redis_url=url)) for _ in range(2))
 
     async def works_on(server):
@@ -190,15 +193,34 @@ async def test_doctor_names_the_rights_that_a_sentinels_user_lacks(start):
 
 @pytest.mark.parametrize("has_sentinel", [False, True])
 async def test_a_silent_address_is_skipped_and_tls_checks_the_name(start, tmp_path, monkeypatch, has_sentinel):
-    authority, ca_file, pem, port = trustme.CA(), tmp_path / "ca.pem", tmp_path / "server.pem", free_port()
+    authority = trustme.CA()
+    ca_file = tmp_path / "ca.pem"
+    pem = tmp_path / "server.pem"
+    port = free_port()
     authority.cert_pem.write_to_path(ca_file)
     authority.issue_cert("localhost").private_key_and_cert_chain_pem.write_to_path(pem)
-    tls = f"tls-cert-file {pem}", f"tls-key-file {pem}", f"tls-ca-cert-file {ca_file}", "tls-auth-clients no", "tls-replication yes"
+    tls = (
+        f"tls-cert-file {pem}",
+        f"tls-key-file {pem}",
+        f"tls-ca-cert-file {ca_file}",
+        "tls-auth-clients no",
+        "tls-replication yes",
+    )
     start(*tls, f"tls-port {port}")
     url = f"rediss://localhost:{port}"
     if has_sentinel:
-        lines = "sentinel resolve-hostnames yes", "sentinel announce-hostnames yes", f"sentinel monitor main localhost {port} 1"
-        start(*tls, *lines, "sentinel down-after-milliseconds main 600000", f"tls-port {(port := free_port())}", is_sentinel=True)
+        lines = (
+            "sentinel resolve-hostnames yes",
+            "sentinel announce-hostnames yes",
+            f"sentinel monitor main localhost {port} 1",
+        )
+        start(
+            *tls,
+            *lines,
+            "sentinel down-after-milliseconds main 600000",
+            f"tls-port {(port := free_port())}",
+            is_sentinel=True,
+        )
         url = f"rediss+sentinel://localhost:{port}/main?sentinel_password={PASSWORD}"
     give_addresses(monkeypatch, "localhost", "127.0.0.2", "127.0.0.1")
 
@@ -211,7 +233,8 @@ async def test_a_silent_address_is_skipped_and_tls_checks_the_name(start, tmp_pa
 
 
 async def test_cluster_mode_fails_the_check_and_programs_warn_at_their_start(start, monkeypatch):
-    node, warnings = start("cluster-enabled yes", f"cluster-port {free_port()}"), []
+    node = start("cluster-enabled yes", f"cluster-port {free_port()}")
+    warnings = []
     node.command("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
     await until(lambda: b"cluster_state:ok" in node.command("CLUSTER", "INFO"), "the cluster", 30)
     url = f"redis://app:secret@127.0.0.1:{node.port}"

@@ -1,4 +1,7 @@
-"""Redis as the broker when it forgets, is full, or limits its account. On a Valkey of this module's own."""
+"""Redis as the broker when it forgets, is full, or limits its account.
+
+On a Valkey of this module's own.
+"""
 
 from contextlib import aclosing
 from pathlib import Path

@@ -33,7 +33,11 @@ async def three_failures(services):
     queue = RabbitMqQueue(services["RABBITMQ_URL"], 30)
     async with opened(services["POSTGRES_URL"]) as store:
         ids = [(await failed(store)).id for _ in range(3)]
-        await execute(services["POSTGRES_URL"], f"UPDATE images SET updated_at = now() - interval '2d' WHERE id = '{ids[0]}'")  # noqa: S608 - a UUID
+        # a UUID
+        await execute(
+            services["POSTGRES_URL"],
+            f"UPDATE images SET updated_at = now() - interval '2d' WHERE id = '{ids[0]}'",  # noqa: S608
+        )
         for each in ids:
             await queue.publish_dead(await store.job(each))
     await queue.close()
@@ -58,7 +62,10 @@ def test_dead_lists_shows_purges_and_redrives(settings):
         assert [message["headers"]["x-failure-code"] for message in shown["letters"]] == ["corrupt-image"]
 
         assert does("dead purge --older-than 1d -y", services) == "1 dead letter removed (1 corrupt-image).\n"
-        wait_until(lambda: does("dead purge --all --dry-run", services).startswith("2 dead letters would"), "the others to stay")
+        wait_until(
+            lambda: does("dead purge --all --dry-run", services).startswith("2 dead letters would"),
+            "the others to stay",
+        )
 
         assert does("dead redrive --all --dry-run -y", services) == "3 images would be sent again (3 corrupt-image).\n"
         assert does("dead redrive --all --limit 2 -y", services) == "2 images sent again (2 corrupt-image).\n"
@@ -73,8 +80,16 @@ def test_dead_lists_shows_purges_and_redrives(settings):
         ("dead list --reason luck", {}, "corrupt-image"),
         ("accounts", {}, "set POSTGRES_ADMIN_URL"),
         ("accounts", {"POSTGRES_ADMIN_URL": "postgresql://a:b@localhost/c"}, "POSTGRES_OWNER_URL"),
-        ("accounts", {"REDIS_ADMIN_URL": "redis://a:b@localhost", "REDIS_URL": "redis://a:c@localhost"}, "an administrator"),
-        ("accounts --remove b", {"REDIS_ADMIN_URL": "redis://a:b@localhost", "REDIS_URL": "redis://b:c@localhost"}, "in use"),
+        (
+            "accounts",
+            {"REDIS_ADMIN_URL": "redis://a:b@localhost", "REDIS_URL": "redis://a:c@localhost"},
+            "an administrator",
+        ),
+        (
+            "accounts --remove b",
+            {"REDIS_ADMIN_URL": "redis://a:b@localhost", "REDIS_URL": "redis://b:c@localhost"},
+            "in use",
+        ),
     ],
 )
 def test_wrong_usage_exits_with_2(command, environment, message):
@@ -95,14 +110,23 @@ def test_accounts_says_which_service_is_unavailable(tmp_path):
 @pytest.mark.slow
 def test_accounts_makes_accounts_that_work_and_removes_them(settings):
     require_services(settings)
-    name, password = f"made{uuid4().hex[:12]}", "it's %s/secret"
-    postgres, redis, rabbitmq = (getattr(settings, f"{each}_url").get_secret_value() for each in ("postgres", "redis", "rabbitmq"))
+    name = f"made{uuid4().hex[:12]}"
+    password = "it's %s/secret"
+    postgres, redis, rabbitmq = (
+        getattr(settings, f"{each}_url").get_secret_value() for each in ("postgres", "redis", "rabbitmq")
+    )
 
     def url(of, user, path=name):
-        return f"{urlsplit(of).scheme}://{user}:{quote(password, safe='')}@{urlsplit(of).netloc.rpartition('@')[2]}/{path}"
+        return (
+            f"{urlsplit(of).scheme}://{user}:{quote(password, safe='')}@{urlsplit(of).netloc.rpartition('@')[2]}/{path}"
+        )
 
     def programs(user):
-        urls = {"POSTGRES_URL": url(postgres, user), "REDIS_URL": url(redis, user, "0"), "RABBITMQ_URL": url(rabbitmq, user)}
+        urls = {
+            "POSTGRES_URL": url(postgres, user),
+            "REDIS_URL": url(redis, user, "0"),
+            "RABBITMQ_URL": url(rabbitmq, user),
+        }
         return urls | {"MINIO_ACCESS_KEY": user, "MINIO_SECRET_KEY": password, "S3_BUCKET_NAME": name}
 
     admins = {
@@ -113,7 +137,9 @@ def test_accounts_makes_accounts_that_work_and_removes_them(settings):
         "MINIO_ADMIN_ACCESS_KEY": "minioadmin",
         "MINIO_ADMIN_SECRET_KEY": "minioadmin",
     }
-    minio = MinioAdmin(endpoint=settings.minio_endpoint, credentials=StaticProvider("minioadmin", "minioadmin"), secure=False)
+    minio = MinioAdmin(
+        endpoint=settings.minio_endpoint, credentials=StaticProvider("minioadmin", "minioadmin"), secure=False
+    )
     with ExitStack() as cleanup:
         cleanup.callback(asyncio.run, execute(postgres, f"DROP ROLE IF EXISTS {name}, {name}_owner"))
         cleanup.callback(asyncio.run, execute(postgres, f"DROP DATABASE IF EXISTS {name} WITH (FORCE)"))

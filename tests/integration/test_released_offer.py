@@ -23,7 +23,12 @@ def test_nothing_that_a_release_offered_is_missing(release, today):
     released = json.loads((RECORDS / release / "offer.json").read_text())
 
     missing = [subject for subject in released if subject not in today]
-    missing += [f"{subject}: {fact}" for subject, facts in today.items() for fact in released.get(subject, ()) if fact not in facts]
+    missing += [
+        f"{subject}: {fact}"
+        for subject, facts in today.items()
+        for fact in released.get(subject, ())
+        if fact not in facts
+    ]
 
     assert not missing, "\n".join(missing)
 

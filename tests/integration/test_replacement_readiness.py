@@ -33,7 +33,9 @@ def test_a_gateway_with_keys_needs_no_identity_provider(down, keys, is_ready):
     with HTTPServer(("127.0.0.1", 0), Gateway) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         probe = PROBE.replace("3000", str(server.server_port))
-        ended = subprocess.run([sys.executable, "-c", probe, "gateway", "1"], capture_output=True, text=True, timeout=60)
+        ended = subprocess.run(
+            [sys.executable, "-c", probe, "gateway", "1"], capture_output=True, text=True, timeout=60
+        )
         server.shutdown()
 
     assert (ended.returncode == 0) == is_ready

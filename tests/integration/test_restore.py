@@ -1,5 +1,7 @@
-"""The runbook on restoring, carried out: PostgreSQL as it was at the backup, RabbitMQ and Redis empty, and a worker that
-heals what came apart. The services are real; the objects are in a folder of the test's own, because it sweeps."""
+"""The runbook on restoring, carried out: PostgreSQL as it was at the backup, RabbitMQ and Redis empty, and a worker that heals what came apart.
+
+The services are real; the objects are in a folder of the test's own, because it sweeps.
+"""
 
 import asyncio
 import hashlib
@@ -46,7 +48,10 @@ TIMEOUT_SECONDS = 60
 
 
 class Installation:
-    """What a gateway and a worker work on. Neither runs but inside `working`."""
+    """What a gateway and a worker work on.
+
+    Neither runs but inside `working`.
+    """
 
     def __init__(self, folder: Path, settings: Settings, broker: Broker) -> None:
         self.folder = folder
@@ -94,7 +99,9 @@ class Installation:
 
     def objects(self) -> set[str]:
         root = self.settings.storage_path
-        return {str(path.relative_to(root)) for bucket in Bucket for path in (root / bucket).rglob("*") if path.is_file()}
+        return {
+            str(path.relative_to(root)) for bucket in Bucket for path in (root / bucket).rglob("*") if path.is_file()
+        }
 
     def back_up(self) -> Path:
         backup = self.folder / "images.dump"
@@ -107,7 +114,9 @@ class Installation:
         server = urlsplit(self.database)._replace(path="/postgres").geturl()
         await execute(server, f'DROP DATABASE "{name}"')
         await execute(server, f'CREATE DATABASE "{name}"')
-        await asyncio.to_thread(_run, service_program("pg_restore"), "--exit-on-error", f"--dbname={self.database}", str(backup))
+        await asyncio.to_thread(
+            _run, service_program("pg_restore"), "--exit-on-error", f"--dbname={self.database}", str(backup)
+        )
         await self.broker.ask("DELETE", "vhosts/{}")
         await self.broker.ask("PUT", "vhosts/{}")
         await self.flush()
@@ -240,10 +249,13 @@ async def test_a_database_of_an_hour_ago_heals_itself(installation: Installation
         # and nothing is left to do
         async def all_is_quiet() -> bool:
             backlog = await ports.upkeep.backlog()
-            return not any(backlog.images.values()) and without_object() == 0 and (await ports.queue.depths())["dead"] >= 2
+            return (
+                not any(backlog.images.values()) and without_object() == 0 and (await ports.queue.depths())["dead"] >= 2
+            )
 
         await eventually(all_is_quiet, "everything to be settled", TIMEOUT_SECONDS)
-        assert (await ports.queue.depths())["dead"] == 2  # of what failed unsaid, and of what was deleted while it waited
+        # of what failed unsaid, and of what was deleted while it waited
+        assert (await ports.queue.depths())["dead"] == 2
 
 
 async def _nothing_superfluous(installation: Installation, ports: Ports) -> bool:

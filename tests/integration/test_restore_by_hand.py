@@ -24,7 +24,10 @@ ACCOUNTS = (ROOT / "accounts/postgres.sql").read_text()
 
 @pytest.fixture
 def shell(tmp_path):
-    """Runs commands beside a dump, whose table `notes` has one row. The database has got a second since."""
+    """Runs commands beside a dump, whose table `notes` has one row.
+
+    The database has got a second since.
+    """
 
     def run(commands, succeeds=True):
         ended = subprocess.run(["sh", "-c", commands], cwd=tmp_path, env=environment, capture_output=True, text=True)
@@ -63,7 +66,8 @@ def test_dump_from_before_a_change_of_accounts_restores(shell, tmp_path):
 
 
 def test_failed_restore_leaves_the_database_and_can_be_repeated(shell, tmp_path):
-    dump, count = tmp_path / "image_processor.dump", query("image_processor_app", "SELECT count(*) FROM notes")
+    dump = tmp_path / "image_processor.dump"
+    count = query("image_processor_app", "SELECT count(*) FROM notes")
     whole = dump.read_bytes()
     for damaged in (whole[:-40], whole[:40]):
         dump.write_bytes(damaged)

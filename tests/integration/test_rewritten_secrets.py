@@ -88,7 +88,13 @@ def test_refused_login_is_read_again(settings, tmp_path, monkeypatch, variable, 
             half = secret[: secret.index(PASSWORD) + 8].encode()
             # Only the login is taken from the last one, and not its database or virtual host.
             right = secret + "99" if "://" in secret else secret
-            for content in (b"", b"\xff\xfe\x00", half, secret.replace(PASSWORD, "a-wrong-one").encode(), f"{right}\n".encode()):
+            for content in (
+                b"",
+                b"\xff\xfe\x00",
+                half,
+                secret.replace(PASSWORD, "a-wrong-one").encode(),
+                f"{right}\n".encode(),
+            ):
                 with pytest.raises(Unavailable):
                     await call()
                 file.write_bytes(content)
@@ -135,6 +141,8 @@ async def test_links_get_a_rewritten_key_without_any_other_request(settings, tmp
         file.write_text(settings.minio_secret_key.get_secret_value())
 
         async def is_accepted():
-            return (await http.get(blobs.link(Bucket.PROCESSED, f"{uuid4()}/1", "image/png", "inline"))).status_code == 404
+            return (
+                await http.get(blobs.link(Bucket.PROCESSED, f"{uuid4()}/1", "image/png", "inline"))
+            ).status_code == 404
 
         await eventually(is_accepted, "a link with the new key")

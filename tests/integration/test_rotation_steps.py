@@ -1,4 +1,7 @@
-"""The parts of scripts/rotate that need no Docker. tests/compose runs all of it."""
+"""The parts of scripts/rotate that need no Docker.
+
+tests/compose runs all of it.
+"""
 
 import json
 import subprocess
@@ -59,7 +62,8 @@ def test_check_passes_only_if_the_new_value_alone_works(monkeypatch, valid):
 
 
 @pytest.mark.parametrize(
-    ("arguments", "advice"), [(["redis"], "redis_password"), (["--all", "--drop-old"], "only for link_keys"), ([], "--all")]
+    ("arguments", "advice"),
+    [(["redis"], "redis_password"), (["--all", "--drop-old"], "only for link_keys"), ([], "--all")],
 )
 def test_wrong_arguments_get_advice(arguments, advice):
     ended = subprocess.run([ROOT / "scripts/rotate", *arguments], input="", capture_output=True, text=True)

@@ -65,7 +65,10 @@ _ATTACKS: dict[str, Callable[[Path, int], object]] = {
 
 
 def _attack(files: Files, text: str, limits: Limits) -> Rendered:
-    """Writes which attacks weren't forbidden. A thread makes them, because decoders have threads."""
+    """Writes which attacks weren't forbidden.
+
+    A thread makes them, because decoders have threads.
+    """
     file, pid = json.loads(files.read_source())
     allowed = ["no thread"]
 
@@ -127,7 +130,8 @@ async def test_a_false_response_counts_as_a_crash(tmp_path: Path) -> None:
         {"thumbhash": "=A="},
     ]
     responses = [json.dumps(asdict(RENDERED) | change).encode() + b"\n" for change in changes]
-    source, target = tmp_path / "source", tmp_path / "target"
+    source = tmp_path / "source"
+    target = tmp_path / "target"
 
     async with RenderPool(load(worker_processes=1), _respond_falsely) as pool:
         for response in (*responses, pickle.dumps(RENDERED) + b"\n", b'"' + b"a" * 150_000 + b'"\n'):
@@ -141,7 +145,9 @@ async def test_a_false_response_counts_as_a_crash(tmp_path: Path) -> None:
 
 
 async def test_a_refusal_has_only_a_short_and_printable_text(tmp_path: Path) -> None:
-    (tmp_path / "source").write_text(json.dumps({"code": "corrupt-image", "detail": "\0\x1b" + "a" * 50_000}) + "\n", "ascii")
+    (tmp_path / "source").write_text(
+        json.dumps({"code": "corrupt-image", "detail": "\0\x1b" + "a" * 50_000}) + "\n", "ascii"
+    )
 
     async with RenderPool(load(worker_processes=1), _respond_falsely) as pool:
         with pytest.raises(PictureRefused) as refused:
@@ -151,7 +157,9 @@ async def test_a_refusal_has_only_a_short_and_printable_text(tmp_path: Path) -> 
 
 
 async def test_a_result_is_what_the_worker_measures_and_cannot_be_changed_later(tmp_path: Path) -> None:
-    source, first, second = tmp_path / "source", tmp_path / "first", tmp_path / "second"
+    source = tmp_path / "source"
+    first = tmp_path / "first"
+    second = tmp_path / "second"
 
     async with RenderPool(load(worker_processes=1, max_result_bytes=1 << 20), _write_to_all_targets) as pool:
         source.write_bytes(b"pixels")
@@ -183,8 +191,11 @@ async def test_every_sample_comes_out_as_it_does_without_the_sandbox(tmp_path: P
     steps = ["flip", "trim", "blur:2|sharpen", "rotate:90|grayscale", "crop:4x4+0+0|pad:9x9", "resize:20x9:fill|mirror"]
     steps += ["corners:9|margin:1|max-bytes:600", "brightness:5|contrast:5|saturation:5|pixelate:3|frame:1"]
     formats = ["jpeg", "png", "webp", "gif", "tiff", "bmp", "avif"]
-    source, target = tmp_path / "source", tmp_path / "target"
-    settings = load(worker_processes=1, max_pixels=LIMITS.pixels, max_frames=LIMITS.frames, max_total_pixels=LIMITS.total_pixels)
+    source = tmp_path / "source"
+    target = tmp_path / "target"
+    settings = load(
+        worker_processes=1, max_pixels=LIMITS.pixels, max_frames=LIMITS.frames, max_total_pixels=LIMITS.total_pixels
+    )
 
     async with RenderPool(settings) as pool:
         for number, content in enumerate(seeds() + hostile()):

@@ -53,7 +53,8 @@ def test_what_a_killed_process_left_is_removed_and_what_a_living_one_has_is_not(
 
 def test_a_folder_that_another_start_took_for_a_dead_ones_is_made_again(monkeypatch: pytest.MonkeyPatch) -> None:
     # given another start that comes between the making of the lock and the locking
-    lock, removed = fcntl.flock, list[Path]()
+    lock = fcntl.flock
+    removed = list[Path]()
 
     def late(file: TextIO, how: int) -> None:
         if not removed:

@@ -23,13 +23,29 @@ from tests.support.builders import image
 from tests.support.databases import execute, opened, recorded
 
 HOUR = timedelta(hours=1)
-PIECES = ["cat", "IMG_20", "50%", 'a"b\\c', "dog", "Straße", "cafe\u0301", "Œuvre", "İzmir", "οδός", "ёжик", "東京都", "l\u2019été"]
+PIECES = [
+    "cat",
+    "IMG_20",
+    "50%",
+    'a"b\\c',
+    "dog",
+    "Straße",
+    "cafe\u0301",
+    "Œuvre",
+    "İzmir",
+    "οδός",
+    "ёжик",
+    "東京都",
+    "l\u2019été",
+]
 PIECES += ["ƛɤx", "Łódź", "\uff21\uff22\ufb01", "ab\ufdfacd", "ab" + "\u20d0" * 31 + "cd"]
 REFUSE = """CREATE FUNCTION refuse() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN RAISE insufficient_privilege; END $$;
 CREATE EVENT TRIGGER refuse ON ddl_command_start WHEN TAG IN ('CREATE EXTENSION') EXECUTE FUNCTION refuse()"""
 
 
-@pytest.fixture(params=["sqlite", *(pytest.param(each, marks=pytest.mark.slow) for each in ("C", "C.UTF-8", "refused"))])
+@pytest.fixture(
+    params=["sqlite", *(pytest.param(each, marks=pytest.mark.slow) for each in ("C", "C.UTF-8", "refused"))]
+)
 def kind(request):
     return request.param
 
@@ -39,8 +55,11 @@ async def url(kind, sqlite_url, settings):
     if kind == "sqlite":
         yield sqlite_url
         return
-    server, name = settings.postgres_url.get_secret_value(), f"test_{uuid4().hex}"
-    await execute(server, f"CREATE DATABASE {name} TEMPLATE template0 ENCODING UTF8 LOCALE '{kind.replace('refused', 'C')}'")
+    server = settings.postgres_url.get_secret_value()
+    name = f"test_{uuid4().hex}"
+    await execute(
+        server, f"CREATE DATABASE {name} TEMPLATE template0 ENCODING UTF8 LOCALE '{kind.replace('refused', 'C')}'"
+    )
     try:
         url = urlsplit(server)._replace(path=f"/{name}").geturl()
         if kind == "refused":
@@ -70,8 +89,11 @@ async def test_the_index_finds_what_a_scan_finds(url, kind, monkeypatch):
     async with opened(url) as store:
         ids += [await add(store) for _ in range(20)]
         for name in ("filename", "key") * 3:
-            await store.execute(IMAGES.update().where(IMAGES.c.id == rng.choice(ids)).values({name: f"{text()}{rng.random()}"}))
-        ran, hits = recorded(store), 0
+            await store.execute(
+                IMAGES.update().where(IMAGES.c.id == rng.choice(ids)).values({name: f"{text()}{rng.random()}"})
+            )
+        ran = recorded(store)
+        hits = 0
         for word in [*PIECES, *(text()[1:-1].upper() for _ in range(5))]:
             for filters in ({"name": word}, {"words": [word]}):
                 wanted = ListFilter(owner=rng.choice([None, "alice"]), oldest_first=rng.random() < 0.5, **filters)

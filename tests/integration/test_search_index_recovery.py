@@ -86,7 +86,9 @@ def restore_by_the_manual(source, option, target, folder):
     subprocess.run(["sh", "-ec", script, "restore", source, target], cwd=folder, env=environment, check=True)
 
 
-@pytest.mark.parametrize(("before", "schema"), [("SELECT", "public"), ("DROP SCHEMA public", "own"), (ELSEWHERE, "extensions")])
+@pytest.mark.parametrize(
+    ("before", "schema"), [("SELECT", "public"), ("DROP SCHEMA public", "own"), (ELSEWHERE, "extensions")]
+)
 async def test_extension_goes_to_public_if_possible_and_is_never_moved(url, before, schema):
     await execute(url, before)
     await upgrade_to(url, "0044")

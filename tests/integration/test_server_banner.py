@@ -17,7 +17,8 @@ def world() -> World:
 @pytest.mark.parametrize("request_head", ["GET /health HTTP/1.1", "GET /status/seven HTTP/1.1", "no request at all"])
 async def test_the_server_does_not_say_what_it_is(world: World, request_head: str) -> None:
     # given the gateway on its real server
-    stop, listener = asyncio.Event(), listen("127.0.0.1", 0, "PORT")
+    stop = asyncio.Event()
+    listener = listen("127.0.0.1", 0, "PORT")
     port = listener.getsockname()[1]
     serving = asyncio.create_task(serve(world.app, listener, stop, 1, LimitedProtocol))
 

@@ -84,7 +84,8 @@ def test_a_port_of_somebody_else_is_refused(services: Services) -> None:
 
 @pytest.mark.parametrize("which", ["another start time", "another boot"])
 def test_a_reused_pid_is_never_killed(services: Services, stranger: subprocess.Popen[bytes], which: str) -> None:
-    started, boot = started_at(stranger.pid), this_boot()
+    started = started_at(stranger.pid)
+    boot = this_boot()
     if which == "another boot":
         boot = "00000000-0000-0000-0000-000000000000"
     else:

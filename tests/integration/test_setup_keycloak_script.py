@@ -1,4 +1,7 @@
-"""Which password scripts/setup_keycloak.sh uses, and where it goes. Docker and Python are mocks, so nothing is sent."""
+"""Which password scripts/setup_keycloak.sh uses, and where it goes.
+
+Docker and Python are mocks, so nothing is sent.
+"""
 
 import os
 import subprocess

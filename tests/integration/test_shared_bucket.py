@@ -54,7 +54,9 @@ async def go_on(_seconds):
 @pytest.mark.parametrize("prefix", ["", "shop/"])
 async def test_the_sweep_leaves_other_data_even_if_its_keys_look_like_ours(prefix, client, bucket, tmp_path):
     folders = ["", "shop/", "shop2/raw-images/", f"{prefix}raw-images-old/", f"{prefix}raw-images/inner/raw-images/"]
-    foreign = {f"{folder}{uuid7()}{end}" for folder in folders for end in ("", "/1")} | {f"{prefix}raw-images/notes.txt"}
+    foreign = {f"{folder}{uuid7()}{end}" for folder in folders for end in ("", "/1")} | {
+        f"{prefix}raw-images/notes.txt"
+    }
     stray = {f"{prefix}raw-images/{uuid7()}", f"{prefix}processed-images/{uuid7()}/1"}
     for key in foreign | stray:
         client.put_object(bucket, key, io.BytesIO(b"x"), 1)
@@ -71,7 +73,8 @@ async def test_the_sweep_leaves_other_data_even_if_its_keys_look_like_ours(prefi
 
 
 async def test_the_guides_policy_is_enough(minio_endpoint, root, bucket, tmp_path, monkeypatch):
-    policy, secret = tmp_path / "policy.json", uuid4().hex
+    policy = tmp_path / "policy.json"
+    secret = uuid4().hex
     policy.write_text(re.search(r"```json\n(.*?)```", GUIDE.read_text(), re.DOTALL)[1].replace("my-pictures", bucket))
     admin = MinioAdmin(endpoint=minio_endpoint, credentials=root, secure=False)
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", bucket)

@@ -28,7 +28,8 @@ from tests.support.silent_addresses import give_addresses, silent_address
 from tests.support.sockets import Server, proxy_to
 
 pytestmark = pytest.mark.slow
-NAME, OTHER = "localhost", "127.0.0.2"
+NAME = "localhost"
+OTHER = "127.0.0.2"
 
 
 @pytest.fixture(scope="module")
@@ -70,7 +71,8 @@ async def test_the_address_that_worked_is_tried_first(run):
 
 
 async def test_a_slow_attempt_goes_on_and_a_late_result_is_closed():
-    both, closed = asyncio.Barrier(2), asyncio.Queue()
+    both = asyncio.Barrier(2)
+    closed = asyncio.Queue()
 
     async def attempt(name):
         await both.wait()
@@ -101,7 +103,9 @@ async def test_hosts_may_be_parameters(ports):
     assert await reached_port(url) == ports["primary"]
 
 
-@pytest.mark.parametrize(("hosts", "login", "reason"), [("silent replica", "test", "read-only"), ("silent primary", "bob", "bob")])
+@pytest.mark.parametrize(
+    ("hosts", "login", "reason"), [("silent replica", "test", "read-only"), ("silent primary", "bob", "bob")]
+)
 async def test_a_silent_host_hides_no_refusal(ports, monkeypatch, hosts, login, reason):
     monkeypatch.setattr("common.adapters.sql.connections.postgres_hosts.AFTER_REFUSAL_SECONDS", 0)
     with pytest.raises(Unavailable) as raised:
@@ -127,7 +131,9 @@ async def test_a_standby_that_is_promoted_is_used_while_the_old_primary_is_still
 
     async with Server(forward) as proxy, asyncio.TaskGroup() as tasks:
         url = url_of(ports | {"replica": port_of(proxy)}, "replica silent")
-        calls = [tasks.create_task(reached_port(f"{url}?target_session_attrs={target}")) for target in ("", "read-write")]
+        calls = [
+            tasks.create_task(reached_port(f"{url}?target_session_attrs={target}")) for target in ("", "read-write")
+        ]
         for _ in calls:
             await refusals.get()
         await execute(url_of({"replica": replica.port}, "replica"), "SELECT pg_promote()")
@@ -136,7 +142,10 @@ async def test_a_standby_that_is_promoted_is_used_while_the_old_primary_is_still
 
 async def test_a_statement_is_cancelled_at_the_address_that_runs_it(ports):
     with silent_address(OTHER, ports["primary"]):
-        async with opened(f"postgresql://test@{NAME}:{ports['primary']}/postgres", 1, 20) as store, store.connected() as connection:
+        async with (
+            opened(f"postgresql://test@{NAME}:{ports['primary']}/postgres", 1, 20) as store,
+            store.connected() as connection,
+        ):
             driver = (await connection.get_raw_connection()).driver_connection
             with pytest.raises(TimeoutError):
                 await driver.execute("SELECT pg_sleep(60)", timeout=1)
@@ -168,7 +177,9 @@ async def test_transfers_begin_with_the_address_that_worked(monkeypatch):
         writer.write(b"HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n")
         await writer.drain()
 
-    monkeypatch.setattr(aiohappyeyeballs, "start_connection", start := AsyncMock(wraps=aiohappyeyeballs.start_connection))
+    monkeypatch.setattr(
+        aiohappyeyeballs, "start_connection", start := AsyncMock(wraps=aiohappyeyeballs.start_connection)
+    )
     async with Server(serve) as server, store_at(f"{NAME}:{port_of(server)}") as store:
         for first in (OTHER, "127.0.0.1"):
             await store.delete(Bucket.RAW, "any")
@@ -176,7 +187,9 @@ async def test_transfers_begin_with_the_address_that_worked(monkeypatch):
 
 
 @pytest.mark.parametrize("scheme", ["http", "https"])
-@pytest.mark.parametrize("call", [MinioBlobStore.check, lambda store: store.delete(Bucket.RAW, "any")], ids=["check", "transfer"])
+@pytest.mark.parametrize(
+    "call", [MinioBlobStore.check, lambda store: store.delete(Bucket.RAW, "any")], ids=["check", "transfer"]
+)
 async def test_a_store_address_that_accepts_but_never_responds_goes_last(scheme, call):
     async def serve(reader, writer):
         reached.append(await reader.read(4096))
@@ -218,7 +231,10 @@ async def three_addresses(monkeypatch):
 
     give_addresses(monkeypatch, NAME, OTHER, "127.0.0.1", "127.0.0.3")
     ignored = []
-    async with Server(serve) as server, await asyncio.start_server(lambda _, each: ignored.append(each), OTHER, port_of(server)):
+    async with (
+        Server(serve) as server,
+        await asyncio.start_server(lambda _, each: ignored.append(each), OTHER, port_of(server)),
+    ):
         yield f"{NAME}:{port_of(server)}", ignored
         for each in ignored:
             each.close()
@@ -244,7 +260,10 @@ async def test_the_first_check_does_not_wait_for_a_silent_address_to_time_out(th
 
 @pytest.mark.parametrize("frozen_ip", [OTHER, "127.0.0.1"], ids=["own address", "behind a balancer"])
 async def test_the_gateway_stays_ready_when_a_node_of_the_store_freezes(monkeypatch, frozen_ip):
-    """The node still accepts connections. A balancer gives it every other one."""
+    """The node still accepts connections.
+
+    A balancer gives it every other one.
+    """
 
     async def serve(reader, writer):
         is_that_node = writer.get_extra_info("sockname")[0] == OTHER if frozen_ip == OTHER else next(turns)

@@ -56,7 +56,8 @@ async def use_three_connections(client):
 
 
 async def test_one_timeout_replaces_all_old_connections_and_fails_no_read(client, proxy):
-    store, key = RedisSelectionStore(client), uuid4().hex
+    store = RedisSelectionStore(client)
+    key = uuid4().hex
     await store.put(key, b"images", 60)
     await use_three_connections(client)
     assert proxy.connections == 3
@@ -100,7 +101,8 @@ async def test_keepalive_begins_before_a_nat_forgets_redis(client):
 
 
 async def test_a_missing_pong_renews_the_subscription_of_readers(client, proxy, redis_url, quick_pings):
-    here, direct = RedisStatusNotifier(client), RedisClient(redis_url, 10)
+    here = RedisStatusNotifier(client)
+    direct = RedisClient(redis_url, 10)
     try:
         await until_heard(here, RedisStatusNotifier(direct))
         proxy.silence_old()

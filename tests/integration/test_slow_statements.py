@@ -1,4 +1,7 @@
-"""A statement that PostgreSQL is working on is slow. Only one that it isn't working on is silent."""
+"""A statement that PostgreSQL is working on is slow.
+
+Only one that it isn't working on is silent.
+"""
 
 import asyncio
 import shutil

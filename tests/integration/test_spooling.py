@@ -25,7 +25,10 @@ _kept = []
 
 
 def _copy_and_spoil(files, text, limits):
-    """Writes the content of all its other files to the target. Then overwrites them, and every file of earlier renders."""
+    """Writes the content of all its other files to the target.
+
+    Then overwrites them, and every file of earlier renders.
+    """
     given = [file for file in (files.source, *files.marks, files.shared) if file]
     files.target.write(b"".join(os.pread(file.fileno(), 2 * IN_MEMORY_BYTES, 0) for file in given))
     _kept.extend(os.dup(file.fileno()) for file in given)
@@ -50,7 +53,8 @@ async def test_only_large_results_go_to_disk_and_none_changes_later(tmp_path):
 
 
 async def test_the_wish_for_a_quick_render_reaches_the_render_process():
-    usual, quick = ResultBuffer(pytest.fail), ResultBuffer(pytest.fail)
+    usual = ResultBuffer(pytest.fail)
+    quick = ResultBuffer(pytest.fail)
 
     async with RenderPool(load(worker_processes=1)) as pool:
         await pool.render(photo_jpeg(400, 300), usual, parse("resize:190"), "alice")
@@ -68,7 +72,9 @@ async def test_an_empty_or_oversized_result_counts_as_a_crash():
 
 @on_linux
 async def test_a_render_cannot_change_the_source_or_shared_pixels_of_the_next():
-    source, first, second = photo_jpeg(1600, 1200), ResultBuffer(pytest.fail), ResultBuffer(pytest.fail)
+    source = photo_jpeg(1600, 1200)
+    first = ResultBuffer(pytest.fail)
+    second = ResultBuffer(pytest.fail)
 
     async with RenderPool(load(worker_processes=1), _copy_and_spoil) as pool:
         with await pool.share(source, (1600, 1200), [parse("resize:80"), parse("resize:100")], "mallory") as shared:
@@ -82,11 +88,14 @@ async def test_a_render_cannot_change_the_source_or_shared_pixels_of_the_next():
 @pytest.mark.skipif(not hasattr(os, "memfd_create"), reason="this Python has no memfd_create, so all files go to disk")
 async def test_only_large_shared_pixels_go_to_disk(tmp_path, monkeypatch):
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
-    source, on_disk = photo_jpeg(2000, 1500), []
+    source = photo_jpeg(2000, 1500)
+    on_disk = []
 
     async with RenderPool(load(worker_processes=1)) as pool:
         for width in (800, 1400):
-            with await pool.share(source, (2000, 1500), [parse("resize:80"), parse(f"resize:{width}")], "alice") as shared:
+            with await pool.share(
+                source, (2000, 1500), [parse("resize:80"), parse(f"resize:{width}")], "alice"
+            ) as shared:
                 on_disk.append(os.fstat(shared.fileno()).st_dev == tmp_path.stat().st_dev)
 
     assert on_disk == [False, True]

@@ -62,7 +62,10 @@ async def test_a_server_that_refuses_the_session_is_unavailable(postgres_url):
 
 async def test_a_server_that_never_responds_is_unavailable_within_the_limit() -> None:
     # Otherwise the driver's own limit could end the call, with the same error.
-    async with Server(silence) as server, opened(f"postgresql://u:p@{server.address}/d?connect_timeout=3600", 1, 0.3) as store:
+    async with (
+        Server(silence) as server,
+        opened(f"postgresql://u:p@{server.address}/d?connect_timeout=3600", 1, 0.3) as store,
+    ):
         with pytest.raises(Unavailable, match="unavailable") as outage:
             await store.get(image().id)
         assert outage.value.reason == "no response in 0.3 s"
@@ -105,7 +108,9 @@ async def test_connections_that_the_server_closed_cost_nothing(database: str) ->
     # given a pool of idle connections
     async with opened(database, 3) as store:
         idle = []
-        event.listen(store._engine.sync_engine, "connect", lambda connection, _: idle.append(connection.driver_connection))
+        event.listen(
+            store._engine.sync_engine, "connect", lambda connection, _: idle.append(connection.driver_connection)
+        )
         await asyncio.gather(*(store.get(image().id) for _ in range(3)))
         # when the server restarts, or somebody ends its sessions
         await execute(
@@ -133,7 +138,10 @@ async def test_a_connection_that_breaks_in_mid_statement_costs_that_call(databas
 
 @pytest.mark.parametrize(
     ("said", "expected"),
-    [("unable to perform operation on <TCPTransport closed=True>; the handler is closed", Unavailable), ("?", RuntimeError)],
+    [
+        ("unable to perform operation on <TCPTransport closed=True>; the handler is closed", Unavailable),
+        ("?", RuntimeError),
+    ],
 )
 async def test_a_connection_that_uvloop_knows_to_be_closed_is_an_outage(
     database: str, said: str, expected: type[Exception], monkeypatch: pytest.MonkeyPatch
@@ -148,7 +156,9 @@ async def test_a_connection_that_uvloop_knows_to_be_closed_is_an_outage(
             await store.finish(image().id, 1)  # a statement that is not prepared yet
 
 
-async def test_a_connection_that_the_server_is_just_ending_is_an_outage(database: str, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_connection_that_the_server_is_just_ending_is_an_outage(
+    database: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async def refuse(*_: object) -> None:
         raise asyncpg.InternalClientError("cannot switch to state 12; another operation (2) is in progress")
 
@@ -272,10 +282,14 @@ async def test_sqlite_locked_for_too_long_is_unavailable_and_then_works(sqlite_u
 
 @pytest.mark.parametrize("wanted", [{"name": "no"}, {"words": ["no"]}], ids=["name", "q"])
 async def test_sqlite_finds_pictures_and_takes_uploads_during_a_slow_search(sqlite_url, monkeypatch, wanted):
-    searching, may_end = threading.Event(), threading.Event()
+    searching = threading.Event()
+    may_end = threading.Event()
 
     def slowly(name):
-        """Words of two letters scan. Other names pass, because an upload normalizes its name too."""
+        """Words of two letters scan.
+
+        Other names pass, because an upload normalizes its name too.
+        """
         if "Straße" in name:
             searching.set()
             may_end.wait(30)
@@ -300,7 +314,12 @@ async def test_sqlite_finds_pictures_and_takes_uploads_during_a_slow_search(sqli
 
 
 async def test_sqlite_lists_images_while_one_account_has_all_the_searches_that_it_may(sqlite_url):
-    async with opened(sqlite_url, 1, 5) as store, store.database.scanning(), store.database.scanning(), store.database.scanning():
+    async with (
+        opened(sqlite_url, 1, 5) as store,
+        store.database.scanning(),
+        store.database.scanning(),
+        store.database.scanning(),
+    ):
         first = (await store.add(image(), HOUR)).image
 
         assert [each.id for each in await store.page(ListFilter(), before=None, limit=1)] == [first.id]
@@ -358,7 +377,9 @@ async def test_a_deletion_locks_renditions_in_the_same_order_as_workers(database
     assert locked == second.id
 
 
-async def test_a_picture_for_a_link_that_is_completed_while_it_gets_a_name_is_returned_as_completed(database: str) -> None:
+async def test_a_picture_for_a_link_that_is_completed_while_it_gets_a_name_is_returned_as_completed(
+    database: str,
+) -> None:
     # given a picture that is being completed, without an event because it is only for a link
     upload, rendition = jobs_of(several("flip", "mirror"))
     async with opened(database) as store:

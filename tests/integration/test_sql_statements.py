@@ -1,4 +1,7 @@
-"""What a call to the SQL adapter costs: round trips and transactions. How the rows are found: see test_query_plans.py."""
+"""What a call to the SQL adapter costs: round trips and transactions.
+
+How the rows are found: see test_query_plans.py.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -49,12 +52,16 @@ async def test_a_call_is_one_round_trip_and_a_transaction_its_statements_and_two
     async with counted(database) as (store, sent):
 
         async def life() -> dict[str, int]:
-            new, keyed, trips = image(), image(), {}
+            new = image()
+            keyed = image()
+            trips = {}
             key, other = (IdempotencyKey(text=str(keyed.id), fingerprint=text) for text in "12")
             calls: dict[str, Callable[[], Awaitable[Any]]] = {
                 "add": lambda: store.add(new, HOUR),
                 "get": lambda: store.get(new.id),
-                "page": lambda: store.page(ListFilter(owner="alice", status=ImageStatus.FAILED), before=new.id, limit=20),
+                "page": lambda: store.page(
+                    ListFilter(owner="alice", status=ImageStatus.FAILED), before=new.id, limit=20
+                ),
                 "mark_queued": lambda: store.mark_queued(new.id, 0, HOUR),
                 "claim": lambda: store.claim(new.id, HOUR),
                 "renew": lambda: store.renew(new.id, 1, HOUR),
@@ -103,7 +110,11 @@ async def test_an_upload_is_an_insert_and_an_update_and_no_more(sqlite_url: str)
             await store.mark_queued(new.id, 0, HOUR)
     # SQLite reports a statement again when it executes a trigger.
     # It reports FTS5's inner statements too. A connection creates its temporary trigger once.
-    own = [each for each in ran if not each.lstrip().startswith(("--", "CREATE TEMP TRIGGER")) and "image_trigrams_" not in each]
+    own = [
+        each
+        for each in ran
+        if not each.lstrip().startswith(("--", "CREATE TEMP TRIGGER")) and "image_trigrams_" not in each
+    ]
     verbs = [statement.split()[0] for statement, _ in groupby(own) if statement != REFRESH_SCHEMA]
     assert [verb for verb in verbs if verb != "PRAGMA"] == ["BEGIN", "INSERT", "COMMIT", "BEGIN", "UPDATE", "COMMIT"]
 

@@ -49,7 +49,8 @@ async def store(url: str) -> AsyncIterator[SqlStores]:
 
 async def number_of(store: SqlStores, table: str) -> int:
     async with store._from_pool(store._engine) as connection:
-        return int((await connection.exec_driver_sql(f"SELECT count(*) FROM {table}")).scalar_one())  # noqa: S608 - ours
+        # ours
+        return int((await connection.exec_driver_sql(f"SELECT count(*) FROM {table}")).scalar_one())  # noqa: S608
 
 
 async def is_in_transaction(store: SqlStores) -> bool:
@@ -85,8 +86,12 @@ async def test_a_row_that_cannot_be_stored_uses_no_key(store: SqlStores) -> None
     assert await number_of(store, "idempotency_keys") == 0
 
 
-@pytest.mark.parametrize("fatal", [Unavailable("database", "gone"), asyncio.CancelledError()], ids=["error", "cancelled"])
-async def test_a_call_that_breaks_between_its_statements_changes_nothing(store: SqlStores, fatal: BaseException) -> None:
+@pytest.mark.parametrize(
+    "fatal", [Unavailable("database", "gone"), asyncio.CancelledError()], ids=["error", "cancelled"]
+)
+async def test_a_call_that_breaks_between_its_statements_changes_nothing(
+    store: SqlStores, fatal: BaseException
+) -> None:
     kept = (await store.add(image(), HOUR, KEY)).image
 
     @event.listens_for(store._engine.sync_engine, "before_cursor_execute")
@@ -138,7 +143,8 @@ async def test_a_deletion_waits_for_the_upload_that_is_using_its_key(emptied: st
         async with transaction(emptied) as other:
             # given a replay in the middle of its transaction
             await other.execute(
-                USE_KEY.format("gen_random_uuid()", "now()") + " ON CONFLICT (owner, key) DO UPDATE SET key = 'x' WHERE false"
+                USE_KEY.format("gen_random_uuid()", "now()")
+                + " ON CONFLICT (owner, key) DO UPDATE SET key = 'x' WHERE false"
             )
             deleting = asyncio.create_task(store.mark_deleted(first.id, None, HOUR))
             await poll(emptied, WAITING, 1)
@@ -182,7 +188,8 @@ async def test_an_upload_that_waits_too_long_for_a_key_is_unavailable_and_leaves
 
 @pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
 async def test_sqlite_uploads_with_a_key_wait_for_each_other(sqlite_url: str, end: str) -> None:
-    new, first = image(), image()
+    new = image()
+    first = image()
     begun = asyncio.Event()
     async with opened(sqlite_url, 1) as store:
         await store.add(first, HOUR)
@@ -256,7 +263,9 @@ async def test_uploads_wait_for_each_other_unless_the_database_is_unavailable(
 
     async with opened(sqlite_url, 1, 0.05) as store:
         monkeypatch.setattr(store.database, "rows", slow)
-        ends = await asyncio.gather(*(store.add(image(), HOUR) for _ in range(10 * ROWS_PER_COMMIT)), return_exceptions=True)
+        ends = await asyncio.gather(
+            *(store.add(image(), HOUR) for _ in range(10 * ROWS_PER_COMMIT)), return_exceptions=True
+        )
 
     assert {isinstance(end, Unavailable) for end in ends} == {is_unavailable}
     assert (tried < len(ends)) is is_unavailable

@@ -23,7 +23,9 @@ async def store(tmp_path):
 
 
 def test_a_rewrite_leaves_the_temporary_folder_of_other_connections_alone(tmp_path, monkeypatch):
-    database, folders, empty_log = tmp_path / "it's.db", [], sqlite_files._empty_log
+    database = tmp_path / "it's.db"
+    folders = []
+    empty_log = sqlite_files._empty_log
     with closing(sqlite3.connect(database)) as other:
         other.executescript("PRAGMA secure_delete = OFF; CREATE TABLE t AS SELECT 'secret' AS a; DELETE FROM t")
         other.executescript("PRAGMA journal_mode = WAL")

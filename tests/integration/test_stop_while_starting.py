@@ -35,12 +35,20 @@ sys.meta_path.insert(0, Hold())
 
 @pytest.fixture
 def start(tmp_path):
-    """Starts a command as PID 1. Returns a function that signals it, and returns its exit code."""
+    """Starts a command as PID 1.
+
+    Returns a function that signals it, and returns its exit code.
+    """
     run_privileged(*AS_PID_1, "true")
     started = []
 
     def start(command, **variables):
-        variables |= {"GATEWAY_PORT": str(free_port()), "WORKER_PORT": "0", "WORKER_PROCESSES": "1", "TMPDIR": str(tmp_path)}
+        variables |= {
+            "GATEWAY_PORT": str(free_port()),
+            "WORKER_PORT": "0",
+            "WORKER_PROCESSES": "1",
+            "TMPDIR": str(tmp_path),
+        }
         started.append(process := Process(command.split(), variables, tmp_path / "log", (*AS_PID_1, PROGRAM)))
 
         def stop(number):
@@ -74,7 +82,9 @@ def start(tmp_path):
 def test_a_signal_ends_a_slow_start(start, tmp_path, command, module, process, wait, number, code):
     (tmp_path / "sitecustomize.py").write_text(HOLD.format(module=module, process=process, wait=wait))
     variables = {"POSTGRES_URL": f"postgresql://a:b@127.0.0.1:{free_port()}/c"} if command == "gateway" else {}
-    stop = start(command, PYTHONPATH=str(tmp_path), GATEWAY_PROCESSES="2" if process == "spawn_main" else "1", **variables)
+    stop = start(
+        command, PYTHONPATH=str(tmp_path), GATEWAY_PROCESSES="2" if process == "spawn_main" else "1", **variables
+    )
     wait_until((tmp_path / "held").exists, f"the import of {module}", 60)
 
     assert stop(number) == code
@@ -95,7 +105,11 @@ def test_a_signal_ends_the_wait_for_a_silent_service(start, command, code):
 def test_a_worker_without_work_does_not_wait_for_other_services(start, tmp_path, database):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         address = f"127.0.0.1:{silent.getsockname()[1]}"
-        services = {"REDIS_URL": f"redis://{address}", "RABBITMQ_URL": f"amqp://a:b@{address}", "MINIO_ENDPOINT": address}
+        services = {
+            "REDIS_URL": f"redis://{address}",
+            "RABBITMQ_URL": f"amqp://a:b@{address}",
+            "MINIO_ENDPOINT": address,
+        }
         stop = start("worker", POSTGRES_URL=database, SERVICE_TIMEOUT_SECONDS="60", LOG_LEVEL="info", **services)
         wait_until(lambda: "worker started" in (tmp_path / "log").read_text(), "the worker", 60)
 

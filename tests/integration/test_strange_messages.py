@@ -1,5 +1,4 @@
-"""Messages whose properties the SDK cannot read, as other programs may write them: nobody's connection ends over one, and it goes
-to the dead letters."""
+"""Messages whose properties the SDK cannot read, as other programs may write them: nobody's connection ends over one, and it goes to the dead letters."""
 
 import struct
 from collections.abc import AsyncIterator
@@ -18,7 +17,8 @@ from tests.support.polling import eventually
 
 NO_TEXT = b"\x02\xff\xfe"
 # Microseconds since 1970, and the last time there is.
-MICROSECONDS, LAST = struct.pack(">Q", 1_700_000_000_000_000), b"\xff" * 8
+MICROSECONDS = struct.pack(">Q", 1_700_000_000_000_000)
+LAST = b"\xff" * 8
 
 
 def table(*entries: bytes) -> bytes:
@@ -76,7 +76,9 @@ async def send(broker: Broker, kind: str, content: bytes) -> None:
 
 
 @pytest.mark.parametrize(("kind", "content"), STRANGE)
-async def test_a_strange_message_holds_up_nobody(broker: Broker, queue: RabbitMqQueue, kind: str, content: bytes) -> None:
+async def test_a_strange_message_holds_up_nobody(
+    broker: Broker, queue: RabbitMqQueue, kind: str, content: bytes
+) -> None:
     # given
     await send(broker, kind, content)
     job = JobMessage(job_id=uuid4(), request_id="request-1")

@@ -7,7 +7,8 @@ from worker.pool.renderer import RenderPool
 
 async def test_a_render_process_finds_the_same_subject(tmp_path):
     """It can neither open the weights nor import a part of numpy."""
-    content, steps = photo_jpeg(600, 200), "resize:50x50:fill:auto"
+    content = photo_jpeg(600, 200)
+    steps = "resize:50x50:fill:auto"
     centred, expected = (render(tmp_path, content, each)[1] for each in ("resize:50x50:fill", steps))
 
     async with RenderPool(load(worker_processes=1)) as pool:

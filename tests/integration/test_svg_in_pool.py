@@ -25,7 +25,9 @@ async def test_text_is_drawn_with_own_fonts_and_those_of_the_folder(tmp_path):
     ink = []
     async with RenderPool(Settings(worker_processes=1, fonts_dir=tmp_path)) as pool:
         for weight in (400, 700, 900):
-            await pool.render(text(f'font-family="Arial" font-weight="{weight}"'), tmp_path / "out", parse("format:png"), "owner")
+            await pool.render(
+                text(f'font-family="Arial" font-weight="{weight}"'), tmp_path / "out", parse("format:png"), "owner"
+            )
             with Image.open(tmp_path / "out") as image:
                 ink.append(sum(image.convert("RGBA").getchannel("A").tobytes()))
         await pool.render(text("", "UTF-16"), tmp_path / "clean", parse("format:svg"), "owner")
@@ -46,7 +48,11 @@ async def test_css_html_and_pictures_need_no_further_module(tmp_path):
         await pool.render(content.encode(), tmp_path / "out", parse("format:png"), "owner")
 
     with Image.open(tmp_path / "out") as image:
-        assert [image.convert("RGB").getpixel((x, 5)) for x in (5, 15, 25)] == [(255, 255, 255), (255, 0, 0), (0, 0, 255)]
+        assert [image.convert("RGB").getpixel((x, 5)) for x in (5, 15, 25)] == [
+            (255, 255, 255),
+            (255, 0, 0),
+            (0, 0, 255),
+        ]
 
 
 @pytest.mark.slow
@@ -76,7 +82,8 @@ async def test_a_render_may_have_a_shorter_time_limit(tmp_path):
 @pytest.mark.slow
 async def test_the_step_text_reads_fonts_in_the_sandbox(tmp_path):
     (tmp_path / "black.ttf").write_bytes((files("font_source_sans_pro") / "files/SourceSansPro-Black.ttf").read_bytes())
-    blank, ink = b'<svg width="200" height="100"/>', []
+    blank = b'<svg width="200" height="100"/>'
+    ink = []
     async with RenderPool(Settings(worker_processes=1, fonts_dir=tmp_path)) as pool:
         for font in ("Unknown", "Source Sans Pro Black"):
             await pool.render(blank, tmp_path / "out", parse(f'text:Café:size=40:font="{font}"'), "owner")

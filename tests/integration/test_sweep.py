@@ -44,7 +44,9 @@ class OwnBuckets(MinioBlobStore):
     def __init__(self, settings: Settings, endpoint: str) -> None:
         keys = (settings.minio_access_key.get_secret_value(), settings.minio_secret_key.get_secret_value())
         self._name = f"test-{uuid4().hex[:16]}"
-        super().__init__(endpoint, *keys, settings.minio_region, 20, locations={each: (self._name, f"{each}/") for each in Bucket})
+        super().__init__(
+            endpoint, *keys, settings.minio_region, 20, locations={each: (self._name, f"{each}/") for each in Bucket}
+        )
 
     async def remove(self) -> None:
         """Once it is empty."""
@@ -66,7 +68,9 @@ class Installation:
         if status is ImageStatus.PROCESSING:
             await self.ports.jobs.claim(image.id, timedelta(hours=1))
         elif status.is_final:
-            self.world.renderer.error = PictureRefused(FailureCode.CORRUPT_IMAGE, "no") if status is ImageStatus.FAILED else None
+            self.world.renderer.error = (
+                PictureRefused(FailureCode.CORRUPT_IMAGE, "no") if status is ImageStatus.FAILED else None
+            )
             await self.world.process(image, self.ports)
             self.world.renderer.error = None
         return await self.now(image)
@@ -98,7 +102,9 @@ def url(request: pytest.FixtureRequest) -> str:
 
 
 @pytest.fixture
-async def installation(url: str, settings: Settings, request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Installation]:
+async def installation(
+    url: str, settings: Settings, request: pytest.FixtureRequest, tmp_path: Path
+) -> AsyncIterator[Installation]:
     world = World(tmp_path)
     async with AsyncExitStack() as stack:
         blobs: BlobStore
@@ -195,7 +201,9 @@ async def test_sweeping_on_and_on_takes_nothing_from_clients_and_workers(
     left = await installation.left()
     assert not left & set(strays)
     jobs = [await installation.ports.images.job(row.id) for row in kept]
-    expected = {place for job in jobs for place in ((Bucket.RAW, job.upload.raw_key), (Bucket.PROCESSED, job.result.key))}
+    expected = {
+        place for job in jobs for place in ((Bucket.RAW, job.upload.raw_key), (Bucket.PROCESSED, job.result.key))
+    }
     assert left == expected
     found = await installation.swept()
     assert (found.superfluous, found.without_object) == ([], [])
@@ -227,13 +235,18 @@ async def test_an_expired_image_is_removed_with_all_its_data(installation: Insta
 
 async def test_retention_keeps_the_marks_that_presets_name(installation):
     *marks, _ = [await installation.image_in(ImageStatus.COMPLETED) for _ in range(4)]
-    presets = {"one": f"watermark:{marks[0].id.hex.upper()}", "two": f"watermark:{marks[1].id}:top|watermark:{marks[2].id}"}
+    presets = {
+        "one": f"watermark:{marks[0].id.hex.upper()}",
+        "two": f"watermark:{marks[1].id}:top|watermark:{marks[2].id}",
+    }
     policy = upkeep_policy(Settings.model_construct(presets=presets, retention_days=1e-9, sweep_grace_seconds=0))
 
     await do_chores(installation.ports, policy)
     await finish_due_deletions(installation.ports)
 
-    assert {key for bucket, key in await installation.left() if bucket is Bucket.RAW} == {mark.raw_key for mark in marks}
+    assert {key for bucket, key in await installation.left() if bucket is Bucket.RAW} == {
+        mark.raw_key for mark in marks
+    }
     assert [row.id for row in await installation.ports.upkeep.scan(None, 10)] == [mark.id for mark in marks]
 
 

@@ -1,4 +1,7 @@
-"""A primary that is cut off from its synchronous standby shows commits that the standby lacks. Nothing may rest on those."""
+"""A primary that is cut off from its synchronous standby shows commits that the standby lacks.
+
+Nothing may rest on those.
+"""
 
 import asyncio
 from contextlib import asynccontextmanager, nullcontext
@@ -41,10 +44,15 @@ class Site:
     """A gateway on the primary."""
 
     def __init__(self, url, store, http, ports):
-        self.url, self.store, self.http, self.ports = url, store, http, ports
+        self.url = url
+        self.store = store
+        self.http = http
+        self.ports = ports
 
     async def upload(self, headers=None, **form):
-        return await self.http.post("/api/v1/images", headers=headers, files={"image": ("cat.jpg", gateway.PICTURE)}, data=form)
+        return await self.http.post(
+            "/api/v1/images", headers=headers, files={"image": ("cat.jpg", gateway.PICTURE)}, data=form
+        )
 
     async def wait_for(self, standby):
         await execute(self.url, f"ALTER SYSTEM SET synchronous_standby_names = '{standby}'")
@@ -79,7 +87,9 @@ async def site(primary):
             yield site
 
 
-@pytest.mark.parametrize("how", [{}, {"key": "cat.jpg"}, {"headers": {"Idempotency-Key": "one"}}], ids=["plain", "key", "repeat"])
+@pytest.mark.parametrize(
+    "how", [{}, {"key": "cat.jpg"}, {"headers": {"Idempotency-Key": "one"}}], ids=["plain", "key", "repeat"]
+)
 async def test_upload_is_accepted_only_once_the_standby_has_it(site, how):
     await site.upload(key="connects")
     async with site.cut_off():
@@ -93,7 +103,8 @@ async def test_upload_is_accepted_only_once_the_standby_has_it(site, how):
 
 async def with_cancelled_waits(site, call):
     async with site.cut_off(30):
-        running, operator = asyncio.create_task(call), await asyncpg.connect(site.url)
+        running = asyncio.create_task(call)
+        operator = await asyncpg.connect(site.url)
         while not (await asyncio.wait([running], timeout=0.05))[0]:
             await operator.execute(f"SELECT pg_cancel_backend(pid) {WAITING}")
         await operator.close()

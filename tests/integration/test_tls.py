@@ -47,7 +47,9 @@ def servers() -> Iterator[TlsServers]:
 async def keycloak_port(servers: TlsServers, settings: Settings) -> AsyncIterator[int]:
     """Of the real one, behind what speaks TLS for it, as it is mostly run."""
     parts = urlsplit(settings.keycloak_url)
-    async with Server(proxy_to(parts.hostname or "localhost", parts.port or 80), tls=servers.server_context()) as server:
+    async with Server(
+        proxy_to(parts.hostname or "localhost", parts.port or 80), tls=servers.server_context()
+    ) as server:
         yield int(server.address.rpartition(":")[2])
 
 
@@ -122,7 +124,9 @@ USES = [use_database, migrate, use_cache, use_queue, use_object_store, transfer_
 
 
 @pytest.mark.parametrize("use", USES)
-async def test_a_server_that_the_ca_vouches_for_is_used(servers: TlsServers, at: Callable[[str], dict[str, str]], use: Use) -> None:
+async def test_a_server_that_the_ca_vouches_for_is_used(
+    servers: TlsServers, at: Callable[[str], dict[str, str]], use: Use
+) -> None:
     await use(at("localhost"), servers.ca_file)
 
 
@@ -205,7 +209,9 @@ async def test_a_picture_goes_all_the_way_over_tls(
     assert (status, {each["level"] for each in findings(said).values()}) == (0, {"ok"}), said
 
 
-async def test_the_doctor_says_what_is_wrong_with_a_certificate(servers: TlsServers, at: Callable[[str], dict[str, str]]) -> None:
+async def test_the_doctor_says_what_is_wrong_with_a_certificate(
+    servers: TlsServers, at: Callable[[str], dict[str, str]]
+) -> None:
     status, said = await run(at("localhost") | {"TLS_CA_FILE": str(servers.other_ca_file)}, "doctor", "--json")
 
     assert status == 1

@@ -31,13 +31,18 @@ def ca_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def test_postgresql_is_told_the_file_unless_its_url_names_one(ca_file: Path) -> None:
     quoted = str(ca_file).replace(" ", "%20")
     assert trusted_url(SERVER, ca_file) == (f"{SERVER}?sslrootcert={quoted}", {})
-    assert trusted_url(f"{SERVER}?sslmode=verify-full", ca_file) == (f"{SERVER}?sslmode=verify-full&sslrootcert={quoted}", {})
+    assert trusted_url(f"{SERVER}?sslmode=verify-full", ca_file) == (
+        f"{SERVER}?sslmode=verify-full&sslrootcert={quoted}",
+        {},
+    )
     own = f"{SERVER}?sslmode=verify-full&sslrootcert=/own.pem"
     assert trusted_url(own, ca_file) == (own, {})
 
 
 @pytest.mark.parametrize(("mode", "verifies_host"), [("verify-full", True), ("verify-ca", False)])
-def test_postgresql_is_verified_by_the_systems_cas_where_nobody_names_a_file(ca_file: Path, mode: str, verifies_host: bool) -> None:
+def test_postgresql_is_verified_by_the_systems_cas_where_nobody_names_a_file(
+    ca_file: Path, mode: str, verifies_host: bool
+) -> None:
     url, trust = trusted_url(f"{SERVER}?sslmode={mode}", None)
 
     assert url == f"{SERVER}?sslmode={mode}"

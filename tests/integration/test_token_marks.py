@@ -8,7 +8,13 @@ from common.wiring import open_ports
 from tests.support.oidc_issuer import mint, running_issuer
 
 USER = {"sub": "6f1d2c9e", "aud": ["images"]}
-SUPABASE = USER | {"aud": "authenticated", "role": "authenticated", "aal": "aal1", "session_id": "c2a8", "is_anonymous": False}
+SUPABASE = USER | {
+    "aud": "authenticated",
+    "role": "authenticated",
+    "aal": "aal1",
+    "session_id": "c2a8",
+    "is_anonymous": False,
+}
 SUPABASE_ID = USER | {"aud": "page", "client_id": "page", "auth_time": 1, "email_verified": True}
 POCKET_ID = USER | {"type": "oauth-access-token"}
 # Casdoor's `type` is the kind of user.
@@ -41,7 +47,10 @@ REFUSED = {
     "Pocket ID's refresh token": (USER | {"type": "refresh-token", "rt": "r"}, REFRESH_TOKEN),
     "Pocket ID's own session": (USER | {"type": "access-token"}, NOT_ACCESS),
     "Casdoor's refresh token": (CASDOOR | SCOPE | {"tokenType": "refresh-token"}, REFRESH_TOKEN),
-    "Casdoor's JWT-Custom refresh token, with both marks": (CASDOOR | SCOPE | {"TokenType": "refresh-token"}, REFRESH_TOKEN),
+    "Casdoor's JWT-Custom refresh token, with both marks": (
+        CASDOOR | SCOPE | {"TokenType": "refresh-token"},
+        REFRESH_TOKEN,
+    ),
     "Dex": (USER | {"at_hash": "h"}, NOT_ACCESS),
     "Dex with a scope": (USER | SCOPE | {"at_hash": "h"}, NOT_ACCESS),
     "Supabase's marks and at_hash": (SUPABASE | {"at_hash": "h"}, NOT_ACCESS),

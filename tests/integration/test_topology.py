@@ -29,7 +29,9 @@ async def queue(broker: Broker) -> AsyncIterator[RabbitMqQueue]:
     await queue.close()
 
 
-async def test_exchanges_queues_and_bindings_are_there_after_the_first_use(broker: Broker, queue: RabbitMqQueue) -> None:
+async def test_exchanges_queues_and_bindings_are_there_after_the_first_use(
+    broker: Broker, queue: RabbitMqQueue
+) -> None:
     # when
     await queue.check()
     # then
@@ -50,7 +52,9 @@ async def test_exchanges_queues_and_bindings_are_there_after_the_first_use(broke
 
 
 @pytest.mark.parametrize("name", QUEUES)
-async def test_a_job_queue_is_a_quorum_queue_that_loses_no_dead_letter(broker: Broker, queue: RabbitMqQueue, name: str) -> None:
+async def test_a_job_queue_is_a_quorum_queue_that_loses_no_dead_letter(
+    broker: Broker, queue: RabbitMqQueue, name: str
+) -> None:
     # when
     await queue.check()
     # then

@@ -40,7 +40,8 @@ async def url(request, tmp_path, settings):
 
 
 async def write_at_random(store, seed, *, reserves=True):
-    random, ids = Random(seed), []
+    random = Random(seed)
+    ids = []
     for _ in range(12):
         async with store.transaction() as connection:
             for _ in range(3):
@@ -52,16 +53,25 @@ async def write_at_random(store, seed, *, reserves=True):
                     "asked_by": random.choice(["upload", "name", "link"]),
                     "deleted": random.random() < 0.2,
                     "trashed_at": random.choice([None, None, NOW]),
-                    "tags": json.dumps(random.sample(["a", "b", "é", "f", f"c{random.randrange(30)}"], random.randrange(4))),
+                    "tags": json.dumps(
+                        random.sample(["a", "b", "é", "f", f"c{random.randrange(30)}"], random.randrange(4))
+                    ),
                 }
                 if reserves:
-                    values |= {"remake_status": random.choice([None, "queued"]), "remake_reserved_bytes": random.randrange(2**33)}
+                    values |= {
+                        "remake_status": random.choice([None, "queued"]),
+                        "remake_reserved_bytes": random.randrange(2**33),
+                    }
                 if (chance := random.random()) < 0.3 or not ids:
                     row = new_row(job(owner=random.choice(OWNERS))) | values | {"due_at": NOW}
                     ids.append(row["id"])
                     await connection.execute(insert(IMAGES), row)
                 else:
-                    change = delete(IMAGES) if chance > 0.9 else update(IMAGES).values(dict([random.choice(list(values.items()))]))
+                    change = (
+                        delete(IMAGES)
+                        if chance > 0.9
+                        else update(IMAGES).values(dict([random.choice(list(values.items()))]))
+                    )
                     await connection.execute(change.where(IMAGES.c.id == random.choice(ids)))
 
 
@@ -69,7 +79,9 @@ async def assert_exact(store):
     everybodys = (await store.execute(select(IMAGES).where(~IMAGES.c.deleted))).all()
     for owner in (*OWNERS, None):
         rows = [row for row in everybodys if owner in (None, row.owner)]
-        tags = sorted(Counter(tag for row in rows if not row.trashed_at for tag in json.loads(row.tags or "[]")).items())
+        tags = sorted(
+            Counter(tag for row in rows if not row.trashed_at for tag in json.loads(row.tags or "[]")).items()
+        )
         for start in range(0, len(tags) + 1, 3):
             after = tags[start - 1][0] if start else None
             assert await store.tag_counts(owner=owner, after=after, limit=3) == tags[start : start + 3]
@@ -104,7 +116,8 @@ async def test_totals_equal_the_sums_after_random_writes_and_go_with_an_erasure(
 @on_postgres
 async def test_writes_between_the_steps_of_the_migration_count_once(url, monkeypatch):
     await add_images(url, 50)
-    loop, commit = asyncio.get_running_loop(), online.commit
+    loop = asyncio.get_running_loop()
+    commit = online.commit
 
     def commit_and_write():
         commit()

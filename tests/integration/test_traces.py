@@ -33,7 +33,8 @@ pytestmark = pytest.mark.slow
 PICTURE = photo_jpeg(1000, 750)
 PROCESS: Tree = {"claim": {}, "fetch": {}, "render": {}, "put": {}, "complete": {}}
 PUBLISHED: Tree = {"process": PROCESS}
-CLIENTS_TRACE, CLIENTS_SPAN = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
+CLIENTS_TRACE = "0af7651916cd43dd8448eb211c80319c"
+CLIENTS_SPAN = "b7ad6b7169203331"
 
 
 @pytest.fixture(params=["embedded", "services"])
@@ -52,11 +53,16 @@ def running(request: pytest.FixtureRequest, settings: Settings, tmp_path: Path) 
 
 @asynccontextmanager
 async def service(settings: Settings, *, queue_is_unavailable_for: int = 0) -> AsyncIterator[httpx.AsyncClient]:
-    """A gateway and a worker in this process. The queue is unavailable for the given number of messages."""
+    """A gateway and a worker in this process.
+
+    The queue is unavailable for the given number of messages.
+    """
     async with open_ports(settings) as opened, open_renderer(settings) as renderer:
         caller = Principal(subject="alice")
         ports = replace(
-            opened, tokens=FakeTokenVerifier({"token": caller}), queue=UnavailableAtFirst(opened, queue_is_unavailable_for)
+            opened,
+            tokens=FakeTokenVerifier({"token": caller}),
+            queue=UnavailableAtFirst(opened, queue_is_unavailable_for),
         )
         stop = asyncio.Event()
         working = asyncio.create_task(run_worker(settings, ports, renderer, stop, with_health=False))
@@ -111,7 +117,9 @@ async def test_one_tree_from_the_upload_to_the_result(running: Settings) -> None
     assert times["publish"][0] <= times["process"][0]
 
 
-async def test_what_the_dispatcher_sends_goes_on_with_the_trace(running: Settings, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_what_the_dispatcher_sends_goes_on_with_the_trace(
+    running: Settings, monkeypatch: pytest.MonkeyPatch
+) -> None:
     # given
     monkeypatch.setattr(store_upload, "FIRST_DISPATCH", timedelta(seconds=0.2))
 
@@ -122,7 +130,12 @@ async def test_what_the_dispatcher_sends_goes_on_with_the_trace(running: Setting
 
     # then
     assert tree(recorder.of("POST /api/v1/images")) == {
-        "POST /api/v1/images": {"store original": {}, "commit row": {}, "publish": {}, "dispatch": {"publish": PUBLISHED}}
+        "POST /api/v1/images": {
+            "store original": {},
+            "commit row": {},
+            "publish": {},
+            "dispatch": {"publish": PUBLISHED},
+        }
     }
 
 

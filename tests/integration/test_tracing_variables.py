@@ -13,7 +13,13 @@ from tests.support.stack import PROGRAM
 def last_words(folder: Path, **variables: str) -> tuple[int, str]:
     """Of a gateway that cannot start: its exit code, and all that it says."""
     ended = subprocess.run(
-        [PROGRAM, "gateway"], env=os.environ | variables, capture_output=True, text=True, timeout=60, cwd=folder, check=False
+        [PROGRAM, "gateway"],
+        env=os.environ | variables,
+        capture_output=True,
+        text=True,
+        timeout=60,
+        cwd=folder,
+        check=False,
     )
     return ended.returncode, ended.stderr
 
@@ -25,7 +31,10 @@ def test_propagators_that_others_want_and_are_not_installed_hinder_no_start(tmp_
         code, said = last_words(tmp_path, OTEL_PROPAGATORS="b3,others", GATEWAY_PORT=str(port))
 
     # it came as far as to listen
-    assert (code, said) == (2, f"image-processor: GATEWAY_PORT: cannot listen on 127.0.0.1:{port}: Address already in use\n")
+    assert (code, said) == (
+        2,
+        f"image-processor: GATEWAY_PORT: cannot listen on 127.0.0.1:{port}: Address already in use\n",
+    )
 
 
 @pytest.mark.slow

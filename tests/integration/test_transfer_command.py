@@ -33,11 +33,15 @@ from worker.upkeep.sweep import sweep
 
 class FullStack:
     def __init__(self, url, minio, bucket):
-        self.url, self.minio, self.bucket = url, minio, bucket
+        self.url = url
+        self.minio = minio
+        self.bucket = bucket
 
     def transfer(self, data, *options, **environment):
         environment |= {"POSTGRES_URL": self.url, "S3_BUCKET_NAME": self.bucket}
-        return run_command("transfer", "--data", str(data.path), *options, environment=environment, cwd=data.path.parent)
+        return run_command(
+            "transfer", "--data", str(data.path), *options, environment=environment, cwd=data.path.parent
+        )
 
     def query(self, statement):
         async def fetch():
@@ -65,7 +69,9 @@ def stack(database, minio_endpoint, settings):
     for key in stack.stored_keys():
         stack.minio.remove_object(stack.bucket, key)
     stack.minio.remove_bucket(stack.bucket)
-    tables = stack.query("SELECT tablename FROM pg_tables WHERE schemaname = 'public' AND tablename <> 'alembic_version'")
+    tables = stack.query(
+        "SELECT tablename FROM pg_tables WHERE schemaname = 'public' AND tablename <> 'alembic_version'"
+    )
     stack.query(f"TRUNCATE {', '.join(name for (name,) in tables)}")
 
 
@@ -81,7 +87,9 @@ def test_transfer_copies_everything_and_leaves_the_folder(data, stack):
     stack.query("INSERT INTO names VALUES ('alice', 'Of a trial login', '', now())")
     entry = an_entry(filename_hash="a", key_hash="b", old_key_hash="c")
     data.run(lambda _, ports: ports.audit.add_entries([entry]))
-    first, second, unfinished = data.add(b"first"), data.add(b"second"), data.add(b"third", is_processed=False)
+    first = data.add(b"first")
+    second = data.add(b"second")
+    unfinished = data.add(b"third", is_processed=False)
     data.run(lambda _, ports: ports.images.change(second, None, Change(key="c.jpg", sets_key=True, trashed=True)))
     assert run_command("keys", "add", "backend", "--data", str(data.path), cwd=data.path.parent).returncode == 0
     query(data.path, """UPDATE images SET tags = '["red"]', key = 'a/b.jpg' WHERE id = (SELECT min(id) FROM images)""")
@@ -108,7 +116,11 @@ def test_transfer_copies_everything_and_leaves_the_folder(data, stack):
     assert stack.query("SELECT name, last_used_on::text FROM api_keys") == [("backend", "2027-01-31")]
     assert stack.query("SELECT status FROM deliveries") == [("delivered",)] * 2
     assert stack.query("SELECT id FROM images WHERE due_at <= now() AND queued_at IS NULL") == [(unfinished,)]
-    assert stack.query("SELECT image_id FROM events WHERE position <= 0 ORDER BY position") == [(first,), (second,), (second,)]
+    assert stack.query("SELECT image_id FROM events WHERE position <= 0 ORDER BY position") == [
+        (first,),
+        (second,),
+        (second,),
+    ]
 
     async def compare(_, ports):
         async with opened(stack.url) as stores:
@@ -180,7 +192,8 @@ def test_transfer_copies_variants_and_does_without_lost_caches(data, stack):
 
 
 def test_transfer_keeps_remakes_and_does_without_lost_and_retired_results(data, stack):
-    remade, lost = data.add(b"remade"), data.add(b"lost")
+    remade = data.add(b"remade")
+    lost = data.add(b"lost")
     data.remake(remade)
     data.remake(remade, is_processed=False)
     shutil.rmtree(data.path / f"blobs/processed-images/{lost}")
@@ -214,7 +227,9 @@ def test_copy_deletes_nothing_in_its_bucket_until_it_claims_it(command, data, st
     folder = data.path
     if command == "backup":
         folder = tmp_path / "backup"
-        assert "only their database" in run_command("backup", "--data", str(data.path), str(folder), cwd=tmp_path).stdout
+        assert (
+            "only their database" in run_command("backup", "--data", str(data.path), str(folder), cwd=tmp_path).stdout
+        )
     else:
         assert stack.transfer(data).returncode == 0
 

@@ -1,4 +1,7 @@
-"""One unreadable file is no outage. The damage is on the real disk of MinIO, Garage and the folder store."""
+"""One unreadable file is no outage.
+
+The damage is on the real disk of MinIO, Garage and the folder store.
+"""
 
 import asyncio
 from contextlib import asynccontextmanager
@@ -86,7 +89,9 @@ async def test_many_unreadable_results_count_as_an_outage(shelf, monkeypatch):
     for image in (shelf.image, await stored(shelf, "resize:9")):
         shelf.rot(Bucket.PROCESSED, (await shelf.ports.images.job(image.id)).result.key)
         request = shelf.http.get(signed(image.id, image.processing))
-        statuses.append((await (asyncio.wait_for(request, 20) if statuses else with_worker(shelf, request))).status_code)
+        statuses.append(
+            (await (asyncio.wait_for(request, 20) if statuses else with_worker(shelf, request))).status_code
+        )
 
     assert (statuses, await shelf.waiting()) == ([200, 503], 0)
 
@@ -220,7 +225,11 @@ async def refusing(status, code, key):
 
 @pytest.mark.parametrize(
     ("status", "code", "key", "expected"),
-    [(503, "SlowDown", "one", Unavailable), (503, "SlowDownRead", "", StoreFault), (403, "InvalidObjectState", "one", Archived)],
+    [
+        (503, "SlowDown", "one", Unavailable),
+        (503, "SlowDownRead", "", StoreFault),
+        (403, "InvalidObjectState", "one", Archived),
+    ],
     ids=["throttled", "degraded", "archived"],
 )
 async def test_what_is_not_unreadable(status, code, key, expected):

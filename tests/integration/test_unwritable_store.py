@@ -41,18 +41,22 @@ async def test_a_bucket_that_refuses_writes_is_degraded_until_it_takes_them(tmp_
             line = await request_line(reader)
             requests.append(line)
             writer.write(
-                s3_error("403 Forbidden", "AccessDenied") if refuses and line.startswith("PUT") and bucket in line else DONE
+                s3_error("403 Forbidden", "AccessDenied")
+                if refuses and line.startswith("PUT") and bucket in line
+                else DONE
             )
             await writer.drain()
 
-    requests, refuses = [], True
+    requests = []
+    refuses = True
     s3 = {"storage_type": "s3", "minio_access_key": "access", "minio_secret_key": "secret-key"}
     async with Server(serve) as server, server_ports(tmp_path, minio_endpoint=server.address, **s3) as ports:
         with pytest.raises(Unavailable):
             await ports.blobs.put(bucket, "key", b"content", "image/png")
         assert await status_of(ports) == "degraded"
 
-        requests, refuses = [], False
+        requests = []
+        refuses = False
         assert [await status_of(ports), await status_of(ports)] == ["ok", "ok"]
         assert [each.split()[0] for each in requests if not each.startswith("HEAD")] == ["PUT", "DELETE"]
 
@@ -61,7 +65,9 @@ async def test_a_read_only_folder_is_degraded_and_a_missing_one_unavailable(tmp_
     async with server_ports(tmp_path, storage_type="local", storage_path=tmp_path / "blobs") as ports:
         assert await status_of(ports) == "ok"
         with monkeypatch.context() as patch:
-            patch.setattr("common.adapters.files.store.FileBlobStore._new_file", Mock(side_effect=OSError(errno.EROFS, "no")))
+            patch.setattr(
+                "common.adapters.files.store.FileBlobStore._new_file", Mock(side_effect=OSError(errno.EROFS, "no"))
+            )
             assert await status_of(ports) == "degraded"
         assert await status_of(ports) == "ok"
 

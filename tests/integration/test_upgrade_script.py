@@ -1,4 +1,7 @@
-"""The order of scripts/upgrade. A stand-in for Docker notes the commands, and keeps a list of containers for each service."""
+"""The order of scripts/upgrade.
+
+A stand-in for Docker notes the commands, and keeps a list of containers for each service.
+"""
 
 import os
 import subprocess
@@ -29,7 +32,12 @@ def upgrade(tmp_path):
         (tmp_path / service).write_text(containers)
 
     def run(failing="nothing"):
-        own = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "HERE": tmp_path, "ENV_FILE": tmp_path / "env", "FAILING": failing}
+        own = {
+            "PATH": f"{tmp_path}:{os.environ['PATH']}",
+            "HERE": tmp_path,
+            "ENV_FILE": tmp_path / "env",
+            "FAILING": failing,
+        }
         ended = subprocess.run([ROOT / "scripts/upgrade"], env=os.environ | own, capture_output=True, text=True)
         return ended.returncode, (tmp_path / "commands").read_text()
 

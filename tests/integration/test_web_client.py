@@ -21,7 +21,8 @@ from tests.support.sockets import ScriptedHttp, Server, free_port, http_response
 
 @pytest.fixture
 def authority(tmp_path: Path) -> tuple[trustme.CA, Path]:
-    authority, ca_file = trustme.CA(), tmp_path / "ca.pem"
+    authority = trustme.CA()
+    ca_file = tmp_path / "ca.pem"
     authority.cert_pem.write_to_path(str(ca_file))
     return authority, ca_file
 
@@ -30,13 +31,17 @@ async def post(server: Server, ca_file: Path | None = None, scheme: str = "http"
     web = HttpWebClient(["localhost"], seconds, ca_file)
     try:
         return (
-            await web.post(f"{scheme}://localhost:{server.address.partition(':')[2]}/hook", {"X-One": "1"}, b"{}", "alice")
+            await web.post(
+                f"{scheme}://localhost:{server.address.partition(':')[2]}/hook", {"X-One": "1"}, b"{}", "alice"
+            )
         ).status
     finally:
         await web.close()
 
 
-async def test_tls_verifies_the_name_although_the_connection_goes_to_an_address(authority: tuple[trustme.CA, Path]) -> None:
+async def test_tls_verifies_the_name_although_the_connection_goes_to_an_address(
+    authority: tuple[trustme.CA, Path],
+) -> None:
     ca, ca_file = authority
     async with Server(ScriptedHttp(http_response("200 OK")), tls=certified(ca, "localhost")) as server:
         assert await post(server, ca_file, "https") == 200
@@ -136,9 +141,13 @@ async def test_a_tls_handshake_without_an_end_is_given_up() -> None:
             await post(server, scheme="https")
 
 
-async def test_a_slow_handshake_delays_only_its_owner(authority: tuple[trustme.CA, Path], monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_slow_handshake_delays_only_its_owner(
+    authority: tuple[trustme.CA, Path], monkeypatch: pytest.MonkeyPatch
+) -> None:
     # given that the first handshake computes until the test lets it end, as one with crafted certificates does
-    shake, has_begun, may_end = ssl.SSLObject.do_handshake, threading.Event(), threading.Event()
+    shake = ssl.SSLObject.do_handshake
+    has_begun = threading.Event()
+    may_end = threading.Event()
 
     def slow_at_first(tls: ssl.SSLObject) -> None:
         if not tls.server_side and not has_begun.is_set():
@@ -153,8 +162,11 @@ async def test_a_slow_handshake_delays_only_its_owner(authority: tuple[trustme.C
     monkeypatch.setattr("common.adapters.web.owner_limits.QUICK_TLS_SECONDS", 0.04)
     monkeypatch.setattr("common.adapters.web.owner_limits.PAUSE_FACTOR", 10_000)
     ca, ca_file = authority
-    async with Server(ScriptedHttp(http_response("200 OK"), http_response("200 OK")), tls=certified(ca, "localhost")) as server:
-        web, url = HttpWebClient(["localhost"], 3, ca_file), f"https://localhost:{server.address.partition(':')[2]}/"
+    async with Server(
+        ScriptedHttp(http_response("200 OK"), http_response("200 OK")), tls=certified(ca, "localhost")
+    ) as server:
+        web = HttpWebClient(["localhost"], 3, ca_file)
+        url = f"https://localhost:{server.address.partition(':')[2]}/"
         slow = asyncio.create_task(web.post(url, {}, b"", "alice"))
         await asyncio.to_thread(wait_until, has_begun.is_set, "the handshake to begin")
 
@@ -173,9 +185,12 @@ async def test_a_slow_handshake_delays_only_its_owner(authority: tuple[trustme.C
         await web.close()
 
 
-async def test_the_event_loop_decodes_nothing_of_tls(authority: tuple[trustme.CA, Path], monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_event_loop_decodes_nothing_of_tls(
+    authority: tuple[trustme.CA, Path], monkeypatch: pytest.MonkeyPatch
+) -> None:
     """One record can hold 900 session tickets, and is decoded in one piece."""
-    read, readers = ssl.SSLObject.read, set()
+    read = ssl.SSLObject.read
+    readers = set()
 
     def noted(tls: ssl.SSLObject, *arguments: Any) -> bytes:
         if not tls.server_side:

@@ -43,7 +43,9 @@ async def url(request: pytest.FixtureRequest, tmp_path: Path, postgres_template:
         if request.param == "sqlite":
             url = sqlite_database(tmp_path)
         else:
-            url = await stack.enter_async_context(postgres_database(request.getfixturevalue("postgres_url"), postgres_template))
+            url = await stack.enter_async_context(
+                postgres_database(request.getfixturevalue("postgres_url"), postgres_template)
+            )
         yield url
 
 
@@ -55,11 +57,16 @@ async def store(url: str) -> AsyncIterator[SqlStores]:
 
 @asynccontextmanager
 async def working(store: SqlStores, hold: timedelta = HOLD, seconds: float = 10) -> AsyncIterator[None]:
-    """Sends deliveries as a worker does. At the end, it is killed: what it was doing stays undone."""
+    """Sends deliveries as a worker does.
+
+    At the end, it is killed: what it was doing stays undone.
+    """
     web = HttpWebClient(["localhost"], seconds)
     world = World()
     ports = replace(world.ports, **store.ports | {"webhooks": store}, web=web)
-    policy = DeliveryPolicy(hold=hold, link_keys=delivery_policy(Settings()).link_keys, link_of=lambda row: f"link of {row.id}")
+    policy = DeliveryPolicy(
+        hold=hold, link_keys=delivery_policy(Settings()).link_keys, link_of=lambda row: f"link of {row.id}"
+    )
 
     async def wakeups():
         while True:
@@ -96,13 +103,16 @@ async def test_a_receiver_verifies_what_it_gets_with_the_library(store: SqlStore
     receiver = Receiver()
     async with Server(receiver) as server, working(store):
         hook = await added(store, server)
-        done, lost = await completed(store), await failed(store)
+        done = await completed(store)
+        lost = await failed(store)
         await until(store, hook, DeliveryStatus.DELIVERED, 2)
 
     assert sorted(receiver.told) == sorted([("image.completed", str(done.id)), ("image.failed", str(lost.id))])
     content = next(message.verified(SECRET) for message in receiver.received if b"image.completed" in message.body)
     assert content["data"]["result"]["url"] == f"link of {done.id}"
-    assert {message.id for message in receiver.received} == {message.verified(SECRET)["id"] for message in receiver.received}
+    assert {message.id for message in receiver.received} == {
+        message.verified(SECRET)["id"] for message in receiver.received
+    }
 
 
 async def test_an_invalidation_arrives_with_the_tag_of_its_path(store: SqlStores) -> None:
@@ -124,7 +134,10 @@ async def test_a_failed_delivery_is_repeated_with_the_same_id(store: SqlStores) 
         hook = await added(store, server)
         await completed(store)
         for response in ("500", "302"):
-            (waiting,) = await eventually(lambda response=response: _failed_with(store, hook, response), f"the answer {response}")  # type: ignore[misc]  # mypy knows no type for a lambda's default
+            # mypy knows no type for a lambda's default
+            (waiting,) = await eventually(
+                lambda response=response: _failed_with(store, hook, response), f"the answer {response}"
+            )  # type: ignore[misc]
             assert waiting.due_at is not None
             await store.retry_delivery(hook.id, waiting.event.id)
         (delivered,) = await until(store, hook, DeliveryStatus.DELIVERED)
@@ -181,7 +194,8 @@ async def test_a_receiver_that_hangs_delays_no_other(store: SqlStores, monkeypat
     monkeypatch.setattr("worker.webhooks.deliver_webhooks.AT_ONCE", 4)
     receiver = Receiver()
     async with Server(silence) as hanging, Server(receiver) as quick, working(store, seconds=60):
-        stuck, hook = await added(store, hanging), await added(store, quick, owner="bob")
+        stuck = await added(store, hanging)
+        hook = await added(store, quick, owner="bob")
         for _ in range(20):
             await completed(store)
         await eventually(lambda: _is_called(hanging), "the hanging receiver to be called")
@@ -222,7 +236,9 @@ async def test_an_address_in_this_network_is_not_called(store: SqlStores) -> Non
     assert receiver.received == []
 
 
-async def test_a_sender_pauses_after_a_call_without_a_response(store: SqlStores, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_sender_pauses_after_a_call_without_a_response(
+    store: SqlStores, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("worker.webhooks.deliver_webhooks.OF_ONE_WEBHOOK", 1)
     monkeypatch.setattr("worker.webhooks.deliver_webhooks.NO_RESPONSE_PAUSE_SECONDS", 60)
 
@@ -253,7 +269,9 @@ async def test_deliveries_are_kept_as_long_as_events(store: SqlStores) -> None:
     assert await chores(timedelta(0)) == 0
 
 
-async def test_events_of_one_owner_that_take_long_to_read_delay_no_other(store: SqlStores, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_events_of_one_owner_that_take_long_to_read_delay_no_other(
+    store: SqlStores, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async def describe(_: object, event: Event, *__: object) -> str:
         if event.owner != "bob":
             is_reading.set()
@@ -273,7 +291,9 @@ async def test_events_of_one_owner_that_take_long_to_read_delay_no_other(store: 
             await until(store, hook, DeliveryStatus.DELIVERED)
 
 
-async def test_large_events_of_one_owner_leave_time_for_pictures(store: SqlStores, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_large_events_of_one_owner_leave_time_for_pictures(
+    store: SqlStores, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async def describe(*_: object) -> str:
         times.append(asyncio.get_running_loop().time())
         return "{}".ljust(100_000)

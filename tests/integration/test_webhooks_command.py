@@ -62,7 +62,8 @@ def test_an_operator_sees_what_failed_and_sends_it_again(hook: Webhook, run: Run
 
 
 async def test_retry_makes_pending_deliveries_due_and_leaves_delivered_ones(tmp_path: Path, run: Run) -> None:
-    hook, day = webhook(), timedelta(days=1)
+    hook = webhook()
+    day = timedelta(days=1)
     async with opened(await asyncio.to_thread(sqlite_database, tmp_path), 1) as store:
         await store.add_webhook(hook, 1)
         for _ in range(2):

@@ -29,7 +29,9 @@ print(*sorted({"aio_pika", "aiohttp", "minio", "redis", "limits", "fastapi", "PI
 
 @pytest.mark.slow
 def test_the_embedded_mode_loads_no_client_of_a_service(tmp_path: Path) -> None:
-    ended = subprocess.run([sys.executable, "-c", PROGRAM, str(tmp_path)], capture_output=True, text=True, timeout=60, check=False)
+    ended = subprocess.run(
+        [sys.executable, "-c", PROGRAM, str(tmp_path)], capture_output=True, text=True, timeout=60, check=False
+    )
 
     assert ended.returncode == 0, ended.stderr
     assert ended.stdout.split() == []
@@ -46,8 +48,11 @@ async def test_rates_are_limited_where_that_is_set(rate: str, is_limited: bool) 
 async def test_each_public_source_has_a_budget_also_without_a_rate_limit(mode, tmp_path, request):
     more = {"redis_url": request.getfixturevalue("redis_url")} if mode == "distributed" else {}
     sources = {"open": {"public": True, "new_per_minute": 2}, "closed": tmp_path / "missing"}
-    async with open_ports(load(mode=mode, data_dir=tmp_path / "data", rate_limit="off", sources=sources, **more)) as ports:
-        caller, refusals = f"source {uuid4()}", []
+    async with open_ports(
+        load(mode=mode, data_dir=tmp_path / "data", rate_limit="off", sources=sources, **more)
+    ) as ports:
+        caller = f"source {uuid4()}"
+        refusals = []
         for _ in range(6):  # also enough if a new window begins meanwhile
             try:
                 await ports.budgets["open"].admit(caller)

@@ -1,4 +1,7 @@
-"""python-jose installs `ecdsa`, which has a timing weakness. Not even a token with an elliptic curve may load it."""
+"""python-jose installs `ecdsa`, which has a timing weakness.
+
+Not even a token with an elliptic curve may load it.
+"""
 
 import subprocess
 import sys

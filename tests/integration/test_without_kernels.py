@@ -22,7 +22,9 @@ print(cost.HAS_SIMD, kernels.HAS_SIMD, "pillow_simd._imaging" in sys.modules, fi
 
 def report(python_path):
     environment = os.environ | {"PYTHONPATH": python_path}
-    return subprocess.run([sys.executable, "-c", REPORT], env=environment, capture_output=True, text=True, check=True).stdout
+    return subprocess.run(
+        [sys.executable, "-c", REPORT], env=environment, capture_output=True, text=True, check=True
+    ).stdout
 
 
 @pytest.mark.skipif(not any(distributions(name="pillow-simd")), reason="pillow-simd isn't installed")

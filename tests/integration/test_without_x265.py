@@ -13,7 +13,9 @@ pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).parents[2]
 HEIC = ROOT / "tests/data/pictures/quarters.heic"
-DECODE = "import sys, pillow_heif as h; print(h.libheif_info()['HEIF']); print(bytes(h.open_heif(sys.argv[1]).data).hex())"
+DECODE = (
+    "import sys, pillow_heif as h; print(h.libheif_info()['HEIF']); print(bytes(h.open_heif(sys.argv[1]).data).hex())"
+)
 
 
 @pytest.mark.skipif(sys.platform != "linux" or not shutil.which("cc"), reason="needs Linux and a C compiler")
@@ -25,6 +27,8 @@ def test_heic_is_decoded_the_same_without_the_encoder(tmp_path):
     subprocess.run(["sh", ROOT / "scripts/lib/remove-x265.sh", tmp_path], check=True)
 
     environment = os.environ | {"PYTHONPATH": str(tmp_path)}
-    encoder, pixels = subprocess.check_output([sys.executable, "-c", DECODE, HEIC], env=environment, text=True).splitlines()
+    encoder, pixels = subprocess.check_output(
+        [sys.executable, "-c", DECODE, HEIC], env=environment, text=True
+    ).splitlines()
     assert encoder.endswith("(null)")
     assert bytes.fromhex(pixels) == bytes(pillow_heif.open_heif(HEIC).data)

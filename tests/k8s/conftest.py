@@ -1,7 +1,9 @@
-"""A Kubernetes API server, where kubectl is configured for one on this machine. Without one these tests are skipped, in CI too.
+"""A Kubernetes API server, where kubectl is configured for one on this machine.
 
-Never one elsewhere, and never a namespace or a definition that somebody else made: what the tests need they make, and take away
-again.
+Without one these tests are skipped, in CI too.
+
+Never one elsewhere, and never a namespace or a definition that somebody else made: what the tests need they make, and
+take away again.
 """
 
 import json
@@ -66,7 +68,9 @@ class ApiServer:
 
 def _address() -> str | None:
     """Of the server that kubectl would ask."""
-    asked = subprocess.run(["kubectl", "config", "view", "--minify", "-o", "json"], capture_output=True, text=True, timeout=30)
+    asked = subprocess.run(
+        ["kubectl", "config", "view", "--minify", "-o", "json"], capture_output=True, text=True, timeout=30
+    )
     clusters = json.loads(asked.stdout)["clusters"] if asked.returncode == 0 else None
     return clusters[0]["cluster"]["server"] if clusters else None
 

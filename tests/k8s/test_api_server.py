@@ -8,7 +8,19 @@ from pathlib import Path
 import pytest
 
 from tests.k8s.conftest import ApiServer
-from tests.support.manifests import ALL, CHOICES, K8S, OVERLAYS, ROOT, Document, Pods, chosen, name_of, pods_of, rendered
+from tests.support.manifests import (
+    ALL,
+    CHOICES,
+    K8S,
+    OVERLAYS,
+    ROOT,
+    Document,
+    Pods,
+    chosen,
+    name_of,
+    pods_of,
+    rendered,
+)
 
 DRY = ("apply", "--dry-run=server", "--validate=strict")
 
@@ -127,7 +139,9 @@ def test_a_changed_setting_replaces_the_pods_and_leaves_the_migration_job(stored
         shutil.copytree(ROOT / folder, tmp_path / folder)
     kustomization = tmp_path / "k8s" / "base" / "kustomization.yaml"
     kustomization.write_text(
-        kustomization.read_text().replace("- ENVIRONMENT=production", "- ENVIRONMENT=production\n      - RATE_LIMIT=off")
+        kustomization.read_text().replace(
+            "- ENVIRONMENT=production", "- ENVIRONMENT=production\n      - RATE_LIMIT=off"
+        )
     )
 
     before = versions(stored)
@@ -140,4 +154,7 @@ def test_a_changed_setting_replaces_the_pods_and_leaves_the_migration_job(stored
     stored.must("-n", "image-processor-dev", "delete", *made)
     assert [name.startswith("configmap/settings-") for name in made] == [True]
     after = versions(stored)
-    assert {each for each in before if before[each] != after[each]} == {("Deployment", "gateway"), ("Deployment", "worker")}
+    assert {each for each in before if before[each] != after[each]} == {
+        ("Deployment", "gateway"),
+        ("Deployment", "worker"),
+    }

@@ -1,4 +1,7 @@
-"""Who may speak with whom: everything that the service needs, and nothing else. Reckoned from the policies, as a network would."""
+"""Who may speak with whom: everything that the service needs, and nothing else.
+
+Reckoned from the policies, as a network would.
+"""
 
 from collections.abc import Iterator
 from typing import Any
@@ -34,7 +37,9 @@ def peers(rule: Any, direction: str) -> list[Any]:
 
 def lets(rule: Any, direction: str, peer: Pods, port: int) -> bool:
     matches = [
-        each for each in peers(rule, direction) if not each or ("podSelector" in each and selects(each["podSelector"], peer.labels))
+        each
+        for each in peers(rule, direction)
+        if not each or ("podSelector" in each and selects(each["podSelector"], peer.labels))
     ]
     return bool(matches) and port in [each["port"] for each in rule["ports"]]
 
@@ -59,7 +64,11 @@ def test_pods_speak_with_those_they_need_and_with_no_other(name: str) -> None:
 
 @pytest.mark.parametrize("name", ALL)
 def test_ingress_and_egress_are_denied_by_default_for_every_pod(name: str) -> None:
-    deny = next(policy["spec"] for policy in of_kind(rendered(name), "NetworkPolicy") if policy["metadata"]["name"] == "deny-all")
+    deny = next(
+        policy["spec"]
+        for policy in of_kind(rendered(name), "NetworkPolicy")
+        if policy["metadata"]["name"] == "deny-all"
+    )
 
     assert deny == {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]}
 
@@ -89,8 +98,10 @@ def test_metrics_are_let_out_to_the_monitoring_namespace(name: str) -> None:
 @pytest.mark.parametrize("name", ALL)
 def test_clients_reach_the_gateway_and_the_worker_is_reached_by_nobody_else(name: str) -> None:
     documents = rendered(name)
-    gateway, worker = pods_named(documents, "gateway"), pods_named(documents, "worker")
-    to_gateway, to_worker = list(rules(name, gateway, "Ingress")), list(rules(name, worker, "Ingress"))
+    gateway = pods_named(documents, "gateway")
+    worker = pods_named(documents, "worker")
+    to_gateway = list(rules(name, gateway, "Ingress"))
+    to_worker = list(rules(name, worker, "Ingress"))
 
     if of_kind(documents, "ScaledObject"):
         keda = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "keda"}}}
@@ -113,9 +124,12 @@ def test_production_reaches_the_ports_of_its_services_and_no_other(name: str) ->
     documents = rendered(name)
 
     def reached(program: str) -> set[int]:
-        return {each["port"] for rule in rules(name, pods_named(documents, program), "Egress") for each in rule["ports"]} - {53}
+        return {
+            each["port"] for rule in rules(name, pods_named(documents, program), "Egress") for each in rule["ports"]
+        } - {53}
 
-    # PostgreSQL, Redis and RabbitMQ over TLS, MinIO and Keycloak over HTTPS: the ports in secrets.example.yaml and the settings
+    # PostgreSQL, Redis and RabbitMQ over TLS, MinIO and Keycloak over HTTPS: the ports in secrets.example.yaml and the
+    # settings
     traces = {4318} if name == "prod with tracing" else set()
     assert reached("worker") == {5432, 6379, 9093 if "kafka" in name else 5671, 443} | traces
     assert reached("gateway") == reached("worker") | ({80} if name == "prod with origins" else set())
@@ -129,5 +143,7 @@ def test_once_production_is_narrowed_only_dns_and_origins_are_open_to_any_addres
 
     policies = of_kind(list(yaml.safe_load_all(shown(overlay).stdout)), "NetworkPolicy")
 
-    unlimited = {each["metadata"]["name"] for each in policies for rule in each["spec"].get("egress", []) if "to" not in rule}
+    unlimited = {
+        each["metadata"]["name"] for each in policies for rule in each["spec"].get("egress", []) if "to" not in rule
+    }
     assert unlimited == {"dns", "origins"}

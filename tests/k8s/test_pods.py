@@ -36,8 +36,13 @@ ALLOWED_VOLUMES = {"emptyDir", "secret", "configMap", "persistentVolumeClaim"}
 async def served() -> dict[str, set[str]]:
     """The paths in the manifests for which each program returns 200."""
     world = World()
-    apps: dict[str, Any] = {"gateway": create_app(world.settings, world.ports), "worker": create_health_app(world.ports)}
-    asked = {path for name in ALL for path in re.findall(r"'path': '(/[^']*)'", str(pods_of(rendered(name))))} | {"/metrics"}
+    apps: dict[str, Any] = {
+        "gateway": create_app(world.settings, world.ports),
+        "worker": create_health_app(world.ports),
+    }
+    asked = {path for name in ALL for path in re.findall(r"'path': '(/[^']*)'", str(pods_of(rendered(name))))} | {
+        "/metrics"
+    }
     found = {}
     for program, app in apps.items():
         async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://pod") as client:
@@ -67,7 +72,9 @@ def test_every_pod_meets_the_restricted_standard_and_can_write_to_its_volumes_al
             }, f"{pods.name}: {container['name']}"
             # The main container requests the disk space for all of the pod's emptyDirs.
             needs_disk = container == pods.main and any("emptyDir" in volume for volume in spec.get("volumes", []))
-            assert set(container["resources"]["requests"]) == {"cpu", "memory"} | ({"ephemeral-storage"} if needs_disk else set())
+            assert set(container["resources"]["requests"]) == {"cpu", "memory"} | (
+                {"ephemeral-storage"} if needs_disk else set()
+            )
             assert "memory" in container["resources"]["limits"]
             assert not [port for port in container.get("ports", []) if "hostPort" in port]
 
@@ -78,7 +85,9 @@ def test_the_namespace_refuses_what_is_not_restricted(name: str) -> None:
     namespace = of_kind(documents, "Namespace")[0]
 
     assert namespace["metadata"]["labels"]["pod-security.kubernetes.io/enforce"] == "restricted"
-    assert {document["metadata"]["namespace"] for document in documents if document is not namespace} == {name_of(namespace)}
+    assert {document["metadata"]["namespace"] for document in documents if document is not namespace} == {
+        name_of(namespace)
+    }
 
 
 @pytest.mark.parametrize("name", ALL)
@@ -101,12 +110,18 @@ def test_our_user_is_the_one_of_our_images() -> None:
     for name in ALL:
         for pods in pods_of(rendered(name)):
             if pods.name in OURS:
-                assert (pods.spec["securityContext"]["runAsUser"], pods.spec["securityContext"]["runAsGroup"]) == (10001, 10001)
+                assert (pods.spec["securityContext"]["runAsUser"], pods.spec["securityContext"]["runAsGroup"]) == (
+                    10001,
+                    10001,
+                )
 
 
 @pytest.mark.parametrize("name", ALL)
 def test_every_probe_of_our_programs_asks_a_route_on_the_right_port(name: str, served: dict[str, set[str]]) -> None:
-    ports = {"gateway": Settings.model_fields["gateway_port"].default, "worker": Settings.model_fields["worker_port"].default}
+    ports = {
+        "gateway": Settings.model_fields["gateway_port"].default,
+        "worker": Settings.model_fields["worker_port"].default,
+    }
     for program, dockerfile in (("gateway", "Dockerfile.api"), ("worker", "Dockerfile.worker")):
         pods = pods_named(rendered(name), program)
         assert exposed(dockerfile) == set(pods.ports.values()) == {ports[program]}
@@ -126,9 +141,13 @@ def test_what_is_scraped_is_a_route_on_the_right_port(name: str, served: dict[st
     for program in ("gateway", "worker"):
         pods = pods_named(documents, program)
         monitors = [
-            monitor["spec"] for monitor in of_kind(documents, "PodMonitor") if selects(monitor["spec"]["selector"], pods.labels)
+            monitor["spec"]
+            for monitor in of_kind(documents, "PodMonitor")
+            if selects(monitor["spec"]["selector"], pods.labels)
         ]
-        scraped = [(end["path"], pods.port(end["port"])) for monitor in monitors for end in monitor["podMetricsEndpoints"]]
+        scraped = [
+            (end["path"], pods.port(end["port"])) for monitor in monitors for end in monitor["podMetricsEndpoints"]
+        ]
         annotations = pods.metadata.get("annotations", {})
         if annotations.get("prometheus.io/scrape") == "true":
             scraped.append((annotations["prometheus.io/path"], int(annotations["prometheus.io/port"])))
@@ -153,7 +172,9 @@ def test_probes_of_the_infrastructure_ask_ports_that_are_there(name: str) -> Non
 def test_every_service_finds_pods_and_a_port_of_theirs(name: str) -> None:
     documents = rendered(name)
     for service in of_kind(documents, "Service"):
-        found = [pods for pods in pods_of(documents) if selects({"matchLabels": service["spec"]["selector"]}, pods.labels)]
+        found = [
+            pods for pods in pods_of(documents) if selects({"matchLabels": service["spec"]["selector"]}, pods.labels)
+        ]
         assert [pods.name for pods in found] == [name_of(service)]
         for port in service["spec"]["ports"]:
             found[0].port(port["targetPort"])
@@ -173,7 +194,9 @@ def test_every_address_in_a_setting_is_a_service_with_that_port(name: str) -> No
     # Where clients outside reach the gateway and Keycloak.
     addresses -= {("localhost", "30080"), ("localhost", "30081")}
 
-    assert {host for host, _ in addresses} == {name_of(service) for service in of_kind(documents, "Service")} - {"gateway"}
+    assert {host for host, _ in addresses} == {name_of(service) for service in of_kind(documents, "Service")} - {
+        "gateway"
+    }
     for host, port in addresses:
         assert int(port) in [each["port"] for each in named(documents, "Service", host)["spec"]["ports"]]
 
@@ -228,16 +251,23 @@ def test_gateways_and_workers_share_a_volume_that_their_user_may_write_to(name: 
     documents = rendered(name)
 
     def shared(pods: Pods) -> tuple[str, str, int]:
-        claim = next(v["persistentVolumeClaim"]["claimName"] for v in pods.spec["volumes"] if "persistentVolumeClaim" in v)
+        claim = next(
+            v["persistentVolumeClaim"]["claimName"] for v in pods.spec["volumes"] if "persistentVolumeClaim" in v
+        )
         path: str = next(mount["mountPath"] for mount in pods.main["volumeMounts"] if mount["name"] == "data")
         assert variables_of(name, pods.main)["STORAGE_PATH"].startswith(f"{path}/")
         assert variables_of(name, pods.main)["STORAGE_TYPE"] == "local"
         # One node at a time may use a ReadWriteOnce volume: all go where the first is.
         term = pods.spec["affinity"]["podAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"][0]
         assert term["topologyKey"] == "kubernetes.io/hostname"
-        assert [each.name for each in pods_of(documents) if selects(term["labelSelector"], each.labels)] == ["gateway", "worker"]
+        assert [each.name for each in pods_of(documents) if selects(term["labelSelector"], each.labels)] == [
+            "gateway",
+            "worker",
+        ]
         return claim, path, pods.spec["securityContext"]["fsGroup"]
 
-    assert shared(pods_named(documents, "gateway")) == shared(pods_named(documents, "worker")) == ("blobs", "/data", 10001)
+    assert (
+        shared(pods_named(documents, "gateway")) == shared(pods_named(documents, "worker")) == ("blobs", "/data", 10001)
+    )
     assert "minio" not in {pods.name for pods in pods_of(documents)}
     assert not [text for settings in config_maps_of(name).values() for text in settings if text.startswith("MINIO_")]

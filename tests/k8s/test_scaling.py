@@ -53,7 +53,8 @@ def test_in_production_gateway_and_worker_have_one_autoscaler_each(name: str) ->
     found = autoscalers(name)
 
     assert {target: len(each) for target, each in found.items()} == {"gateway": 1, "worker": 1}
-    gateway, worker = found["gateway"][0]["spec"], found["worker"][0]["spec"]
+    gateway = found["gateway"][0]["spec"]
+    worker = found["worker"][0]["spec"]
     assert 2 <= gateway["minReplicas"] < gateway["maxReplicas"]
     least, most = ("minReplicas", "maxReplicas") if "minReplicas" in worker else ("minReplicaCount", "maxReplicaCount")
     assert 2 == worker[least] < worker[most]
@@ -71,14 +72,18 @@ def test_an_upgrade_at_the_maxima_fits_100_connections() -> None:
 
 
 def test_the_two_ways_to_scale_workers_agree_and_shut_each_other_out() -> None:
-    keda, plain = autoscalers("prod")["worker"][0], autoscalers("prod with backlog-hpa")["worker"][0]
+    keda = autoscalers("prod")["worker"][0]
+    plain = autoscalers("prod with backlog-hpa")["worker"][0]
     made = keda["spec"]["advanced"]["horizontalPodAutoscalerConfig"]
 
     # of two objects with one name there is only one
     assert made["name"] == name_of(plain)
     assert made["behavior"] == plain["spec"]["behavior"]
     assert keda["spec"]["maxReplicaCount"] == plain["spec"]["maxReplicas"]
-    assert keda["spec"]["triggers"][0]["metadata"]["value"] == plain["spec"]["metrics"][0]["external"]["target"]["averageValue"]
+    assert (
+        keda["spec"]["triggers"][0]["metadata"]["value"]
+        == plain["spec"]["metrics"][0]["external"]["target"]["averageValue"]
+    )
     assert not [name for name in CHOICES if len(autoscalers(name)["worker"]) > 1]
 
 
@@ -88,7 +93,9 @@ def test_the_queues_that_keda_counts_are_those_that_workers_consume() -> None:
     queues = {queue_name(priority) for priority in Priority}
 
     # The broker looks for the pattern anywhere in a name.
-    assert {name for name in (*queues, DEAD_QUEUE, "images.highest", "other.images.high") if counted.search(name)} == queues
+    assert {
+        name for name in (*queues, DEAD_QUEUE, "images.highest", "other.images.high") if counted.search(name)
+    } == queues
     assert (trigger["protocol"], trigger["useRegex"], trigger["operation"]) == ("http", "true", "sum")
     assert "excludeUnacknowledged" not in trigger
 
@@ -153,7 +160,9 @@ def test_the_backlog_that_the_plain_autoscaler_reads_is_the_one_that_workers_exp
     ],
 )
 def test_the_adapter_serves_the_workers_wanted_whatever_the_backlog(pods, workers, tmp_path):
-    target = autoscalers("prod with backlog-hpa")["worker"][0]["spec"]["metrics"][0]["external"]["target"]["averageValue"]
+    target = autoscalers("prod with backlog-hpa")["worker"][0]["spec"]["metrics"][0]["external"]["target"][
+        "averageValue"
+    ]
     [rule] = yaml.safe_load(PROMETHEUS_ADAPTER.read_text())["rules"]["external"]
     query = rule["metricsQuery"].replace("<<.LabelMatchers>>", 'namespace="ours"')
     exported = {f'namespace="ours",pod="worker-{number}"': values for number, values in enumerate(pods)}

@@ -92,7 +92,9 @@ def test_a_flat_file_that_is_not_current_is_said_to_be_so(tmp_path: Path) -> Non
     gateway.write_text(gateway.read_text().replace("memory: 384Mi", "memory: 385Mi"))
 
     # when
-    checked = subprocess.run([tmp_path / "scripts" / "render_k8s", "--check"], capture_output=True, text=True, timeout=60)
+    checked = subprocess.run(
+        [tmp_path / "scripts" / "render_k8s", "--check"], capture_output=True, text=True, timeout=60
+    )
 
     # then
     assert checked.returncode != 0

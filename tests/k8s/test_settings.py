@@ -30,7 +30,14 @@ from tests.support.operations import OPEN, guarded
 
 # What the images of others document, of that what we use.
 KNOWN = {
-    "postgres": {"POSTGRES_USER", "POSTGRES_DB", "POSTGRES_PASSWORD", "POSTGRES_PASSWORD_FILE", "POSTGRES_INITDB_ARGS", "PGDATA"},
+    "postgres": {
+        "POSTGRES_USER",
+        "POSTGRES_DB",
+        "POSTGRES_PASSWORD",
+        "POSTGRES_PASSWORD_FILE",
+        "POSTGRES_INITDB_ARGS",
+        "PGDATA",
+    },
     "redis": set(),
     "nginx": set(re.findall(r"\$\{(\w+)", (ROOT / "nginx/start").read_text())),
     "apache/kafka": {
@@ -103,7 +110,9 @@ def unknown(image: str, variables: set[str]) -> set[str]:
 def test_every_variable_of_a_manifest_is_one_that_its_program_reads(name: str) -> None:
     for pods in pods_of(rendered(name)):
         for container in pods.containers:
-            assert not unknown(container["image"], set(variables_of(name, container))), f"{pods.name}: {container['name']}"
+            assert not unknown(container["image"], set(variables_of(name, container))), (
+                f"{pods.name}: {container['name']}"
+            )
 
 
 def test_every_variable_of_a_compose_file_is_one_that_its_program_reads() -> None:
@@ -142,7 +151,10 @@ def test_minio_frees_the_room_of_deleted_objects_within_seconds() -> None:
 
 @pytest.mark.parametrize("path", ["compose/rabbitmq.conf", "k8s/components/infrastructure/rabbitmq.conf"])
 def test_rabbitmq_empties_its_log_long_before_its_memory_is_full(path: str) -> None:
-    """Messages stay in memory until the log is full, and take several times its size there. At the mark, nobody can publish."""
+    """Messages stay in memory until the log is full, and take several times its size there.
+
+    At the mark, nobody can publish.
+    """
     given = dict(re.findall(r"^([\w.]+) = (.+)$", (ROOT / path).read_text(), re.MULTILINE))
     mark_bytes = int(given["vm_memory_high_watermark.absolute"].removesuffix("MiB")) << 20
 
@@ -154,7 +166,8 @@ def test_rabbitmq_empties_its_log_long_before_its_memory_is_full(path: str) -> N
     else:
         variables = variables_of("dev", pods_named(rendered("dev"), "rabbitmq").main)
     assert (
-        variables["RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS"] == f"-rabbit quorum_wal_max_size_bytes {given['raft.wal_max_size_bytes']}"
+        variables["RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS"]
+        == f"-rabbit quorum_wal_max_size_bytes {given['raft.wal_max_size_bytes']}"
     )
 
 
@@ -184,7 +197,9 @@ def settings_in(name: str, program: str, folder: Path, monkeypatch: pytest.Monke
 
 @pytest.mark.parametrize("program", OURS)
 @pytest.mark.parametrize("name", ALL)
-def test_a_program_starts_with_what_it_is_given(name: str, program: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_program_starts_with_what_it_is_given(
+    name: str, program: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     settings = settings_in(name, program, tmp_path, monkeypatch)
 
     # every secret that it uses comes from a file, and so from a Secret
@@ -229,7 +244,9 @@ def test_memory_and_disk_are_enough_for_what_the_settings_allow(
     volume = next(volume for volume in pods.spec["volumes"] if volume["name"] == "tmp")
 
     if program == "gateway":
-        needed_bytes = (settings.max_concurrent_uploads + MAX_FETCHES) * settings.max_file_bytes + variant_files.MAX_BYTES
+        needed_bytes = (
+            settings.max_concurrent_uploads + MAX_FETCHES
+        ) * settings.max_file_bytes + variant_files.MAX_BYTES
         assert needed_bytes < quantity(volume["emptyDir"]["sizeLimit"])
     else:
         assert "WORKER_PROCESSES" in variables_of(name, pods.main)  # else one a core of the node
@@ -238,12 +255,15 @@ def test_memory_and_disk_are_enough_for_what_the_settings_allow(
 
 
 def quantity(text: str) -> int:
-    number, unit = re.fullmatch(r"(\d+)(Mi|Gi)", text).groups()  # type: ignore[union-attr]  # a None would fail the test as it should
+    # a None would fail the test as it should
+    number, unit = re.fullmatch(r"(\d+)(Mi|Gi)", text).groups()  # type: ignore[union-attr]
     return int(number) << {"Mi": 20, "Gi": 30}[unit]
 
 
 @pytest.mark.parametrize("name", [name for name in ALL if name.startswith("prod")])
-def test_in_production_every_service_is_spoken_to_over_tls(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_in_production_every_service_is_spoken_to_over_tls(
+    name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     settings = settings_in(name, "gateway", tmp_path, monkeypatch)
     migrations = settings_in(name, "migrate", tmp_path, monkeypatch)
 
@@ -260,7 +280,9 @@ def test_in_production_every_service_is_spoken_to_over_tls(name: str, tmp_path: 
 
 
 @pytest.mark.parametrize("name", ["dev", "pvc", "small"])
-def test_the_issuer_is_where_clients_outside_reach_keycloak(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_issuer_is_where_clients_outside_reach_keycloak(
+    name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     settings = settings_in(name, "gateway", tmp_path, monkeypatch)
     documents = rendered(name)
     keycloak = named(documents, "Service", "keycloak")["spec"]
@@ -271,12 +293,16 @@ def test_the_issuer_is_where_clients_outside_reach_keycloak(name: str, tmp_path:
     assert variables_of(name, pods_named(documents, "keycloak").main)["KC_HOSTNAME"] == settings.keycloak_public_url
     # and the API's documentation can log in from where it is reached
     gateway = named(documents, "Service", "gateway")["spec"]["ports"][0]["nodePort"]
-    realm = next(document for document in of_kind(documents, "ConfigMap") if name_of(document).startswith("keycloak-realm"))
+    realm = next(
+        document for document in of_kind(documents, "ConfigMap") if name_of(document).startswith("keycloak-realm")
+    )
     assert f'"http://localhost:{gateway}/*"' in realm["data"]["ImageProcessor-realm.json"]
     assert realm["data"]["ImageProcessor-realm.json"] == (ROOT / "keycloak" / "ImageProcessor-realm.json").read_text()
 
 
-def test_the_ingress_lets_through_what_the_gateway_takes_and_waits_as_long(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_ingress_lets_through_what_the_gateway_takes_and_waits_as_long(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     settings = settings_in("prod", "gateway", tmp_path, monkeypatch)
     annotations = of_kind(rendered("prod"), "Ingress")[0]["metadata"]["annotations"]
     nginx = {name.removeprefix("nginx.ingress.kubernetes.io/"): value for name, value in annotations.items()}
@@ -294,7 +320,9 @@ def test_the_http_route_takes_the_place_of_the_ingress_with_the_same_paths() -> 
 
     matched = {(match["path"]["type"].removeprefix("Path"), match["path"]["value"]) for match in rule["matches"]}
     assert matched == {(each["pathType"].replace("ImplementationSpecific", "Exact"), each["path"]) for each in paths}
-    assert rule["backendRefs"] == [{"name": "gateway", "port": named(documents, "Service", "gateway")["spec"]["ports"][0]["port"]}]
+    assert rule["backendRefs"] == [
+        {"name": "gateway", "port": named(documents, "Service", "gateway")["spec"]["ports"][0]["port"]}
+    ]
     assert rule["timeouts"] == {"request": "0s"}
 
 
@@ -310,7 +338,8 @@ def test_the_ingress_has_every_path_of_the_api_and_nothing_of_its_operators() ->
     def leads(route: str) -> bool:
         """By whole elements of the path, as Kubernetes has it."""
         return any(
-            route == each["path"] or (each["pathType"] == "Prefix" and route.startswith(f"{each['path']}/")) for each in paths
+            route == each["path"] or (each["pathType"] == "Prefix" and route.startswith(f"{each['path']}/"))
+            for each in paths
         )
 
     routes = {path for _, path in guarded()} | {path for path in OPEN if not path.startswith("/realms/")}

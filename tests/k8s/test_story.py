@@ -17,7 +17,9 @@ from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until
 
 pytestmark = [
-    pytest.mark.skipif(os.environ.get("TEST_PODS") != "1", reason="it runs pods for minutes; ask for it with TEST_PODS=1"),
+    pytest.mark.skipif(
+        os.environ.get("TEST_PODS") != "1", reason="it runs pods for minutes; ask for it with TEST_PODS=1"
+    ),
     pytest.mark.timeout(1800),
 ]
 
@@ -34,7 +36,8 @@ def slowly(condition, what):
 
 class Overlay:
     def __init__(self, server, name):
-        self.server, self.documents = server, rendered(name)
+        self.server = server
+        self.documents = rendered(name)
         self.namespace = of_kind(self.documents, "Namespace")[0]
 
     def kubectl(self, *arguments, document=None):
@@ -56,7 +59,8 @@ class Overlay:
 
         def is_ready(name):
             states = [
-                "deletionTimestamp" not in pod["metadata"] and pod["status"].get("containerStatuses", [{}])[0].get("ready")
+                "deletionTimestamp" not in pod["metadata"]
+                and pod["status"].get("containerStatuses", [{}])[0].get("ready")
                 for pod in self.pods(name)
             ]
             return states == [True]
@@ -67,7 +71,9 @@ class Overlay:
 
 class User:
     def __init__(self, http):
-        self.http, self.picture, self.uploaded = http, photo_jpeg(320, 240), []
+        self.http = http
+        self.picture = photo_jpeg(320, 240)
+        self.uploaded = []
 
     def request_once_up(self, method, url, **arguments):
         """A Service reaches a pod a moment after that is ready."""
@@ -93,7 +99,9 @@ class User:
 
     def result(self, image_id):
         path = f"/api/v1/images/{image_id}"
-        slowly(lambda: self.http.get(f"{path}/status").raise_for_status().json()["status"] in ("completed", "failed"), path)
+        slowly(
+            lambda: self.http.get(f"{path}/status").raise_for_status().json()["status"] in ("completed", "failed"), path
+        )
         return self.http.get(f"{path}/content").raise_for_status().content
 
     def results(self):
@@ -130,7 +138,9 @@ def start_with_a_late_migration(overlay):
 
 def delete_pods_while_images_wait(overlay, user):
     """Keycloak has its turn later."""
-    names = [name_of(each) for each in of_kind(overlay.documents, "StatefulSet", "Deployment") if name_of(each) != "keycloak"]
+    names = [
+        name_of(each) for each in of_kind(overlay.documents, "StatefulSet", "Deployment") if name_of(each) != "keycloak"
+    ]
     overlay.kubectl("scale", "deployment/worker", "--replicas=0")
     slowly(lambda: not overlay.pods("worker"), "the worker to stop")
     for _ in range(5):

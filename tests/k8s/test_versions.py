@@ -21,7 +21,9 @@ def test_an_image_of_somebody_else_has_one_tag_everywhere() -> None:
     images += [container["image"] for name in ALL for pods in pods_of(rendered(name)) for container in pods.containers]
     for dockerfile in ROOT.glob("Dockerfile.*"):
         stages = re.findall(r"^FROM \S+ AS (\S+)", dockerfile.read_text(), re.MULTILINE)
-        images += [base for base in re.findall(r"^FROM (\S+)", dockerfile.read_text(), re.MULTILINE) if base not in stages]
+        images += [
+            base for base in re.findall(r"^FROM (\S+)", dockerfile.read_text(), re.MULTILINE) if base not in stages
+        ]
     tags: dict[str, set[str]] = {}
     for repository, tag in map(split, images):
         if not is_ours(repository):
@@ -65,7 +67,9 @@ def test_every_image_of_a_compose_file_has_a_variable_and_rabbitmq_a_minor_versi
 
 
 def test_the_images_have_the_names_that_the_compose_file_gives_them() -> None:
-    composed_names = {service["image"] for _, service in composed("docker-compose.prod.yml") if is_ours(service["image"])}
+    composed_names = {
+        service["image"] for _, service in composed("docker-compose.prod.yml") if is_ours(service["image"])
+    }
 
     assert composed_names == {"image-processor-api", "image-processor-worker"}
 

@@ -33,9 +33,14 @@ class Broker:
         return messages
 
     async def is_ready_empty(self, *queues: str) -> bool:
-        """Whether every message of these queues is in some consumer's hands. (The management API's own numbers are seconds old.)"""
+        """Whether every message of these queues is in some consumer's hands.
+
+        (The management API's own numbers are seconds old.)
+        """
         async with await aio_pika.connect(self.url) as connection, connection.channel() as channel:
-            counts = [(await channel.declare_queue(name, passive=True)).declaration_result.message_count for name in queues]
+            counts = [
+                (await channel.declare_queue(name, passive=True)).declaration_result.message_count for name in queues
+            ]
         return not any(counts)
 
     async def connections(self, role: str) -> list[str]:
@@ -53,7 +58,10 @@ class Broker:
 
 @asynccontextmanager
 async def open_broker(rabbitmq_url: str) -> AsyncIterator[Broker]:
-    """`rabbitmq_url`: any virtual host of the broker, by a user who may administer it. What it makes is gone on exit."""
+    """`rabbitmq_url`: any virtual host of the broker, by a user who may administer it.
+
+    What it makes is gone on exit.
+    """
     parts = urlsplit(rabbitmq_url)
     vhost = f"test-{uuid4()}"
     async with httpx.AsyncClient(

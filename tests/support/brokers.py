@@ -78,7 +78,9 @@ class KafkaQueues(Queues):
 
     def __init__(self, address, name=None):
         self.name = name or f"test-{uuid4().hex[:12]}"
-        super().__init__("kafka_brokers", broker="kafka", kafka_brokers=address, kafka_topic=self.name, kafka_group_id=self.name)
+        super().__init__(
+            "kafka_brokers", broker="kafka", kafka_brokers=address, kafka_topic=self.name, kafka_group_id=self.name
+        )
 
     async def send_foreign(self, body):
         headers = [("request_id", b"\xff"), ("traceparent", None)]
@@ -86,8 +88,12 @@ class KafkaQueues(Queues):
             await producer.send_and_wait(f"{self.name}.normal", body or None, key=b"key" * 100, headers=headers)
 
     async def set_aside(self):
-        async with AIOKafkaConsumer(f"{self.name}.dead", bootstrap_servers=self.url, auto_offset_reset="earliest") as consumer:
-            return [record.value for records in (await consumer.getmany(timeout_ms=5000)).values() for record in records]
+        async with AIOKafkaConsumer(
+            f"{self.name}.dead", bootstrap_servers=self.url, auto_offset_reset="earliest"
+        ) as consumer:
+            return [
+                record.value for records in (await consumer.getmany(timeout_ms=5000)).values() for record in records
+            ]
 
     @asynccontextmanager
     async def admin(self):
@@ -112,7 +118,9 @@ class RedisQueues(Queues):
             return client.execute_command(*words)
 
     async def send_foreign(self, body):
-        self.command("XADD", "images:normal", "*", "request_id", b"\xff", b"\xfe", "", *(("body", body) if body else ()))
+        self.command(
+            "XADD", "images:normal", "*", "request_id", b"\xff", b"\xfe", "", *(("body", body) if body else ())
+        )
 
     async def set_aside(self):
         return [fields.get(b"body", b"") for _, fields in self.command("XRANGE", "images:dead", "-", "+")]
@@ -162,7 +170,9 @@ def broker_environment(broker, settings):
 @contextmanager
 def running_valkey(folder):
     """Yields its URL."""
-    program, port, log = from_conda_forge("valkey-server", "9.1.0") / "valkey-server", free_port(), folder / "valkey.log"
+    program = from_conda_forge("valkey-server", "9.1.0") / "valkey-server"
+    port = free_port()
+    log = folder / "valkey.log"
     with subprocess.Popen(
         [program, "--bind", "127.0.0.1", "--port", str(port), "--save", "", "--logfile", log], cwd=folder
     ) as server:

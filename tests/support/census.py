@@ -32,7 +32,9 @@ def census():
     for kind, number in Counter(map(type, objects)).items():
         held[f"{kind.__module__}.{kind.__qualname__}"] += number
     # The garbage collector lists neither plain values nor a dictionary of them.
-    containers = {id(each): each for each in gc.get_referents(*objects) if issubclass(type(each), (dict, list, set, deque))}
+    containers = {
+        id(each): each for each in gc.get_referents(*objects) if issubclass(type(each), (dict, list, set, deque))
+    }
     for address, each in containers.items():
         if len(each) > 20 and type(each) is not _Census:
             # A connection to SQLite refers to its past cursors, and tidies up after 200.
@@ -44,7 +46,10 @@ def census():
 
 
 def leaks(counts):
-    """Returns what has grown in each period so far, and its least growth. The first count precedes the first period."""
+    """Returns what has grown in each period so far, and its least growth.
+
+    The first count precedes the first period.
+    """
     return dict(reduce(Counter.__and__, map(_growth, counts, counts[1:], PERIODS)))
 
 

@@ -12,7 +12,10 @@ from image_processor_client import AsyncClient, Client
 
 
 class Either:
-    """Has the methods of a client. Each is awaited, and those of `Client` run in a thread."""
+    """Has the methods of a client.
+
+    Each is awaited, and those of `Client` run in a thread.
+    """
 
     def __init__(self, client: Client | AsyncClient) -> None:
         self._client = client

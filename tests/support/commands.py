@@ -22,7 +22,8 @@ class Ended(NamedTuple):
 
 def run_command(*arguments: str, environment: Mapping[str, str] | None = None, cwd: Path | None = None) -> Ended:
     """`environment`: what is added to this process's."""
-    output, errors = io.StringIO(), io.StringIO()
+    output = io.StringIO()
+    errors = io.StringIO()
     with (
         patch.dict(os.environ, environment or {}),
         patch.object(sys, "argv", ["image-processor", *arguments]),

@@ -10,7 +10,9 @@ SCRIPT = (ROOT / "compose" / "secrets.sh").read_text()
 REALM = ROOT / "keycloak" / "ImageProcessor-realm.json"
 
 
-def run_secrets(folder: Path, command: str, checkout: Path = ROOT, **variables: str) -> subprocess.CompletedProcess[str]:
+def run_secrets(
+    folder: Path, command: str, checkout: Path = ROOT, **variables: str
+) -> subprocess.CompletedProcess[str]:
     """Runs the script with `folder` in place of its container's root, for volumes and for `tls/`."""
     for volume in re.findall(r"/for/([a-z-]+)", SCRIPT):
         (folder / "for" / volume).mkdir(parents=True, exist_ok=True)
@@ -25,7 +27,10 @@ def run_secrets(folder: Path, command: str, checkout: Path = ROOT, **variables: 
 
 
 def make_secrets(folder: Path, checkout: Path = ROOT) -> dict[str, str]:
-    """Runs `make`. Returns the passwords; `folder/for/SERVICE` holds the files that each service gets."""
+    """Runs `make`.
+
+    Returns the passwords; `folder/for/SERVICE` holds the files that each service gets.
+    """
     ended = run_secrets(folder, "make", checkout)
     assert (ended.returncode, ended.stderr) == (0, "")
     return {path.name: path.read_text() for path in (folder / "secrets").iterdir()}

@@ -1,6 +1,7 @@
 """Floods port 443 from one address, and prints as JSON how many connections got through, and whether another address then does.
 
-Run it in a network namespace of its own. With `held`, connections stay open and come slowly. With `closed`, they come fast.
+Run it in a network namespace of its own. With `held`, connections stay open and come slowly. With `closed`, they come
+fast.
 With `reset`, they come fast from one port, and the server resets each.
 """
 
@@ -13,7 +14,8 @@ import time
 from contextlib import ExitStack
 
 # Source: netdevice(7).
-_SIOCSIFFLAGS, _IFF_UP = 0x8914, 1
+_SIOCSIFFLAGS = 0x8914
+_IFF_UP = 1
 
 
 def _gets_through(source: tuple[str, int], connections: ExitStack, seconds: float) -> bool:

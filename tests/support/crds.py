@@ -39,7 +39,9 @@ class CustomResources:
         for path in self.files:
             definition = _definition(path)
             if (definition["group"], definition["names"]["kind"]) == (group, document["kind"]):
-                schemas = [each["schema"]["openAPIV3Schema"] for each in definition["versions"] if each["name"] == version]
+                schemas = [
+                    each["schema"]["openAPIV3Schema"] for each in definition["versions"] if each["name"] == version
+                ]
                 schema = _closed({name: value for name, value in schemas[0]["properties"].items() if name == "spec"})
                 errors = list(jsonschema.Draft202012Validator(schema).iter_errors({"spec": document["spec"]}))
                 assert not errors, f"{document['kind']} {document['metadata']['name']}: {errors[0].message}"

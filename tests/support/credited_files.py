@@ -7,7 +7,8 @@ from PIL import Image, PngImagePlugin
 
 from tests.support.rendering import RED
 
-NAME, NOTICE = "Zoë 山田", "© 2024 Łódź & <Co>"
+NAME = "Zoë 山田"
+NOTICE = "© 2024 Łódź & <Co>"
 PICTURE = Image.new("RGB", (31, 17), RED)
 
 
@@ -35,7 +36,8 @@ XMP = xmp(
     '<r:li xml:lang="de">secret</r:li><r:li xml:lang="x-default">© 2024 Łódź &amp; &lt;Co></r:li></r:Alt></d:rights>'
 )
 IPTC = b"".join(
-    bytes([0x1C, 2, number, 0, len(text.encode())]) + text.encode() for number, text in ((90, "secret"), (80, NAME), (116, NOTICE))
+    bytes([0x1C, 2, number, 0, len(text.encode())]) + text.encode()
+    for number, text in ((90, "secret"), (80, NAME), (116, NOTICE))
 )
 
 
@@ -53,7 +55,10 @@ def sources():
     return [
         *(saved(kind, exif=exif()) for kind in ("JPEG", "PNG", "WEBP", "AVIF")),
         *(saved(kind, xmp=XMP) for kind in ("JPEG", "WEBP", "AVIF")),
-        *(saved("TIFF", tiffinfo=tags) for tags in ({315: NAME.encode(), 33432: NOTICE.encode()}, {700: XMP}, {33723: IPTC})),
+        *(
+            saved("TIFF", tiffinfo=tags)
+            for tags in ({315: NAME.encode(), 33432: NOTICE.encode()}, {700: XMP}, {33723: IPTC})
+        ),
         saved("JPEG", extra=b"\xff\xed" + (len(resources) + 2).to_bytes(2) + resources),
         png(texts),
         png(texts, is_zipped=True),

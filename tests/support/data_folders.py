@@ -67,7 +67,10 @@ class DataFolder:
         return image_id
 
     def add_variant(self, image_id, processing, content):
-        """Records a variant. With None, its object is lost."""
+        """Records a variant.
+
+        With None, its object is lost.
+        """
         variant = VariantId.of(image_id, processing)
         self.run(lambda _, ports: ports.variants.record("shop", {variant: VariantUse(7, datetime.now(UTC))}, 1, 10))
         if content is not None:

@@ -25,8 +25,10 @@ OTHERS = "FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg
 
 @asynccontextmanager
 async def postgres_database(url: str, copy_of: str | None = None) -> AsyncIterator[str]:
-    """→ the URL of a new database beside that of `url`, gone on exit whoever is connected. It is empty, or a copy of the one at
-    `copy_of`."""
+    """→ the URL of a new database beside that of `url`, gone on exit whoever is connected.
+
+    It is empty, or a copy of the one at `copy_of`.
+    """
     name = f"test_{uuid4().hex}"
     await execute(url, f'CREATE DATABASE "{name}"' + (f' TEMPLATE "{urlsplit(copy_of).path[1:]}"' if copy_of else ""))
     try:
@@ -36,7 +38,10 @@ async def postgres_database(url: str, copy_of: str | None = None) -> AsyncIterat
 
 
 def sqlite_database(folder: Path) -> str:
-    """Returns the URL of a new, migrated database in the folder. It is a copy, because the migrations take most of a second."""
+    """Returns the URL of a new, migrated database in the folder.
+
+    It is a copy, because the migrations take most of a second.
+    """
     (folder / "images.db").write_bytes(_migrated_sqlite())
     return f"sqlite:///{folder / 'images.db'}"
 
@@ -87,7 +92,8 @@ async def poll(url: str, query: str, wanted: int) -> None:
     connection = await asyncpg.connect(url)
     try:
         async with asyncio.timeout(20):
-            while await connection.fetchval(query) != wanted:  # noqa: ASYNC110 - another session's state cannot be awaited
+            # another session's state cannot be awaited
+            while await connection.fetchval(query) != wanted:  # noqa: ASYNC110
                 await asyncio.sleep(0.02)
     finally:
         await connection.close()
@@ -104,7 +110,8 @@ def recorded(store: SqlStores) -> list[tuple[str, tuple[Any, ...]]]:
         event.listen(engine.sync_engine, "before_cursor_execute", record)
 
     calls = store.database._calls
-    rows, run = calls.rows, calls.run
+    rows = calls.rows
+    run = calls.run
 
     def record_prepared(statement, parameters):
         for each in parameters if isinstance(parameters, list) else [parameters]:
@@ -118,7 +125,8 @@ def recorded(store: SqlStores) -> list[tuple[str, tuple[Any, ...]]]:
         return rows(statement, parameters, **options)
 
     def recording_script(script):
-        steps, result = script(), None
+        steps = script()
+        result = None
         try:
             while True:
                 step = steps.send(result)

@@ -45,7 +45,10 @@ async def until_depths(queue, **counts):
 
 @asynccontextmanager
 async def consuming(queue):
-    """Acknowledges all that arrives. Yields the list of the jobs, which grows."""
+    """Acknowledges all that arrives.
+
+    Yields the list of the jobs, which grows.
+    """
     arrived = []
 
     async def consume():

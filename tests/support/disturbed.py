@@ -23,10 +23,14 @@ PORTS = (
 
 class Disturbed:
     """`ports`: the same as those given, but `what` is done just before their call number `on_call` takes effect, or just after.
-    Calls are counted from 1, over all the ports; `calls` are the names of those there were, and `at` that of the disturbed one.
-    Each step of what is iterated is a call."""
 
-    def __init__(self, ports: Ports, on_call: int, what: Callable[[], Awaitable[object]], *, after: bool = False) -> None:
+    Calls are counted from 1, over all the ports; `calls` are the names of those there were, and `at` that of the
+    disturbed one. Each step of what is iterated is a call.
+    """
+
+    def __init__(
+        self, ports: Ports, on_call: int, what: Callable[[], Awaitable[object]], *, after: bool = False
+    ) -> None:
         self.calls: list[str] = []
         self.at: str | None = None
         self._on_call = on_call

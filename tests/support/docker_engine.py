@@ -24,9 +24,14 @@ FINAL = ("completed", "failed")
 
 
 def docker(*arguments: str, seconds: float = 120, environment: dict[str, str] | None = None, cwd: Path = ROOT) -> str:
-    """Returns standard output. Raises AssertionError with both outputs where it fails."""
+    """Returns standard output.
+
+    Raises AssertionError with both outputs where it fails.
+    """
     variables = os.environ | (environment or {})
-    ended = subprocess.run(["docker", *arguments], capture_output=True, text=True, timeout=seconds, cwd=cwd, env=variables)
+    ended = subprocess.run(
+        ["docker", *arguments], capture_output=True, text=True, timeout=seconds, cwd=cwd, env=variables
+    )
     assert ended.returncode == 0, f"docker {' '.join(arguments)}: {ended.stdout[-3000:]}{ended.stderr[-3000:]}"
     return ended.stdout
 
@@ -88,7 +93,8 @@ class ProductionStack:
         self.http.close()
         self.env_file.touch()
         self.compose("--file=compose/kafka.yml", "--profile=observability", "down", "--volumes", "--timeout", "1")
-        subprocess.run(["docker", "rmi", *self.images.values()], capture_output=True, check=False)  # a failed build leaves none
+        # a failed build leaves none
+        subprocess.run(["docker", "rmi", *self.images.values()], capture_output=True, check=False)
         self.env_file.unlink()
 
     def containers(self, service: str) -> list[str]:
@@ -119,10 +125,15 @@ class ProductionStack:
 
     def as_user(self) -> dict[str, str]:
         password = self.secret("administrator_password")
-        return {"Authorization": f"Bearer {self.token('ImageProcessor', 'api-gateway-client', 'administrator', password)}"}
+        return {
+            "Authorization": f"Bearer {self.token('ImageProcessor', 'api-gateway-client', 'administrator', password)}"
+        }
 
     def upload(self, headers: dict[str, str], pictures: list[bytes], **form: str) -> list[str]:
-        """Returns the images' ids. Four at a time, so that the workers have several to choose from."""
+        """Returns the images' ids.
+
+        Four at a time, so that the workers have several to choose from.
+        """
 
         def one(picture: bytes) -> str:
             response = self.http.post("/api/v1/upload", headers=headers, files={"image": ("a.jpg", picture)}, data=form)
@@ -150,10 +161,15 @@ class ProductionStack:
 
     @contextmanager
     def without_outage(self):
-        """Uploads pictures and follows their new links meanwhile. No request may fail."""
+        """Uploads pictures and follows their new links meanwhile.
+
+        No request may fail.
+        """
         # A token could expire meanwhile.
         api_key = self.compose("exec", "-T", "gateway", "image-processor", "keys", "add", f"traffic-{uuid4().hex[:8]}")
-        user, photo, stop = {"Authorization": f"Bearer {api_key.strip()}"}, photo_jpeg(96, 64), Event()
+        user = {"Authorization": f"Bearer {api_key.strip()}"}
+        photo = photo_jpeg(96, 64)
+        stop = Event()
 
         def use():
             rounds = 0

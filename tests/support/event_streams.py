@@ -12,7 +12,10 @@ EVENTS = "/api/v1/events"
 
 
 class Stream:
-    """What a client receives. `status` and `headers` are those of the response."""
+    """What a client receives.
+
+    `status` and `headers` are those of the response.
+    """
 
     def __init__(self) -> None:
         self.status = 0

@@ -5,10 +5,16 @@ from datetime import date
 
 
 class FakeApiKeyStore:
-    """`error` is raised by reads and by notes of use. `reads` and `writes` count them."""
+    """`error` is raised by reads and by notes of use.
+
+    `reads` and `writes` count them.
+    """
 
     def __init__(self):
-        self.keys, self.error, self.reads, self.writes = {}, None, 0, 0
+        self.keys = {}
+        self.error = None
+        self.reads = 0
+        self.writes = 0
 
     async def add_api_key(self, key):
         return self.keys.setdefault(key.name, key) is key

@@ -1,4 +1,7 @@
-"""The audit trail in a list. tests/contract/test_audit_log.py tests the real one."""
+"""The audit trail in a list.
+
+tests/contract/test_audit_log.py tests the real one.
+"""
 
 from datetime import UTC, datetime
 
@@ -8,7 +11,13 @@ from common.domain.ids import uuid7
 
 def an_entry(**changes):
     who = {"actor": "user:alice", "actor_account": "alice", "account": "alice"}
-    what = {"id": uuid7(), "at": datetime.now(UTC), "action": "image.delete", "target": str(uuid7()), "request_id": "request-1"}
+    what = {
+        "id": uuid7(),
+        "at": datetime.now(UTC),
+        "action": "image.delete",
+        "target": str(uuid7()),
+        "request_id": "request-1",
+    }
     return AuditEntry(**who | what | changes)
 
 
@@ -20,7 +29,9 @@ class FakeAuditLog:
         self.entries.extend(entries)
 
     async def list_entries(self, only, before, limit):
-        found = [each for each in self.entries if _matches(each, only) and (before is None or (each.at, each.id) < before)]
+        found = [
+            each for each in self.entries if _matches(each, only) and (before is None or (each.at, each.id) < before)
+        ]
         return sorted(found, key=lambda each: (each.at, each.id), reverse=True)[:limit]
 
     async def forget_entries(self, before, limit):

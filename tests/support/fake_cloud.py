@@ -1,4 +1,7 @@
-"""A source that speaks Cloudinary's API, on fakes. Its pictures are really rendered, in this process."""
+"""A source that speaks Cloudinary's API, on fakes.
+
+Its pictures are really rendered, in this process.
+"""
 
 import asyncio
 import hashlib
@@ -32,7 +35,8 @@ from worker.jobs.end_attempt import ProcessPolicy
 from worker.renders.render_slots import RenderSlots
 from worker.renders.serve_call import RequestRenderer
 
-KEY, SECRET = "123456789012345", "Zq3-hunter2_0123456789abcde"
+KEY = "123456789012345"
+SECRET = "Zq3-hunter2_0123456789abcde"
 API = "/cloudinary/v1_1/demo"
 LOGIN = KEY, SECRET
 RED, BLUE = (png(Image.new("RGB", (60, 40), colour)) for colour in ("red", "blue"))
@@ -77,10 +81,15 @@ class _Renderer(FakeRenderer):
 
 
 class Shop:
-    """`world`: the gateway. The source `shop` belongs to alice, and has the cloud `demo` and the preset `visitors`."""
+    """`world`: the gateway.
+
+    The source `shop` belongs to alice, and has the cloud `demo` and the preset `visitors`.
+    """
 
     def __init__(self, world):
-        self.world, self.http, self.gateway = world, world.http, world.app.state.gateway
+        self.world = world
+        self.http = world.http
+        self.gateway = world.app.state.gateway
 
     async def post(self, fields, content=RED, name="red.png", path="image/upload", **how):
         return await self.http.post(f"{API}/{path}", data=fields, files={"file": (name, content)}, **how)
@@ -116,8 +125,16 @@ async def _work(world):
 
 @asynccontextmanager
 async def cloud(settings=None, beside=None, ports=None, **fields):
-    """`fields`: of the source. `beside`: further sources. `ports`: those that replace the fakes' own."""
-    own = {"owner": "alice", "public": True, "cloudinary_url": f"cloudinary://{KEY}:{SECRET}@demo", "upload_presets": ["visitors"]}
+    """`fields`: of the source.
+
+    `beside`: further sources. `ports`: those that replace the fakes' own.
+    """
+    own = {
+        "owner": "alice",
+        "public": True,
+        "cloudinary_url": f"cloudinary://{KEY}:{SECRET}@demo",
+        "upload_presets": ["visitors"],
+    }
     async with running(sources={"shop": own | fields, **(beside or {})}, **(settings or {})) as world:
         world.ports = replace(world.ports, budgets=open_budgets(world.settings, WindowRateLimiter), **(ports or {}))
         world.app.state.gateway = type(world.app.state.gateway)(world.settings, world.ports)

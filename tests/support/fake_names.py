@@ -1,4 +1,7 @@
-"""Names in a dictionary, without erasures or a clock. tests/contract/test_names.py tests the real store."""
+"""Names in a dictionary, without erasures or a clock.
+
+tests/contract/test_names.py tests the real store.
+"""
 
 from common.domain.names import fold_case
 
@@ -16,7 +19,9 @@ class FakeNameStore:
 
     async def find_names(self, beginning, limit):
         ordered = sorted((fold_case(name), subject, name) for subject, name in self.by_subject.items())
-        return dict([(subject, name) for folded, subject, name in ordered if folded.startswith(fold_case(beginning))][:limit])
+        return dict(
+            [(subject, name) for folded, subject, name in ordered if folded.startswith(fold_case(beginning))][:limit]
+        )
 
     async def expire_names(self, now, limit):
         return 0

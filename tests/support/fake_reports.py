@@ -1,4 +1,7 @@
-"""A store that collects reports, and has the figures of an empty database. tests/contract/test_reports.py tests the real one."""
+"""A store that collects reports, and has the figures of an empty database.
+
+tests/contract/test_reports.py tests the real one.
+"""
 
 from datetime import UTC, datetime, timedelta
 
@@ -14,7 +17,14 @@ def ago(seconds):
 
 
 def a_report(**changes):
-    worker = {"id": uuid7(), "host": "worker-1", "version": "1.12.0", "processes": 2, "is_sandboxed": True, "started_at": ago(600)}
+    worker = {
+        "id": uuid7(),
+        "host": "worker-1",
+        "version": "1.12.0",
+        "processes": 2,
+        "is_sandboxed": True,
+        "started_at": ago(600),
+    }
     counts = dict.fromkeys(("number", "busy", "jobs_per_second", "completed", "failed", "variants", "waiting"), 0)
     return Report(**worker | counts | {"has_stopped": False} | changes)
 
@@ -27,7 +37,8 @@ def figures_of(reports=(), waiting=0, waited=0, delayed=0, **more):
 
 class FakeReportStore:
     def __init__(self):
-        self.saved, self.reads = [], 0
+        self.saved = []
+        self.reads = 0
 
     async def save_report(self, report):
         self.saved.append(report)

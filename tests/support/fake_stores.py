@@ -1,4 +1,7 @@
-"""The stores in memory: a class for each port, over one FakeDatabase. The contract suites hold them to the ports' promises."""
+"""The stores in memory: a class for each port, over one FakeDatabase.
+
+The contract suites hold them to the ports' promises.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
@@ -114,7 +117,8 @@ class FakeDatabase:
         return next((self.whole(job) for job in self.firsts(owner) if job.upload.key == key), None) if key else None
 
     def counts(self, finding):
-        purged_at, name = self.purges.get(key_digest(finding.owner, finding.key)), (finding.owner, finding.key)
+        purged_at = self.purges.get(key_digest(finding.owner, finding.key))
+        name = (finding.owner, finding.key)
         began, sha256 = self.fetches.get(name, (finding.began, ""))
         is_last = not finding.began < began <= self.clock()
         if (purged_at and finding.began <= purged_at <= self.clock()) or not (is_last or sha256 == finding.sha256):
@@ -141,7 +145,9 @@ class FakeDatabase:
         return [self.leave_without_key(each, None) for each in failed]
 
     def waiting_upload(self, owner, key):
-        wanting = [self.whole(job) for job in self.firsts(owner) if job.upload.wanted_key == key and not job.upload.copy]
+        wanting = [
+            self.whole(job) for job in self.firsts(owner) if job.upload.wanted_key == key and not job.upload.copy
+        ]
         return next((image for image in reversed(wanting) if image.status is not ImageStatus.FAILED), None)
 
     def is_in_use(self, image_id):
@@ -157,7 +163,9 @@ class FakeDatabase:
         if not keys.stays_without_key(image, heir, is_in_use=self.is_in_use(image.id)):
             return image_of(self.delete(image.id, timedelta(0)))
         row = self.rows[image.id]
-        return self.set_upload(row, replace(row.job.upload, key=None, wanted_key=None, former_key=image.key or image.wanted_key))
+        return self.set_upload(
+            row, replace(row.job.upload, key=None, wanted_key=None, former_key=image.key or image.wanted_key)
+        )
 
     def lend(self, first, picture, *, is_whole, is_own=False):
         if not (first.job.is_original_only and first.job.status is ImageStatus.COMPLETED):
@@ -213,7 +221,9 @@ class FakeDatabase:
 
     def firsts(self, owner: str | None) -> list[Job]:
         return [
-            row.job for row in self.rows.values() if row.job.is_first and not row.job.deleted and owner in (None, row.job.owner)
+            row.job
+            for row in self.rows.values()
+            if row.job.is_first and not row.job.deleted and owner in (None, row.job.owner)
         ]
 
     async def check_quota(self, owner: str, more_bytes: int, max_stored_bytes: int | None) -> None:
@@ -226,7 +236,9 @@ class FakeDatabase:
         return sorted(rows, key=lambda row: (not row.job.is_first, row.job.id))
 
     def whole(self, upload: Job) -> Image:
-        further = [row.job for row in self.rows_of(upload.id) if not row.job.is_first and row.job.asked_by is not AskedBy.LINK]
+        further = [
+            row.job for row in self.rows_of(upload.id) if not row.job.is_first and row.job.asked_by is not AskedBy.LINK
+        ]
         return image_of([upload, *further])
 
     def usage_of(self, owner: str) -> Usage:
@@ -235,12 +247,16 @@ class FakeDatabase:
         of_copies = {row.job.id for row in theirs if row.job.image_id in copies and row.job.asked_by is AskedBy.UPLOAD}
         counted = [row for row in theirs if not row.job.by_source and row.job.id not in of_copies]
         picture_bytes = sum(row.job.upload.size_bytes * row.job.is_first + _result_bytes(row) for row in counted)
-        return Usage.of(images=sum(row.job.is_first for row in theirs), renditions=len(counted), picture_bytes=picture_bytes)
+        return Usage.of(
+            images=sum(row.job.is_first for row in theirs), renditions=len(counted), picture_bytes=picture_bytes
+        )
 
     def others_waiting(self, job: Job) -> list[Row]:
         others = [row for row in self.rows_of(job.image_id) if row.job.id != job.id and not row.job.is_quarantined]
         unfinished = [row for row in others if not row.job.status.is_final]
-        return [row for row in unfinished if row.queued_at or row.job.status is ImageStatus.UPLOADED or self.is_due(row)]
+        return [
+            row for row in unfinished if row.queued_at or row.job.status is ImageStatus.UPLOADED or self.is_due(row)
+        ]
 
     def waiting(self) -> list[Row]:
         return sorted((row for row in self.rows.values() if row.is_waiting), key=lambda row: (row.turn, row.job.id))
@@ -254,9 +270,18 @@ class FakeDatabase:
         if row is None or row.job.status is not ImageStatus.FAILED:
             return None
         row.queued_at = None
-        anew: dict[str, Any] = {"attempts": 0, "outages": 0, "crashes": 0, "first_error": None, "last_error": None, "failure": None}
+        anew: dict[str, Any] = {
+            "attempts": 0,
+            "outages": 0,
+            "crashes": 0,
+            "first_error": None,
+            "last_error": None,
+            "failure": None,
+        }
         anew |= {"expected_bytes": expected_bytes, "cause_code": None, "tried_by": ""}
-        return self.update(row, timedelta(0), status=ImageStatus.QUEUED, fence=row.job.fence + 1, is_retried=True, **anew)
+        return self.update(
+            row, timedelta(0), status=ImageStatus.QUEUED, fence=row.job.fence + 1, is_retried=True, **anew
+        )
 
     def delete(self, image_id, due_in):
         self.keys = {name: key for name, key in self.keys.items() if key.image_id != image_id}
@@ -348,7 +373,9 @@ class FakeImageStore:
 
     async def lend_placeholders(self, pictures):
         seen = [(self._db.rows[each], *pictures[each]) for each in pictures if self._db.seen(each)]
-        return [self._db.whole(row.job) for row, is_whole, picture in seen if self._db.lend(row, picture, is_whole=is_whole)]
+        return [
+            self._db.whole(row.job) for row, is_whole, picture in seen if self._db.lend(row, picture, is_whole=is_whole)
+        ]
 
     async def change(self, image_id: UUID, owner: str | None, change: Change) -> ChangedImage | None:
         first = self._db.seen(image_id)
@@ -357,14 +384,17 @@ class FakeImageStore:
         image = self._db.whole(first.job)
         if (changed := change.applied_to(image, self._db.clock())) is None:
             return ChangedImage(image, [], before=image)
-        is_move, affected = moving.own_key(changed) != moving.own_key(image), []
+        is_move = moving.own_key(changed) != moving.own_key(image)
+        affected = []
         if changed.key and changed.key != image.key:
             holder = self._db.holder(image.owner, changed.key)
             if holder and holder.copy:
                 holder = self._db.waiting_upload(image.owner, changed.key) or holder
             if holder and not change.replaces(holder):
                 has_work = self._db.is_pinned(holder.id)
-                moving.check_arrival(changed, holder, is_move=is_move, is_pinned=has_work, is_readable=change.is_readable)
+                moving.check_arrival(
+                    changed, holder, is_move=is_move, is_pinned=has_work, is_readable=change.is_readable
+                )
             if holder:
                 affected.append(self._db.leave_without_key(holder, changed))
             else:
@@ -377,7 +407,9 @@ class FakeImageStore:
         if changed.is_trashed and not image.is_trashed:
             self._db.keys = {name: key for name, key in self._db.keys.items() if key.image_id != image_id}
         for row in self._db.rows_of(image_id):
-            row.job = replace(row.job, filename=changed.filename, upload=replace(row.job.upload, filename=changed.filename))
+            row.job = replace(
+                row.job, filename=changed.filename, upload=replace(row.job.upload, filename=changed.filename)
+            )
         upload = replace(first.job.upload, **{name: getattr(changed, name) for name in ONLY_IN_FIRST})
         return ChangedImage(self._db.set_upload(first, upload), affected, before=image)
 
@@ -388,7 +420,9 @@ class FakeImageStore:
         replaced = [each for each in owned if each.former_key == old_key]
         versions = moving.earlier_versions(image, replaced, [each for each in owned if moving.own_key(each) == old_key])
         return [
-            self._db.set_upload(self._db.rows[each.id], replace(each, former_key=key)) for each in replaced if each.id in versions
+            self._db.set_upload(self._db.rows[each.id], replace(each, former_key=key))
+            for each in replaced
+            if each.id in versions
         ]
 
     async def get(self, image_id: UUID) -> Image | None:
@@ -441,7 +475,8 @@ class FakeRenditionStore:
         upload = self._db.seen(new.image_id)
         if upload is None or upload.job.upload.is_trashed:
             return None
-        names, new = upload.job.given_names, replace(new, filename=upload.job.filename)
+        names = upload.job.given_names
+        new = replace(new, filename=upload.job.filename)
         if name is not None and name not in names and len(names) >= max_renditions:
             raise TooManyRenditions(f"An image may have {max_renditions} renditions.")
         found = self._job_for(upload.job.id, new.processing)
@@ -488,7 +523,8 @@ class FakeVariantStore:
         self._db = database
 
     async def record(self, source, uses, today, max_per_image):
-        known, evicted = self._db.variants, []
+        known = self._db.variants
+        evicted = []
         for each, use in uses.items():
             if each in known:
                 known[each].use_score = _raised(known[each].use_score, today)
@@ -511,7 +547,10 @@ class FakeVariantStore:
     async def free_bytes(self, source, wanted_bytes, limit):
         charged = sorted(self._charged(source), key=lambda each: (each[0], -each[1]))
         earlier = [each for each in charged if isinstance(each[2], Row) and each[2].job.by_source]
-        freed_bytes, variants, sizes, copies = 0, [], 0, []
+        freed_bytes = 0
+        variants = []
+        sizes = 0
+        copies = []
         for _, size_bytes, what in (earlier or charged)[:limit]:
             if freed_bytes >= wanted_bytes:
                 break
@@ -549,7 +588,9 @@ class FakeVariantStore:
         rows = [row for row in self._db.rows.values() if row.charged_to == source and not row.job.deleted]
         charged = [(row.use_score, row.job.upload.size_bytes, row) for row in rows if row.job.is_first]
         charged += [(row.use_score, _result_bytes(row), row) for row in rows if row.job.by_source]
-        return charged + [(v.use_score, v.size_bytes, each) for each, v in self._db.variants.items() if v.source == source]
+        return charged + [
+            (v.use_score, v.size_bytes, each) for each, v in self._db.variants.items() if v.source == source
+        ]
 
 
 class FakeKeyStore:
@@ -560,7 +601,11 @@ class FakeKeyStore:
         return next((job.upload for job in self._db.firsts(owner) if job.upload.key == key), None)
 
     async def versions(self, owner, key, limit, *, trashed):
-        uploads = [job.upload for job in self._db.firsts(owner) if not job.upload.copy and (trashed or not job.upload.is_trashed)]
+        uploads = [
+            job.upload
+            for job in self._db.firsts(owner)
+            if not job.upload.copy and (trashed or not job.upload.is_trashed)
+        ]
         found = [each for each in uploads if key in (each.former_key, each.wanted_key, each.trashed_key)]
         return sorted(found, key=lambda each: each.id, reverse=True)[:limit]
 
@@ -588,7 +633,8 @@ class FakePathStore:
         self._db = database
 
     async def look_up(self, owner, key):
-        purged_at, now = self._db.purges.get(key_digest(owner, key)), self._db.clock()
+        purged_at = self._db.purges.get(key_digest(owner, key))
+        now = self._db.clock()
         return PathState(
             await FakeKeyStore(self._db).by_key(owner, key), now, purged_at if purged_at and purged_at <= now else None
         )
@@ -612,7 +658,9 @@ class FakePathStore:
             self._db.set_copy(image_id, copy)
 
     async def forget_paths(self, fetches_kept, purges_kept, limit):
-        fetches = [name for name, (began, _) in self._db.fetches.items() if began < self._db.clock() - fetches_kept][:limit]
+        fetches = [name for name, (began, _) in self._db.fetches.items() if began < self._db.clock() - fetches_kept][
+            :limit
+        ]
         purges = [name for name, at in self._db.purges.items() if at < self._db.clock() - purges_kept][:limit]
         for table, names in ((self._db.fetches, fetches), (self._db.purges, purges)):
             for name in names:
@@ -638,7 +686,9 @@ class FakeCatalog:
     async def tag_counts(
         self, *, owner: str | None, after: str | None, limit: int, earlier: bool = True
     ) -> Sequence[tuple[str, int]]:
-        uploads = [job.upload for job in self._db.firsts(owner) if _is_listed(job.upload, trashed=False, earlier=earlier)]
+        uploads = [
+            job.upload for job in self._db.firsts(owner) if _is_listed(job.upload, trashed=False, earlier=earlier)
+        ]
         counts = Counter(tag for upload in uploads for tag in upload.tags if tag > (after or ""))
         return sorted(counts.items())[:limit]
 
@@ -670,7 +720,9 @@ class FakeCatalog:
         if wanted.state == "delayed":
             return _is_pausing(row, self._db.clock())
         if wanted.state == "failed":
-            has_code = job.failure and (job.failure.code == wanted.code if wanted.code else job.failure.code != "cancelled")
+            has_code = job.failure and (
+                job.failure.code == wanted.code if wanted.code else job.failure.code != "cancelled"
+            )
             at = row.failed_at or job.updated_at
             return has_code and (wanted.failed_since or at) <= at <= (wanted.failed_until or at)
         first = self._db.rows[job.image_id].job
@@ -682,14 +734,20 @@ class FakeCatalog:
             and (not wanted.existing_at or job.created_at < wanted.existing_at)
         )
 
-    async def failures(self, *, owner: str | None, before: UUID | None, limit: int, of_id: UUID | None = None) -> Sequence[Job]:
-        seen = [row.job for row in self._db.rows.values() if row.job.status is ImageStatus.FAILED and not row.job.deleted]
+    async def failures(
+        self, *, owner: str | None, before: UUID | None, limit: int, of_id: UUID | None = None
+    ) -> Sequence[Job]:
+        seen = [
+            row.job for row in self._db.rows.values() if row.job.status is ImageStatus.FAILED and not row.job.deleted
+        ]
         seen = [job for job in seen if of_id in (None, job.id, job.image_id)]
         found = [image for image in seen if owner in (None, image.owner) and (before is None or image.id < before)]
         return sorted(found, key=lambda image: image.id, reverse=True)[:limit]
 
     async def page(self, wanted: ListFilter, *, before: UUID | None, limit: int) -> Sequence[Image]:
-        uploads = [self._db.whole(row.job) for row in self._db.rows.values() if not row.job.deleted and row.job.is_first]
+        uploads = [
+            self._db.whole(row.job) for row in self._db.rows.values() if not row.job.deleted and row.job.is_first
+        ]
         found = [
             image
             for image in uploads
@@ -723,7 +781,8 @@ class FakeJobStore:
     def _end_replacement(self, image_id):
         """Returns the images that have changed."""
         row = self._db.rows[image_id]
-        upload, status = row.job.upload, self._db.whole(row.job).status
+        upload = row.job.upload
+        status = self._db.whole(row.job).status
         if not upload.wanted_key or not status.is_final or (status is ImageStatus.FAILED and not upload.copy):
             return []
         if status is ImageStatus.FAILED:
@@ -731,8 +790,12 @@ class FakeJobStore:
         holder = self._db.holder(upload.owner, upload.wanted_key)
         if upload.copy and (upload.copy.purged_at or not self._db.counts(Finding.of_copy(upload))):
             return [self._db.leave_without_key(upload, holder)]
-        was_retried = any(each.job.is_retried and each.job.asked_by is AskedBy.UPLOAD for each in self._db.rows_of(image_id))
-        accepted = sorted(keys.rival_ids(upload, holder) & self._db.rows.keys(), key=lambda each: self._db.rows[each].accepted)
+        was_retried = any(
+            each.job.is_retried and each.job.asked_by is AskedBy.UPLOAD for each in self._db.rows_of(image_id)
+        )
+        accepted = sorted(
+            keys.rival_ids(upload, holder) & self._db.rows.keys(), key=lambda each: self._db.rows[each].accepted
+        )
         if was_retried and keys.has_lost_target(upload, holder, accepted):
             return [self._db.leave_without_key(upload, holder)]
         held = holder and self._db.rows[holder.id]
@@ -757,10 +820,14 @@ class FakeJobStore:
 
     async def claim_batch(self, lease, account=None, *, otherwise=None, max_seconds=0):
         waiting = [row for row in self._db.waiting() if account in (None, row.job.account)] if max_seconds else []
-        rank, size, cost = list(Priority).index, 0, 0
+        rank = list(Priority).index
+        size = 0
+        cost = 0
         for row in waiting[:MAX_BATCH]:
             job, cost = row.job, cost + row.cost
-            is_overtaken = any(rank(each.job.priority) < rank(job.priority) and each.job.account == job.account for each in waiting)
+            is_overtaken = any(
+                rank(each.job.priority) < rank(job.priority) and each.job.account == job.account for each in waiting
+            )
             if is_overtaken or job.crashes or not job.is_first or cost > round(1000 * max_seconds):
                 break
             size += 1
@@ -787,7 +854,8 @@ class FakeJobStore:
         if row.job.status is ImageStatus.PROCESSING:
             self._db.count_crash(row)
         row.queued_at = None
-        fence, attempts = row.job.fence + 1, row.job.attempts + 1
+        fence = row.job.fence + 1
+        attempts = row.job.attempts + 1
         return self._db.update(row, lease, status=ImageStatus.PROCESSING, fence=fence, attempts=attempts)
 
     async def renew(self, job_id: UUID, fence: int, lease: timedelta) -> bool:
@@ -821,7 +889,9 @@ class FakeJobStore:
             affected = affected + [image for image in changed if image.deleted or image.id != row.job.image_id]
         return EndedJob(row.job, affected)
 
-    async def release(self, claimed: Collection[Job], due_in: timedelta = timedelta(0), error: Cause | None = None) -> list[Job]:
+    async def release(
+        self, claimed: Collection[Job], due_in: timedelta = timedelta(0), error: Cause | None = None
+    ) -> list[Job]:
         return [queued for each in claimed if (queued := self._release(each.id, each.fence, due_in, error))]
 
     def _release(self, job_id, fence, due_in, error) -> Job | None:
@@ -901,8 +971,12 @@ class FakeDispatchStore:
                 self._db.queue(row, due_in)
                 row.queued_at = self._db.clock()
 
-    async def take_due(self, limit: int, hold: timedelta, *, deleted: bool = False, after_owner: str | None = None) -> list[Job]:
-        rows = [row for row in self._db.rows.values() if row.job.deleted is deleted and row.due and self._db.is_due(row)]
+    async def take_due(
+        self, limit: int, hold: timedelta, *, deleted: bool = False, after_owner: str | None = None
+    ) -> list[Job]:
+        rows = [
+            row for row in self._db.rows.values() if row.job.deleted is deleted and row.due and self._db.is_due(row)
+        ]
         if after_owner is not None:
             owner = min((row.job.owner for row in rows if row.job.owner > after_owner), default=None)
             rows = [row for row in rows if row.job.owner == owner]
@@ -915,21 +989,25 @@ class FakeDispatchStore:
                 if not deleted:
                     self._db.count_crash(row)
                 self._db.queue(row, hold)
-            row.due, row.queued_at = due_again, due_again
+            row.due = due_again
+            row.queued_at = due_again
         return sorted((row.job for row in taken), key=lambda image: image.id)
 
     async def take_waiting(self, waited, due_in, limit):
         now = self._db.clock()
         late = [row for row in self._db.waiting()[:limit] if row.waits_with_message and row.queued_at <= now - waited]
         for row in late:
-            row.due, row.queued_at = now + due_in, now
+            row.due = now + due_in
+            row.queued_at = now
         return sorted((row.job for row in late), key=lambda job: job.id)
 
     async def make_stranded_due(self, limit):
-        now, with_turn = self._db.clock(), {row.job.image_id for row in self._db.waiting()}
+        now = self._db.clock()
+        with_turn = {row.job.image_id for row in self._db.waiting()}
         for row in self._db.rows.values():
             if row.waits_with_message and row.due <= now and row.job.image_id not in with_turn:
-                row.due, row.queued_at = now, None
+                row.due = now
+                row.queued_at = None
 
     async def end_outage_pauses(self, longer_than, limit):
         now = self._db.clock()
@@ -937,7 +1015,9 @@ class FakeDispatchStore:
         rows = [row for row in rows if row.queued_at is None and row.due > now + longer_than and row.job.last_error]
         rows = [row for row in rows if row.job.cause_code is DelayCode.OUTAGE][:limit]
         for row in rows:
-            row.job = replace(row.job, attempts=row.job.attempts - 1, outages=row.job.outages - 1, version=row.job.version + 1)
+            row.job = replace(
+                row.job, attempts=row.job.attempts - 1, outages=row.job.outages - 1, version=row.job.version + 1
+            )
             row.due = now
         return len(rows)
 
@@ -950,7 +1030,8 @@ class FakeDispatchStore:
     async def make_all_due(self) -> int:
         unfinished = [row for row in self._db.rows.values() if row.due and not row.waits_with_message]
         for row in unfinished:
-            row.due, row.queued_at = self._db.clock(), None
+            row.due = self._db.clock()
+            row.queued_at = None
         return len(unfinished)
 
 
@@ -961,7 +1042,9 @@ class FakeTicketStore:
     async def add_ticket(self, ticket, max_stored_bytes=None):
         if ticket.is_direct:
             own = [each for each in self._db.tickets.values() if each.owner == ticket.owner and each.is_direct]
-            announced = sum(each.max_bytes for each in own if not each.is_used_up and each.expires_at > self._db.clock())
+            announced = sum(
+                each.max_bytes for each in own if not each.is_used_up and each.expires_at > self._db.clock()
+            )
             await self._db.check_quota(ticket.owner, announced + ticket.max_bytes, max_stored_bytes)
         if max_stored_bytes is not None:
             self._make_room(ticket, max_stored_bytes)
@@ -1067,7 +1150,8 @@ class FakeUpkeep:
 
     async def backlog(self) -> Backlog:
         waiting = [row for row in self._db.rows.values() if not (row.job.deleted or row.job.status.is_final)]
-        now, unfinished = self._db.clock(), [status for status in ImageStatus if not status.is_final]
+        now = self._db.clock()
+        unfinished = [status for status in ImageStatus if not status.is_final]
 
         def oldest(status: ImageStatus) -> float:
             ages = ((now - row.job.created_at).total_seconds() for row in waiting if row.job.status is status)
@@ -1090,7 +1174,10 @@ def _usage(tickets):
 
 
 class FakeAccountStore:
-    """No account is being erased. The tests of accounts use SQL."""
+    """No account is being erased.
+
+    The tests of accounts use SQL.
+    """
 
     async def erasures(self):
         return {}
@@ -1103,7 +1190,10 @@ class FakeAccountStore:
 
 
 class NoQuotas:
-    """No account has its own. The tests of that use SQL."""
+    """No account has its own.
+
+    The tests of that use SQL.
+    """
 
     async def quota_of(self, account, default):
         return default
@@ -1113,7 +1203,10 @@ class NoQuotas:
 
 
 class FakeRemakeStore:
-    """Only changes names. Remakes need a real database: see remakes.py."""
+    """Only changes names.
+
+    Remakes need a real database: see remakes.py.
+    """
 
     def __init__(self, database: FakeDatabase) -> None:
         self._db = database

@@ -1,4 +1,7 @@
-"""Small stand-ins that keep the ports' promises in memory, for tests without services. The contract suites hold them to it."""
+"""Small stand-ins that keep the ports' promises in memory, for tests without services.
+
+The contract suites hold them to it.
+"""
 
 import hashlib
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
@@ -27,7 +30,12 @@ class FakeEventLog:
         self.events: list[Event] = []
 
     async def add_invalidation(self, owner, image_id, keys):
-        about = {"image_id": image_id or NO_IMAGE, "row_id": image_id or NO_IMAGE, "owner": owner, "created_at": datetime.now(UTC)}
+        about = {
+            "image_id": image_id or NO_IMAGE,
+            "row_id": image_id or NO_IMAGE,
+            "owner": owner,
+            "created_at": datetime.now(UTC),
+        }
         digests = tuple(dict.fromkeys(key_digest(owner, key) for key in keys))
         self.events.append(Event(id=uuid7(), type=EventType.IMAGE_INVALIDATED, key_digests=digests, **about))
 
@@ -66,14 +74,19 @@ def _is_old(event: Event, keep_for: timedelta) -> bool:
 
 
 class FakeBlobStore:
-    """`objects` is what is stored, and `unsynced` what a power loss may take. `links`: where presigned links lead, if any."""
+    """`objects` is what is stored, and `unsynced` what a power loss may take.
+
+    `links`: where presigned links lead, if any.
+    """
 
     def __init__(self, links: str | None = None) -> None:
         self.links = links
         self.objects: dict[tuple[Bucket, str], bytes] = {}
         self.unsynced: set[tuple[Bucket, str]] = set()
 
-    async def put(self, bucket: Bucket, key: str, source: Path | bytes, content_type: str, *, durable: bool = True) -> None:
+    async def put(
+        self, bucket: Bucket, key: str, source: Path | bytes, content_type: str, *, durable: bool = True
+    ) -> None:
         (self.unsynced.discard if durable or (bucket, key) in self.objects else self.unsynced.add)((bucket, key))
         self.objects[bucket, key] = source if isinstance(source, bytes) else source.read_bytes()
 
@@ -105,7 +118,9 @@ class FakeBlobStore:
         return hashlib.sha256(content).hexdigest()
 
     @asynccontextmanager
-    async def open(self, bucket: Bucket, key: str, part: range | None = None, read_bytes: int = CHUNK_BYTES) -> AsyncIterator[Blob]:
+    async def open(
+        self, bucket: Bucket, key: str, part: range | None = None, read_bytes: int = CHUNK_BYTES
+    ) -> AsyncIterator[Blob]:
         content = self._content(bucket, key)
         if part:
             content = content[part.start : part.stop]
@@ -117,7 +132,9 @@ class FakeBlobStore:
         yield Blob(size_bytes=len(content), chunks=chunks(), whole_bytes=len(self._content(bucket, key)))
 
     async def keys(self, bucket: Bucket, folder: str = "") -> AsyncGenerator[str, None]:
-        for key in sorted(key for place, key in self.objects if place is bucket and key.startswith(folder and f"{folder}/")):
+        for key in sorted(
+            key for place, key in self.objects if place is bucket and key.startswith(folder and f"{folder}/")
+        ):
             yield key
 
     async def delete(self, bucket: Bucket, key: str) -> None:
@@ -125,7 +142,10 @@ class FakeBlobStore:
         self.unsynced.discard((bucket, key))
 
     def link(self, bucket: Bucket, key: str, content_type: str, disposition: str) -> str | None:
-        return self.links and f"{self.links}/{bucket}/{key}?{urlencode({'type': content_type, 'disposition': disposition})}"
+        return (
+            self.links
+            and f"{self.links}/{bucket}/{key}?{urlencode({'type': content_type, 'disposition': disposition})}"
+        )
 
     async def check(self) -> None:
         pass

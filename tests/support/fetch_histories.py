@@ -1,6 +1,7 @@
 """Histories of one path with overlapping fetches, and what the rule "the fetch that began last wins" demands of them.
 
-A response is judged by the fetches that the origin has seen: it must show what one of them saw, and that one must be late enough.
+A response is judged by the fetches that the origin has seen: it must show what one of them saw, and that one must be
+late enough.
 """
 
 import asyncio
@@ -12,14 +13,18 @@ import httpx
 
 from tests.support.held_fetches import FILES, GONE, HeldService, outcome
 
-STEPS, LAST_STEPS = 16, 6
+STEPS = 16
+LAST_STEPS = 6
 # More would wait for the gateway's limits, and not for the origin.
 MAX_WAITING = 5
 _WEIGHTS = {"request": 9, "change": 7, "end": 2, "end_last": 4, "work": 3, "purge": 1, "delete": 1, "pin": 0.5}
 
 
 class Step(NamedTuple):
-    """`choice` picks the version, the file, the fetch or the replacement. A step that is impossible at its time does nothing."""
+    """`choice` picks the version, the file, the fetch or the replacement.
+
+    A step that is impossible at its time does nothing.
+    """
 
     kind: str
     gateway: int = 0
@@ -27,7 +32,10 @@ class Step(NamedTuple):
 
 
 def steps_of(seed):
-    """The path begins as unknown, as copied, or as pinned. The last steps only end what has begun."""
+    """The path begins as unknown, as copied, or as pinned.
+
+    The last steps only end what has begun.
+    """
     chance = random.Random(seed)
     start = [Step("request"), Step("end"), Step("pin")][: chance.choice((0, 2, 3))]
     kinds = chance.choices(list(_WEIGHTS), list(_WEIGHTS.values()), k=STEPS)
@@ -46,11 +54,21 @@ class _Request:
 
 
 class History:
-    """Takes steps at a new path. `faults`: what has broken the rule. `told`: what has happened, for people."""
+    """Takes steps at a new path.
+
+    `faults`: what has broken the rule. `told`: what has happened, for people.
+    """
 
     def __init__(self, service: HeldService, name: str) -> None:
-        self.service, self.origin = service, service.origin
-        service.name, service.requests, self.origin.has, self.origin.fetches, self._start = name, [], "old", [], self.origin.step
+        self.service = service
+        self.origin = service.origin
+        service.name, service.requests, self.origin.has, self.origin.fetches, self._start = (
+            name,
+            [],
+            "old",
+            [],
+            self.origin.step,
+        )
         self.faults: list[str] = []
         self.told: list[str] = []
         self._waiting: list[_Request] = []
@@ -92,7 +110,8 @@ class History:
                 self.faults.append(f"Request {request.began - self._start} gets {outcome(request.task)}, {fault}.")
 
     def _fault_of(self, request):
-        shown, response = outcome(request.task), request.task.result()
+        shown = outcome(request.task)
+        response = request.task.result()
         ended = [each for each in self.origin.fetches if each.ended is not None]
         if shown == 503 and "picture is changing" in response.text:
             others = [each.ended for each in ended if each.request_id != response.headers["X-Request-ID"]]
@@ -117,7 +136,8 @@ class History:
 
     async def _send(self, gateway, version, *, is_signed):
         task = await self.service.request(gateway, version, is_signed=is_signed)
-        now, earliest = self.origin.step, self._earliest
+        now = self.origin.step
+        earliest = self._earliest
         if version:
             earliest = max(earliest, (self._first_seen.setdefault((gateway, version), now), "its version was new"))
         self._waiting.append(_Request(task, now, *earliest))

@@ -1,6 +1,7 @@
 """Stacks that start sooner: their programs are forked from a process that has done the imports, and SQLite is migrated already.
 
-Use stack.py to test a first start, imports, Python's own variables, another installation, or GATEWAY_PROCESSES."""
+Use stack.py to test a first start, imports, Python's own variables, another installation, or GATEWAY_PROCESSES.
+"""
 
 import multiprocessing
 import os
@@ -69,9 +70,11 @@ class ForkedStack(Stack):
             if not (data := self.folder / "data").exists():
                 data.mkdir()
                 sqlite_database(data)
-            arguments, environment = [*self.command(), "--port", str(self.port), "--data", str(data)], self.environment
+            arguments = [*self.command(), "--port", str(self.port), "--data", str(data)]
+            environment = self.environment
         else:
-            arguments, environment = ["gateway"], self.environment | {"GATEWAY_PORT": str(self.port)}
+            arguments = ["gateway"]
+            environment = self.environment | {"GATEWAY_PORT": str(self.port)}
         self.gateway = self.process(arguments, environment, self.folder / f"{arguments[0]}.log")
         wait_until(self._responds, f"the gateway; its log: {self.gateway.log}", 60)
 

@@ -1,4 +1,7 @@
-"""A Garage of a test's own: a real server that speaks S3, and also takes the bucket in the host name. It listens on loopback."""
+"""A Garage of a test's own: a real server that speaks S3, and also takes the bucket in the host name.
+
+It listens on loopback.
+"""
 
 import secrets
 import subprocess
@@ -9,7 +12,8 @@ from tests.support.programs import from_conda_forge
 from tests.support.sockets import free_port
 from tests.support.stack import Process
 
-ACCESS_KEY, SECRET_KEY = "GK" + "0" * 24, "0" * 64
+ACCESS_KEY = "GK" + "0" * 24
+SECRET_KEY = "0" * 64
 DOMAIN = "garage.localhost"
 CONFIGURATION = """
 metadata_dir = "{folder}/meta"
@@ -29,9 +33,15 @@ root_domain = ".{domain}"
 
 @contextmanager
 def running_garage(folder):
-    """Yields its S3 port, and a function that creates a bucket. Its region is `garage`."""
-    port, file = free_port(), folder / "garage.toml"
-    file.write_text(CONFIGURATION.format(folder=folder, port=port, rpc_port=free_port(), secret=secrets.token_hex(), domain=DOMAIN))
+    """Yields its S3 port, and a function that creates a bucket.
+
+    Its region is `garage`.
+    """
+    port = free_port()
+    file = folder / "garage.toml"
+    file.write_text(
+        CONFIGURATION.format(folder=folder, port=port, rpc_port=free_port(), secret=secrets.token_hex(), domain=DOMAIN)
+    )
     program = [from_conda_forge("garage", "2.2") / "garage", "--config", file]
     server = Process(["server"], {}, folder / "garage.log", program)
 

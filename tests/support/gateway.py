@@ -12,7 +12,13 @@ import httpx
 from fastapi import FastAPI
 from starlette.datastructures import State
 
-from common.adapters.memory import MemoryQueue, MemoryRenderCalls, MemorySelectionStore, MemoryStatusCache, MemoryStatusNotifier
+from common.adapters.memory import (
+    MemoryQueue,
+    MemoryRenderCalls,
+    MemorySelectionStore,
+    MemoryStatusCache,
+    MemoryStatusNotifier,
+)
 from common.config.settings import Settings
 from common.domain.job import Job, image_of
 from common.domain.principal import Principal
@@ -52,7 +58,10 @@ _apps: list[tuple[Settings, FastAPI]] = []
 
 
 def _app(settings: Settings, ports: Ports) -> FastAPI:
-    """An application with its own state. Those with the same settings share their routes, which take most of the time."""
+    """An application with its own state.
+
+    Those with the same settings share their routes, which take most of the time.
+    """
     made = next((app for known, app in _apps if known == settings), None)
     if made is None:
         made = create_app(settings, ports)
@@ -68,7 +77,10 @@ class World:
 
     def __init__(self, **settings: Any) -> None:
         self.settings = Settings(_env_file=None, **settings) if settings else DEFAULTS
-        self.images, self.blobs, self.queue, self.cache = FakeStores(), FakeBlobStore(), MemoryQueue(), MemoryStatusCache()
+        self.images = FakeStores()
+        self.blobs = FakeBlobStore()
+        self.queue = MemoryQueue()
+        self.cache = MemoryStatusCache()
         self.tokens = FakeTokenVerifier(
             {
                 "alice-token": Principal(subject="alice", roles=frozenset({"user"})),
@@ -76,7 +88,8 @@ class World:
                 "admin-token": Principal(subject="root", roles=frozenset({"user", "admin"})),
             }
         )
-        self.notifier, self.events = MemoryStatusNotifier(), FakeEventLog()
+        self.notifier = MemoryStatusNotifier()
+        self.events = FakeEventLog()
         self.handover = MemorySelectionStore()
         self.ports = Ports(
             **self.images.ports,
@@ -97,11 +110,16 @@ class World:
         self.app = _app(self.settings, self.ports)
         self.http: httpx.AsyncClient
 
-    async def upload(self, content: bytes = PICTURE, name: str = "cat.jpg", field: str = "image", **form: str) -> httpx.Response:
+    async def upload(
+        self, content: bytes = PICTURE, name: str = "cat.jpg", field: str = "image", **form: str
+    ) -> httpx.Response:
         return await self.http.post("/api/v1/upload", headers=ALICE, files={field: (name, content)}, data=form)
 
     async def get(self, path: str, image_id: UUID | str = "", method: str = "GET", **headers: str) -> httpx.Response:
-        """Sends a request as alice. `{}` in the path stands for the image's id."""
+        """Sends a request as alice.
+
+        `{}` in the path stands for the image's id.
+        """
         named = {name.replace("_", "-"): value for name, value in headers.items()}
         return await self.http.request(method, path.format(image_id), headers=ALICE | named)
 
@@ -120,7 +138,12 @@ class World:
         image = await self._claimed(image_id)
         self.blobs.objects[Bucket.PROCESSED, image.result_key] = RESULT
         result = Result(
-            key=image.result_key, content_type="image/jpeg", size_bytes=len(RESULT), sha256=RESULT_SHA256, width=800, height=600
+            key=image.result_key,
+            content_type="image/jpeg",
+            size_bytes=len(RESULT),
+            sha256=RESULT_SHA256,
+            width=800,
+            height=600,
         )
         await self._known((await self.images.complete(image_id, image.fence, result)).job)
 
@@ -148,7 +171,9 @@ class World:
 async def running(**settings: Any) -> AsyncIterator[World]:
     world = World(**settings)
     # Without the environment's proxies, for each of which httpx would read all certificates of this machine.
-    async with httpx.AsyncClient(transport=httpx.ASGITransport(world.app), base_url="http://gateway", trust_env=False) as http:
+    async with httpx.AsyncClient(
+        transport=httpx.ASGITransport(world.app), base_url="http://gateway", trust_env=False
+    ) as http:
         world.http = http
         yield world
         await world.app.state.gateway.sources.flush()

@@ -29,7 +29,8 @@ class Server:
 
 @asynccontextmanager
 async def serving(**settings: Any) -> AsyncIterator[Server]:
-    world, listener = World(**settings), listen("127.0.0.1", 0, "PORT")
+    world = World(**settings)
+    listener = listen("127.0.0.1", 0, "PORT")
     server = Server(world, listener.getsockname()[1])
     running = asyncio.create_task(serve(world.app, listener, server.stop, DRAIN_SECONDS, LimitedProtocol))
     try:

@@ -1,4 +1,7 @@
-"""Encodes bright colours in PQ or HLG. Source: ITU-R BT.2100, tables 4 and 5."""
+"""Encodes bright colours in PQ or HLG.
+
+Source: ITU-R BT.2100, tables 4 and 5.
+"""
 
 import numpy as np
 from PIL import Image
@@ -7,8 +10,12 @@ SUNLIT = Image.fromarray(np.array([[(110, 160, 235), (230, 160, 90)], [(255, 120
 
 
 def hdr_signal(curve, white):
-    """Returns SUNLIT in BT.2020. `curve`: 16 for PQ, 18 for HLG. `white` is in cd/m²."""
-    to_bt2020 = np.array([(0.6274, 0.3293, 0.0433), (0.0691, 0.9195, 0.0114), (0.0164, 0.0880, 0.8956)])  # ITU-R BT.2087
+    """Returns SUNLIT in BT.2020.
+
+    `curve`: 16 for PQ, 18 for HLG. `white` is in cd/m².
+    """
+    # ITU-R BT.2087
+    to_bt2020 = np.array([(0.6274, 0.3293, 0.0433), (0.0691, 0.9195, 0.0114), (0.0164, 0.0880, 0.8956)])
     light = white * ((np.asarray(SUNLIT) / 255 + 0.055) / 1.055) ** 2.4 @ to_bt2020.T
     if curve == 16:
         power = (light / 10_000) ** 0.1593018

@@ -24,7 +24,8 @@ class Coded:
 def coded(whole: bytes) -> Coded:
     """Out of a file with one picture in one piece, whose pixels come last."""
     kind, name = (b"hvc1", b"hvcC") if b"hvcC" in whole else (b"av01", b"av1C")
-    at, size_at = whole.index(name) - 4, whole.index(b"ispe") + 8
+    at = whole.index(name) - 4
+    size_at = whole.index(b"ispe") + 8
     (length,) = struct.unpack_from(">I", whole, at)
     width, height = struct.unpack_from(">II", whole, size_at)
     return Coded(kind, whole[at : at + length], whole[whole.index(b"mdat") + 4 :], (width, height))
@@ -51,7 +52,10 @@ def shown(width: int, height: int, x: int = 0, y: int = 0) -> bytes:
 
 
 def colours(primaries: int, transfer: int) -> bytes:
-    """The arguments are code points of ITU-T H.273. The matrix is BT.601's."""
+    """The arguments are code points of ITU-T H.273.
+
+    The matrix is BT.601's.
+    """
     return box(b"colr", b"nclx", struct.pack(">HHHB", primaries, transfer, 6, 0x80))
 
 
@@ -60,7 +64,12 @@ def profile(icc: bytes) -> bytes:
 
 
 def heif(
-    picture: Coded, *properties: bytes, grid: Size = (1, 1), size: Size | None = None, kind: bytes | None = None, brand: bytes = b""
+    picture: Coded,
+    *properties: bytes,
+    grid: Size = (1, 1),
+    size: Size | None = None,
+    kind: bytes | None = None,
+    brand: bytes = b"",
 ) -> bytes:
     """`grid`: how many times it is shown beside and below itself; `size`: of the whole, where it is not as large as the tiles."""
     tiles = grid[0] * grid[1]
@@ -68,7 +77,8 @@ def heif(
     kinds = [kind or picture.kind] if tiles == 1 else [picture.kind] * tiles + [b"grid"]
     layout = struct.pack(">BBBBHH", 0, 0, grid[1] - 1, grid[0] - 1, *size)
     listed = [picture.config, _size(picture.size), _size(size), *properties]
-    of_tile, of_whole = [1, 2], list(range(3, len(listed) + 1))
+    of_tile = [1, 2]
+    of_whole = list(range(3, len(listed) + 1))
     expected = [[1, *of_whole]] if tiles == 1 else [of_tile] * tiles + [of_whole]
     reference = struct.pack(f">HH{tiles}H", len(kinds), tiles, *range(1, tiles + 1))
 
@@ -79,9 +89,19 @@ def heif(
             bytes(4),
             box(b"hdlr", bytes(8), b"pict", bytes(13)),
             box(b"pitm", struct.pack(">IH", 0, len(kinds))),
-            box(b"iinf", struct.pack(">IH", 0, len(kinds)), *(_entry(number, name) for number, name in enumerate(kinds, 1))),
-            box(b"iloc", struct.pack(">IHH", 1 << 24, 0x4400, len(kinds)), *(_place(*place) for place in enumerate(places, 1))),
-            box(b"iprp", box(b"ipco", *listed), box(b"ipma", struct.pack(">II", 0, len(kinds)), *_associated(expected))),
+            box(
+                b"iinf",
+                struct.pack(">IH", 0, len(kinds)),
+                *(_entry(number, name) for number, name in enumerate(kinds, 1)),
+            ),
+            box(
+                b"iloc",
+                struct.pack(">IHH", 1 << 24, 0x4400, len(kinds)),
+                *(_place(*place) for place in enumerate(places, 1)),
+            ),
+            box(
+                b"iprp", box(b"ipco", *listed), box(b"ipma", struct.pack(">II", 0, len(kinds)), *_associated(expected))
+            ),
             box(b"idat", layout) if tiles > 1 else b"",
             box(b"iref", bytes(4), box(b"dimg", reference)) if tiles > 1 else b"",
         )
@@ -111,7 +131,10 @@ def derived(kind: bytes, size: Size, *properties: bytes, grid: Size = (1, 1)) ->
 
 
 def of_items(items: Sequence[Item], *references: tuple[bytes, int, Sequence[int]]) -> bytes:
-    """A HEIC that shows the first item. Items count from 1. A reference is its kind, whose it is, and what it names."""
+    """A HEIC that shows the first item.
+
+    Items count from 1. A reference is its kind, whose it is, and what it names.
+    """
     listed = list(dict.fromkeys(each for one in items for each in one.properties))
     expected = [[listed.index(each) + 1 for each in one.properties] for one in items]
     starts = accumulate((len(one.content) for one in items), initial=0)
@@ -122,8 +145,16 @@ def of_items(items: Sequence[Item], *references: tuple[bytes, int, Sequence[int]
         bytes(4),
         box(b"hdlr", bytes(8), b"pict", bytes(13)),
         box(b"pitm", struct.pack(">IH", 0, 1)),
-        box(b"iinf", struct.pack(">IH", 0, len(items)), *(_entry(number, one.kind) for number, one in enumerate(items, 1))),
-        box(b"iloc", struct.pack(">IHH", 1 << 24, 0x4400, len(items)), *(_place(*place) for place in enumerate(places, 1))),
+        box(
+            b"iinf",
+            struct.pack(">IH", 0, len(items)),
+            *(_entry(number, one.kind) for number, one in enumerate(items, 1)),
+        ),
+        box(
+            b"iloc",
+            struct.pack(">IHH", 1 << 24, 0x4400, len(items)),
+            *(_place(*place) for place in enumerate(places, 1)),
+        ),
         box(b"iprp", box(b"ipco", *listed), box(b"ipma", struct.pack(">II", 0, len(items)), *_associated(expected))),
         box(b"idat", *(one.content for one in items)),
         box(b"iref", bytes(4), *named),
@@ -145,4 +176,7 @@ def _place(number: int, place: tuple[int, int, int]) -> bytes:
 
 def _associated(expected: Sequence[Sequence[int]]) -> list[bytes]:
     """Each is essential, as those must be that change what is seen."""
-    return [struct.pack(">HB", number, len(one)) + bytes(0x80 | index for index in one) for number, one in enumerate(expected, 1)]
+    return [
+        struct.pack(">HB", number, len(one)) + bytes(0x80 | index for index in one)
+        for number, one in enumerate(expected, 1)
+    ]

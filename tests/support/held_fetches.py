@@ -1,6 +1,7 @@
 """Two gateways that share their ports, with an origin and a worker that stand still until the test lets them go on.
 
-Each step returns when the service has done all that it can. So the test alone decides the order, however busy the machine is.
+Each step returns when the service has done all that it can. So the test alone decides the order, however busy the
+machine is.
 """
 
 import asyncio
@@ -36,7 +37,8 @@ from worker.renders.serve_call import RequestRenderer
 
 # What the origin may have at a path, by name.
 FILES = {"old": OLD, "new": NEW, "third": photo_jpeg(56, 42), "fourth": photo_jpeg(52, 36)}
-GONE, FAILING = "gone", "failing"
+GONE = "gone"
+FAILING = "failing"
 # Longer than a gateway keeps a path's image in memory. Only that memory sees this time pass.
 STEP_SECONDS = 6
 # Longer than any test.
@@ -49,7 +51,10 @@ _POLICY = ProcessPolicy(lease=timedelta(minutes=10), retry=RetryPolicy(), stale_
 
 @dataclass(eq=False)
 class HeldFetch:
-    """`saw`: what the origin had when it was asked. `began` and `ended` are numbers of steps."""
+    """`saw`: what the origin had when it was asked.
+
+    `began` and `ended` are numbers of steps.
+    """
 
     saw: str
     request_id: str
@@ -59,11 +64,15 @@ class HeldFetch:
 
 
 class HeldOrigin(FakeOrigin):
-    """Reads its file when it is asked, and responds when it is told to. All paths have the same file."""
+    """Reads its file when it is asked, and responds when it is told to.
+
+    All paths have the same file.
+    """
 
     def __init__(self):
         super().__init__()
-        self.has, self.step = "old", 0
+        self.has = "old"
+        self.step = 0
         self.fetches: list[HeldFetch] = []
 
     @asynccontextmanager
@@ -102,7 +111,8 @@ class _Activity:
 
 class _WatchedStore:
     def __init__(self, store, activity):
-        self._store, self._activity = store, activity
+        self._store = store
+        self._activity = activity
 
     def __getattr__(self, name):
         member = getattr(self._store, name)
@@ -127,10 +137,15 @@ def outcome(request):
 
 
 class HeldService:
-    """One path of the source `shop`. `replacements`: the jobs that wait for the worker. `gateway` is always 0 or 1."""
+    """One path of the source `shop`.
+
+    `replacements`: the jobs that wait for the worker. `gateway` is always 0 or 1.
+    """
 
     def __init__(self, world, stores):
-        self.name, self.origin, self.activity = "cat.jpg", HeldOrigin(), _Activity()
+        self.name = "cat.jpg"
+        self.origin = HeldOrigin()
+        self.activity = _Activity()
         self.replacements: list[JobMessage] = []
         self.requests: list[asyncio.Task[httpx.Response]] = []
         self.clients: list[httpx.AsyncClient] = []
@@ -155,7 +170,10 @@ class HeldService:
         return self.requests[-1]
 
     async def begin(self, gateway=0, version=""):
-        """Sends a request that must ask the origin. Returns it with its fetch."""
+        """Sends a request that must ask the origin.
+
+        Returns it with its fetch.
+        """
         count = len(self.origin.fetches)
         request = await self.request(gateway, version)
         assert len(self.origin.fetches) == count + 1, "the request has no fetch of its own"

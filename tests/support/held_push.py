@@ -9,7 +9,8 @@ from cli import start
 from image_processor_client import AsyncClient
 from tests.support.stack import Process
 
-LAST, GO = "last.jpg", "go"
+LAST = "last.jpg"
+GO = "go"
 _upload = AsyncClient.upload
 
 
@@ -25,7 +26,8 @@ def held_push(folder, *arguments, environment=None):
 
 
 async def _upload_when_allowed(client, picture, **options):
-    while picture.name == LAST and not await asyncio.to_thread(os.path.exists, GO):  # noqa: ASYNC110 - another process writes it
+    # another process writes it
+    while picture.name == LAST and not await asyncio.to_thread(os.path.exists, GO):  # noqa: ASYNC110
         await asyncio.sleep(0.05)
     return await _upload(client, picture, **options)
 

@@ -1,7 +1,8 @@
 """Files put together by hand, to claim what they do not hold or to hold more than anybody should look at.
 
-Unless their name says otherwise, the functions make small sound files as long as they are not asked for something else, so that a
-test breaks one thing at a time. `UPLOAD` is the largest upload that is taken. For plain PNGs and JPEGs see pictures.py.
+Unless their name says otherwise, the functions make small sound files as long as they are not asked for something else,
+so that a test breaks one thing at a time. `UPLOAD` is the largest upload that is taken. For plain PNGs and JPEGs see
+pictures.py.
 """
 
 import io
@@ -53,7 +54,10 @@ def apng(
     disposal: int = 0,
     numbers: Iterable[int] = range(1 << 30),
 ) -> bytes:
-    """Black. `promised`: how many frames it says it has; `hidden_first`: the still picture is none; `numbers`: of its parts."""
+    """Black.
+
+    `promised`: how many frames it says it has; `hidden_first`: the still picture is none; `numbers`: of its parts.
+    """
     counting = iter(numbers)
     parts = [
         PNG_SIGNATURE,
@@ -98,7 +102,10 @@ def _gray_rows(size: Size) -> bytes:
 
 
 def gif(screen: Size, frames: Sequence[Box], *, before: bytes = b"", trailer: bytes = b";") -> bytes:
-    """Black. `before`: blocks between the screen and the first frame."""
+    """Black.
+
+    `before`: blocks between the screen and the first frame.
+    """
     head = b"GIF89a" + struct.pack("<HHBBB", *screen, 0x80, 0, 0) + bytes(6)
     return head + before + b"".join(gif_frame(box) for box in frames) + trailer
 
@@ -131,20 +138,28 @@ def riff_chunk(kind: bytes, data: bytes) -> bytes:
 
 
 def webp_picture(size: Size) -> bytes:
-    """A lossless chunk that holds all of its pixels: they are of one colour, which takes no bits at all. Thirty bytes, up to 16,384
-    pixels a side. Source: RFC 9649, sections 3.4 and 3.7.2.1.1 (a code of a single symbol)."""
+    """A lossless chunk that holds all of its pixels: they are of one colour, which takes no bits at all.
+
+    Thirty bytes, up to 16,384 pixels a side. Source: RFC 9649, sections 3.4 and 3.7.2.1.1 (a code of a single symbol).
+    """
     # No transform, no colour cache, no meta prefix codes, and five codes of the symbol 0 alone.
     bits = (size[0] - 1) | (size[1] - 1) << 14 | 1 << 28 | sum(1 << 3 + 4 * code for code in range(5)) << 32
     return riff_chunk(b"VP8L", b"\x2f" + bits.to_bytes(8, "little"))
 
 
 def webp_canvas(size: Size, flags: int = 0) -> bytes:
-    """The chunk VP8X. Flags: 0x02 animation, 0x08 EXIF."""
+    """The chunk VP8X.
+
+    Flags: 0x02 animation, 0x08 EXIF.
+    """
     return riff_chunk(b"VP8X", struct.pack("<I", flags) + _number24(size[0] - 1) + _number24(size[1] - 1))
 
 
 def webp_frame(box: Box, picture: bytes | None = None) -> bytes:
-    """The chunk ANMF. x and y are even."""
+    """The chunk ANMF.
+
+    x and y are even.
+    """
     x, y, width, height = box
     numbers = b"".join(_number24(number) for number in (x // 2, y // 2, width - 1, height - 1, 100))
     return riff_chunk(b"ANMF", numbers + b"\0" + (webp_picture((width, height)) if picture is None else picture))
@@ -165,9 +180,17 @@ Field = tuple[int, int, int, int]
 
 
 def tiff(
-    size: Size = (6, 4), *, order: str = "<", fields: Sequence[Field] = (), pixels: bytes | None = None, next_page: int = 0
+    size: Size = (6, 4),
+    *,
+    order: str = "<",
+    fields: Sequence[Field] = (),
+    pixels: bytes | None = None,
+    next_page: int = 0,
 ) -> bytes:
-    """Gray, in one strip in front of the directory. `fields`: take the place of its own, or come on top."""
+    """Gray, in one strip in front of the directory.
+
+    `fields`: take the place of its own, or come on top.
+    """
     pixels = bytes(size[0] * size[1]) if pixels is None else pixels
     own = [
         (256, 4, 1, size[0]),
@@ -183,7 +206,13 @@ def tiff(
     whole = sorted([field for field in own if field[0] not in replaced] + list(fields), key=lambda field: field[0])
     head = struct.pack(f"{order}2sHI", b"II" if order == "<" else b"MM", 42, 8 + len(pixels))
     count = struct.pack(f"{order}H", len(whole))
-    return head + pixels + count + b"".join(_tiff_entry(order, field) for field in whole) + struct.pack(f"{order}I", next_page)
+    return (
+        head
+        + pixels
+        + count
+        + b"".join(_tiff_entry(order, field) for field in whole)
+        + struct.pack(f"{order}I", next_page)
+    )
 
 
 def _tiff_entry(order: str, field: Field) -> bytes:
@@ -216,7 +245,8 @@ def avif_of_many_transparencies(count: int, others: int) -> bytes:
     """A picture with that many transparencies, each made of tiles that are named last, behind `others` references."""
     items = range(2, count + 2)
     kinds = [
-        struct.pack(">IHH4sx", 2 << 24, number, 0, kind) for number, kind in ((1, b"av01"), *((item, b"grid") for item in items))
+        struct.pack(">IHH4sx", 2 << 24, number, 0, kind)
+        for number, kind in ((1, b"av01"), *((item, b"grid") for item in items))
     ]
     properties = (
         box(b"ispe", struct.pack(">III", 0, 9, 9)),
@@ -254,7 +284,10 @@ def bmp(
     pixels: bytes | None = None,
     pixels_at: int | None = None,
 ) -> bytes:
-    """Black. `masks`: red, green, blue and alpha, behind the first 40 bytes of the header. With 12 bytes it is OS/2's."""
+    """Black.
+
+    `masks`: red, green, blue and alpha, behind the first 40 bytes of the header. With 12 bytes it is OS/2's.
+    """
     width, height = size
     pixels = bytes((width * depth + 31) // 32 * 4 * abs(height)) if pixels is None else pixels
     if header_bytes == 12:
@@ -264,7 +297,13 @@ def bmp(
         header += struct.pack(f"<{len(masks)}I", *masks)
         header = header.ljust(header_bytes, b"\0")
     start = 14 + len(header) + len(palette) if pixels_at is None else pixels_at
-    return b"BM" + struct.pack("<IHHI", 14 + len(header) + len(palette) + len(pixels), 0, 0, start) + header + palette + pixels
+    return (
+        b"BM"
+        + struct.pack("<IHHI", 14 + len(header) + len(palette) + len(pixels), 0, 0, start)
+        + header
+        + palette
+        + pixels
+    )
 
 
 def bmp_bomb(size: Size) -> bytes:
@@ -278,7 +317,8 @@ def bmp_bomb(size: Size) -> bytes:
 
 def ico(*pictures: bytes) -> bytes:
     """The directory says 16 × 16 pixels for each picture."""
-    head, start = struct.pack("<HHH", 0, 1, len(pictures)), 6 + 16 * len(pictures)
+    head = struct.pack("<HHH", 0, 1, len(pictures))
+    start = 6 + 16 * len(pictures)
     for picture in pictures:
         head += struct.pack("<BB6xII", 16, 16, len(picture), start)
         start += len(picture)

@@ -39,7 +39,8 @@ class _Loops:
     """The tasks that have paused in the product's code, and how many pauses each still skips."""
 
     def __init__(self):
-        self._skips, self._sleep = WeakKeyDictionary(), asyncio.sleep
+        self._skips = WeakKeyDictionary()
+        self._sleep = asyncio.sleep
         asyncio.sleep = self.sleep
         for name, module in list(sys.modules.items()):
             if name.startswith(PACKAGES) and hasattr(module, "sleep_or_stop"):
@@ -56,7 +57,8 @@ class _Loops:
         return self._pause(asyncio.Event(), seconds)
 
     async def _pause(self, stop, seconds):
-        task, end = asyncio.current_task(), time.monotonic() + seconds
+        task = asyncio.current_task()
+        end = time.monotonic() + seconds
         await self._sleep(0)
         while not (self._skips.setdefault(task, 0) or stop.is_set()) and time.monotonic() < end:
             await self._sleep(STEP_SECONDS)
@@ -71,7 +73,9 @@ class _Loops:
 
     def hurrying(self):
         """A task that has paused only once, as before a reconnection, never uses up its skips."""
-        return time.monotonic() < self._skipped_at + 15 and any(skips and not task.done() for task, skips in self._skips.items())
+        return time.monotonic() < self._skipped_at + 15 and any(
+            skips and not task.done() for task, skips in self._skips.items()
+        )
 
 
 def _run_hurried(arguments, environment, log):

@@ -1,4 +1,7 @@
-"""Images in each state, for the suites of ImageStore's promises. Leases end by being negative: nobody waits for a clock."""
+"""Images in each state, for the suites of ImageStore's promises.
+
+Leases end by being negative: nobody waits for a clock.
+"""
 
 from collections.abc import Awaitable, Callable
 from dataclasses import replace

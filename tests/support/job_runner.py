@@ -14,5 +14,7 @@ def new_claimer(processes):
 
 
 async def process_job(ports, renderer, policy, message, claimer, *, tally=None, recovery=None):
-    runner = JobRunner(ports, renderer, policy, claimer, marks=MarkFiles(), tally=tally or Tally(), recovery=recovery or Recovery())
+    runner = JobRunner(
+        ports, renderer, policy, claimer, marks=MarkFiles(), tally=tally or Tally(), recovery=recovery or Recovery()
+    )
     await runner.run(message)

@@ -11,4 +11,5 @@ class FakeClock:
         return self.now
 
 
-OLD, NEW = jwks(rsa_jwk(RSA_KEY, "old")), jwks(rsa_jwk(OTHER_RSA_KEY, "new"))
+OLD = jwks(rsa_jwk(RSA_KEY, "old"))
+NEW = jwks(rsa_jwk(OTHER_RSA_KEY, "new"))

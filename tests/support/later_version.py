@@ -1,4 +1,7 @@
-"""A later version of the program, whose messages this version can't read. Takes the arguments of `image-processor`."""
+"""A later version of the program, whose messages this version can't read.
+
+Takes the arguments of `image-processor`.
+"""
 
 import json
 import sys

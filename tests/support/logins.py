@@ -9,7 +9,10 @@ import httpx
 def login_page(
     keycloak: httpx.Client, gateway_url: str = "http://localhost:3000", cookies: str = "", **more: str
 ) -> httpx.Response:
-    """`cookies`: of the same browser's earlier page. `more`: further parameters."""
+    """`cookies`: of the same browser's earlier page.
+
+    `more`: further parameters.
+    """
     query = {
         "client_id": "api-gateway-client",
         "response_type": "code",
@@ -18,13 +21,18 @@ def login_page(
         "code_challenge_method": "S256",
         **more,
     }
-    page = keycloak.get("/realms/ImageProcessor/protocol/openid-connect/auth", params=query, headers={"Cookie": cookies})
+    page = keycloak.get(
+        "/realms/ImageProcessor/protocol/openid-connect/auth", params=query, headers={"Cookie": cookies}
+    )
     assert page.status_code == 200, page.text
     return page
 
 
 def cookies_of(page: httpx.Response) -> str:
-    """Returns what the browser has after this page. Browsers send secure cookies to localhost, but httpx doesn't."""
+    """Returns what the browser has after this page.
+
+    Browsers send secure cookies to localhost, but httpx doesn't.
+    """
     earlier = filter(None, page.request.headers["Cookie"].split("; "))
     cookies = [*earlier, *(header.partition(";")[0] for header in page.headers.get_list("Set-Cookie"))]
     return "; ".join({cookie.partition("=")[0]: cookie for cookie in cookies}.values())

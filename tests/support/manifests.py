@@ -114,7 +114,9 @@ class Pods:
 
     @property
     def ports(self) -> dict[str, int]:
-        return {port["name"]: port["containerPort"] for container in self.containers for port in container.get("ports", [])}
+        return {
+            port["name"]: port["containerPort"] for container in self.containers for port in container.get("ports", [])
+        }
 
     def port(self, name_or_number: str | int) -> int:
         """A KeyError for a name that no container has."""

@@ -1,5 +1,7 @@
-"""Broken files out of whole ones: the same for the same dice. Checksums and lengths are often mended, so that what is broken lies
-behind the first check."""
+"""Broken files out of whole ones: the same for the same dice.
+
+Checksums and lengths are often mended, so that what is broken lies behind the first check.
+"""
 
 import random
 import struct
@@ -40,7 +42,8 @@ def _flip_bit_of_the_head(data: bytearray, dice: random.Random, others: list[byt
 
 def _set_number(data: bytearray, dice: random.Random, others: list[bytes]) -> None:
     """A length, a size or an offset, in either byte order."""
-    form, number = dice.choice(("<H", ">H", "<I", ">I")), dice.choice((*NUMBERS, dice.randrange(1 << 16)))
+    form = dice.choice(("<H", ">H", "<I", ">I"))
+    number = dice.choice((*NUMBERS, dice.randrange(1 << 16)))
     width = struct.calcsize(form)
     if len(data) >= width:
         struct.pack_into(form, data, dice.randrange(len(data) - width + 1), number & ((1 << 8 * width) - 1))
@@ -68,7 +71,8 @@ def _insert(data: bytearray, dice: random.Random, others: list[bytes]) -> None:
 
 def _splice(data: bytearray, dice: random.Random, others: list[bytes]) -> None:
     """A piece of another file, of another format perhaps."""
-    other, start = dice.choice(others), dice.randrange(len(data))
+    other = dice.choice(others)
+    start = dice.randrange(len(data))
     begin = dice.randrange(len(other))
     piece = other[begin : begin + dice.choice((8, 64, 1024))]
     data[start : start + len(piece)] = piece
@@ -90,7 +94,8 @@ MUTATIONS: tuple[Mutation, ...] = (
 
 def with_checksums(png: bytes) -> bytes:
     """The PNG with right checksums, as far as its chunks can be followed."""
-    data, position = bytearray(png), len(PNG_SIGNATURE)
+    data = bytearray(png)
+    position = len(PNG_SIGNATURE)
     while position + 12 <= len(data):
         (length,) = struct.unpack_from(">I", data, position)
         end = position + 8 + length

@@ -16,7 +16,11 @@ ROOT = Path(__file__).parents[2]
 @contextmanager
 def running(process, ready_text):
     try:
-        wait_until(lambda: ready_text in process.log.read_text() or not process.is_running(), f"a start; see {process.log}", 120)
+        wait_until(
+            lambda: ready_text in process.log.read_text() or not process.is_running(),
+            f"a start; see {process.log}",
+            120,
+        )
         assert process.is_running(), process.log.read_text()
         yield
     finally:
@@ -25,13 +29,17 @@ def running(process, ready_text):
 
 @contextmanager
 def running_next_app(folder, source_url):
-    """Yields the address of a production build. The source needs samples/sample.jpg.
+    """Yields the address of a production build.
+
+    The source needs samples/sample.jpg.
 
     The site's own files get an embedded service, because a container can't reach a site on loopback.
     """
     for part in ("client/js", "examples/next"):
         shutil.copytree(ROOT / part, folder / part, ignore=shutil.ignore_patterns("node_modules", ".next"))
-    app, port, service_port = folder / "examples/next", free_port(), free_port()
+    app = folder / "examples/next"
+    port = free_port()
+    service_port = free_port()
     site = f"http://127.0.0.1:{port}"
     environment = {
         "NEXT_TELEMETRY_DISABLED": "1",
@@ -44,13 +52,19 @@ def running_next_app(folder, source_url):
     start = ["start", "--hostname", "127.0.0.1", "--port", str(port)]
     with (
         running(Process(standalone, {}, folder / "standalone.log"), "/s/site/"),
-        running(Process(start, environment | {"PATH": node_path()}, app / "next.log", [app / "node_modules/.bin/next"]), "Ready"),
+        running(
+            Process(start, environment | {"PATH": node_path()}, app / "next.log", [app / "node_modules/.bin/next"]),
+            "Ready",
+        ),
     ):
         yield site
 
 
 def see_the_pictures(browser, app, source_url):
-    """A screen with twice the density takes the second entry of each `srcset`. `naturalWidth` is divided by that density."""
+    """A screen with twice the density takes the second entry of each `srcset`.
+
+    `naturalWidth` is divided by that density.
+    """
     for density, wide, square in ((1, 640, 256), (2, 1200, 640)):
         page = browser.new_page(device_scale_factor=density)
         page.goto(app, timeout=120_000)

@@ -18,7 +18,10 @@ NGINX = ROOT / "scripts/nginx"
 
 @dataclass(frozen=True)
 class Nginx:
-    """`port` leads to the gateway. `process` is the master, whose children do the work."""
+    """`port` leads to the gateway.
+
+    `process` is the master, whose children do the work.
+    """
 
     port: int
     keycloak_port: int
@@ -37,13 +40,19 @@ def require_program(*command):
 
 @contextmanager
 def nginx_before(gateway_port, folder, *, one_process=False, **variables):
-    """Yields an Nginx in front of that port. `variables`: those of docs/operations/proxy.md.
+    """Yields an Nginx in front of that port.
+
+    `variables`: those of docs/operations/proxy.md.
 
     Its limits count by address. A client on loopback can name its own in X-Forwarded-For.
 
-    nginx stores a response after it has sent it. Only with `one_process` is the next request sure to find it in the cache."""
+    nginx stores a response after it has sent it. Only with `one_process` is the next request sure to find it in the
+    cache.
+    """
     require_program(NGINX, "-v")
-    port, keycloak_port, nowhere = free_port(), free_port(), f"127.0.0.1:{free_port()}"
+    port = free_port()
+    keycloak_port = free_port()
+    nowhere = f"127.0.0.1:{free_port()}"
     own = folder / f"nginx-{port}"
     environment = {
         "NGINX_PROGRAM": str(NGINX),

@@ -16,7 +16,14 @@ from tests.support.programs import missing
 ROOT = Path(__file__).resolve().parents[2]
 FOLDER = ROOT / "observability"
 # In place of Grafana's variables, as it would put them.
-VARIABLES = {"$__rate_interval": "1m", "$__interval": "15s", "$__range": "6h", "$instance": ".*", "$route": ".*", "$job": ".*"}
+VARIABLES = {
+    "$__rate_interval": "1m",
+    "$__interval": "15s",
+    "$__range": "6h",
+    "$instance": ".*",
+    "$route": ".*",
+    "$job": ".*",
+}
 
 
 @dataclass(frozen=True)
@@ -59,7 +66,11 @@ def panels(dashboard: dict[str, Any]) -> list[dict[str, Any]]:
 
 def expressions(dashboard: dict[str, Any]) -> dict[str, str]:
     """Each query of a dashboard, by where it is."""
-    found = {f"{panel['title']}, {target['refId']}": target["expr"] for panel in panels(dashboard) for target in panel["targets"]}
+    found = {
+        f"{panel['title']}, {target['refId']}": target["expr"]
+        for panel in panels(dashboard)
+        for target in panel["targets"]
+    }
     found |= {f"annotation {each['name']}": each["expr"] for each in dashboard["annotations"]["list"]}
     for variable in dashboard["templating"]["list"]:
         values = re.fullmatch(r"label_values\((.*), \w+\)", variable["query"]["query"])

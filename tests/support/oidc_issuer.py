@@ -1,7 +1,8 @@
 """An OpenID Connect issuer on loopback that is unlike Keycloak, with the habits of hosted ones.
 
-Its name ends with a slash, its endpoints are at another origin, it gives a JWT only for a named audience, its access tokens have no
-user name, and it takes a client's secret only in the header."""
+Its name ends with a slash, its endpoints are at another origin, it gives a JWT only for a named audience, its access
+tokens have no user name, and it takes a client's secret only in the header.
+"""
 
 import base64
 import hashlib
@@ -25,11 +26,14 @@ def mint(claims, **header):
 
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
-        address, issuer = urlsplit(self.path), self.server
+        address = urlsplit(self.path)
+        issuer = self.server
         query = dict(parse_qsl(address.query))
         issuer.asked[address.path] = query
         if address.path == "/authorize":
-            result = {"error": "access_denied", "error_description": issuer.refusal} if issuer.refusal else {"code": "c"}
+            result = (
+                {"error": "access_denied", "error_description": issuer.refusal} if issuer.refusal else {"code": "c"}
+            )
             self.respond(302, Location=f"{query['redirect_uri']}?{urlencode(result | {'state': query['state']})}")
         elif address.path == "/leave":
             self.respond(302, Location=query["post_logout_redirect_uri"])
@@ -42,18 +46,24 @@ class Handler(BaseHTTPRequestHandler):
         form = dict(parse_qsl(self.rfile.read(int(self.headers["Content-Length"])).decode()))
         self.server.asked["/token"] = form
         if form["grant_type"] == "client_credentials":
-            asked, subject = form, "shop@clients"
+            asked = form
+            subject = "shop@clients"
             is_right = self.headers["Authorization"] == f"Basic {base64.b64encode(b'shop:s3cret').decode()}"
         else:
-            asked, subject = self.server.asked["/authorize"], "auth0|123456"
-            challenge = base64.urlsafe_b64encode(hashlib.sha256(form["code_verifier"].encode()).digest()).decode().rstrip("=")
+            asked = self.server.asked["/authorize"]
+            subject = "auth0|123456"
+            challenge = (
+                base64.urlsafe_b64encode(hashlib.sha256(form["code_verifier"].encode()).digest()).decode().rstrip("=")
+            )
             is_right = (form["client_id"], challenge) == ("page", asked["code_challenge"])
         if not is_right:
             return self.respond(401, {"error": "invalid_client"})
         who = {"iss": self.server.url, "sub": subject}
         access = mint(who | {"aud": asked["audience"], "scope": asked["scope"]}) if "audience" in asked else "opaque"
         person = mint(who | {"aud": "page", "name": "<b>Zoë</b>"})
-        return self.respond(200, {"access_token": access, "id_token": person, "expires_in": "600", "token_type": "Bearer"})
+        return self.respond(
+            200, {"access_token": access, "id_token": person, "expires_in": "600", "token_type": "Bearer"}
+        )
 
     def do_OPTIONS(self):
         self.respond(200)
@@ -72,10 +82,14 @@ class Handler(BaseHTTPRequestHandler):
 
 @contextmanager
 def running_issuer():
-    """Yields the server. `asked` has the last parameters for each path; `refusal` makes the login page refuse."""
+    """Yields the server.
+
+    `asked` has the last parameters for each path; `refusal` makes the login page refuse.
+    """
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         server.url, other = f"http://localhost:{server.server_port}/", f"http://127.0.0.1:{server.server_port}"
-        server.asked, server.refusal = {}, None
+        server.asked = {}
+        server.refusal = None
         server.document = {
             "issuer": server.url,
             "jwks_uri": f"{other}/keys",

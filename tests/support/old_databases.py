@@ -40,7 +40,10 @@ async def upgrade_to(url, revision):
 
 
 async def add_images(url, count, waiting=0):
-    """Adds rows without objects. The first `waiting` of them are queued, and the others completed."""
+    """Adds rows without objects.
+
+    The first `waiting` of them are queued, and the others completed.
+    """
     await execute(url, _IMAGES.format(count=count, waiting=waiting))
 
 

@@ -1,4 +1,7 @@
-"""onnxruntime and tiny models for the tests of examples. The service's own environment has neither."""
+"""onnxruntime and tiny models for the tests of examples.
+
+The service's own environment has neither.
+"""
 
 import fcntl
 import hashlib
@@ -20,12 +23,17 @@ _SAVE = "import sys, onnx; model = onnx.parser.parse_model(sys.stdin.read()); on
 def install_into(folder, *packages):
     """Installs packages without their dependencies."""
     uv = Path(sys.executable).with_name("uv")
-    subprocess.run([uv, "pip", "install", "-q", "--no-deps", "--python", sys.executable, "--target", folder, *packages], check=True)
+    subprocess.run(
+        [uv, "pip", "install", "-q", "--no-deps", "--python", sys.executable, "--target", folder, *packages], check=True
+    )
 
 
 @cache
 def onnx_packages() -> Path:
-    """Returns a folder for PYTHONPATH with onnxruntime and onnx. The first caller on a machine installs them."""
+    """Returns a folder for PYTHONPATH with onnxruntime and onnx.
+
+    The first caller on a machine installs them.
+    """
     folder = CACHE / f"onnx-{sys.implementation.cache_tag}-{hashlib.sha256(repr(PACKAGES).encode()).hexdigest()[:8]}"
     CACHE.mkdir(parents=True, exist_ok=True)
     with folder.with_suffix(".lock").open("w") as lock:
@@ -44,9 +52,15 @@ def onnx_environment(*folders) -> dict[str, str]:
 
 
 def make_model(path: Path, graph: str) -> Path:
-    """Saves a model that is written in ONNX's text format, with operator set 17. This one returns the mean of each channel:
+    """Saves a model that is written in ONNX's text format, with operator set 17.
 
-    means (float[1, 3, H, W] pixels) => (float[1, 3] scores) { scores = ReduceMean <axes = [2, 3], keepdims = 0> (pixels) }"""
+    This one returns the mean of each channel:
+
+    means (float[1, 3, H, W] pixels) => (float[1, 3] scores) { scores = ReduceMean <axes = [2, 3], keepdims = 0>
+    (pixels) }
+    """
     text = f'<ir_version: 8, opset_import: ["" : 17]>\n{graph}'
-    subprocess.run([sys.executable, "-c", _SAVE, path], input=text, text=True, env=os.environ | onnx_environment(), check=True)
+    subprocess.run(
+        [sys.executable, "-c", _SAVE, path], input=text, text=True, env=os.environ | onnx_environment(), check=True
+    )
     return path

@@ -39,7 +39,8 @@ async def site():
 
 @pytest.fixture
 def bucket(settings, minio_endpoint):
-    store, name = object_store(settings), f"origin-{uuid4()}"
+    store = object_store(settings)
+    name = f"origin-{uuid4()}"
     store.make_bucket(name)
 
     def remove():
@@ -48,7 +49,9 @@ def bucket(settings, minio_endpoint):
                 store.remove_object(name, each.object_name, version_id=each.version_id)
             store.remove_bucket(name)
 
-    yield SimpleNamespace(name=name, remove=remove, put=lambda key, data: store.put_object(name, key, io.BytesIO(data), len(data)))
+    yield SimpleNamespace(
+        name=name, remove=remove, put=lambda key, data: store.put_object(name, key, io.BytesIO(data), len(data))
+    )
     remove()
 
 
@@ -61,14 +64,17 @@ async def place(request, tmp_path, site):
         return
     if request.param == "folder":
         address = tmp_path / "my media"
-        put, fail = lambda path, content: write(address / path, content), lambda: shutil.rmtree(address)
+        put = lambda path, content: write(address / path, content)
+        fail = lambda: shutil.rmtree(address)
     elif request.param == "bucket":
         bucket = request.getfixturevalue("bucket")
         address = f"s3://{bucket.name}/my%20media"
-        put, fail = lambda path, content: bucket.put(f"my media/{path}", content), bucket.remove
+        put = lambda path, content: bucket.put(f"my media/{path}", content)
+        fail = bucket.remove
     else:
         address, site.validator = f"{site.url}/my media", request.param
-        put, fail = lambda path, data: site.files.update({f"/my media/{path}": data}), lambda: setattr(site, "status", 503)
+        put = lambda path, data: site.files.update({f"/my media/{path}": data})
+        fail = lambda: setattr(site, "status", 503)
     async with origin_at(address) as origin:
         yield SimpleNamespace(origin=origin, put=put, fail=fail)
 

@@ -16,7 +16,10 @@ from common.ports.origin import FilePart, LocalFile, OriginFile
 
 @dataclass
 class FakeOrigin:
-    """`opened`: the path of every call of `open`, whatever came of it. A file with a `target` is named by that."""
+    """`opened`: the path of every call of `open`, whatever came of it.
+
+    A file with a `target` is named by that.
+    """
 
     files: dict[str, bytes] = field(default_factory=dict)
     failing: bool = False
@@ -83,8 +86,11 @@ class _Chunks:
 
 @dataclass
 class WebSite:
-    """For `Server`. `files` and `redirects` are by decoded path. `validator`: the header that says whether a file has changed.
-    `status`: if set, that of every response."""
+    """For `Server`.
+
+    `files` and `redirects` are by decoded path. `validator`: the header that says whether a file has changed.
+    `status`: if set, that of every response.
+    """
 
     files: dict[str, bytes] = field(default_factory=dict)
     redirects: dict[str, str] = field(default_factory=dict)
@@ -111,7 +117,8 @@ class WebSite:
         value = f'"{digest}"' if is_etag else formatdate(int(digest, 16), usegmt=True)
         if headers.get("if-none-match" if is_etag else "if-modified-since") == value:
             return 304, "", b""
-        header, body = "Accept-Ranges: bytes\r\n" + (f"{self.validator}: {value}\r\n" if self.validator else ""), self.files[path]
+        header = "Accept-Ranges: bytes\r\n" + (f"{self.validator}: {value}\r\n" if self.validator else "")
+        body = self.files[path]
         if "range" not in headers:
             return 200, header, body
         first, last = headers["range"].removeprefix("bytes=").split("-")

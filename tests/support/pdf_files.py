@@ -1,4 +1,7 @@
-"""Builds PDF files. Sizes are in points, of which three make four pixels."""
+"""Builds PDF files.
+
+Sizes are in points, of which three make four pixels.
+"""
 
 from hashlib import md5
 
@@ -22,14 +25,22 @@ def stream(content, entries=""):
 
 
 def pdf(*pages, catalog="", objects=(), trailer=""):
-    """`objects` get the numbers from 3 on. A page that is None is one whose object is missing."""
-    rest, kids = [*objects], []
+    """`objects` get the numbers from 3 on.
+
+    A page that is None is one whose object is missing.
+    """
+    rest = [*objects]
+    kids = []
     for each in pages:
         if each:
             rest += [stream(each[1]), f"<<{each[0]} /Contents {len(rest) + 3} 0 R>>"]
         kids.append(f"{len(rest) + 2 if each else 99999} 0 R")
-    first = [f"<</Type /Catalog /Pages 2 0 R {catalog}>>", f"<</Type /Pages /Count {len(kids)} /Kids [{' '.join(kids)}]>>"]
-    text, table = "%PDF-1.7\n", ["0000000000 65535 f \n"]
+    first = [
+        f"<</Type /Catalog /Pages 2 0 R {catalog}>>",
+        f"<</Type /Pages /Count {len(kids)} /Kids [{' '.join(kids)}]>>",
+    ]
+    text = "%PDF-1.7\n"
+    table = ["0000000000 65535 f \n"]
     for number, body in enumerate(first + rest, 1):
         table.append(f"{len(text):010} 00000 n \n")
         text += f"{number} 0 obj {body} endobj\n"
@@ -38,8 +49,12 @@ def pdf(*pages, catalog="", objects=(), trailer=""):
 
 
 def encrypted(password=b""):
-    """Returns QUARTERS in a file that may not be printed. Without a password, everybody may open it."""
-    owner, file_id = bytes(32), bytes(16)
+    """Returns QUARTERS in a file that may not be printed.
+
+    Without a password, everybody may open it.
+    """
+    owner = bytes(32)
+    file_id = bytes(16)
     permissions = _NOTHING_ALLOWED.to_bytes(4, "little", signed=True)
     key = md5((password + _PADDING)[:32] + owner + permissions + file_id, usedforsecurity=False).digest()[:5]
     content = _rc4(md5(key + b"\4\0\0\0\0", usedforsecurity=False).digest()[:10], QUARTERS.encode())
@@ -49,11 +64,13 @@ def encrypted(password=b""):
 
 
 def _rc4(key, data):
-    state, j = [*range(256)], 0
+    state = [*range(256)]
+    j = 0
     for i in range(256):
         j = (j + state[i] + key[i % len(key)]) % 256
         state[i], state[j] = state[j], state[i]
-    result, j = bytearray(), 0
+    result = bytearray()
+    j = 0
     for count, byte in enumerate(data, 1):
         i = count % 256
         j = (j + state[i]) % 256

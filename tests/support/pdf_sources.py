@@ -8,7 +8,9 @@ from common.ports.render_calls import MeasureRequest
 from common.ports.renderer import Measured
 from tests.support.sources import shop
 
-PDF, LOCKED, SLOW = b"%PDF-1.7 a manual", b"%PDF-1.7 locked", b"%PDF-1.7 slow"
+PDF = b"%PDF-1.7 a manual"
+LOCKED = b"%PDF-1.7 locked"
+SLOW = b"%PDF-1.7 slow"
 MANUAL = "/s/shop/manual.pdf"
 
 
@@ -23,7 +25,10 @@ async def measure(source, *_):
 
 @asynccontextmanager
 async def office(**fields):
-    """`measured`: the account of each request to measure. `is_down`: no worker replies to those."""
+    """`measured`: the account of each request to measure.
+
+    `is_down`: no worker replies to those.
+    """
     async with shop(**fields) as world:
         world.renderer.measure, world.measured, world.is_down, call = measure, [], False, world.ports.renders.call
 

@@ -33,10 +33,13 @@ def through_pgbouncer(url, folder):
     found = subprocess.run([SCRIPTS / "pgbouncer", "--version"], capture_output=True, text=True)
     if found.returncode:
         missing(found.stderr)
-    server, port = urlsplit(url), free_port()
+    server = urlsplit(url)
+    port = free_port()
     folder.chmod(0o755)
     (folder / "users.txt").write_text(f'"{unquote(server.username)}" "{unquote(server.password)}"\n')
-    (folder / "pgbouncer.ini").write_text(CONFIGURATION.format(server=server, server_port=server.port or 5432, port=port))
+    (folder / "pgbouncer.ini").write_text(
+        CONFIGURATION.format(server=server, server_port=server.port or 5432, port=port)
+    )
     not_as_root = ["-u", "nobody"] if os.geteuid() == 0 else []
     pooler = Process([*not_as_root, "pgbouncer.ini"], {}, folder / "pgbouncer.log", [SCRIPTS / "pgbouncer"])
 

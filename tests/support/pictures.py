@@ -1,4 +1,7 @@
-"""Picture files for tests, the same ones for the same seed. Photo-like: gradients, shapes and noise at several scales."""
+"""Picture files for tests, the same ones for the same seed.
+
+Photo-like: gradients, shapes and noise at several scales.
+"""
 
 import io
 import random
@@ -28,8 +31,11 @@ def all_stored(*suffixes: str) -> list[str]:
 
 
 def photo(width: int, height: int, seed: int = 1) -> Image.Image:
-    """RGB. Hard-edged shapes over noise at scales from an eighth of the picture down to two pixels, the finer the weaker; muted
-    colours, as in photos."""
+    """RGB.
+
+    Hard-edged shapes over noise at scales from an eighth of the picture down to two pixels, the finer the weaker; muted
+    colours, as in photos.
+    """
     return _photo(width, height, seed).copy()
 
 
@@ -38,24 +44,31 @@ def photo(width: int, height: int, seed: int = 1) -> Image.Image:
 def _photo(width: int, height: int, seed: int) -> Image.Image:
     dice = random.Random(seed)
     picture = Image.new("RGB", (width, height), (128, 128, 128))
-    cells, contrast = 8, 0.7
+    cells = 8
+    contrast = 0.7
     while cells <= max(8, min(width, height) // 2):
         rows = max(1, cells * height // width)
         noise = Image.frombytes("RGB", (cells, rows), dice.randbytes(cells * rows * 3))
-        muted = Image.blend(noise.convert("L").convert("RGB"), noise, 0.4).resize((width, height), Image.Resampling.BICUBIC)
+        muted = Image.blend(noise.convert("L").convert("RGB"), noise, 0.4).resize(
+            (width, height), Image.Resampling.BICUBIC
+        )
         picture = ImageChops.add(
             picture, muted.point([round(level * contrast) for level in range(256)] * 3), offset=round(-128 * contrast)
         )
         if cells == 8:
             _draw_shapes(picture, dice)
-        cells, contrast = cells * 4, contrast / 2.5
+        cells = cells * 4
+        contrast = contrast / 2.5
     return picture
 
 
 def _draw_shapes(picture: Image.Image, dice: random.Random) -> None:
-    draw, (width, height) = ImageDraw.Draw(picture), picture.size
+    draw = ImageDraw.Draw(picture)
+    (width, height) = picture.size
     for _ in range(12):
-        x, y, radius = dice.randrange(width), dice.randrange(height), dice.randrange(1, max(2, min(width, height) // 6))
+        x = dice.randrange(width)
+        y = dice.randrange(height)
+        radius = dice.randrange(1, max(2, min(width, height) // 6))
         box = (x - radius, y - radius, x + radius, y + radius)
         colour = (dice.randrange(40, 216), dice.randrange(40, 216), dice.randrange(40, 216))
         dice.choice((draw.ellipse, draw.rectangle))(box, fill=colour)
@@ -87,9 +100,19 @@ def chunk(kind: bytes, data: bytes = b"") -> bytes:
 
 
 def raw_png(
-    width: int, height: int, depth: int, colour_type: int, rows: bytes, before: bytes = b"", after: bytes = b"", interlace: int = 0
+    width: int,
+    height: int,
+    depth: int,
+    colour_type: int,
+    rows: bytes,
+    before: bytes = b"",
+    after: bytes = b"",
+    interlace: int = 0,
 ) -> bytes:
-    """A PNG put together by hand. `rows` is what is compressed, filter bytes included; `before`, `after`: chunks around it."""
+    """A PNG put together by hand.
+
+    `rows` is what is compressed, filter bytes included; `before`, `after`: chunks around it.
+    """
     header = struct.pack(">IIBBBBB", width, height, depth, colour_type, 0, 0, interlace)
     pixels = chunk(b"IDAT", zlib.compress(rows))
     return PNG_SIGNATURE + chunk(b"IHDR", header) + before + pixels + after + chunk(b"IEND")
@@ -131,7 +154,8 @@ def exif_bomb() -> bytes:
 def swapped_profile() -> bytes:
     """An ICC profile for RGB in which red and green have changed places, so that ignoring it cannot go unnoticed."""
     data, tags = _srgb_profile(b"swap")
-    data[tags[b"rXYZ"] : tags[b"rXYZ"] + 4], data[tags[b"gXYZ"] : tags[b"gXYZ"] + 4] = b"gXYZ", b"rXYZ"
+    data[tags[b"rXYZ"] : tags[b"rXYZ"] + 4] = b"gXYZ"
+    data[tags[b"gXYZ"] : tags[b"gXYZ"] + 4] = b"rXYZ"
     return bytes(data)
 
 
@@ -147,7 +171,10 @@ def linear_profile(space: bytes = b"RGB ") -> bytes:
 
 
 def _srgb_profile(name: bytes) -> tuple[bytearray, dict[bytes, int]]:
-    """Returns sRGB under another four-letter name, and where each tag's entry is. Source: ICC.1:2022, section 7.3 (tag table)."""
+    """Returns sRGB under another four-letter name, and where each tag's entry is.
+
+    Source: ICC.1:2022, section 7.3 (tag table).
+    """
     data = bytearray(ImageCms.ImageCmsProfile(ImageCms.createProfile("sRGB")).tobytes())
     data = data.replace("sRGB".encode("utf-16-be"), name.decode().encode("utf-16-be"))
     (count,) = struct.unpack_from(">I", data, 128)
@@ -157,12 +184,16 @@ def _srgb_profile(name: bytes) -> tuple[bytearray, dict[bytes, int]]:
 def tiff_file(
     fields: Mapping[int, tuple[int, ...]], *pieces: bytes, order: str = "<", places: tuple[int, int] = (273, 279)
 ) -> bytes:
-    """A TIFF put together by hand: the strips (or tiles, with their own two tags for `places`), one behind the other, and then the
-    directory. All numbers are longs, which every reader must take. Source: TIFF 6.0, section 2."""
+    """A TIFF put together by hand: the strips (or tiles, with their own two tags for `places`), one behind the other, and then the directory.
+
+    All numbers are longs, which every reader must take. Source: TIFF 6.0, section 2.
+    """
     offsets = tuple(8 + sum(len(piece) for piece in pieces[:number]) for number in range(len(pieces)))
     tags = sorted(({places[0]: offsets, places[1]: tuple(map(len, pieces))} | dict(fields)).items())
     start = 8 + sum(map(len, pieces))
-    entries, values, values_at = b"", b"", start + 2 + 12 * len(tags) + 4
+    entries = b""
+    values = b""
+    values_at = start + 2 + 12 * len(tags) + 4
     for tag, numbers in tags:
         packed = struct.pack(f"{order}{len(numbers)}I", *numbers)
         if len(numbers) > 1:
@@ -187,4 +218,5 @@ def saved(image, kind="PNG", **options):
     return file.getvalue()
 
 
-BLACK, MARK = saved(Image.new("RGB", (200, 100))), saved(Image.new("RGB", (20, 10), RED))
+BLACK = saved(Image.new("RGB", (200, 100)))
+MARK = saved(Image.new("RGB", (20, 10), RED))

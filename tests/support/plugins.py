@@ -1,4 +1,7 @@
-"""Plugins for tests, and a way to install them for a while. Fork servers find them too."""
+"""Plugins for tests, and a way to install them for a while.
+
+Fork servers find them too.
+"""
 
 import sys
 import tempfile
@@ -17,7 +20,9 @@ from worker.renders.serve_call import parse_cached
 
 
 class Border(Step):
-    name, description, examples = "border", "Draws a border.", ("border:2",)
+    name = "border"
+    description = "Draws a border."
+    examples = ("border:2",)
     arguments = (
         Integer("width", 0, 5000),
         Color("color", default="FF0000"),
@@ -36,7 +41,10 @@ class Border(Step):
 
 
 class Ghost(Step):
-    name, description, examples, adds_alpha = "ghost", "Makes the picture half transparent.", ("ghost",), True
+    name = "ghost"
+    description = "Makes the picture half transparent."
+    examples = ("ghost",)
+    adds_alpha = True
 
     def load(self):
         self.alpha = len(Path(__file__).read_bytes()[:128])  # the sandbox wouldn't allow this
@@ -47,7 +55,9 @@ class Ghost(Step):
 
 
 class Dot(Step):
-    name, description, examples = "dot", "Makes the first pixel red.", ("dot",)
+    name = "dot"
+    description = "Makes the first pixel red."
+    examples = ("dot",)
 
     def draw(self, image):
         image.load()[0, 0] = (255, 0, 0)
@@ -55,9 +65,12 @@ class Dot(Step):
 
 
 class Cutter(Step):
-    name, description, examples = "cutter", "Takes the left half for the background.", ("cutter",)
+    name = "cutter"
+    description = "Takes the left half for the background."
+    examples = ("cutter",)
     arguments = (Integer("alpha", 0, 255, default=0),)
-    removes_background, milliseconds_per_picture = True, 2000
+    removes_background = True
+    milliseconds_per_picture = 2000
 
     def draw(self, image, alpha):
         image = image.convert("RGBA")
@@ -66,7 +79,9 @@ class Cutter(Step):
 
 
 class Moody(Step):
-    name, description, examples = "moody", "Does what it is told, right or wrong.", ("moody:gray",)
+    name = "moody"
+    description = "Does what it is told, right or wrong."
+    examples = ("moody:gray",)
     arguments = (Choice("mood", ("gray", "opaque", "raise", "exit", "size", "mode", "alpha", "nothing", "read")),)
 
     def draw(self, image, mood):

@@ -5,7 +5,16 @@ from importlib import import_module
 
 from common.observability.tracing import propagate_w3c_alone
 
-ADAPTERS = ("dev_issuer", "keycloak", "minio", "rabbitmq", "redis", "redis.rate_limiter", "sql.images.store", "sql.jobs.store")
+ADAPTERS = (
+    "dev_issuer",
+    "keycloak",
+    "minio",
+    "rabbitmq",
+    "redis",
+    "redis.rate_limiter",
+    "sql.images.store",
+    "sql.jobs.store",
+)
 LIBRARIES = ("alembic.command", "aiosqlite", "asyncpg", "httpcore")
 
 gc.disable()

@@ -1,7 +1,7 @@
 """ICC profiles put together by hand from published numbers, and what their colours are in sRGB, by arithmetic of their own.
 
-Sources: ICC.1:2022 (profiles, Bradford adaptation in annex E); IEC 61966-2-1 (sRGB); SMPTE EG 432-1 with D65 (Display P3);
-Adobe RGB (1998) Color Image Encoding, 4.3.
+Sources: ICC.1:2022 (profiles, Bradford adaptation in annex E); IEC 61966-2-1 (sRGB); SMPTE EG 432-1 with D65 (Display
+P3); Adobe RGB (1998) Color Image Encoding, 4.3.
 """
 
 import struct
@@ -73,7 +73,10 @@ def in_srgb(colour: Sequence[int], primaries: Sequence[Point], decoded: Callable
 
 
 def lab_in_srgb(lightness: float, a: float, b: float) -> tuple[int, ...]:
-    """Converts CIELAB with a D50 white point to sRGB. Source: ICC.1:2022, annex A."""
+    """Converts CIELAB with a D50 white point to sRGB.
+
+    Source: ICC.1:2022, annex A.
+    """
     y = (lightness + 16) / 116
     cubes = (v**3 if v > 6 / 29 else 3 * (6 / 29) ** 2 * (v - 4 / 29) for v in (y + a / 500, y, y - b / 200))
     d50 = [cube * white for cube, white in zip(cubes, _D50, strict=True)]
@@ -81,13 +84,20 @@ def lab_in_srgb(lightness: float, a: float, b: float) -> tuple[int, ...]:
 
 
 def matrix_profile(primaries: Sequence[Point], gamma: float | None = None) -> bytes:
-    """Returns a display profile. Without a gamma, it has sRGB's curve."""
+    """Returns a display profile.
+
+    Without a gamma, it has sRGB's curve.
+    """
     adapted = _product(_adaptation(_xyz(D65), _D50), to_xyz(primaries))
     if gamma is None:
-        curve = b"para" + struct.pack(">IHH5i", 0, 3, 0, *(_fixed(v) for v in (2.4, 1 / 1.055, 0.055 / 1.055, 1 / 12.92, 0.04045)))
+        curve = b"para" + struct.pack(
+            ">IHH5i", 0, 3, 0, *(_fixed(v) for v in (2.4, 1 / 1.055, 0.055 / 1.055, 1 / 12.92, 0.04045))
+        )
     else:
         curve = b"curv" + struct.pack(">IIHH", 0, 1, round(gamma * 256), 0)
-    columns = {name: _xyz_tag([row[column] for row in adapted]) for column, name in enumerate((b"rXYZ", b"gXYZ", b"bXYZ"))}
+    columns = {
+        name: _xyz_tag([row[column] for row in adapted]) for column, name in enumerate((b"rXYZ", b"gXYZ", b"bXYZ"))
+    }
     return _profile(b"mntr", b"RGB ", b"XYZ ", columns | dict.fromkeys((b"rTRC", b"gTRC", b"bTRC"), curve))
 
 
@@ -96,7 +106,9 @@ CYAN_INK = (60.0, -25.0, -30.0)
 
 def cmyk_profile() -> bytes:
     """Returns a press profile with unmistakable inks: cyan is CYAN_INK, and magenta and yellow are red and green.
-    Its black is black, as is every place where two inks meet."""
+
+    Its black is black, as is every place where two inks meet.
+    """
     inks = {
         (1, 0, 0, 0): CYAN_INK,
         (0, 1, 0, 0): (50.0, 60.0, 40.0),
@@ -108,14 +120,19 @@ def cmyk_profile() -> bytes:
         lightness, a, b = inks.get((corner >> 3, corner >> 2 & 1, corner >> 1 & 1, corner & 1), (0.0, 0.0, 0.0))
         grid += bytes((round(lightness * 2.55), round(a) + 128, round(b) + 128))
     identity = struct.pack(">9i", *(_fixed(value) for value in (1, 0, 0, 0, 1, 0, 0, 0, 1)))
-    table = b"mft1" + struct.pack(">IBBBB", 0, 4, 3, 2, 0) + identity + bytes(range(256)) * 4 + grid + bytes(range(256)) * 3
+    table = (
+        b"mft1" + struct.pack(">IBBBB", 0, 4, 3, 2, 0) + identity + bytes(range(256)) * 4 + grid + bytes(range(256)) * 3
+    )
     return _profile(b"prtr", b"CMYK", b"Lab ", {b"A2B0": table})
 
 
 def swelling_profile(tables: int) -> bytes:
-    """A gray profile of 750 KiB, which takes as much memory for each of its tables. All of them lie in the same place.
+    """A gray profile of 750 KiB, which takes as much memory for each of its tables.
 
-    Source: ICC.1:2022, section 10.16."""
+    All of them lie in the same place.
+
+    Source: ICC.1:2022, section 10.16.
+    """
     first = b"clut" + struct.pack(">IHH16s", 0, 1, 3, bytes([2])) + bytes(12 * 2)
     large = b"clut" + struct.pack(">IHH16s", 0, 3, 3, bytes([40] * 3)) + bytes(12 * 40**3)
     at = 16 + 8 * (1 + tables)
@@ -137,7 +154,8 @@ def _profile(kind: bytes, space: bytes, connection: bytes, tags: dict[bytes, byt
     name = "made by hand".encode("utf-16-be")
     text = b"mluc" + struct.pack(">IIIHHII", 0, 1, 12, 0x656E, 0x5553, len(name), 28) + name
     tags = {b"desc": text, b"cprt": text, b"wtpt": _xyz_tag(_D50)} | tags
-    table, contents = b"", b""
+    table = b""
+    contents = b""
     for tag, content in tags.items():
         padded = content + bytes(-len(content) % 4)
         table += tag + struct.pack(">II", 128 + 4 + 12 * len(tags) + len(contents), len(content))

@@ -1,5 +1,4 @@
-"""What is promised of every image, held against all that is in a World: by a client that remembers each response, by a reader that
-remembers what it saw, and by the rows' history."""
+"""What is promised of every image, held against all that is in a World: by a client that remembers each response, by a reader that remembers what it saw, and by the rows' history."""
 
 from collections import Counter
 from datetime import timedelta
@@ -37,9 +36,11 @@ STEP = timedelta(seconds=31)
 
 
 class Promises:
-    """The client was told of `accepted`, with what was uploaded, and `deleted`; `doomed` may be deleted. An operator may have sent
-    any image again where `is_redriven`. A good picture may fail only where so many of its attempts ended without its fault as
-    `retry` allows."""
+    """The client was told of `accepted`, with what was uploaded, and `deleted`; `doomed` may be deleted.
+
+    An operator may have sent any image again where `is_redriven`. A good picture may fail only where so many of its
+    attempts ended without its fault as `retry` allows.
+    """
 
     def __init__(self, world: World, retry: RetryPolicy) -> None:
         self.world = world
@@ -51,7 +52,10 @@ class Promises:
         self._shown: dict[UUID, Image] = {}
 
     async def read(self, image_id: UUID) -> Image | None:
-        """Through the cache. Nobody who asks later is shown less."""
+        """Through the cache.
+
+        Nobody who asks later is shown less.
+        """
         try:
             image = await get_image(self.world.ports, ADMIN, image_id)
         except ImageNotFound:
@@ -90,7 +94,9 @@ class Promises:
 
     def _hidden_jobs(self) -> list[Job]:
         """Each deleted row as it was when it was marked."""
-        marked = (next((state for state in states if state.deleted), None) for states in self.world.images.history.values())
+        marked = (
+            next((state for state in states if state.deleted), None) for states in self.world.images.history.values()
+        )
         return [job for job in marked if job]
 
     async def until_quiet(self) -> None:

@@ -1,12 +1,16 @@
-"""What a query in PromQL speaks of: which metrics, by which labels. No parser: it tells names from names, and judges no query;
-promtool does."""
+"""What a query in PromQL speaks of: which metrics, by which labels.
+
+No parser: it tells names from names, and judges no query; promtool does.
+"""
 
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 # Strings first, since they may hold anything; then what a number or a duration begins with, so that `5m` is no name.
-_TOKEN = re.compile(r""""(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|`[^`]*`|#[^\n]*|[0-9][0-9A-Za-z.]*|[A-Za-z_:][\w:]*|[=!]~|[=!<>]=|\S""")
+_TOKEN = re.compile(
+    r""""(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|`[^`]*`|#[^\n]*|[0-9][0-9A-Za-z.]*|[A-Za-z_:][\w:]*|[=!]~|[=!<>]=|\S"""
+)
 _NAME = re.compile(r"[A-Za-z_:][\w:]*")
 _GROUPINGS = {"by", "without", "on", "ignoring", "group_left", "group_right"}
 _WORDS = {"and", "or", "unless", "bool", "offset", "atan2", "inf", "nan", "start", "end"}
@@ -44,9 +48,11 @@ class Query:
 def read_query(text: str) -> Query:
     """Raises ValueError where a bracket is not closed, or a selector has no name."""
     tokens = [token for token in _TOKEN.findall(text) if not token.startswith("#")]
-    query, place = Query(), 0
+    query = Query()
+    place = 0
     while place < len(tokens):
-        token, following = tokens[place], tokens[place + 1] if place + 1 < len(tokens) else ""
+        token = tokens[place]
+        following = tokens[place + 1] if place + 1 < len(tokens) else ""
         place += 1
         if token == "[":
             place = tokens.index("]", place) + 1

@@ -1,4 +1,7 @@
-"""Writes tiny raw files. Source: Adobe's DNG specification 1.4, and TIFF 6.0."""
+"""Writes tiny raw files.
+
+Source: Adobe's DNG specification 1.4, and TIFF 6.0.
+"""
 
 import io
 import struct
@@ -8,7 +11,13 @@ from PIL import Image
 
 from tests.support.video_files import quarters
 
-_BYTE, _TEXT, _SHORT, _LONG, _RATIO, _SIGNED_RATIO, _DIRECTORY = 1, 2, 3, 4, 5, 10, 13
+_BYTE = 1
+_TEXT = 2
+_SHORT = 3
+_LONG = 4
+_RATIO = 5
+_SIGNED_RATIO = 10
+_DIRECTORY = 13
 _CODES = {_BYTE: "B", _SHORT: "H", _LONG: "I", _RATIO: "I", _SIGNED_RATIO: "i", _DIRECTORY: "I"}
 # The sensor sees sRGB's primaries, and is half as sensitive to red as to green.
 _XYZ_TO_SRGB = np.array([[3.2406, -1.5372, -0.4986], [-0.9689, 1.8758, 0.0415], [0.0557, -0.2040, 1.0570]])
@@ -28,10 +37,13 @@ def dng(
     black=0,
     opcodes=None,
 ) -> bytes:
-    """Returns a DNG whose sensor saw `scene`, by default `quarters`. The sensor's data come last.
+    """Returns a DNG whose sensor saw `scene`, by default `quarters`.
+
+    The sensor's data come last.
 
     `embedded` is the camera's own picture: a JPEG's bytes, or an image, which becomes one.
-    `shading` multiplies the light, by row, column and colour. `opcodes`: lists of them by their tags."""
+    `shading` multiplies the light, by row, column and colour. `opcodes`: lists of them by their tags.
+    """
     scene = scene or quarters(size)
     file = bytearray(b"II*\0" + bytes(4))
     main = {
@@ -44,7 +56,12 @@ def dng(
         50778: (_SHORT, [21]),
     }
     if has_position:
-        position = {1: (_TEXT, b"N\0"), 2: (_RATIO, _ratios([48, 51, 30])), 3: (_TEXT, b"E\0"), 4: (_RATIO, _ratios([2, 17, 40]))}
+        position = {
+            1: (_TEXT, b"N\0"),
+            2: (_RATIO, _ratios([48, 51, 30])),
+            3: (_TEXT, b"E\0"),
+            4: (_RATIO, _ratios([2, 17, 40])),
+        }
         main[34853] = (_LONG, [_append_directory(file, position)])
     mosaic = _mosaic(scene, exposure * shading, black)
     lists = {tag: (_BYTE, struct.pack(">I", len(each)) + b"".join(each)) for tag, each in (opcodes or {}).items()}
@@ -92,7 +109,10 @@ def _append_preview(file, embedded):
 
 def _layout(size, bits, at, length):
     numbers = {256: size[0], 257: size[1], 273: at, 278: size[1], 279: length}
-    return {tag: (_LONG, [number]) for tag, number in numbers.items()} | {258: (_SHORT, bits), 277: (_SHORT, [len(bits)])}
+    return {tag: (_LONG, [number]) for tag, number in numbers.items()} | {
+        258: (_SHORT, bits),
+        277: (_SHORT, [len(bits)]),
+    }
 
 
 def _ratios(numbers):
@@ -107,7 +127,9 @@ def _append_directory(file, tags):
             at = len(file)
             file += content + bytes(len(content) % 2)
             content = struct.pack("<I", at)
-        entries += struct.pack("<HHI4s", tag, kind, len(values) // (2 if kind in (_RATIO, _SIGNED_RATIO) else 1), content)
+        entries += struct.pack(
+            "<HHI4s", tag, kind, len(values) // (2 if kind in (_RATIO, _SIGNED_RATIO) else 1), content
+        )
     at = len(file)
     file += struct.pack("<H", len(tags)) + entries + bytes(4)
     return at

@@ -31,7 +31,10 @@ class Message:
 
 @dataclass
 class Receiver:
-    """For `Server`. `received`: what came, in order. The first responses have these `statuses`, the others 204."""
+    """For `Server`.
+
+    `received`: what came, in order. The first responses have these `statuses`, the others 204.
+    """
 
     statuses: list[int] = field(default_factory=list)
     received: list[Message] = field(default_factory=list)

@@ -26,7 +26,8 @@ atexit.register(_UNTIL_EXIT.close)
 def claimed_database(url):
     """Yields the URL of an empty database that nobody else on this machine gets meanwhile.
 
-    Two stacks must never share one: the workers of each would take the other's render calls, and not find their files."""
+    Two stacks must never share one: the workers of each would take the other's render calls, and not find their files.
+    """
     parts = urlsplit(url)
     with Redis.from_url(url) as server:
         count = int(server.config_get("databases")["databases"])
@@ -45,7 +46,10 @@ def claimed_database(url):
 
 @cache
 def own_database(url: str) -> str:
-    """The URL of a database for this process's tests that run one after another. No stack of `own_services` uses it."""
+    """The URL of a database for this process's tests that run one after another.
+
+    No stack of `own_services` uses it.
+    """
     return _UNTIL_EXIT.enter_context(claimed_database(url))
 
 
@@ -65,7 +69,10 @@ def counted(handler: Handler, connections: list[float]) -> Handler:
 
 
 class Tap:
-    """Forwards the client's commands to a proxy and records them. Once `frozen`, it forwards nothing."""
+    """Forwards the client's commands to a proxy and records them.
+
+    Once `frozen`, it forwards nothing.
+    """
 
     def __init__(self, handler: Handler) -> None:
         self._handler = handler

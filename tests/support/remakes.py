@@ -17,7 +17,9 @@ class TellingRenderer(ScriptedRenderer):
     edition = b""
 
     async def render(self, source, target, processing, *arguments, **how):
-        return await super().render(source + b" " + processing.canonical.encode() + self.edition, target, processing, *arguments)
+        return await super().render(
+            source + b" " + processing.canonical.encode() + self.edition, target, processing, *arguments
+        )
 
 
 class Library(World):

@@ -26,7 +26,10 @@ async def served_library(folder, original=b"a picture", blobs=None):
 
 
 async def with_worker(shelf, request):
-    """Returns the response. A worker runs whenever a request waits."""
+    """Returns the response.
+
+    A worker runs whenever a request waits.
+    """
     response = asyncio.ensure_future(request)
     while not response.done():
         if shelf.gateway.limits.waits.running:

@@ -1,4 +1,7 @@
-"""Rendering files in tests: from a file to the result, its pixels or the refusal. Nothing here runs in a child process."""
+"""Rendering files in tests: from a file to the result, its pixels or the refusal.
+
+Nothing here runs in a child process.
+"""
 
 import io
 import re
@@ -16,7 +19,10 @@ from common.formats import Limits
 from worker.imaging.rendering import render_file
 
 LIMITS = Limits()
-RED, GREEN, BLUE, WHITE = (255, 0, 0), (0, 255, 0), (0, 0, 255), (255, 255, 255)
+RED = (255, 0, 0)
+GREEN = (0, 255, 0)
+BLUE = (0, 0, 255)
+WHITE = (255, 255, 255)
 QUARTERS = (RED, GREEN, BLUE, WHITE)
 
 
@@ -28,7 +34,8 @@ def render(
     marks: Sequence[Path] = (),
     **how: Any,
 ) -> tuple[Rendered, bytes]:
-    source, target = folder / "source", folder / "target"
+    source = folder / "source"
+    target = folder / "target"
     source.write_bytes(content)
     target.unlink(missing_ok=True)
     rendered = render_file(source, target, steps, limits, marks, **how)
@@ -50,7 +57,10 @@ def refusal(folder: Path, content: bytes, steps: str = processing.DEFAULT, limit
 
 
 def is_refused(folder: Path, cut: bytes, whole: bytes, steps: str = processing.DEFAULT) -> bool:
-    """Whether an incomplete file is refused. If it is accepted, the result must equal that of the whole file."""
+    """Whether an incomplete file is refused.
+
+    If it is accepted, the result must equal that of the whole file.
+    """
     try:
         result = render(folder, cut, steps)[1]
     except PictureRefused as refused:

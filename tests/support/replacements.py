@@ -4,7 +4,8 @@ from hashlib import sha256
 
 from tests.support.gateway import ALICE
 
-KEY, IMAGE = "shop/cat.jpg", "/api/v1/images/{}"
+KEY = "shop/cat.jpg"
+IMAGE = "/api/v1/images/{}"
 
 
 async def final(world, response):

@@ -17,11 +17,14 @@ USER = "nobody" if os.geteuid() == 0 else None  # PostgreSQL doesn't run as root
 
 class Server:
     def __init__(self, folder):
-        self.folder, self.port = folder, free_port()
+        self.folder = folder
+        self.port = free_port()
         self.url = f"postgresql://test@127.0.0.1:{self.port}/postgres"
 
     def run(self, program, *arguments):
-        done = subprocess.run([service_program(program), *arguments], user=USER, cwd="/", capture_output=True, text=True)
+        done = subprocess.run(
+            [service_program(program), *arguments], user=USER, cwd="/", capture_output=True, text=True
+        )
         assert done.returncode == 0, done.stderr
         return done.stdout.strip()
 
@@ -38,7 +41,10 @@ class Server:
             self.run("pg_ctl", "stop", "-D", self.folder, "-m", "immediate")
 
     def part_from(self, primary):
-        """Promotes this replica once it has caught up. It lacks whatever the old primary commits afterwards."""
+        """Promotes this replica once it has caught up.
+
+        It lacks whatever the old primary commits afterwards.
+        """
         position = primary.ask("SELECT pg_current_wal_lsn()")
         wait_until(lambda: self.ask(f"SELECT pg_last_wal_replay_lsn() >= '{position}'") == "t", "the replica", 60)
         assert self.ask("SELECT pg_promote()") == "t"
@@ -46,12 +52,17 @@ class Server:
 
 @contextmanager
 def own_server(*settings):
-    """Yields a server whose database is migrated. Each setting is `name=value`."""
+    """Yields a server whose database is migrated.
+
+    Each setting is `name=value`.
+    """
     with TemporaryDirectory() as folder:
         if USER:
             shutil.chown(folder, USER)
         server = Server(Path(folder, "primary"))
-        server.run("initdb", "-D", server.folder, "-U", "test", "--auth=trust", "--no-sync", "--encoding=UTF8", "--locale=C")
+        server.run(
+            "initdb", "-D", server.folder, "-U", "test", "--auth=trust", "--no-sync", "--encoding=UTF8", "--locale=C"
+        )
         with server.running(*settings):
             upgrade(server.url)
             yield server

@@ -24,7 +24,10 @@ class RottingMinio(NamedTuple):
         return MinioBlobStore(self.endpoint, ACCOUNT, ACCOUNT, "us-east-1", 60)
 
     def rot(self, bucket, key):
-        """Flips a bit in the object's last byte. MinIO checks each MiB by itself, and keeps a small object in its metadata."""
+        """Flips a bit in the object's last byte.
+
+        MinIO checks each MiB by itself, and keeps a small object in its metadata.
+        """
         folder = self.data / bucket / key
         file = next(folder.glob("*/part.1"), folder / "xl.meta")
         content = bytearray(file.read_bytes())
@@ -35,7 +38,12 @@ class RottingMinio(NamedTuple):
 @contextmanager
 def rotting_minio(folder):
     minio = RottingMinio(f"127.0.0.1:{free_port()}", folder / "data")
-    environment = {"MINIO_ROOT_USER": ACCOUNT, "MINIO_ROOT_PASSWORD": ACCOUNT, "MINIO_UPDATE": "off", "MINIO_BROWSER": "off"}
+    environment = {
+        "MINIO_ROOT_USER": ACCOUNT,
+        "MINIO_ROOT_PASSWORD": ACCOUNT,
+        "MINIO_UPDATE": "off",
+        "MINIO_BROWSER": "off",
+    }
     arguments = ["server", "--address", minio.endpoint, "--certs-dir", str(folder / "certs"), str(minio.data)]
     server = Process(arguments, environment, folder / "minio.log", [service_program("minio")])
 

@@ -1,4 +1,6 @@
-"""Describes a migrated PostgreSQL database as SQL, for migrations/schema.sql. `scripts/schema` runs this.
+"""Describes a migrated PostgreSQL database as SQL, for migrations/schema.sql.
+
+`scripts/schema` runs this.
 
 It reads the catalogs, because the output of pg_dump differs between versions.
 """
@@ -53,7 +55,9 @@ async def schema_of(url: str) -> str:
 
 
 async def _table(connection: asyncpg.Connection, oid: int, name: str, options: list[str] | None) -> list[str]:
-    lines = ",\n".join([f"    {row[0]}" for query in (_COLUMNS, _CONSTRAINTS) for row in await connection.fetch(query, oid)])
+    lines = ",\n".join(
+        [f"    {row[0]}" for query in (_COLUMNS, _CONSTRAINTS) for row in await connection.fetch(query, oid)]
+    )
     storage = f" WITH ({', '.join(sorted(options))})" if options else ""
     parts = [f"CREATE TABLE {name} (\n{lines}\n){storage};"]
     return parts + [f"{definition};" for _, definition in await connection.fetch(_INDEXES, oid)]

@@ -28,7 +28,10 @@ schemathesis.openapi.media_type("image/svg+xml", st.just(b'<svg viewBox="0 0 17 
 
 @schemathesis.hook
 def before_call(context, case, kwargs):
-    """An address in a body leads back to the service under test. Text without a scheme is no address, and stays."""
+    """An address in a body leads back to the service under test.
+
+    Text without a scheme is no address, and stays.
+    """
     url = case.body.get("url") if isinstance(case.body, dict) else None
     if isinstance(url, str) and "://" in url:
         case.body["url"] = f"{case.operation.schema.get_base_url().rstrip('/')}/hook"

@@ -1,4 +1,7 @@
-"""A render function for the pool's tests. Each test's fork server imports this module, so it imports little."""
+"""A render function for the pool's tests.
+
+Each test's fork server imports this module, so it imports little.
+"""
 
 import ctypes
 import os
@@ -17,7 +20,10 @@ RENDERED = Rendered(content_type="image/png", size_bytes=1, sha256="0" * 64, wid
 
 
 def obey(files: Files, text: str, limits: Limits) -> Rendered:
-    """The source's first word says what to do. The target tells the test which process did it."""
+    """The source's first word says what to do.
+
+    The target tells the test which process did it.
+    """
     _tell(files, os.getpid())
     match files.read_source().decode().partition(":")[0]:
         case "hang" | "wait":
@@ -63,7 +69,10 @@ _kept: list[bytearray] = []
 
 
 def _take_all_and_keep_the_top() -> int:
-    """Returns how many bytes there were. The last block stays, so the addresses below it can't be released."""
+    """Returns how many bytes there were.
+
+    The last block stays, so the addresses below it can't be released.
+    """
     blocks = []
     with suppress(MemoryError):
         while True:

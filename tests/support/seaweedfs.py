@@ -1,4 +1,7 @@
-"""A SeaweedFS of a test's own: a second real server that speaks S3. It listens on loopback, and sends no telemetry."""
+"""A SeaweedFS of a test's own: a second real server that speaks S3.
+
+It listens on loopback, and sends no telemetry.
+"""
 
 import io
 import json
@@ -15,10 +18,19 @@ from tests.support.stack import Process
 
 @contextmanager
 def running_seaweedfs(folder, access_key, secret_key):
-    """Yields its S3 endpoint. It has the bucket `shared`."""
-    account = {"name": "test", "credentials": [{"accessKey": access_key, "secretKey": secret_key}], "actions": ["Admin"]}
+    """Yields its S3 endpoint.
+
+    It has the bucket `shared`.
+    """
+    account = {
+        "name": "test",
+        "credentials": [{"accessKey": access_key, "secretKey": secret_key}],
+        "actions": ["Admin"],
+    }
     (folder / "s3.json").write_text(json.dumps({"identities": [account]}))
-    ports = {f"{part}.port{kind}": free_port() for part in ("master", "volume", "filer", "s3") for kind in ("", ".grpc")}
+    ports = {
+        f"{part}.port{kind}": free_port() for part in ("master", "volume", "filer", "s3") for kind in ("", ".grpc")
+    }
     arguments = [
         *("server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-master.peers=none"),
         *("-master.volumeSizeLimitMB=256", "-volume.max=32", "-filer.localSocket=filer.sock"),
@@ -38,7 +50,8 @@ def running_seaweedfs(folder, access_key, secret_key):
     try:
         with httpx.Client(trust_env=False) as http:
             wait_until(responses, f"SeaweedFS; its log: {server.log}", 90)
-        # A new server waits 15 seconds for other servers before it adds volumes, and holds up one of the first writes for that.
+        # A new server waits 15 seconds for other servers before it adds volumes, and holds up one of the first writes
+        # for that.
         client = Minio(endpoint, access_key, secret_key, secure=False, region="us-east-1")
         client.make_bucket("shared")
         for number in range(3):

@@ -35,7 +35,9 @@ PHOTO = photo(48, 36)
 
 
 def seeds() -> list[bytes]:
-    found = [path.read_bytes() for path in sorted(DATA.rglob("*")) if path.is_file() and path.suffix not in (".md", ".py")]
+    found = [
+        path.read_bytes() for path in sorted(DATA.rglob("*")) if path.is_file() and path.suffix not in (".md", ".py")
+    ]
     return [content for content in found if len(content) <= LARGEST_BYTES] + _made()
 
 
@@ -68,7 +70,11 @@ def hostile() -> list[bytes]:
 def _made() -> list[bytes]:
     alpha = PHOTO.copy()
     alpha.putalpha(PHOTO.convert("L"))
-    frames: dict[str, Any] = {"save_all": True, "append_images": [photo(48, 36, seed) for seed in (2, 3)], "duration": [50, 70, 90]}
+    frames: dict[str, Any] = {
+        "save_all": True,
+        "append_images": [photo(48, 36, seed) for seed in (2, 3)],
+        "duration": [50, 70, 90],
+    }
     return [
         _saved(PHOTO, "JPEG", quality=80),
         _saved(PHOTO, "JPEG", progressive=True, subsampling=0),
@@ -88,7 +94,10 @@ def _made() -> list[bytes]:
         _saved(alpha, "AVIF"),
         _saved(PHOTO.quantize(32), "GIF"),
         _saved(PHOTO, "GIF", **frames),
-        *(_saved(PHOTO, "TIFF", compression=kind) for kind in ("raw", "tiff_lzw", "tiff_adobe_deflate", "packbits", "jpeg")),
+        *(
+            _saved(PHOTO, "TIFF", compression=kind)
+            for kind in ("raw", "tiff_lzw", "tiff_adobe_deflate", "packbits", "jpeg")
+        ),
         _saved(PHOTO.convert("1"), "TIFF", compression="group3"),
         _saved(PHOTO.convert("1"), "TIFF", compression="group4"),
         _saved(alpha, "TIFF"),

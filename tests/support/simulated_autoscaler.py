@@ -1,6 +1,9 @@
-"""Workers under Kubernetes' autoscaler, on a simulated clock. The slots, the reports and the measurement are the real ones.
+"""Workers under Kubernetes' autoscaler, on a simulated clock.
 
-The formula is that of Kubernetes' "Horizontal Pod Autoscaling", with the `behavior` of our manifest."""
+The slots, the reports and the measurement are the real ones.
+
+The formula is that of Kubernetes' "Horizontal Pod Autoscaling", with the `behavior` of our manifest.
+"""
 
 import asyncio
 import math
@@ -22,22 +25,33 @@ from worker.upkeep.measure_backlog import measure
 from worker.upkeep.send_reports import Reporter
 
 MANIFEST = Path(__file__).parents[2] / "k8s/components/backlog-hpa/horizontal-pod-autoscaler.yaml"
-MIN_REPLICAS, TOLERANCE = 2, 0.1
+MIN_REPLICAS = 2
+TOLERANCE = 0.1
 # Of a worker's measurements, Prometheus' scrapes and the autoscaler's decisions.
 PERIOD_SECONDS = 15
-POD_START_SECONDS, DEADLINE_SECONDS, SHED_COUNTS_SECONDS = 15, 20, 15
+POD_START_SECONDS = 15
+DEADLINE_SECONDS = 20
+SHED_COUNTS_SECONDS = 15
 
 
 class Cluster:
     """`replicas` has the time and the result of each decision, `refusals` their times, and `waits` each picture's seconds."""
 
     def __init__(self, seed, render_seconds, *, by_path):
-        self.replicas, self.refusals, self.waits = [(0, MIN_REPLICAS)], [], []
+        self.replicas = [(0, MIN_REPLICAS)]
+        self.refusals = []
+        self.waits = []
         self.store_fails_at = math.inf
-        self._random, self._render_seconds, self._by_path = random.Random(seed), render_seconds, by_path
+        self._random = random.Random(seed)
+        self._render_seconds = render_seconds
+        self._by_path = by_path
         self._spec = yaml.safe_load(MANIFEST.read_text())["spec"]
-        self._queue, self._arrived, self._rendering = deque(), asyncio.Event(), 0
-        self._reports, self._pods, self._tasks = FakeReportStore(), [], []
+        self._queue = deque()
+        self._arrived = asyncio.Event()
+        self._rendering = 0
+        self._reports = FakeReportStore()
+        self._pods = []
+        self._tasks = []
 
     async def run(self, rate_at, seconds, *, is_poisson=False):
         """Sends `rate_at(second)` pictures a second."""
@@ -54,11 +68,14 @@ class Cluster:
             self._arrived.clear()
         for task in self._tasks:
             task.cancel()
-        assert not [each for each in await asyncio.gather(*self._tasks, return_exceptions=True) if isinstance(each, Exception)]
+        assert not [
+            each for each in await asyncio.gather(*self._tasks, return_exceptions=True) if isinstance(each, Exception)
+        ]
         return self
 
     async def backlog(self):
-        nothing, jobs = dict.fromkeys(UNFINISHED, 0), 0 if self._by_path else len(self._queue)
+        nothing = dict.fromkeys(UNFINISHED, 0)
+        jobs = 0 if self._by_path else len(self._queue)
         return Backlog(images=nothing, oldest_seconds=nothing, overdue_seconds=0, claimable=jobs)
 
     async def waiting(self):
@@ -84,7 +101,8 @@ class Cluster:
 
     async def _work(self, pod, start_seconds):
         await asyncio.sleep(start_seconds)
-        ports, slots = SimpleNamespace(upkeep=self, renders=self, reports=self._reports, gauge=None), RenderSlots(1)
+        ports = SimpleNamespace(upkeep=self, renders=self, reports=self._reports, gauge=None)
+        slots = RenderSlots(1)
         tally = Tally()
         self._start(self._measure(pod, ports, tally))
         self._start(self._scrape(pod))
@@ -112,11 +130,13 @@ class Cluster:
             await asyncio.sleep(PERIOD_SECONDS)
 
     async def _autoscale(self):
-        up, down = self._spec["behavior"]["scaleUp"], self._spec["behavior"]["scaleDown"]
+        up = self._spec["behavior"]["scaleUp"]
+        down = self._spec["behavior"]["scaleDown"]
         advised = deque(maxlen=down["stabilizationWindowSeconds"] // PERIOD_SECONDS)
         await asyncio.sleep(self._random.uniform(0, PERIOD_SECONDS))
         while True:
-            current, wanted = len(self._pods), max(pod.scraped for pod in self._pods)
+            current = len(self._pods)
+            wanted = max(pod.scraped for pod in self._pods)
             advised.append(current if abs(wanted / current - 1) <= TOLERANCE else math.ceil(wanted))
             if advised[-1] > current:
                 count = min(advised[-1], max(self._bounds(up, 1)), self._spec["maxReplicas"])
@@ -129,4 +149,6 @@ class Cluster:
     def _bounds(self, rules, sign):
         for policy in rules["policies"]:
             _, before = self.replicas[-policy["periodSeconds"] // PERIOD_SECONDS :][0]
-            yield before + sign * (policy["value"] if policy["type"] == "Pods" else math.ceil(before * policy["value"] / 100))
+            yield before + sign * (
+                policy["value"] if policy["type"] == "Pods" else math.ceil(before * policy["value"] / 100)
+            )

@@ -1,4 +1,7 @@
-"""Gateways' real limits before simulated workers, and the clients who visit them. Use it on the virtual clock."""
+"""Gateways' real limits before simulated workers, and the clients who visit them.
+
+Use it on the virtual clock.
+"""
 
 import asyncio
 import random
@@ -15,19 +18,35 @@ from tests.support.virtual_time import now
 
 
 class Service:
-    """`far_seconds`: work that needs no process, as with a far store. `body_seconds`: a wait for the client's body.
+    """`far_seconds`: work that needs no process, as with a far store.
 
-    `origins`: for each account whose pictures are fetched first, the seconds of a fetch."""
+    `body_seconds`: a wait for the client's body.
 
-    def __init__(self, processes=1, seconds=0.125, *, far_seconds=0, body_seconds=0, origins=None, gateways=1, size=10_000):
-        self.seconds, self.far_seconds, self.body_seconds, self.origins = seconds, far_seconds, body_seconds, origins or {}
-        self.capacity, self.dice, self.workers = processes / seconds, random.Random(1), asyncio.Semaphore(processes)
-        self.demand, self.made, self.served, self.fetches = [], [], [], 0
+    `origins`: for each account whose pictures are fetched first, the seconds of a fetch.
+    """
+
+    def __init__(
+        self, processes=1, seconds=0.125, *, far_seconds=0, body_seconds=0, origins=None, gateways=1, size=10_000
+    ):
+        self.seconds = seconds
+        self.far_seconds = far_seconds
+        self.body_seconds = body_seconds
+        self.origins = origins or {}
+        self.capacity = processes / seconds
+        self.dice = random.Random(1)
+        self.workers = asyncio.Semaphore(processes)
+        self.demand = []
+        self.made = []
+        self.served = []
+        self.fetches = 0
         self.gateways = []
         for _ in range(gateways):
-            work, meter = WorkBound(CALLS_PER_PROCESS * processes), Meter(demand=Demand(self.demand.append))
+            work = WorkBound(CALLS_PER_PROCESS * processes)
+            meter = Meter(demand=Demand(self.demand.append))
             self.limit = limit = Limit("pictures", Shares(size, 2 * size), Losses(), work, meter)
-            self.gateways.append([Coalescer(partial(stage, limit), queues=[limit]) for stage in (self._fetch, self._render)])
+            self.gateways.append(
+                [Coalescer(partial(stage, limit), queues=[limit]) for stage in (self._fetch, self._render)]
+            )
 
     async def _fetch(self, limit, key):
         async with limit.slot(key[0]):
@@ -47,10 +66,14 @@ class Service:
         self.made.append(key[1])
 
     async def visit(self, account="shop", picture=None, *, timeout_seconds=10, disconnects=True):
-        """Returns how long it took, or None if it failed. A client that never `disconnects` only stops looking.
+        """Returns how long it took, or None if it failed.
 
-        If `picture` is an error, its fetch raises that."""
-        began, key = now(), (account, picture or object())
+        A client that never `disconnects` only stops looking.
+
+        If `picture` is an error, its fetch raises that.
+        """
+        began = now()
+        key = (account, picture or object())
         fetches, renders = self.dice.choice(self.gateways)
         with suppress(TimeoutError, Unavailable):
             async with asyncio.timeout(timeout_seconds if disconnects else LONGEST_WAIT_SECONDS):
@@ -63,8 +86,12 @@ class Service:
         return None
 
     async def arrivals(self, load, seconds, accounts=("shop",), **client):
-        """Sends this multiple of the capacity at random moments. Returns the visits, which may still be running."""
-        end, visits = now() + seconds, []
+        """Sends this multiple of the capacity at random moments.
+
+        Returns the visits, which may still be running.
+        """
+        end = now() + seconds
+        visits = []
         while now() < end:
             await asyncio.sleep(self.dice.expovariate(load * self.capacity))
             visits.append(asyncio.create_task(self.visit(self.dice.choice(accounts), **client)))
@@ -79,8 +106,12 @@ class Service:
         return await asyncio.gather(*visits)
 
     async def pool(self, connections, seconds, account="shop"):
-        """Each connection waits for its picture as long as the gateway lets it, and then asks for the next. Returns the waits."""
-        end, waits = now() + seconds, []
+        """Each connection waits for its picture as long as the gateway lets it, and then asks for the next.
+
+        Returns the waits.
+        """
+        end = now() + seconds
+        waits = []
 
         async def connection():
             while now() < end:

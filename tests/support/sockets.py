@@ -13,7 +13,8 @@ Handler = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]
 def free_port() -> int:
     """A port nobody listens on, and that Linux gives to nobody else for a minute: a program takes seconds until it listens.
 
-    A closed connection keeps it, in TIME_WAIT. That doesn't hinder a server, which sets SO_REUSEADDR."""
+    A closed connection keeps it, in TIME_WAIT. That doesn't hinder a server, which sets SO_REUSEADDR.
+    """
     with socket.create_server(("127.0.0.1", 0)) as probe, socket.create_connection(probe.getsockname()):
         probe.accept()[0].close()
         port: int = probe.getsockname()[1]
@@ -21,7 +22,10 @@ def free_port() -> int:
 
 
 def unsent_bytes(port: int) -> list[int]:
-    """Returns what waits in the send buffers of a server's connections, for those where something does. Only on Linux."""
+    """Returns what waits in the send buffers of a server's connections, for those where something does.
+
+    Only on Linux.
+    """
     rows = [line.split() for table in Path("/proc/net").glob("tcp*") for line in table.read_text().splitlines()[1:]]
     waiting = [int(row[4].partition(":")[0], 16) for row in rows if row[1].endswith(f":{port:04X}")]
     return sorted(filter(None, waiting))
@@ -111,21 +115,29 @@ async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
 
 
 async def request_line(reader: asyncio.StreamReader) -> str:
-    """Reads one HTTP request whole. → its method and target."""
+    """Reads one HTTP request whole.
+
+    → its method and target.
+    """
     line, *fields = (await reader.readuntil(b"\r\n\r\n")).decode().removesuffix("\r\n\r\n").split("\r\n")
     headers = dict(field.lower().split(": ", 1) for field in fields)
     await reader.readexactly(int(headers.get("content-length", "0")))
     return line.removesuffix(" HTTP/1.1")
 
 
-def http_response(status: str, body: bytes = b"", content_type: str = "application/xml", length: int | None = None) -> bytes:
+def http_response(
+    status: str, body: bytes = b"", content_type: str = "application/xml", length: int | None = None
+) -> bytes:
     """`length`: the one announced, where it is not the body's."""
     announced = len(body) if length is None else length
     return f"HTTP/1.1 {status}\r\nContent-Type: {content_type}\r\nContent-Length: {announced}\r\n\r\n".encode() + body
 
 
 class ScriptedHttp:
-    """Sends these responses in order, then ends the connection. `requests` records the requests."""
+    """Sends these responses in order, then ends the connection.
+
+    `requests` records the requests.
+    """
 
     def __init__(self, *responses: bytes) -> None:
         self._responses = list(responses)

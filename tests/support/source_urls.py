@@ -8,7 +8,10 @@ from common.domain.source import Source
 
 
 def source(name="p", **fields):
-    return Source(**{"name": name, "owner": name, "key_prefix": "", "origin": f"http://localhost/{name}/", "public": True} | fields)
+    return Source(
+        **{"name": name, "owner": name, "key_prefix": "", "origin": f"http://localhost/{name}/", "public": True}
+        | fields
+    )
 
 
 def parsed(url, *others, **fields):

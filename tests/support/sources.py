@@ -27,7 +27,9 @@ from worker.renders.render_slots import RenderSlots
 from worker.renders.serve_call import RequestRenderer
 
 KEY = bytes.fromhex(DEVELOPMENT_LINK_KEY)
-OLD, NEW, DAMAGED = photo_jpeg(64, 48), photo_jpeg(60, 40), photo_jpeg(50, 30)
+OLD = photo_jpeg(64, 48)
+NEW = photo_jpeg(60, 40)
+DAMAGED = photo_jpeg(50, 30)
 CAT = "/s/shop/cat.jpg"
 
 

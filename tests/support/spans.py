@@ -13,7 +13,10 @@ from common.observability.tracing import recording
 
 @dataclass(frozen=True)
 class Seen:
-    """`parent` is None for a root. Ids in hex, times in nanoseconds since 1970."""
+    """`parent` is None for a root.
+
+    Ids in hex, times in nanoseconds since 1970.
+    """
 
     name: str
     trace: str
@@ -27,8 +30,11 @@ Tree = dict[str, "Tree"]
 
 
 def tree(spans: Iterable[Seen]) -> Tree:
-    """Returns one trace as a tree. Sibling spans must have different names. Fails if there is more than one root, or a
-    span whose parent was never recorded."""
+    """Returns one trace as a tree.
+
+    Sibling spans must have different names. Fails if there is more than one root, or a span whose parent was never
+    recorded.
+    """
     spans = sorted(spans, key=lambda span: span.since)
     known = {span.id for span in spans}
     roots = [span for span in spans if span.parent is None]

@@ -24,9 +24,14 @@ TOKEN_SECONDS = 30
 
 
 class Process:
-    """One program with its log in a file. Stopped by the id that was started, never by name."""
+    """One program with its log in a file.
 
-    def __init__(self, arguments: list[str], environment: dict[str, str], log: Path, program: Sequence[str] = (PROGRAM,)) -> None:
+    Stopped by the id that was started, never by name.
+    """
+
+    def __init__(
+        self, arguments: list[str], environment: dict[str, str], log: Path, program: Sequence[str] = (PROGRAM,)
+    ) -> None:
         self.log = log
         inherited = dict(os.environ)
         if "serve" in arguments:
@@ -68,7 +73,9 @@ class Process:
 class Stack:
     """`start_gateway` and `start_worker` are one program in the embedded mode, and several over real services."""
 
-    def __init__(self, folder: Path, environment: dict[str, str], issuer: str | None, program: Sequence[str] = (PROGRAM,)) -> None:
+    def __init__(
+        self, folder: Path, environment: dict[str, str], issuer: str | None, program: Sequence[str] = (PROGRAM,)
+    ) -> None:
         self.program = program
         self.folder = folder
         self.port = free_port()
@@ -118,12 +125,14 @@ class Stack:
         """`kill -9` of everything."""
         for process in self.processes():
             process.kill()
-        self.gateway, self.workers = None, []
+        self.gateway = None
+        self.workers = []
 
     def stop(self) -> list[int]:
         """Returns the exit codes."""
         codes = [process.stop() for process in self.processes()]
-        self.gateway, self.workers = None, []
+        self.gateway = None
+        self.workers = []
         return codes
 
     def close(self) -> None:
@@ -153,7 +162,10 @@ class Stack:
         return str(json.loads(base64.urlsafe_b64decode(payload + "=" * (-len(payload) % 4)))["sub"])
 
     def as_user(self, user: str = "user") -> dict[str, str]:
-        """With a token that is at most TOKEN_SECONDS old. Keycloak takes longer to check a password than most tests take."""
+        """With a token that is at most TOKEN_SECONDS old.
+
+        Keycloak takes longer to check a password than most tests take.
+        """
         key = user, time.monotonic() // TOKEN_SECONDS
         if key not in self._tokens:
             self._tokens[key] = self.token(user)
@@ -177,7 +189,10 @@ class Stack:
 
 
 class OneServer(Stack):
-    """`image-processor serve`. Each user is an account of that name with an API key, which is made at its first use."""
+    """`image-processor serve`.
+
+    Each user is an account of that name with an API key, which is made at its first use.
+    """
 
     def __init__(self, folder: Path, environment: dict[str, str], program: Sequence[str] = (PROGRAM,)) -> None:
         super().__init__(folder, environment, None, program)
@@ -193,7 +208,8 @@ class OneServer(Stack):
     def token(self, user: str = "user") -> str:
         with self._adding:
             if user not in self._keys:
-                data, role = self.folder / "data", "admin" if user == "admin-user" else "user"
+                data = self.folder / "data"
+                role = "admin" if user == "admin-user" else "user"
                 is_ours = self.gateway is not None and self.program == (PROGRAM,)
                 self._keys[user] = _store_key(data, user, role) if is_ours else add_key(data, user, role, self.program)
             return self._keys[user]

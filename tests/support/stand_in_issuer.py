@@ -1,4 +1,7 @@
-"""The embedded mode's token issuer as a server of its own, for runs without Keycloak. It has Keycloak's URLs and demo users."""
+"""The embedded mode's token issuer as a server of its own, for runs without Keycloak.
+
+It has Keycloak's URLs and demo users.
+"""
 
 import socket
 import threading
@@ -17,7 +20,9 @@ def running_stand_in(settings, folder):
     with socket.create_server(("127.0.0.1", 0)) as listener:
         url = f"http://127.0.0.1:{listener.getsockname()[1]}"
         app = FastAPI()
-        app.include_router(router(DevIssuer(url, settings.keycloak_realm, settings.keycloak_client_id, folder / "issuer.pem")))
+        app.include_router(
+            router(DevIssuer(url, settings.keycloak_realm, settings.keycloak_client_id, folder / "issuer.pem"))
+        )
         server = uvicorn.Server(uvicorn.Config(app, log_config=None, loop="asyncio", ws="none", lifespan="off"))
         thread = threading.Thread(target=server.run, args=([listener],), daemon=True)
         thread.start()

@@ -14,16 +14,24 @@ TURNS = 10
 
 
 class Outage(StrEnum):
-    """DEAF: calls have no effect. MUTE: calls take effect, but their responses are lost."""
+    """DEAF: calls have no effect.
+
+    MUTE: calls take effect, but their responses are lost.
+    """
 
     DEAF = "deaf"
     MUTE = "mute"
 
 
 class Stepped:
-    """`unavailable`: the outage of each port, by its name in Ports. `lost`: whether one of this actor's calls met an outage."""
+    """`unavailable`: the outage of each port, by its name in Ports.
 
-    def __init__(self, ports: Ports, unavailable: Mapping[str, Outage], do: Callable[[Ports], Awaitable[object]]) -> None:
+    `lost`: whether one of this actor's calls met an outage.
+    """
+
+    def __init__(
+        self, ports: Ports, unavailable: Mapping[str, Outage], do: Callable[[Ports], Awaitable[object]]
+    ) -> None:
         self.lost: set[str] = set()
         self._outages = unavailable
         self._waiting: list[asyncio.Future[None]] = []
@@ -63,7 +71,8 @@ class Stepped:
     async def _stand_still(self) -> None:
         for _ in range(TURNS):
             await asyncio.sleep(0)
-        while not (self._task.done() or self._waiting):  # noqa: ASYNC110 - any of its tasks may get there; none takes time
+        # any of its tasks may get there; none takes time
+        while not (self._task.done() or self._waiting):  # noqa: ASYNC110
             await asyncio.sleep(0)
         if self._task.done() and not self._task.cancelled():
             self._task.result()

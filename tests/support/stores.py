@@ -8,7 +8,10 @@ from common.wiring import sql_stores
 
 
 class AllStores:
-    """Reads and sets each attribute on the store that has it, or else on the database. `ports`: the stores, for `Ports`."""
+    """Reads and sets each attribute on the store that has it, or else on the database.
+
+    `ports`: the stores, for `Ports`.
+    """
 
     def __init__(self, database: Any, **ports: Any) -> None:
         vars(self).update(database=database, ports=ports)

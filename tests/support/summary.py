@@ -19,14 +19,18 @@ def file_of(case):
 
 def summary(reports):
     """Returns the lines for the file of durations, and those to print."""
-    cases = [case for report in reports if report.stat().st_size for case in ElementTree.parse(report).iter("testcase")]  # noqa: S314 - pytest's own
+    # pytest's own
+    cases = [case for report in reports if report.stat().st_size for case in ElementTree.parse(report).iter("testcase")]  # noqa: S314
     rows = [(float(case.get("time", 0)), file_of(case), case.get("name")) for case in cases]
     by_file = Counter()
     for seconds, file, _ in rows:
         by_file[file] += seconds
     failed = sum(case.find("failure") is not None or case.find("error") is not None for case in cases)
     skipped = sum(case.find("skipped") is not None for case in cases)
-    printed = ["The slowest files, in seconds:", *(f"{seconds:7.1f}  {file}" for file, seconds in by_file.most_common(SLOWEST))]
+    printed = [
+        "The slowest files, in seconds:",
+        *(f"{seconds:7.1f}  {file}" for file, seconds in by_file.most_common(SLOWEST)),
+    ]
     printed.append(f"Total: {len(cases) - failed - skipped} passed, {failed} failed, {skipped} skipped")
     return [f"{seconds:.3f}\t{file}\t{name}" for seconds, file, name in sorted(rows, reverse=True)], printed
 

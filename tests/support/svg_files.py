@@ -9,7 +9,8 @@ from PIL import Image
 from common.formats import Limits
 from worker.imaging.rendering import render_file
 
-RED, BLUE = (255, 0, 0, 255), (0, 0, 255, 255)
+RED = (255, 0, 0, 255)
+BLUE = (0, 0, 255, 255)
 
 
 def svg(body, root='xmlns="http://www.w3.org/2000/svg" width="20" height="10"'):

@@ -15,7 +15,10 @@ SIDES = (40, 60, 75, 100, 150, 180, 250, 320, 333, 500)
 
 
 def ours(folder, path, content, mark=None):
-    """The file that the dialect and the worker's code make of a picture. `mark`: the path of its watermark's file."""
+    """The file that the dialect and the worker's code make of a picture.
+
+    `mark`: the path of its watermark's file.
+    """
     with Image.open(io.BytesIO(content)) as picture:
         original = Original(Format[picture.format], picture.size, getattr(picture, "n_frames", 1))
     steps = thumbor.parse(path, thumbor.Config()).processing(original).canonical
@@ -26,7 +29,9 @@ def summary(content):
     """Format, size, and the colours at a quarter and three quarters of the width and the height."""
     with Image.open(io.BytesIO(content)) as picture:
         (width, height), pixels = picture.size, picture.convert("RGB")
-        colours = [pixels.getpixel((x, y)) for y in (height // 4, height * 3 // 4) for x in (width // 4, width * 3 // 4)]
+        colours = [
+            pixels.getpixel((x, y)) for y in (height // 4, height * 3 // 4) for x in (width // 4, width * 3 // 4)
+        ]
         return {"format": picture.format.lower(), "size": picture.size, "colours": colours}
 
 
@@ -48,11 +53,21 @@ def random_options(chance: random.Random, *, trims=False):
         return maybe(0.15, "-") + (maybe(0.25, "0", "0", "orig") or str(chance.choice(SIDES)))
 
     def area():
-        left, top = chance.randrange(150), chance.randrange(150)
+        left = chance.randrange(150)
+        top = chance.randrange(150)
         return f"{left}x{top}:{left + chance.randrange(50, 400)}x{top + chance.randrange(50, 400)}"
 
     filters = [
-        *("upscale()", "no_upscale()", "stretch()", "grayscale()", "strip_icc()", "strip_exif()", "nothing(1)", "quality(x)"),
+        *(
+            "upscale()",
+            "no_upscale()",
+            "stretch()",
+            "grayscale()",
+            "strip_icc()",
+            "strip_exif()",
+            "nothing(1)",
+            "quality(x)",
+        ),
         f"format({chance.choice(['png', 'jpg', 'JPEG', 'webp', 'bmp'])})",
         f"quality({chance.randrange(80, 100)})",
         f"rotate({chance.choice([90, 180, 270, -90, 450, 45])})",

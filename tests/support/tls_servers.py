@@ -1,7 +1,7 @@
 """PostgreSQL, Redis, RabbitMQ and MinIO of a test module's own that speak TLS alone, by certificates of a CA made for them.
 
-The same programs as scripts/services starts, in a folder of their own on free ports. Certificates are for `localhost` and for no
-other name, so that 127.0.0.1 is a server that responds under a wrong one.
+The same programs as scripts/services starts, in a folder of their own on free ports. Certificates are for `localhost`
+and for no other name, so that 127.0.0.1 is a server that responds under a wrong one.
 """
 
 import os
@@ -27,12 +27,14 @@ class TlsServers:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
-        self.ca_file, self.other_ca_file = folder / "ca.pem", folder / "other-ca.pem"
+        self.ca_file = folder / "ca.pem"
+        self.other_ca_file = folder / "other-ca.pem"
         ca = trustme.CA()
         ca.cert_pem.write_to_path(str(self.ca_file))
         trustme.CA().cert_pem.write_to_path(str(self.other_ca_file))
         issued = ca.issue_cert("localhost")
-        self.certificate, self.key = folder / "server.crt", folder / "server.key"
+        self.certificate = folder / "server.crt"
+        self.key = folder / "server.key"
         issued.private_key_pem.write_to_path(str(self.key))
         for part in issued.cert_chain_pems:
             part.write_to_path(str(self.certificate), append=True)
@@ -58,9 +60,12 @@ class TlsServers:
         for launch in (self._rabbitmq, self._postgres, self._redis, self._minio):
             launch(stack)
         for name, port in self.ports.items():
-            wait_until(lambda port=port: _takes_connections(port), f"{name}; its log is in {self.folder}", 120)  # type: ignore[misc]  # mypy knows no type for a lambda's default
+            # mypy knows no type for a lambda's default
+            wait_until(lambda port=port: _takes_connections(port), f"{name}; its log is in {self.folder}", 120)  # type: ignore[misc]
 
-    def _spawn(self, stack: ExitStack, name: str, arguments: list[str], environment: dict[str, str] | None = None) -> None:
+    def _spawn(
+        self, stack: ExitStack, name: str, arguments: list[str], environment: dict[str, str] | None = None
+    ) -> None:
         process = Process(arguments, environment or {}, self.folder / f"{name}.log", program=())
         stack.callback(process.kill)
 
@@ -68,7 +73,8 @@ class TlsServers:
         programs = Path(service_program("initdb")).parent
         home = self.folder / "postgres"
         home.mkdir()
-        password, key = home / "password", home / "server.key"
+        password = home / "password"
+        key = home / "server.key"
         password.write_text("password")
         shutil.copy(self.key, key)
         key.chmod(0o600)
@@ -124,11 +130,15 @@ class TlsServers:
         self._spawn(
             stack,
             "redis",
-            [service_program("redis-server"), *(part for name, value in options.items() for part in (f"--{name}", value))],
+            [
+                service_program("redis-server"),
+                *(part for name, value in options.items() for part in (f"--{name}", value)),
+            ],
         )
 
     def _rabbitmq(self, stack: ExitStack) -> None:
-        home, epmd = self.folder / "rabbitmq", free_port()
+        home = self.folder / "rabbitmq"
+        epmd = free_port()
         home.mkdir()
         (home / "enabled_plugins").write_text("[rabbitmq_management].")
         files = {"cacertfile": self.ca_file, "certfile": self.certificate, "keyfile": self.key}
@@ -180,7 +190,12 @@ class TlsServers:
                 address,
                 str(self.folder / "minio"),
             ],
-            {"MINIO_ROOT_USER": "minioadmin", "MINIO_ROOT_PASSWORD": "minioadmin", "MINIO_UPDATE": "off", "MINIO_BROWSER": "off"},
+            {
+                "MINIO_ROOT_USER": "minioadmin",
+                "MINIO_ROOT_PASSWORD": "minioadmin",
+                "MINIO_UPDATE": "off",
+                "MINIO_BROWSER": "off",
+            },
         )
 
 

@@ -135,7 +135,10 @@ ALGORITHMS = {
     "RSA key with alg ES256": (with_header(alg="ES256"), OTHER_ALGORITHM),
     "EC key with alg RS256": (with_header(kid="ec"), OTHER_ALGORITHM),
     "EC key with alg PS256": (with_header(kid="ec", alg="PS256"), OTHER_ALGORITHM),
-    "EC signature on another curve": (raw_token(header(alg="ES256", kid="ec"), claims(), p384_signature), BAD_SIGNATURE),
+    "EC signature on another curve": (
+        raw_token(header(alg="ES256", kid="ec"), claims(), p384_signature),
+        BAD_SIGNATURE,
+    ),
     "key for RS256 alone with RS512": (signed("RS512", "rsa-256-only"), OTHER_ALGORITHM),
     "key for RS256 alone with PS256": (signed("PS256", "rsa-256-only"), OTHER_ALGORITHM),
     "PKCS1 signature called PS256": (with_header(alg="PS256"), BAD_SIGNATURE),
@@ -247,7 +250,10 @@ KINDS = {
     "refresh token with HMAC": (raw_token(header(alg="HS512"), claims(typ="Refresh")), REFRESH_TOKEN),
     "DPoP token with its key": (with_claims(typ="DPoP", cnf={"jkt": "example"}), BOUND),
     "type in a list": (with_claims(typ=["Bearer"]), NOT_ACCESS),
-    "token bound to a client certificate": (with_claims(cnf={"x5t#S256": "bwcK0esc3ACC3DB2Y5_lESsXE8o9ltc05O89jdN-dg2"}), BOUND),
+    "token bound to a client certificate": (
+        with_claims(cnf={"x5t#S256": "bwcK0esc3ACC3DB2Y5_lESsXE8o9ltc05O89jdN-dg2"}),
+        BOUND,
+    ),
     "token bound to a DPoP key": (with_claims(cnf={"jkt": "0ZcOCORZNYy-DWpqq30jZyJGHTN0d2HglBV3uiguA4I"}), BOUND),
 }
 
@@ -267,7 +273,10 @@ SUBJECTS = {
 
 FORMS = {
     "tampered payload": (f"{HEAD}.{b64(claims(realm_access={'roles': ['admin']}))}.{SIGNATURE}", BAD_SIGNATURE),
-    "payload of another good token": (f"{HEAD}.{with_claims(sub='somebody-else').split('.')[1]}.{SIGNATURE}", BAD_SIGNATURE),
+    "payload of another good token": (
+        f"{HEAD}.{with_claims(sub='somebody-else').split('.')[1]}.{SIGNATURE}",
+        BAD_SIGNATURE,
+    ),
     "signature bytes altered": (f"{HEAD}.{PAYLOAD}.{next_character(SIGNATURE[0])}{SIGNATURE[1:]}", BAD_SIGNATURE),
     "signature stripped": (f"{HEAD}.{PAYLOAD}.", NOT_A_JWT),
     "signature stripped with its dot": (f"{HEAD}.{PAYLOAD}", NOT_A_JWT),
@@ -277,8 +286,14 @@ FORMS = {
         f"{HEAD}.{PAYLOAD}.{SIGNATURE.replace('-', '+').replace('_', '/')}+",
         NOT_A_JWT,
     ),
-    "ES256 signature all zero": (raw_token(header(alg="ES256", kid="ec"), claims(), lambda m: bytes(64)), BAD_SIGNATURE),
-    "ES256 signature too short": (raw_token(header(alg="ES256", kid="ec"), claims(), lambda m: b"short"), BAD_SIGNATURE),
+    "ES256 signature all zero": (
+        raw_token(header(alg="ES256", kid="ec"), claims(), lambda m: bytes(64)),
+        BAD_SIGNATURE,
+    ),
+    "ES256 signature too short": (
+        raw_token(header(alg="ES256", kid="ec"), claims(), lambda m: b"short"),
+        BAD_SIGNATURE,
+    ),
     "ES256 signature in DER": (raw_token(header(alg="ES256", kid="ec"), claims(), der_signature), BAD_SIGNATURE),
     "RS256 signature all zero": (raw_token(header(), claims(), lambda m: bytes(256)), BAD_SIGNATURE),
     "truncated in the payload": (f"{HEAD}.{PAYLOAD}"[:-5], NOT_A_JWT),
@@ -311,9 +326,15 @@ REFUSED: dict[str, tuple[str, str]] = ALGORITHMS | HEADERS | ISSUERS_AND_AUDIENC
 ROLES = {"user", "admin"}
 GOOD: dict[str, tuple[str, set[str]]] = {
     "as Keycloak makes them": (GOOD_TOKEN, ROLES),
-    **{f"signed with {alg}": (signed(alg, "rsa"), ROLES) for alg in ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512")},
+    **{
+        f"signed with {alg}": (signed(alg, "rsa"), ROLES)
+        for alg in ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512")
+    },
     "type in lower case": (with_claims(typ="bearer"), ROLES),
-    "500 groups, 30 kB": (with_claims(groups=[f"/departments/marketing/projects/team-{n:03}" for n in range(500)]), ROLES),
+    "500 groups, 30 kB": (
+        with_claims(groups=[f"/departments/marketing/projects/team-{n:03}" for n in range(500)]),
+        ROLES,
+    ),
     "signed with ES256": (signed("ES256", "ec"), ROLES),
     "key for PS256 alone": (signed("PS256", "pss"), ROLES),
     "key for ES256 alone": (signed("ES256", "ec-256"), ROLES),
@@ -346,5 +367,8 @@ GOOD: dict[str, tuple[str, set[str]]] = {
     "roles an object": (with_claims(realm_access={"roles": {"admin": True}}), set()),
     "roles of mixed types": (with_claims(realm_access={"roles": ["user", 7, None, ["admin"], {}]}), {"user"}),
     "roles in other case": (with_claims(realm_access={"roles": ["Admin", "ADMIN "]}), {"Admin", "ADMIN "}),
-    "roles of a client do not count": (with_claims(realm_access=MISSING, resource_access={CLIENT: {"roles": ["admin"]}}), set()),
+    "roles of a client do not count": (
+        with_claims(realm_access=MISSING, resource_access={CLIENT: {"roles": ["admin"]}}),
+        set(),
+    ),
 }

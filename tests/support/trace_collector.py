@@ -10,7 +10,10 @@ from tests.support.spans import Seen
 
 
 class Collector:
-    """Takes OTLP over HTTP, on a port of its own. `services`: by the trace, which programs have sent spans of it."""
+    """Takes OTLP over HTTP, on a port of its own.
+
+    `services`: by the trace, which programs have sent spans of it.
+    """
 
     def __init__(self) -> None:
         self.spans: list[Seen] = []

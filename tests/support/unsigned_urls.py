@@ -1,6 +1,7 @@
 """Random URLs without a signature, for a picture of 120 x 80 pixels, and the signature for one.
 
-The names come from each dialect's own tables, so a new option joins by itself, with the values of ANY."""
+The names come from each dialect's own tables, so a new option joins by itself, with the values of ANY.
+"""
 
 import hmac
 import re
@@ -26,7 +27,13 @@ PRESETS = {
     "cut": "crop:50x40+15+15",
     "turned": "rotate:90|mirror",
 }
-IMGPROXY_PRESETS = ["small=w:60", "padded=rs:fit:160:160/ex:1", "framed=pd:30", "cut=c:50:40:nowe:15:15", "turned=rot:90/fl:1"]
+IMGPROXY_PRESETS = [
+    "small=w:60",
+    "padded=rs:fit:160:160/ex:1",
+    "framed=pd:30",
+    "cut=c:50:40:nowe:15:15",
+    "turned=rot:90/fl:1",
+]
 
 # Values are separated by spaces, and the first of these is empty. Each # becomes one of PIXELS.
 ANY = " 0 1 1 2 0.5 # # -# 90 true false ff8800"
@@ -54,7 +61,15 @@ VALUES = {
         "e": " ".join(name.removeprefix("e_") for name in effects._EFFECTS | effects._RECOLORS),
     },
 }  # fmt: skip
-_THUMBOR_PARTS = "trim", "#x#:#x# 0x#:120x#", "fit-in full-fit-in adaptive-fit-in", "#x# -#x0 0x-#", "left right", "top", "smart"
+_THUMBOR_PARTS = (
+    "trim",
+    "#x#:#x# 0x#:120x#",
+    "fit-in full-fit-in adaptive-fit-in",
+    "#x# -#x0 0x-#",
+    "left right",
+    "top",
+    "smart",
+)
 
 
 @cache
@@ -77,7 +92,11 @@ def random_url(rng, dialect):
         return "/imgproxy/unsafe/" + "".join(f"{name}:{value}/" for name, value in options) + f"plain/{ORIGIN}a.png"
     if dialect == "thumbor":
         parts = "".join(f"{_value(rng, each)}/" for each in _THUMBOR_PARTS if rng.random() < 0.4)
-        return f"/thumbor/unsafe/{parts}filters:" + ":".join(f"{name}({value})" for name, value in options) + f"/{ORIGIN}a.png"
+        return (
+            f"/thumbor/unsafe/{parts}filters:"
+            + ":".join(f"{name}({value})" for name, value in options)
+            + f"/{ORIGIN}a.png"
+        )
     chain = "".join(f"{name}_{value or 0}{rng.choice(',/')}" for name, value in options)[:-1]
     return "/cloudinary/demo/image/" + rng.choice([f"upload/{chain}/a.png", f"fetch/{chain}/{ORIGIN}a.png"])
 

@@ -17,11 +17,15 @@ small_and_large = pytest.mark.parametrize("picture", [b"a small picture", LARGE]
 
 @asynccontextmanager
 async def watched(picture=None, **fields):
-    """Yields a shop whose `calls` are its render requests. `picture`: what each render makes."""
+    """Yields a shop whose `calls` are its render requests.
+
+    `picture`: what each render makes.
+    """
     async with shop(**fields) as world:
         if picture:
             world.renderer.render = FakeRenderer(content=picture).render
-        call, world.calls = world.ports.renders.call, []
+        call = world.ports.renders.call
+        world.calls = []
         world.ports.renders.call = lambda request: world.calls.append(request) or call(request)
         yield world
 

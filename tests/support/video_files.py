@@ -6,7 +6,10 @@ from fractions import Fraction
 import numpy as np
 from PIL import Image
 
-RED, GREEN, BLUE, WHITE = (200, 40, 40), (40, 180, 60), (40, 60, 200), (235, 235, 235)
+RED = (200, 40, 40)
+GREEN = (40, 180, 60)
+BLUE = (40, 60, 200)
+WHITE = (235, 235, 235)
 _OPTIONS = {
     "libx264": {"preset": "veryfast", "crf": "10"},
     "libx265": {"preset": "ultrafast", "crf": "10", "x265-params": "log-level=none:pools=none:frame-threads=1"},
@@ -55,10 +58,12 @@ def video(
 ) -> bytes:
     """Returns an "mp4", "mov", "webm" or "matroska" file of `frames`, by default of `quarters`.
 
-    `times` are the frames' in units of 1 / `rate` seconds. `matrix` converts the pixels, and `marks` say what the file claims,
-    such as `{"colorspace": 1}`. A player turns the frames counterclockwise by `rotation`, and then mirrors them.
+    `times` are the frames' in units of 1 / `rate` seconds. `matrix` converts the pixels, and `marks` say what the file
+    claims, such as `{"colorspace": 1}`. A player turns the frames counterclockwise by `rotation`, and then mirrors
+    them.
     The first `lost_packets` are left out.
-    Give libx265 at least four frames: with fewer, writing sometimes fails."""
+    Give libx265 at least four frames: with fewer, writing sometimes fails.
+    """
     import av
 
     frames = frames or [quarters(size)] * round(seconds * rate)
@@ -80,10 +85,15 @@ def video(
         packets = []
         for time, image in zip(times or range(len(frames)), frames, strict=True):
             frame = (
-                av.VideoFrame.from_ndarray(np.asarray(image), "rgba") if image.mode == "RGBA" else av.VideoFrame.from_image(image)
+                av.VideoFrame.from_ndarray(np.asarray(image), "rgba")
+                if image.mode == "RGBA"
+                else av.VideoFrame.from_image(image)
             )
             frame = frame.reformat(
-                format=pixel_format, dst_colorspace=matrix, dst_color_range="JPEG" if is_full_range else "MPEG", threads=1
+                format=pixel_format,
+                dst_colorspace=matrix,
+                dst_color_range="JPEG" if is_full_range else "MPEG",
+                threads=1,
             )
             frame.pts, frame.time_base = time, Fraction(1, rate)
             for name, value in marks.items():
@@ -97,7 +107,9 @@ def joined(*videos):
     """Returns a WebM that plays WebMs of the same codec, each of 10 frames a second, one after the other."""
     import av
 
-    file, stream, count = io.BytesIO(), None, 0
+    file = io.BytesIO()
+    stream = None
+    count = 0
     with av.open(file, "w", format="webm") as output:
         for data in videos:
             with av.open(io.BytesIO(data)) as part:
@@ -119,7 +131,9 @@ def sound(*, has_cover=False):
         if has_cover:
             cover = output.add_stream("mjpeg")
             encoder = cover.codec_context
-            encoder.width, encoder.height, encoder.pix_fmt = 96, 64, "yuvj420p"
+            encoder.width = 96
+            encoder.height = 64
+            encoder.pix_fmt = "yuvj420p"
             cover.disposition = av.stream.Disposition.attached_pic
             packets += cover.encode(av.VideoFrame.from_image(quarters())) + cover.encode()
         output.mux(packets)
@@ -131,5 +145,6 @@ def _silence(output, codec):
 
     stream = output.add_stream(codec, rate=48_000, layout="mono")
     frame = av.AudioFrame.from_ndarray(np.zeros((1, 24_000), np.float32), format="fltp", layout="mono")
-    frame.sample_rate, frame.pts = 48_000, 0
+    frame.sample_rate = 48_000
+    frame.pts = 0
     return stream.encode(frame) + stream.encode()

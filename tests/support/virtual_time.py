@@ -7,7 +7,10 @@ from tests.support.clock import SkippingLoop
 
 
 class VirtualLoop(SkippingLoop):
-    """Computing takes no time. Work for a thread is done at once, so that no timeout overtakes it."""
+    """Computing takes no time.
+
+    Work for a thread is done at once, so that no timeout overtakes it.
+    """
 
     def time(self):
         return self._skipping.skipped

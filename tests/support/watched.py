@@ -4,13 +4,14 @@
 
 A line a finding. Neither needs a clock on the wall, so that a busy machine raises no alarm:
 
-- `blocking`: a call that waits, or can, seen through the interpreter's audit hooks (PEP 578), with the place in this repository
-  that it came from: sleeping, opening a file, looking up a name, connecting a socket that blocks, starting a process.
+- `blocking`: a call that waits, or can, seen through the interpreter's audit hooks (PEP 578), with the place in this
+  repository that it came from: sleeping, opening a file, looking up a name, connecting a socket that blocks, starting a
+  process.
 - `computing`: a callback that took more than CPU_SECONDS of the thread's own CPU time, with whose callback it was.
 
-The loop is asyncio's own, whose callbacks can be watched, and not uvloop. Not looked at: imports, as a first use may load what it
-needs; temporary files, whose opening waits for nothing but a folder of this machine; the collection of garbage, which would be
-counted as whosever callback it happens in.
+The loop is asyncio's own, whose callbacks can be watched, and not uvloop. Not looked at: imports, as a first use may
+load what it needs; temporary files, whose opening waits for nothing but a folder of this machine; the collection of
+garbage, which would be counted as whosever callback it happens in.
 """
 
 import asyncio
@@ -33,7 +34,15 @@ from cli.main import main
 CPU_SECONDS = 0.03
 ROOT = Path(__file__).parents[2]
 TEMPORARY = f"{tempfile.gettempdir()}{os.sep}"
-WAITING = ("time.sleep", "open", "socket.getaddrinfo", "socket.gethostbyname", "subprocess.Popen", "os.system", "os.posix_spawn")
+WAITING = (
+    "time.sleep",
+    "open",
+    "socket.getaddrinfo",
+    "socket.gethostbyname",
+    "subprocess.Popen",
+    "os.system",
+    "os.posix_spawn",
+)
 
 
 class Watch:
@@ -57,10 +66,16 @@ class Watch:
             return
         frames = _frames(sys._getframe(1))
         if not any("importlib" in frame.co_filename for frame in frames):
-            ours = [frame for frame in frames if frame.co_filename.startswith(str(ROOT)) and ".venv" not in frame.co_filename]
+            ours = [
+                frame
+                for frame in frames
+                if frame.co_filename.startswith(str(ROOT)) and ".venv" not in frame.co_filename
+            ]
             # The innermost one but the watch's own.
             place = next((frame for frame in ours if frame.co_filename != __file__), frames[-1])
-            self._note(f"blocking {event} by {frames[0].co_qualname} in {place.co_qualname} ({Path(place.co_filename).name})")
+            self._note(
+                f"blocking {event} by {frames[0].co_qualname} in {place.co_qualname} ({Path(place.co_filename).name})"
+            )
 
     def _note(self, finding: str) -> None:
         os.write(self._findings, f"{finding}\n".encode())
@@ -70,7 +85,9 @@ def _waits(event: str, arguments: tuple[Any, ...]) -> bool:
     if event == "socket.connect":
         return bool(arguments[0].gettimeout() != 0)
     # A descriptor is open already. The pool uses those, and /proc/self/fd, for temporary files that have no name.
-    if event == "open" and (isinstance(arguments[0], int) or str(arguments[0]).startswith((TEMPORARY, "/proc/self/fd/"))):
+    if event == "open" and (
+        isinstance(arguments[0], int) or str(arguments[0]).startswith((TEMPORARY, "/proc/self/fd/"))
+    ):
         return False
     return event in WAITING
 
@@ -86,11 +103,17 @@ def _frames(frame: FrameType | None) -> list[CodeType]:
 def _owner(handle: Any) -> str:
     """The coroutine whose step it was, or the function."""
     task = getattr(handle._callback, "__self__", None)
-    return str(getattr(task.get_coro(), "__qualname__", task)) if isinstance(task, asyncio.Task) else repr(handle._callback)
+    return (
+        str(getattr(task.get_coro(), "__qualname__", task))
+        if isinstance(task, asyncio.Task)
+        else repr(handle._callback)
+    )
 
 
 def watch(findings: Path) -> None:
-    watched, run, sleep = Watch(findings), asyncio.Handle._run, time.sleep
+    watched = Watch(findings)
+    run = asyncio.Handle._run
+    sleep = time.sleep
 
     def run_watched(handle: Any) -> None:
         watched.run(partial(run, handle), partial(_owner, handle))

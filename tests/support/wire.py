@@ -18,7 +18,10 @@ Protocol = Callable[[Callable[[str], None]], Reading]
 
 @dataclass
 class Wire:
-    """`address`: of the proxy. `calls`: how many by name, since whoever looks has last cleared it."""
+    """`address`: of the proxy.
+
+    `calls`: how many by name, since whoever looks has last cleared it.
+    """
 
     address: str
     connections: int = 0
@@ -35,7 +38,8 @@ async def counted(host: str, port: int, protocol: Protocol) -> AsyncIterator[Wir
 
     async def handle(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         wire.connections += 1
-        read, said = reader.read, _Said(protocol(wire.count))
+        read = reader.read
+        said = _Said(protocol(wire.count))
 
         async def reading(n: int = -1) -> bytes:
             data = await read(n)
@@ -73,8 +77,10 @@ class _Said:
 
 
 def postgres(count: Callable[[str], None]) -> Reading:
-    """A simple query, as BEGIN and COMMIT are sent, or the execution of a prepared one. Source:
-    https://www.postgresql.org/docs/current/protocol-message-formats.html"""
+    """A simple query, as BEGIN and COMMIT are sent, or the execution of a prepared one.
+
+    Source: https://www.postgresql.org/docs/current/protocol-message-formats.html
+    """
     yield int.from_bytes((yield 4)) - 4
     while True:
         kind = yield 1
@@ -84,7 +90,10 @@ def postgres(count: Callable[[str], None]) -> Reading:
 
 
 def redis(count: Callable[[str], None]) -> Reading:
-    """Commands, by name. Source: https://redis.io/docs/latest/develop/reference/protocol-spec/"""
+    """Commands, by name.
+
+    Source: https://redis.io/docs/latest/develop/reference/protocol-spec/
+    """
     while True:
         words = []
         for _ in range(int((yield b"\r\n")[1:])):
@@ -99,13 +108,18 @@ def http(count: Callable[[str], None]) -> Reading:
         request, *headers = (yield b"\r\n\r\n").decode("latin-1").split("\r\n")
         count(request.partition(" ")[0])
         lengths = [
-            int(value) for name, _, value in (header.partition(":") for header in headers) if name.lower() == "content-length"
+            int(value)
+            for name, _, value in (header.partition(":") for header in headers)
+            if name.lower() == "content-length"
         ]
         yield sum(lengths)
 
 
 def amqp(count: Callable[[str], None]) -> Reading:
-    """Messages that are published, and acknowledgements of such that were received. Source: AMQP 0-9-1, 4.2.3 and the classes."""
+    """Messages that are published, and acknowledgements of such that were received.
+
+    Source: AMQP 0-9-1, 4.2.3 and the classes.
+    """
     methods = {(60, 40): "publish", (60, 80): "ack"}
     yield len(b"AMQP\0\0\x09\x01")
     while True:

@@ -10,7 +10,13 @@ from pathlib import Path
 from typing import Any
 from uuid import UUID
 
-from common.adapters.memory import MemoryQueue, MemoryRenderCalls, MemorySelectionStore, MemoryStatusCache, MemoryStatusNotifier
+from common.adapters.memory import (
+    MemoryQueue,
+    MemoryRenderCalls,
+    MemorySelectionStore,
+    MemoryStatusCache,
+    MemoryStatusNotifier,
+)
 from common.domain import image as domain
 from common.domain.ids import uuid7
 from common.domain.image import Image, Priority
@@ -36,7 +42,8 @@ from worker.jobs.dispatch_due import DispatchPolicy
 from worker.jobs.end_attempt import ProcessPolicy
 from worker.jobs.resume_jobs import Recovery
 
-ALICE, BOB = Principal(subject="alice"), Principal(subject="bob")
+ALICE = Principal(subject="alice")
+BOB = Principal(subject="bob")
 ADMIN = Principal(subject="root", roles=frozenset({"admin"}))
 STALE = timedelta(minutes=10)
 LEASE = timedelta(seconds=30)
@@ -73,8 +80,11 @@ def rendered(content: bytes) -> bytes:
 
 
 class ScriptedRenderer(FakeRenderer):
-    """Does `meanwhile` in the middle of each render; raises `error`, if any, at each. An upload that begins with "bad" is refused
-    each time, and one that begins with "hard" interrupts each of its renders."""
+    """Does `meanwhile` in the middle of each render; raises `error`, if any, at each.
+
+    An upload that begins with "bad" is refused each time, and one that begins with "hard" interrupts each of its
+    renders.
+    """
 
     def __init__(self) -> None:
         super().__init__()
@@ -99,7 +109,10 @@ class ScriptedRenderer(FakeRenderer):
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
 class Upload:
-    """What a client sends. `further`: processings of further renditions."""
+    """What a client sends.
+
+    `further`: processings of further renditions.
+    """
 
     path: Path
     filename: str
@@ -152,10 +165,14 @@ class World:
         self.now = datetime.now(UTC)
         self.folder = folder
         self.images = FakeStores(RecordedDatabase(lambda: self.now))
-        self.blobs, self.queue, self.notifier = FakeBlobStore(), MemoryQueue(), MemoryStatusNotifier()
+        self.blobs = FakeBlobStore()
+        self.queue = MemoryQueue()
+        self.notifier = MemoryStatusNotifier()
         self.cache = MemoryStatusCache(lambda: self.now.timestamp())
         self.renderer = ScriptedRenderer()
-        self.claimer, self.tally, self.recovery = new_claimer(1), Tally(), Recovery()
+        self.claimer = new_claimer(1)
+        self.tally = Tally()
+        self.recovery = Recovery()
         self.handover = MemorySelectionStore()
         self.ports = Ports(
             **self.images.ports,
@@ -199,14 +216,18 @@ class World:
     def let_pass(self, time: timedelta) -> None:
         self.now += time
 
-    async def submit(self, upload: Upload | None = None, ports: Ports | None = None, principal: Principal = ALICE) -> Image:
+    async def submit(
+        self, upload: Upload | None = None, ports: Ports | None = None, principal: Principal = ALICE
+    ) -> Image:
         return await submitted(ports or self.ports, principal, upload or self.upload)
 
     async def process(self, image: Image | Job, ports: Ports | None = None, retry: RetryPolicy = RETRY) -> Image | None:
         """Returns what became of it."""
         policy = ProcessPolicy(lease=LEASE, retry=retry, stale_after=STALE)
         job = JobMessage(job_id=image.id, request_id=image.request_id)
-        await process_job(ports or self.ports, self.renderer, policy, job, new_claimer(1), tally=self.tally, recovery=self.recovery)
+        await process_job(
+            ports or self.ports, self.renderer, policy, job, new_claimer(1), tally=self.tally, recovery=self.recovery
+        )
         return await self.images.get(image.id)
 
     async def work(self, retry: RetryPolicy = RETRY) -> None:
@@ -216,7 +237,11 @@ class World:
                 delivery = await anext(deliveries)
                 job = decode(delivery.body, delivery.request_id, delivery.priority)
                 await process_job(
-                    self.ports, self.renderer, ProcessPolicy(lease=LEASE, retry=retry, stale_after=STALE), job, self.claimer
+                    self.ports,
+                    self.renderer,
+                    ProcessPolicy(lease=LEASE, retry=retry, stale_after=STALE),
+                    job,
+                    self.claimer,
                 )
                 await delivery.ack()
 
@@ -253,4 +278,6 @@ class World:
 
 
 LIMITS = Limits(pixels=10**8, frames=100, total_pixels=10**9, result_bytes=10**9)
-RENDITIONS = RenditionPolicy(limits=LIMITS, render_seconds=30, max_renditions=10, max_stored_bytes=None, stale_after=STALE)
+RENDITIONS = RenditionPolicy(
+    limits=LIMITS, render_seconds=30, max_renditions=10, max_stored_bytes=None, stale_after=STALE
+)

@@ -17,12 +17,14 @@ from worker.imaging.faces.framing import framed
 from worker.imaging.subject.focus import focus_of
 
 
-def with_cuts(requested: Processing, size: Size, frames: Callable[[], Iterator[Frame]], count: int, limits: Limits) -> Processing:
-    """Returns the processing with a crop in place of each `trim`, and in an animation a focal point in place of each `auto`
-    and `face`.
+def with_cuts(
+    requested: Processing, size: Size, frames: Callable[[], Iterator[Frame]], count: int, limits: Limits
+) -> Processing:
+    """Returns the processing with a crop in place of each `trim`, and in an animation a focal point in place of each `auto` and `face`.
 
-    `size` is that of the upright original, and `frames` returns its `count` frames anew with each call. Raises InvalidProcessing if
-    a step can't be done with what a trim leaves."""
+    `size` is that of the upright original, and `frames` returns its `count` frames anew with each call. Raises
+    InvalidProcessing if a step can't be done with what a trim leaves.
+    """
     if count == 1 and not any(isinstance(step, Trim) for step in requested.steps):
         return requested
     steps: list[Step] = []
@@ -70,14 +72,20 @@ def _on_face(images: Iterator[Image.Image], size: Size, step: Resize) -> Resize:
 
 
 def _crop(images: Iterator[Image.Image], size: Size, step: Trim) -> Crop:
-    """Returns the smallest crop that has everything but the border of all pictures. If there is nothing else, it is all of them."""
+    """Returns the smallest crop that has everything but the border of all pictures.
+
+    If there is nothing else, it is all of them.
+    """
     border: list[Any] = [*bytes.fromhex(step.colour or "")]
     left, top, right, bottom = *size, 0, 0
     for image in images:
         bands = (_on_magenta(image) if step.colour else _premultiplied(image)).split()
         border = border or [band.getpixel((0, 0)) for band in bands]
         if (box := _differing(bands, border, float(step.amount))) is not None:
-            left, top, right, bottom = min(left, box[0]), min(top, box[1]), max(right, box[2]), max(bottom, box[3])
+            left = min(left, box[0])
+            top = min(top, box[1])
+            right = max(right, box[2])
+            bottom = max(bottom, box[3])
     if right == 0:
         return Crop(width=size[0], height=size[1], x=0, y=0)
     if step.equal_x:
@@ -95,7 +103,10 @@ def _premultiplied(image: Image.Image) -> Image.Image:
 
 
 def _on_magenta(image: Image.Image) -> Image.Image:
-    """Returns the picture in RGB. As in imgproxy, ff00ff is the colour that names a transparent border."""
+    """Returns the picture in RGB.
+
+    As in imgproxy, ff00ff is the colour that names a transparent border.
+    """
     if image.mode not in ("LA", "RGBA"):
         return image.convert("RGB")
     flat = Image.new("RGB", image.size, "#ff00ff")
@@ -107,11 +118,17 @@ def _differing(bands: tuple[Image.Image, ...], colour: list[Any], tolerance: flo
     """Returns the rectangle around all pixels that differ from the colour by more than the tolerance in any channel."""
     differing = Image.new("L", bands[0].size)
     for band, level in zip(bands, colour, strict=True):
-        differing = ImageChops.lighter(differing, band.point([255 * (abs(other - level) > tolerance) for other in range(256)]))
+        differing = ImageChops.lighter(
+            differing, band.point([255 * (abs(other - level) > tolerance) for other in range(256)])
+        )
     return differing.getbbox()
 
 
 def _clipped(step: Crop, size: Size) -> Crop:
-    """Returns the part of the crop that is within the picture, which may have become smaller. It has at least one pixel."""
-    x, y = min(step.x, size[0] - 1), min(step.y, size[1] - 1)
+    """Returns the part of the crop that is within the picture, which may have become smaller.
+
+    It has at least one pixel.
+    """
+    x = min(step.x, size[0] - 1)
+    y = min(step.y, size[1] - 1)
     return Crop(width=min(step.width, size[0] - x), height=min(step.height, size[1] - y), x=x, y=y)

@@ -26,7 +26,10 @@ _STEPS_IN_SRGB = (Grayscale, Recolor, PluginStep)
 
 
 def resolve_gamut(requested: Processing, data: bytes, limits: Limits) -> Processing:
-    """Returns the processing, with `keeps_gamut` only if the result is in Display P3. Call it within `damage_is_refused`."""
+    """Returns the processing, with `keeps_gamut` only if the result is in Display P3.
+
+    Call it within `damage_is_refused`.
+    """
     if not requested.keeps_gamut:
         return requested
     if not measured_format(data) and not any(isinstance(step, _STEPS_IN_SRGB) for step in requested.steps):

@@ -1,7 +1,10 @@
-"""Runs pillow-simd's vector code on stock Pillow's pictures. Where pillow-simd is missing, stock Pillow does the work.
+"""Runs pillow-simd's vector code on stock Pillow's pictures.
 
-Only pillow-simd's C core is installed (see scripts/lib/install_simd_kernels.py), and it never sees a file. The two share pixels
-through Arrow's C interface, without a copy. So a result may be read-only: Pillow copies it before it draws on it.
+Where pillow-simd is missing, stock Pillow does the work.
+
+Only pillow-simd's C core is installed (see scripts/lib/install_simd_kernels.py), and it never sees a file. The two
+share pixels through Arrow's C interface, without a copy. So a result may be read-only: Pillow copies it before it draws
+on it.
 """
 
 from dataclasses import dataclass
@@ -16,8 +19,8 @@ from common.formats import Size
 Box = tuple[float, float, float, float]
 # pillow-simd miscounts its weights for a side of very many millions of pixels (CVE-2026-142585).
 _MAX_SIDE = 1 << 20
-# Arrow needs a picture in one block of memory. pillow-simd adds a picture's height to the number of rows that fit into a block, and
-# that sum must stay within a C int.
+# Arrow needs a picture in one block of memory. pillow-simd adds a picture's height to the number of rows that fit into
+# a block, and that sum must stay within a C int.
 _BLOCK_BYTES = (1 << 31) - 2 * _MAX_SIDE
 # pillow-simd's mean of a block with more pixels is wrong.
 _MAX_REDUCED_PIXELS = 1 << 16
@@ -32,14 +35,20 @@ if HAS_SIMD:
 
 
 def resized(image: Image.Image, size: Size, part: Box, how: Image.Resampling = Image.Resampling.LANCZOS) -> Image.Image:
-    """Resizes a part of a picture. Its colours must be multiplied by their alpha already, or be opaque."""
+    """Resizes a part of a picture.
+
+    Its colours must be multiplied by their alpha already, or be opaque.
+    """
     if not _fits_kernels(image.size) or not _fits_kernels(size):
         return image.resize(size, how, part)
     return _from_kernels(_to_kernels(image).resize(size, how, part))
 
 
 def reduced(image: Image.Image, block: Size) -> Image.Image:
-    """Returns the mean of each block. The colours must be multiplied by their alpha already, or be opaque."""
+    """Returns the mean of each block.
+
+    The colours must be multiplied by their alpha already, or be opaque.
+    """
     if not _fits_kernels(image.size) or block[0] * block[1] > _MAX_REDUCED_PIXELS:
         return image.reduce(block)
     return _from_kernels(_to_kernels(image).reduce(block, (0, 0, *image.size)))
@@ -65,7 +74,9 @@ def looked_up(image: Image.Image, grid: ImageFilter.Color3DLUT) -> Image.Image:
     if not _fits_kernels(image.size):
         return image.filter(grid)
     pixels = _to_kernels(image)
-    return _from_kernels(pixels.color_lut_3d(image.mode, Image.Resampling.BILINEAR, grid.channels, grid.size, grid.table))
+    return _from_kernels(
+        pixels.color_lut_3d(image.mode, Image.Resampling.BILINEAR, grid.channels, grid.size, grid.table)
+    )
 
 
 def composited(below: Image.Image, above: Image.Image) -> Image.Image:

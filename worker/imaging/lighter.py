@@ -35,10 +35,20 @@ def needs_png(image: Image.Image, background: str | None) -> bool:
 
 
 def lightest(content: bytes, kind: Format, still: Still, leeway: Leeway) -> tuple[bytes, Format]:
-    """Returns the smallest file that the leeway allows, and its format. `content` is the picture as its processing says."""
-    image, output, header, steps = still.image, still.output, still.header, still.output.steps
+    """Returns the smallest file that the leeway allows, and its format.
+
+    `content` is the picture as its processing says.
+    """
+    image = still.image
+    output = still.output
+    header = still.header
+    steps = still.output.steps
     files = [(content, kind)]
-    if Leeway.LOSSLESS_WEBP in leeway and max(image.size) <= Format.WEBP.max_side and may_win_without_loss(image, len(content)):
+    if (
+        Leeway.LOSSLESS_WEBP in leeway
+        and max(image.size) <= Format.WEBP.max_side
+        and may_win_without_loss(image, len(content))
+    ):
         lossless = replace(output, steps=replace(steps, lossless=True, quality=None))
         files.insert(0, (lossless.write(Format.WEBP, iter([Frame(image=image)]), lambda: iter(())), Format.WEBP))
     wants_palette = Leeway.PALETTE in leeway and len(content) > len(still.data) and _has_shrunk_palette(image, header)

@@ -1,4 +1,7 @@
-"""Opens a picture of any format. An SVG or a PDF is only measured: it is drawn later, when the steps are known."""
+"""Opens a picture of any format.
+
+An SVG or a PDF is only measured: it is drawn later, when the steps are known.
+"""
 
 from collections.abc import Iterator
 from functools import partial
@@ -25,7 +28,9 @@ from worker.imaging.vector_steps import draw_vector
 from worker.pool.files import Files
 
 
-def open_picture(data: bytes, processing: Processing, limits: Limits, *, is_quick: bool = False) -> tuple[Header, Iterator[Frame]]:
+def open_picture(
+    data: bytes, processing: Processing, limits: Limits, *, is_quick: bool = False
+) -> tuple[Header, Iterator[Frame]]:
     """Returns the header and the frames, like `decode`, but also takes the formats that are drawn or measured."""
     if (kind := measured_format(data)) is Format.PDF:
         return _open_page(data, processing, limits)
@@ -34,7 +39,9 @@ def open_picture(data: bytes, processing: Processing, limits: Limits, *, is_quic
         check_size(processing, kind, image.size, 1, limits)
         return Header(kind=kind, size=image.size), iter([Frame(image=image)])
     header = checked_header(data, processing, limits)
-    return header, _drawn(data, header, limits) if header.kind.is_drawn else frames_of(data, header, processing, is_quick=is_quick)
+    return header, _drawn(data, header, limits) if header.kind.is_drawn else frames_of(
+        data, header, processing, is_quick=is_quick
+    )
 
 
 def header_of(data: bytes, processing: Processing, limits: Limits) -> Header:
@@ -47,7 +54,10 @@ def header_of(data: bytes, processing: Processing, limits: Limits) -> Header:
 
 
 def measure(files: Files, processing_text: str, limits: Limits) -> Measured:
-    """A RenderFunction that measures a file, or the processing's page of a PDF. It writes nothing."""
+    """A RenderFunction that measures a file, or the processing's page of a PDF.
+
+    It writes nothing.
+    """
     data = files.read_source()
     if (kind := measured_format(data)) is None or kind is Format.PDF:
         return measure_page(data, parse(processing_text).page or 1)
@@ -58,23 +68,33 @@ def measure(files: Files, processing_text: str, limits: Limits) -> Measured:
 
 
 def _decoder_of(kind: Format) -> Any:
-    """Returns the module that reads a format. Raises UnsupportedMedia if its extra is missing."""
+    """Returns the module that reads a format.
+
+    Raises UnsupportedMedia if its extra is missing.
+    """
     try:
         decoder = import_module(kind.traits.decoder)
         decoder.load()
         import_module(kind.traits.optional_package or kind.traits.decoder)
     except (ImportError, OSError):
-        raise UnsupportedMedia(missing_extra(kind), lacking=abilities.of_extra(kind.traits.opt_in or kind.label)) from None
+        raise UnsupportedMedia(
+            missing_extra(kind), lacking=abilities.of_extra(kind.traits.opt_in or kind.label)
+        ) from None
     return decoder
 
 
 def _open_page(data: bytes, processing: Processing, limits: Limits) -> tuple[Header, Iterator[Frame]]:
-    """Opens a PDF. The header has the size of the processing's page."""
+    """Opens a PDF.
+
+    The header has the size of the processing's page.
+    """
     number = processing.page or 1
     page = measure_page(data, number)
     size = page.width, page.height
     check_size(processing, Format.PDF, size, 1, limits)
-    frame = VectorFrame(image=Image.new("RGBA", (1, 1)), draw=partial(draw_vector, partial(draw_page, data, number, size), size))
+    frame = VectorFrame(
+        image=Image.new("RGBA", (1, 1)), draw=partial(draw_vector, partial(draw_page, data, number, size), size)
+    )
     return Header(kind=Format.PDF, size=size), iter([frame])
 
 

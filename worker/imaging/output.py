@@ -15,7 +15,10 @@ from worker.imaging.encoding.profile_tag import with_p3_profile
 
 @dataclass(frozen=True, slots=True)
 class Output:
-    """All that a result's file needs besides its frames and its format. `count`, `loops` and `is_quick`: as for `encode`."""
+    """All that a result's file needs besides its frames and its format.
+
+    `count`, `loops` and `is_quick`: as for `encode`.
+    """
 
     steps: Processing
     size: Size
@@ -25,13 +28,18 @@ class Output:
     credit: Credit
 
     def write(self, kind: Format, frames: Iterator[Frame], anew: Callable[[], Iterator[Frame]]) -> bytes:
-        """Returns the file. `anew` makes the frames again, if an animation has to be encoded more than once."""
+        """Returns the file.
+
+        `anew` makes the frames again, if an animation has to be encoded more than once.
+        """
         quality = self.steps.output_quality(kind)
         if not (self.steps.max_bytes and self.steps.is_lossy_in(kind)):
             return self._encode(kind, frames, quality, 1)
         passes = _passes(frames, self.count, anew)
         return fitted(
-            lambda lower: self._encode(kind, next(passes), lower, 1 + max_retries(quality)), quality, self.steps.max_bytes
+            lambda lower: self._encode(kind, next(passes), lower, 1 + max_retries(quality)),
+            quality,
+            self.steps.max_bytes,
         )
 
     def finish(self, content: bytes, kind: Format) -> bytes:
@@ -58,7 +66,10 @@ class Output:
 
 
 def _passes(first: Iterator[Frame], count: int, anew: Callable[[], Iterator[Frame]]) -> Iterator[Iterator[Frame]]:
-    """Yields the processed frames again and again. A still picture is kept; an animation may not fit into memory."""
+    """Yields the processed frames again and again.
+
+    A still picture is kept; an animation may not fit into memory.
+    """
     still = [next(first)] if count == 1 else []
     yield iter(still) if still else first
     while True:

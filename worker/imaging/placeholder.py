@@ -16,8 +16,8 @@ from worker.imaging.decoding.colour import p3_to_srgb
 
 # The format is made for pictures of up to so many pixels a side.
 _LARGEST = 100
-# Of a larger picture, only so many columns and rows count: reading all of it would take longer than everything else here. It is a
-# prime, so that the chosen ones don't keep step with a regular pattern.
+# Of a larger picture, only so many columns and rows count: reading all of it would take longer than everything else
+# here. It is a prime, so that the chosen ones don't keep step with a regular pattern.
 _CHOSEN = 199
 # So many pixels a side then give the same hash as more.
 _ENOUGH = 50
@@ -28,22 +28,27 @@ _NOTHING = 1e-9
 def placeholder_of(image: Image.Image, background: str | None = None, *, is_p3: bool = False) -> tuple[str, str]:
     """Returns the mean colour as `#rrggbb`, and the ThumbHash in base64.
 
-    `background`: the colour under transparent parts, as RRGGBB; by default they stay transparent. `is_p3`: the picture is
-    in Display P3. The background and the placeholder are always in sRGB."""
+    `background`: the colour under transparent parts, as RRGGBB; by default they stay transparent. `is_p3`: the picture
+    is in Display P3. The background and the placeholder are always in sRGB.
+    """
     small = p3_to_srgb(_small(image)) if is_p3 else _small(image)
     if small.mode == "LA":
         small = small.convert("RGBA")
     levels = np.frombuffer(small.tobytes(), np.uint8).reshape(small.height, small.width, -1)
     planes: Any = np.ascontiguousarray(levels.transpose(2, 0, 1), np.float64) / 255
-    colours, alpha = planes[:3], planes[3:]
+    colours = planes[:3]
+    alpha = planes[3:]
     if not alpha.size or alpha.min() == 1:
-        mean, alpha = _mean(colours), None
+        mean = _mean(colours)
+        alpha = None
     elif background is not None:
         colours = _over(np.frombuffer(bytes.fromhex(background), np.uint8) / 255, colours, alpha)
-        mean, alpha = _mean(colours), None
+        mean = _mean(colours)
+        alpha = None
     else:
         mean = (colours * alpha).sum((1, 2)) / (alpha.sum() or 1)
-        colours, alpha = _over(mean, colours, alpha), alpha[0]
+        colours = _over(mean, colours, alpha)
+        alpha = alpha[0]
     color = bytes(_rounded(255, level) for level in mean.tolist()) * (3 // len(mean))
     return f"#{color.hex()}", b64encode(_thumbhash(colours, alpha, image.size)).decode()
 
@@ -65,13 +70,17 @@ def _over(below: Any, colours: Any, alpha: Any) -> Any:
 
 
 def _thumbhash(colours: Any, alpha: Any, size: Size) -> bytes:
-    """`colours`: the rows of red, green and blue, or of gray; `alpha`: those of the transparency, if any. All from 0 to 1."""
+    """`colours`: the rows of red, green and blue, or of gray; `alpha`: those of the transparency, if any.
+
+    All from 0 to 1.
+    """
     maximum = 7 if alpha is None else 5
     across, down = (max(1, _rounded(maximum, side / max(size))) for side in size)
     is_landscape = size[0] > size[1]
     red, green, blue = [*_waves(colours, max(3, across), max(3, down))] * (3 // len(colours))
     light = _Channel((red + green + blue) / 3)
-    yellow_blue, red_green = _Channel(((red + green) / 2 - blue)[:3, :3]), _Channel((red - green)[:3, :3])
+    yellow_blue = _Channel(((red + green) / 2 - blue)[:3, :3])
+    red_green = _Channel((red - green)[:3, :3])
     head = (
         _rounded(63, light.mean)
         | _rounded(31.5, 1 + yellow_blue.mean) << 6
@@ -83,7 +92,8 @@ def _thumbhash(colours: Any, alpha: Any, size: Size) -> bytes:
         | _rounded(63, red_green.scale) << 33
         | is_landscape << 39
     )
-    content, channels = head.to_bytes(5, "little"), [light, yellow_blue, red_green]
+    content = head.to_bytes(5, "little")
+    channels = [light, yellow_blue, red_green]
     if alpha is not None:
         opacity = _Channel(_waves(alpha, 5, 5))
         content += bytes([_rounded(15, opacity.mean) | _rounded(15, opacity.scale) << 4])
@@ -93,7 +103,10 @@ def _thumbhash(colours: Any, alpha: Any, size: Size) -> bytes:
 
 
 def _waves(channels: Any, across: int, down: int) -> Any:
-    """Returns how strong each cosine wave is in each channel. The first is the mean."""
+    """Returns how strong each cosine wave is in each channel.
+
+    The first is the mean.
+    """
     height, width = channels.shape[-2:]
     return _cosines(down, height) @ channels @ _cosines(across, width).T
 
@@ -109,7 +122,8 @@ class _Channel:
     def __init__(self, waves: Any) -> None:
         down, across = waves.shape
         kept = [wave for y, row in enumerate(waves.tolist()) for wave in row[: across - across * y // down]]
-        self.mean, others = kept[0], kept[1:]
+        self.mean = kept[0]
+        others = kept[1:]
         self.scale = max(map(abs, others))
         self.levels = [_rounded(7.5, 1 + wave / self.scale) if self.scale > _NOTHING else 0 for wave in others]
 

@@ -1,8 +1,10 @@
-"""Renders a picture: one file in, one file out. Runs in a render process, under its limits (see worker/pool/render_process.py).
+"""Renders a picture: one file in, one file out.
 
-The output has exactly the size that the processing computes, and no metadata but a credit and a gamut. It has the processing's
-format, unless a leeway allows another. An animation's frames pass through one by one, so memory depends on their size, and hardly
-on their number.
+Runs in a render process, under its limits (see worker/pool/render_process.py).
+
+The output has exactly the size that the processing computes, and no metadata but a credit and a gamut. It has the
+processing's format, unless a leeway allows another. An animation's frames pass through one by one, so memory depends on
+their size, and hardly on their number.
 """
 
 import io
@@ -45,7 +47,10 @@ _FOR_PLACEHOLDER = processing.parse("resize:100x100")
 def render_file(
     source: Path, target: Path, processing_text: str, limits: Limits, marks: Sequence[Path] = (), **how: Any
 ) -> Rendered:
-    """Does what `render` does, in this process and without its protection. For benchmarks, and for debugging a decoder."""
+    """Does what `render` does, in this process and without its protection.
+
+    For benchmarks, and for debugging a decoder.
+    """
     with open_files(source, target, marks) as files:
         return render(files, processing_text, limits, **how)
 
@@ -64,10 +69,13 @@ def render(
     is_quick: bool = False,
     leeway: Leeway = Leeway.NONE,
 ) -> Rendered:
-    """Renders the source as the canonical `processing_text` says, and writes the result to the target. `is_quick` and `leeway`:
+    """Renders the source as the canonical `processing_text` says, and writes the result to the target.
+
+    `is_quick` and `leeway`:
     as for `Renderer.render`.
 
-    Raises PictureRefused, or MemoryError if the process needs more memory than its limit."""
+    Raises PictureRefused, or MemoryError if the process needs more memory than its limit.
+    """
     requested = processing.parse(processing_text)
     is_quick &= requested.effort is not Effort.HIGH
     data = files.read_source()
@@ -89,7 +97,8 @@ def render(
         in_srgb = partial(_decoded_again, partial(opened, replace(requested, keeps_gamut=False)), count)
         requested = with_cuts(requested, header.upright_size, in_srgb, count, limits)
         width, height = check_size(requested, header.kind, header.upright_size, header.frames, limits)
-    background, is_p3 = requested.background, requested.keeps_gamut
+    background = requested.background
+    is_p3 = requested.keeps_gamut
     if is_p3:
         requested = with_colours_in_p3(requested)
     process = partial(_processed, requested, header.upright_size)
@@ -136,7 +145,13 @@ def _write(files: Files, content: bytes, kind: Format, size: Size, color: str, t
     """Leaves the hash empty, because the worker hashes its own copy (see `take_result`)."""
     files.target.write(content)
     return Rendered(
-        content_type=kind.value, size_bytes=len(content), sha256="", width=size[0], height=size[1], color=color, thumbhash=thumbhash
+        content_type=kind.value,
+        size_bytes=len(content),
+        sha256="",
+        width=size[0],
+        height=size[1],
+        color=color,
+        thumbhash=thumbhash,
     )
 
 
@@ -155,7 +170,10 @@ def _decoded_again(opened: Callable[[], tuple[Header, Iterator[Frame]]], count: 
 
 
 def _decoded(frames: Iterator[Frame]) -> Iterator[Frame]:
-    """Yields the frames. Only what decoding raises is the file's fault."""
+    """Yields the frames.
+
+    Only what decoding raises is the file's fault.
+    """
     while True:
         with damage_is_refused():
             frame = next(frames, None)
@@ -168,8 +186,9 @@ def _decoded(frames: Iterator[Frame]) -> Iterator[Frame]:
 def rehearse() -> None:
     """Renders a blank JPEG in the fork server, so that its render processes don't each pay for the first time.
 
-    The first renders fill caches, link library functions and make Python specialize its code. In a forked process, each of these
-    writes also copies a page. Nothing here may start a thread, which would make forking unsafe."""
+    The first renders fill caches, link library functions and make Python specialize its code. In a forked process, each
+    of these writes also copies a page. Nothing here may start a thread, which would make forking unsafe.
+    """
     source = io.BytesIO()
     Image.new("RGB", (128, 16)).save(source, "JPEG")  # large enough to take a photo's way through the code
     # Python 3.11 specializes a function at its eighth call. More renders would only delay the start.

@@ -1,8 +1,8 @@
 """One decode for several renditions of a picture.
 
-The largest of them decides how large the shared picture is. Its pixels lie beside the file, and the others begin from them. That is
-better than what a decoder makes at a reduced size, and much faster. A rendition that needs more than the shared picture has decodes
-the file itself, and so do all if there is none.
+The largest of them decides how large the shared picture is. Its pixels lie beside the file, and the others begin from
+them. That is better than what a decoder makes at a reduced size, and much faster. A rendition that needs more than the
+shared picture has decodes the file itself, and so do all if there is none.
 
 A render process also keeps its last picture for some seconds, if that was slow to decode. It changes no result.
 """
@@ -37,11 +37,15 @@ _LEAST_KEPT_PIXELS = 1_000_000
 
 
 def share(files: Files, text: str, limits: Limits) -> None:
-    """Makes the shared picture of the source, and writes its pixels to the target. Raises the same errors as rendering it.
+    """Makes the shared picture of the source, and writes its pixels to the target.
 
-    Writes nothing for an animation, nor for a transparent picture: each resize rounds its colours and its transparency, and two
-    would show."""
-    requested, data = processing.parse(text), files.read_source()
+    Raises the same errors as rendering it.
+
+    Writes nothing for an animation, nor for a transparent picture: each resize rounds its colours and its transparency,
+    and two would show.
+    """
+    requested = processing.parse(text)
+    data = files.read_source()
     with damage_is_refused():
         # The shared picture has no format of its own. PNG stands for those that keep wide colours.
         is_p3 = resolve_gamut(replace(requested, format=Format.PNG), data, limits).keeps_gamut
@@ -55,17 +59,19 @@ def share(files: Files, text: str, limits: Limits) -> None:
     # As Pillow has them in memory, so that nothing needs to be converted.
     layout = "RGBX" if image.mode == "RGB" else image.mode
     for top in range(0, image.height, _ROWS_AT_ONCE):
-        files.target.write(image.crop((0, top, image.width, min(top + _ROWS_AT_ONCE, image.height))).tobytes("raw", layout))
+        files.target.write(
+            image.crop((0, top, image.width, min(top + _ROWS_AT_ONCE, image.height))).tobytes("raw", layout)
+        )
 
 
 def decode_or_share(
     files: Files, data: bytes, requested: Processing, limits: Limits, *, is_quick: bool = False
 ) -> tuple[Header, Iterator[Frame]]:
-    """Opens a picture like `open_picture`, but uses the shared picture if it is large enough and has the right gamut, or else
-    the process's last picture."""
+    """Opens a picture like `open_picture`, but uses the shared picture if it is large enough and has the right gamut, or else the process's last picture."""
     if files.shared and size_of(files.shared):
         header = header_of(data, requested, limits)
-        resize, whole = requested.leading_resize, needed_size(header.upright_size, requested)
+        resize = requested.leading_resize
+        whole = needed_size(header.upright_size, requested)
         image, is_p3 = _read(files.shared)
         if is_p3 == requested.keeps_gamut and resize and whole and whole[0] <= image.width and whole[1] <= image.height:
             resized = steps.resize(image, resize, resize.size_after(header.upright_size))
@@ -73,7 +79,9 @@ def decode_or_share(
     if files.last and sniff(data) in _KEPT_FORMATS:
         header = checked_header(data, requested, limits)
         if header.frames == 1 and header.size[0] * header.size[1] >= _LEAST_KEPT_PIXELS:
-            frame = files.last.decoded(data, lambda: next(frames_of(data, header, requested)), is_p3=requested.keeps_gamut)
+            frame = files.last.decoded(
+                data, lambda: next(frames_of(data, header, requested)), is_p3=requested.keeps_gamut
+            )
             return header, iter([frame])
         return header, frames_of(data, header, requested)
     return open_picture(data, requested, limits, is_quick=is_quick)

@@ -1,6 +1,7 @@
 """Carries out a processing on an SVG or a PDF's page.
 
-The steps at the start that only cut, scale and turn become one transform. So just the pixels that are left after them are drawn.
+The steps at the start that only cut, scale and turn become one transform. So just the pixels that are left after them
+are drawn.
 """
 
 import math
@@ -32,7 +33,8 @@ _PREVIEW = Resize(width=512, height=512)
 class View:
     """A canvas of that size, and where the drawing's pixels go on it.
 
-    `covers`: for each hidden area its blocks, their style, and where they go."""
+    `covers`: for each hidden area its blocks, their style, and where they go.
+    """
 
     size: Size
     transform: Transform = (1, 0, 0, 0, 1, 0)
@@ -42,12 +44,18 @@ class View:
         """Returns a view of that size, with the transform applied after this view's own."""
         (a, b, c, d, e, f), (g, h, i, j, k, m) = transform, self.transform
         both = a * g + b * j, a * h + b * k, a * i + b * m + c, d * g + e * j, d * h + e * k, d * i + e * m + f
-        return View(size, both, tuple((blocks, style, place.then(size, transform)) for blocks, style, place in self.covers))
+        return View(
+            size, both, tuple((blocks, style, place.then(size, transform)) for blocks, style, place in self.covers)
+        )
 
     def resized(self, size: Size, box: tuple[float, float, float, float] | None = None) -> "View":
-        """Returns a view that scales `box` to that size. By default, the box is the whole canvas."""
+        """Returns a view that scales `box` to that size.
+
+        By default, the box is the whole canvas.
+        """
         left, top, right, bottom = box or (0, 0, *self.size)
-        across, down = size[0] / (right - left), size[1] / (bottom - top)
+        across = size[0] / (right - left)
+        down = size[1] / (bottom - top)
         return self.then(size, (across, 0, -left * across, 0, down, -top * down))
 
     def around(self, size: Size, margin: int) -> Box:
@@ -61,7 +69,10 @@ class View:
 
 
 def draw_vector(draw: Callable[[View], Image.Image], size: Size, processing: Processing) -> Image.Image:
-    """Returns the picture after all steps. `draw` draws a view of the vector, which has that size."""
+    """Returns the picture after all steps.
+
+    `draw` draws a view of the vector, which has that size.
+    """
     framing, rest = processing.split_at_drawing(size)
     draw = partial(_drawn_with_covers, draw)
     view = reduce(partial(_view_after, draw), framing.steps, View(size))
@@ -94,8 +105,12 @@ def _view_after(draw: Callable[[View], Image.Image], view: View, step: Step) -> 
 
 
 def _with_cover(draw: Callable[[View], Image.Image], view: View, area: Crop, style: str) -> View:
-    """Adds a hidden area. Its blocks are made of the whole area, so that no later crop gets finer ones."""
-    width, height = min(area.width, view.size[0] - area.x), min(area.height, view.size[1] - area.y)
+    """Adds a hidden area.
+
+    Its blocks are made of the whole area, so that no later crop gets finer ones.
+    """
+    width = min(area.width, view.size[0] - area.x)
+    height = min(area.height, view.size[1] - area.y)
     if width <= 0 or height <= 0:
         return view
     if style in (BLUR, PIXELATE):

@@ -1,6 +1,7 @@
 """Decodes the pictures of `watermark` steps, once for all steps and frames of a picture.
 
-Small ones also stay for the next pictures. A render process works for one owner only, so nobody else's render can find them.
+Small ones also stay for the next pictures. A render process works for one owner only, so nobody else's render can find
+them.
 """
 
 from collections.abc import Sequence
@@ -27,10 +28,12 @@ _SMALL = 1_000_000
 
 
 def with_marks(requested: Processing, size: Size, files: Sequence[BinaryIO], limits: Limits) -> Processing:
-    """Returns the processing with steps that have their marks. `size` is that of the upright picture. `files`: one for each of
-    `requested.marks`.
+    """Returns the processing with steps that have their marks.
 
-    Drawing such a step raises PictureRefused if its mark is damaged."""
+    `size` is that of the upright picture. `files`: one for each of `requested.marks`.
+
+    Drawing such a step raises PictureRefused if its mark is damaged.
+    """
     if not files:
         return requested
     hidden = {step.image_id for step in requested.steps if isinstance(step, Watermark) and step.hides_faces}
@@ -47,7 +50,9 @@ def with_marks(requested: Processing, size: Size, files: Sequence[BinaryIO], lim
 
         return LoadedMark(**asdict(step), pixels=pixels)
 
-    return replace(requested, steps=tuple(loaded(step) if isinstance(step, Watermark) else step for step in requested.steps))
+    return replace(
+        requested, steps=tuple(loaded(step) if isinstance(step, Watermark) else step for step in requested.steps)
+    )
 
 
 def _original(mark_id: UUID, data: bytes, limits: Limits, hides_faces: bool, box: Size) -> tuple[Image.Image, Size]:
@@ -60,9 +65,14 @@ def _original(mark_id: UUID, data: bytes, limits: Limits, hides_faces: bool, box
 
 
 def _decoded(data: bytes, box: Size, limits: Limits, hides_faces: bool) -> tuple[Image.Image, Size]:
-    """Returns the mark, shrunk if it doesn't fit into the box, and its upright size in the file. A vector is drawn to fit."""
+    """Returns the mark, shrunk if it doesn't fit into the box, and its upright size in the file.
+
+    A vector is drawn to fit.
+    """
     # TIFF has alpha and no frames, so the limits count only the first frame of a mark that moves.
-    shrunk = Processing(steps=(*[Redact()] * hides_faces, Resize(width=box[0], height=box[1], down=True)), format=Format.TIFF)
+    shrunk = Processing(
+        steps=(*[Redact()] * hides_faces, Resize(width=box[0], height=box[1], down=True)), format=Format.TIFF
+    )
     with damage_is_refused():
         header, frames = open_picture(data, shrunk, limits)
         frame = next(frames)
@@ -74,7 +84,8 @@ _remembered = lru_cache(maxsize=8)(_decoded)
 
 def _fitted(image: Image.Image, size_in_file: Size, box: Size, step: Watermark) -> Image.Image:
     """Returns a new picture."""
-    size, opacity = Resize(width=box[0], height=box[1], down=not step.enlarges).size_after(size_in_file), float(step.opacity)
+    size = Resize(width=box[0], height=box[1], down=not step.enlarges).size_after(size_in_file)
+    opacity = float(step.opacity)
     mark = resampled(image, size).convert("LA" if image.mode in ("L", "LA") else "RGBA")
     if opacity < 1:
         mark.putalpha(mark.getchannel("A").point([round(level * opacity) for level in range(256)]))

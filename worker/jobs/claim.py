@@ -18,9 +18,12 @@ class NotBegun(Exception):
 
 @dataclass(eq=False, slots=True)
 class Claim:
-    """A claimed job, which stands for its image's other renditions too. Times are by the event loop's clock.
+    """A claimed job, which stands for its image's other renditions too.
 
-    `lacks_message`: it came with another job's claim, and no message has been acknowledged for it yet."""
+    Times are by the event loop's clock.
+
+    `lacks_message`: it came with another job's claim, and no message has been acknowledged for it yet.
+    """
 
     job: Job
     claimed_at: float
@@ -40,7 +43,10 @@ class Claim:
 
     @property
     def has_waiting_links(self) -> bool:
-        """Whether visitors wait for other pictures of this image. For a link, that is assumed until the others are claimed."""
+        """Whether visitors wait for other pictures of this image.
+
+        For a link, that is assumed until the others are claimed.
+        """
         if self._has_claimed_others:
             return bool(self._unbegun_links)
         return self.job.asked_by is AskedBy.LINK

@@ -27,7 +27,10 @@ VISITORS_WAIT = timedelta(seconds=10)
 
 class ClaimedImage:
     def __init__(self, ports: Ports, policy: ProcessPolicy, held: HeldJobs, claim: Claim, marks: MarkFiles) -> None:
-        self._ports, self._policy, self._held, self._claim = ports, policy, held, claim
+        self._ports = ports
+        self._policy = policy
+        self._held = held
+        self._claim = claim
         self.files = SourceFiles(ports, marks)
         self.completing = asyncio.Lock()  # the jobs complete one by one, because each locks the image's first row
         self._unbegun = [claim.job]
@@ -37,8 +40,12 @@ class ClaimedImage:
 
     @asynccontextmanager
     async def holding(self) -> AsyncIterator[Self]:
-        """Keeps the jobs during the block. Then releases those that weren't begun, and waits until all results are stored."""
-        ports, has_others = self._ports, self._claim.job.has_others
+        """Keeps the jobs during the block.
+
+        Then releases those that weren't begun, and waits until all results are stored.
+        """
+        ports = self._ports
+        has_others = self._claim.job.has_others
         try:
             try:
                 async with _renewing_leases(ports, self._unbegun, self._policy.lease) if has_others else nullcontext():
@@ -66,7 +73,9 @@ class ClaimedImage:
         if self._turn_ends_at is None:
             await self._claim_others()
             with suppress(InvalidProcessing):  # a later version's step: that rendition's own attempt reports it
-                self.files.unshared = [processing.parse(each.work) for each in self._unbegun] if self._unbegun[1:] else []
+                self.files.unshared = (
+                    [processing.parse(each.work) for each in self._unbegun] if self._unbegun[1:] else []
+                )
             self._turn_ends_at = now() + TURN_SECONDS
             await self._announce(self._unbegun)
             return self._unbegun.pop(0)
@@ -74,12 +83,17 @@ class ClaimedImage:
             return None
         if await self._claim_others():
             await self._announce(self._unbegun)
-        if self._unbegun and (self._has_turn(self._unbegun[0], self._turn_ends_at) or await self._may_go_on(self._unbegun[0])):
+        if self._unbegun and (
+            self._has_turn(self._unbegun[0], self._turn_ends_at) or await self._may_go_on(self._unbegun[0])
+        ):
             return self._unbegun.pop(0)
         return None
 
     def _has_turn(self, job: Job, turn_ends_at: float) -> bool:
-        """A slow decoding extends the image's turn, so that it needn't be repeated. An abandoned link has a turn only then."""
+        """A slow decoding extends the image's turn, so that it needn't be repeated.
+
+        An abandoned link has a turn only then.
+        """
         was_slow_to_decode = self.files.kept_until > turn_ends_at
         if was_slow_to_decode:
             return now() < self.files.kept_until
@@ -87,7 +101,10 @@ class ClaimedImage:
 
     @asynccontextmanager
     async def attempt(self, job: Job, ending: AbstractAsyncContextManager[None]) -> AsyncIterator[NewPath]:
-        """Renews the job's lease during the block, and names its temporary files. `ending` handles its errors."""
+        """Renews the job's lease during the block, and names its temporary files.
+
+        `ending` handles its errors.
+        """
         if job.attempts == 1 and not (job.is_retried or job.last_error or job.remake):
             QUEUE_SECONDS.labels(job.priority).observe(job.age_seconds)
         try:
@@ -113,14 +130,22 @@ class ClaimedImage:
         return job.asked_by is AskedBy.LINK and self._claim.job.created_at - job.created_at > VISITORS_WAIT
 
     async def _may_go_on(self, job: Job) -> bool:
-        """A further rendition gives way to other accounts. One for a link also gives way to newer links."""
+        """A further rendition gives way to other accounts.
+
+        One for a link also gives way to newer links.
+        """
         waiting = await self._ports.jobs.next_accounts()
         return not waiting if job.account.is_linked else all(account == job.account for account in waiting)
 
     async def _claim_others(self) -> list[Job]:
-        """Claims the image's other waiting renditions once, links last. After an outage, the next call tries again."""
+        """Claims the image's other waiting renditions once, links last.
+
+        After an outage, the next call tries again.
+        """
         try:
-            others = await self._ports.jobs.claim_others(self._claim.job, self._policy.lease) if self._lacks_others else []
+            others = (
+                await self._ports.jobs.claim_others(self._claim.job, self._policy.lease) if self._lacks_others else []
+            )
         except Unavailable as error:
             log.warning("other renditions not claimed", service=error.service, reason=error.reason)
             return []
@@ -145,8 +170,10 @@ class ClaimedImage:
 
 @asynccontextmanager
 async def _renewing_leases(ports: Ports, jobs: Collection[Job], lease: timedelta) -> AsyncIterator[None]:
-    """Renews the leases of these jobs while the body runs, three times per lease. If one is lost, the body goes on, and the
-    fence refuses its result."""
+    """Renews the leases of these jobs while the body runs, three times per lease.
+
+    If one is lost, the body goes on, and the fence refuses its result.
+    """
     lost: set[UUID] = set()
     pause_seconds = lease.total_seconds() / 3
 

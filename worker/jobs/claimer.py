@@ -1,4 +1,7 @@
-"""Claim jobs for a message. The store decides which job is next, whichever the message names: see docs/architecture.md."""
+"""Claim jobs for a message.
+
+The store decides which job is next, whichever the message names: see docs/architecture.md.
+"""
 
 import asyncio
 import math
@@ -18,7 +21,8 @@ from worker.jobs.fitness import Fitness
 from worker.jobs.forecast import MAX_BATCH_SECONDS
 from worker.jobs.held_jobs import HeldJobs
 
-# Deleted images leave their messages behind. A busy worker drops those beyond this number, which take 10 MB in the broker.
+# Deleted images leave their messages behind. A busy worker drops those beyond this number, which take 10 MB in the
+# broker.
 MAX_JOBLESS_MESSAGES = 10_000
 # Takes a message's place while the worker can't receive any. It names no job.
 NO_MESSAGE = JobMessage(job_id=UUID(int=0), request_id="", queue=Priority.NORMAL)
@@ -26,29 +30,40 @@ NO_MESSAGE = JobMessage(job_id=UUID(int=0), request_id="", queue=Priority.NORMAL
 FOR_NEXT_CLAIMS = 2
 # How often a busy worker asks for a job for its spare process. That job's message may be behind a whole backlog.
 # The pause grows while it finds none.
-POLL_SECONDS, MAX_POLL_SECONDS = 0.1, 0.36
+POLL_SECONDS = 0.1
+MAX_POLL_SECONDS = 0.36
 
 
 class Claimer:
-    """Decides when a message leads to a claim, and when it needs none. Messages wait for `lock`, so only one claims at a time."""
+    """Decides when a message leads to a claim, and when it needs none.
+
+    Messages wait for `lock`, so only one claims at a time.
+    """
 
     def __init__(self, held: HeldJobs, fitness: Fitness) -> None:
-        self.held, self.fitness = held, fitness
+        self.held = held
+        self.fitness = fitness
         self.prefetch = held.processes + FOR_NEXT_CLAIMS
         self.lock = asyncio.Lock()
-        self._entrance, self._handling = asyncio.Lock(), 0
-        self._poll_seconds, self._poll_at = POLL_SECONDS, -math.inf
+        self._entrance = asyncio.Lock()
+        self._handling = 0
+        self._poll_seconds = POLL_SECONDS
+        self._poll_at = -math.inf
         self._jobless_messages = 0
 
     @asynccontextmanager
     async def claiming(self, store: JobStore, message: JobMessage, lease: timedelta) -> AsyncIterator[list[Claim]]:
-        """Waits until the worker needs a job, claims a batch, and holds it during the block. Raises NotBegun.
+        """Waits until the worker needs a job, claims a batch, and holds it during the block.
 
-        The batch is empty if no job waits, or if the message needs no claim."""
+        Raises NotBegun.
+
+        The batch is empty if no job waits, or if the message needs no claim.
+        """
         async with self._admitted(is_quarantined=message.is_quarantined):
             async with self.lock:
                 if self._match_with_batched_job(message):
-                    jobs, is_for_spare = list[Job](), False
+                    jobs = list[Job]()
+                    is_for_spare = False
                 else:
                     jobs, is_for_spare = await self._claim(store, message, lease)
                     if not jobs and message is not NO_MESSAGE:
@@ -65,7 +80,11 @@ class Claimer:
     @property
     def lacks_messages(self) -> bool:
         """Whether a process is idle, and no message waits for it."""
-        return len(self.held.unrendered) < self.held.processes and not self.lock.locked() and not self.fitness.defers_to_peers
+        return (
+            len(self.held.unrendered) < self.held.processes
+            and not self.lock.locked()
+            and not self.fitness.defers_to_peers
+        )
 
     def record_jobless_messages(self, count: int) -> None:
         """`count`: how many more messages the queues have than there are unfinished jobs."""
@@ -107,8 +126,9 @@ class Claimer:
     def _match_with_batched_job(self, message: JobMessage) -> bool:
         """Returns whether the message counts as that of a job which is already claimed.
 
-        One message may claim four jobs. The next three messages then need no claim. That holds only for a moment, because other
-        workers may have received those three, and later messages are for new jobs."""
+        One message may claim four jobs. The next three messages then need no claim. That holds only for a moment,
+        because other workers may have received those three, and later messages are for new jobs.
+        """
         if not message.queue or message.is_quarantined or message is NO_MESSAGE:
             return False
         for claim in self.held.unrendered:
@@ -119,7 +139,10 @@ class Claimer:
 
     @asynccontextmanager
     async def _admitted(self, *, is_quarantined: bool) -> AsyncIterator[None]:
-        """Waits until a message may be handled. A quarantined job's waits for all before it, and all after it wait for its end."""
+        """Waits until a message may be handled.
+
+        A quarantined job's waits for all before it, and all after it wait for its end.
+        """
         async with self._entrance:
             if is_quarantined:
                 while self._handling:

@@ -11,7 +11,8 @@ from common.domain.rendition import Result
 from common.ports.job_store import Completion, EndedJob, JobStore
 
 # A completion waits for the others for this share of the time that its job has waited, up to the limit.
-WAIT_SHARE, MAX_WAIT_SECONDS = 0.1, 0.1
+WAIT_SHARE = 0.1
+MAX_WAIT_SECONDS = 0.1
 
 
 @dataclass(slots=True)
@@ -22,10 +23,14 @@ class _Batch:
 
 
 class Completions:
-    """Completes the jobs that were claimed together. A job that was claimed alone waits for nothing."""
+    """Completes the jobs that were claimed together.
+
+    A job that was claimed alone waits for nothing.
+    """
 
     def __init__(self, store: JobStore, jobs: Iterable[Job]) -> None:
-        self._store, self._batch = store, _Batch()
+        self._store = store
+        self._batch = _Batch()
         self._expected = {job.id for job in jobs if not (job.has_others or job.upload.replaces or job.remake)}
 
     async def complete(self, job: Job, result: Result) -> EndedJob | None:
@@ -56,8 +61,12 @@ class Completions:
         return (await batch.storing).get(job.id) if batch.storing else None
 
     def _close_batch(self) -> None:
-        """Wakes the batch's other jobs, and starts their shared statement. Later jobs join a new batch."""
-        batch, self._batch = self._batch, _Batch()
+        """Wakes the batch's other jobs, and starts their shared statement.
+
+        Later jobs join a new batch.
+        """
+        batch = self._batch
+        self._batch = _Batch()
         batch.is_due.set()
         if len(batch.completions) > 1:
             batch.storing = asyncio.create_task(self._store.complete_batch(batch.completions))

@@ -1,5 +1,7 @@
-"""Put due jobs on the queue. A job is due if nobody published it, its retry is due, or its worker died. Every worker does this in
-a loop, and no two get the same job.
+"""Put due jobs on the queue.
+
+A job is due if nobody published it, its retry is due, or its worker died. Every worker does this in a loop, and no two
+get the same job.
 
 A message only wakes a worker. So a waiting job gets another only if the workers could run out, or if it is quarantined.
 A worker that can't receive messages sends none. It only marks the jobs as queued, and claims them from the rows.
@@ -62,8 +64,10 @@ async def refill_queues(
 ) -> None:
     """Sends the next jobs' messages again: soon if the queues are empty, and after `stale_after` if they may be nearly so.
 
-    `is_idle`: this worker gets no messages, so those in the queues may be stuck."""
-    messages, waited = None, stale_after
+    `is_idle`: this worker gets no messages, so those in the queues may be stuck.
+    """
+    messages = None
+    waited = stale_after
     with suppress(Unavailable):  # then it is as without a gauge
         if ports.gauge and (depths := await ports.gauge.depths()):
             messages = sum(depths[queue] for queue in Priority)
@@ -81,7 +85,10 @@ async def refill_queues(
 
 
 async def _due_batches(ports: Ports) -> AsyncIterator[list[Job]]:
-    """Yields the images that have been due for longest. If they fill a batch, each owner gets a batch before the next of them."""
+    """Yields the images that have been due for longest.
+
+    If they fill a batch, each owner gets a batch before the next of them.
+    """
     while oldest := await ports.dispatch.take_due(BATCH, HOLD):
         yield oldest
         if len(oldest) < BATCH:
@@ -95,7 +102,10 @@ async def _due_batches(ports: Ports) -> AsyncIterator[list[Job]]:
 async def _dispatch_all(
     ports: Ports, tally: Tally, policy: DispatchPolicy, jobs: list[Job], lacks_broker: Callable[[], bool]
 ) -> bool:
-    """Returns whether all queues took their messages. One that is full or too slow doesn't delay the others."""
+    """Returns whether all queues took their messages.
+
+    One that is full or too slow doesn't delay the others.
+    """
     closed: set[str] = set()
     sent: set[Hashable] = set()
     # Images that may kill workers come last, after the images that were processed beside them.
@@ -116,7 +126,10 @@ async def _dispatch_all(
 async def _dispatch(
     ports: Ports, tally: Tally, policy: DispatchPolicy, job: Job, sent: set[Hashable], *, lacks_broker: bool
 ) -> None:
-    """`sent`: the groups that already have a message. One message covers all of a group's renditions, except quarantined ones."""
+    """`sent`: the groups that already have a message.
+
+    One message covers all of a group's renditions, except quarantined ones.
+    """
     if job.state.has_outcome:
         if job.failure is not None:
             await send_dead_letter(ports, job)
@@ -124,7 +137,9 @@ async def _dispatch(
         return
     if job.crashes:
         detail = f"Processing was attempted {job.attempts} times. The last {job.crashes} times, the worker died. Tell the operator."
-        if await give_up(ports, tally, policy.retry, job, Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=detail), None):
+        if await give_up(
+            ports, tally, policy.retry, job, Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=detail), None
+        ):
             DISPATCHED.labels("given-up").inc()
             return
         log.warning("a worker died while it processed the image", deaths=job.crashes, alone_next=job.is_quarantined)

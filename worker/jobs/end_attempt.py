@@ -26,7 +26,16 @@ from common.errors import (
     Unreadable,
 )
 from common.formats import Limits
-from common.observability.telemetry import ATTEMPTS, DEAD_LETTERS, PROCESSED, PROGRAM_ERROR, RETRIES, TURNAROUND_SECONDS, log, stage
+from common.observability.telemetry import (
+    ATTEMPTS,
+    DEAD_LETTERS,
+    PROCESSED,
+    PROGRAM_ERROR,
+    RETRIES,
+    TURNAROUND_SECONDS,
+    log,
+    stage,
+)
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.job_store import EndedJob
@@ -38,7 +47,8 @@ from worker.jobs.end_remake import fail_remake
 from worker.jobs.postpone_job import pass_on, postpone, wait_for_file, wait_for_readable
 from worker.jobs.resume_jobs import Recovery
 
-# The worker sends a failed image's dead letter at once. If the broker hasn't confirmed it after this time, the dispatcher sends it.
+# The worker sends a failed image's dead letter at once. If the broker hasn't confirmed it after this time, the
+# dispatcher sends it.
 DEAD_LETTER_GRACE = timedelta(seconds=10)
 # How long to wait before trying again to store how an attempt ended, while the database is unavailable.
 STORE_AGAIN_SECONDS = 1.0
@@ -47,9 +57,11 @@ STORE_AGAIN_SECONDS = 1.0
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProcessPolicy:
     """`database_timeout`: how long a worker waits for an unavailable database, to record that an outage ended its attempt.
+
     Otherwise the image would wait until the lease ends, and the attempt would count as a crash.
     `stale_after`: how long an image waits in the queue before its message may be lost.
-    `limits` and `render_seconds`: the renderer's. A remake frees no picture that they would refuse."""
+    `limits` and `render_seconds`: the renderer's. A remake frees no picture that they would refuse.
+    """
 
     lease: timedelta
     retry: RetryPolicy
@@ -72,7 +84,9 @@ async def complete_job(ports: Ports, tally: Tally, job: Job, result: Result, com
         return
     tally.completed += 1
     await _announce_end(ports, job, ended)
-    log.info("image completed", attempt=job.attempts, width=result.width, height=result.height, size_bytes=result.size_bytes)
+    log.info(
+        "image completed", attempt=job.attempts, width=result.width, height=result.height, size_bytes=result.size_bytes
+    )
 
 
 @asynccontextmanager
@@ -88,11 +102,15 @@ async def ending_errors(
         if not (isinstance(error.__cause__, BlobNotFound) and await wait_for_file(ports, job, policy.retry)):
             await _fail(ports, tally, job, Failure(code=error.failure_code, detail=error.detail), error.detail)
     except BlobNotFound:
-        missing = Failure(code=FailureCode.SOURCE_MISSING, detail="The uploaded file is gone from the store. Upload it again.")
+        missing = Failure(
+            code=FailureCode.SOURCE_MISSING, detail="The uploaded file is gone from the store. Upload it again."
+        )
         if not await wait_for_file(ports, job, policy.retry):
             await _fail(ports, tally, job, missing, missing.detail)
     except RenderInterrupted as error:
-        if not await give_up(ports, tally, policy.retry, job, Failure(code=error.failure_code, detail=error.detail), error.detail):
+        if not await give_up(
+            ports, tally, policy.retry, job, Failure(code=error.failure_code, detail=error.detail), error.detail
+        ):
             cause = Cause(DelayCode.ATTEMPT_FAILED, error.detail)
             await _retry(ports, job, policy.retry.delay(job), cause, error.failure_code, outage=False)
     except PassedOn as error:
@@ -118,7 +136,8 @@ async def ending_errors(
     except asyncio.CancelledError:
         await asyncio.shield(_requeue_at_once(ports, job))
         raise
-    except Exception as error:  # noqa: BLE001 - any other error is a mistake in this program, and not the picture's fault
+    # any other error is a mistake in this program, and not the picture's fault
+    except Exception as error:  # noqa: BLE001
         log.error("attempt ended by an error in the program", exc_info=error)
         detail = "An error in the service keeps it from processing this picture. The picture is not to blame. Tell the operator."
         cause = Cause(DelayCode.PROGRAM_ERROR, f"An error in the program: {type(error).__name__}.")
@@ -126,16 +145,29 @@ async def ending_errors(
 
 
 async def give_up(
-    ports: Ports, tally: Tally, retry: RetryPolicy, job: Job, failure: Failure, error: str | None, *, outage: bool = False
+    ports: Ports,
+    tally: Tally,
+    retry: RetryPolicy,
+    job: Job,
+    failure: Failure,
+    error: str | None,
+    *,
+    outage: bool = False,
 ) -> bool:
-    """Fails the job if its attempts are used up, and returns whether they are. `error`: how the last one ended, if known."""
+    """Fails the job if its attempts are used up, and returns whether they are.
+
+    `error`: how the last one ended, if known.
+    """
     if is_last := retry.gives_up(job, outage=outage):
         await _fail(ports, tally, job, failure, error)
     return is_last
 
 
 async def _fail(ports: Ports, tally: Tally, job: Job, failure: Failure, error: str | None) -> None:
-    """Marks the job as failed, and sends its dead letter. The row stays due until the broker has confirmed that."""
+    """Marks the job as failed, and sends its dead letter.
+
+    The row stays due until the broker has confirmed that.
+    """
     if job.remake:
         await fail_remake(ports, tally, job, failure)
         return
@@ -162,7 +194,10 @@ async def _announce_end(ports: Ports, claimed: Job, ended: EndedJob) -> None:
 
 
 async def send_dead_letter(ports: Ports, job: Job) -> None:
-    """For a failed image. Raises Unavailable if the queue or the database is unavailable; then the image stays due."""
+    """For a failed image.
+
+    Raises Unavailable if the queue or the database is unavailable; then the image stays due.
+    """
     if ports.dead_letters is not None:
         await ports.dead_letters.publish_dead(job)
     await ports.jobs.finish(job.id, job.fence)
@@ -171,7 +206,10 @@ async def send_dead_letter(ports: Ports, job: Job) -> None:
 
 
 async def _retry(ports: Ports, job: Job, delay: timedelta, cause: Cause, reason: str, *, outage: bool) -> None:
-    """Queues the job for its next attempt. `reason`: the cause's label in the metrics."""
+    """Queues the job for its next attempt.
+
+    `reason`: the cause's label in the metrics.
+    """
     queued = await ports.jobs.requeue(job.id, job.fence, delay, cause, outage=outage)
     PROCESSED.labels("retried" if queued else "fenced").inc()
     if queued is None:
@@ -179,14 +217,30 @@ async def _retry(ports: Ports, job: Job, delay: timedelta, cause: Cause, reason:
         return
     RETRIES.labels(reason).inc()
     await announce(ports, queued)
-    log.warning("image will be retried", after_seconds=round(delay.total_seconds(), 3), detail=cause.detail, attempt=job.attempts)
+    log.warning(
+        "image will be retried",
+        after_seconds=round(delay.total_seconds(), 3),
+        detail=cause.detail,
+        attempt=job.attempts,
+    )
 
 
 async def _retry_after_outage(
-    ports: Ports, tally: Tally, recovery: Recovery, policy: ProcessPolicy, job: Job, detail: str, cause: Cause, reason: str
+    ports: Ports,
+    tally: Tally,
+    recovery: Recovery,
+    policy: ProcessPolicy,
+    job: Job,
+    detail: str,
+    cause: Cause,
+    reason: str,
 ) -> None:
-    """Doesn't use up the picture's own attempts, so this goes on for hours. `detail`: of the failure, if the job is given up."""
-    now, failure = asyncio.get_running_loop().time, Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=detail)
+    """Doesn't use up the picture's own attempts, so this goes on for hours.
+
+    `detail`: of the failure, if the job is given up.
+    """
+    now = asyncio.get_running_loop().time
+    failure = Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=detail)
     deadline = now() + policy.database_timeout.total_seconds()
     while True:
         try:
@@ -201,7 +255,10 @@ async def _retry_after_outage(
 
 
 async def _requeue_at_once(ports: Ports, job: Job) -> None:
-    """For a worker that is stopping. The next one may claim the image at once."""
+    """For a worker that is stopping.
+
+    The next one may claim the image at once.
+    """
     try:
         cause = Cause(DelayCode.WORKER_LOST, "The worker was stopped while it processed the image.")
         queued = await ports.jobs.requeue(job.id, job.fence, timedelta(0), cause, outage=True)
@@ -216,8 +273,9 @@ async def _requeue_at_once(ports: Ports, job: Job) -> None:
 async def _drop_result_of_deleted(ports: Ports, job: Job) -> None:
     """Removes the result of an attempt that ended before the row named it, if the image is deleted.
 
-    If the row is still there, it may name the result after all, because only the response to `complete` was lost. Deleting the
-    image removes the results of all attempts."""
+    If the row is still there, it may name the result after all, because only the response to `complete` was lost.
+    Deleting the image removes the results of all attempts.
+    """
     try:
         if await is_deleted(ports, job.id):
             await ports.blobs.delete(Bucket.PROCESSED, job.result_key)

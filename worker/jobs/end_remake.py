@@ -1,4 +1,7 @@
-"""End a remake: its result takes the old one's place, or the old one stays. common/domain/remake.py has the decisions."""
+"""End a remake: its result takes the old one's place, or the old one stays.
+
+common/domain/remake.py has the decisions.
+"""
 
 from contextlib import suppress
 from functools import partial
@@ -26,15 +29,18 @@ async def complete_remake(ports: Ports, tally: Tally, job: Job, result: Result, 
     try:
         await _swap_in(ports, tally, job, result, today)
     except Unreadable as error:
-        # The store has just read the new picture. Waiting for the old one without a limit would block that one's repair.
+        # The store has just read the new picture. Waiting for the old one without a limit would block that one's
+        # repair.
         raise RenderInterrupted(FailureCode.SOURCE_MISSING, error.detail) from error
 
 
 async def _swap_in(ports: Ports, tally: Tally, job: Job, result: Result, today: RenderLimits) -> None:
-    new_ids, stored = (uuid7(), uuid7()), {result.key: result}
+    new_ids = (uuid7(), uuid7())
+    stored = {result.key: result}
     result = await _checked_picture(ports, job) or result
     # The render has shown that the original is whole.
-    is_same, has_models = job.work == job.processing, parse(job.work).needs_faces
+    is_same = job.work == job.processing
+    has_models = parse(job.work).needs_faces
     may_free = is_same or await can_be_made_again(ports, job.upload, job, job.work, today, has_face_models=has_models)
     lost = None if is_same else await _lost_twin(ports, job)
 
@@ -56,7 +62,13 @@ async def _swap_in(ports: Ports, tally: Tally, job: Job, result: Result, today: 
         raise
     if await _announce(ports, edit, "completed"):
         tally.completed += 1
-        log.info("rendition remade", attempt=job.attempts, width=result.width, height=result.height, size_bytes=result.size_bytes)
+        log.info(
+            "rendition remade",
+            attempt=job.attempts,
+            width=result.width,
+            height=result.height,
+            size_bytes=result.size_bytes,
+        )
     await _delete(ports, set(stored) - (edit.result_keys if edit else set()))
 
 
@@ -65,7 +77,9 @@ async def fail_remake(ports: Ports, tally: Tally, job: Job, failure: Failure) ->
         ports, await ports.remakes.edit(job.image_id, partial(end_remake, claimed=job, failure=failure)), failure.code
     ):
         tally.failed += 1
-        log.warning("remake failed, so the old picture stays", code=failure.code, detail=failure.detail, attempt=job.attempts)
+        log.warning(
+            "remake failed, so the old picture stays", code=failure.code, detail=failure.detail, attempt=job.attempts
+        )
 
 
 async def _announce(ports: Ports, edit: ImageEdit | None, outcome: str) -> bool:
@@ -83,7 +97,10 @@ async def _lost_twin(ports: Ports, job: Job) -> Result | None:
 
 
 async def _checked_picture(ports: Ports, job: Job) -> Result | None:
-    """Returns the old result if it only seemed lost, and hides faces. A person may have checked that one."""
+    """Returns the old result if it only seemed lost, and hides faces.
+
+    A person may have checked that one.
+    """
     if job.remake and job.remake.name is None and job.result and parse(job.work).hides_faces:
         try:
             is_whole = await stored_sha256(ports, Bucket.PROCESSED, job.result.key) == job.result.sha256
@@ -113,7 +130,9 @@ async def _copy(ports: Ports, picture: Result, key: str) -> None:
 async def _check_stored(ports: Ports, key: str, size_bytes: int | None) -> None:
     """A store that loses writes must not cost the old picture."""
     if await _size_of(ports, key) != size_bytes:
-        raise RenderInterrupted(FailureCode.ATTEMPTS_EXHAUSTED, "The object store loses what is written to it. Tell the operator.")
+        raise RenderInterrupted(
+            FailureCode.ATTEMPTS_EXHAUSTED, "The object store loses what is written to it. Tell the operator."
+        )
 
 
 async def _size_of(ports: Ports, key: str) -> int | None:

@@ -1,21 +1,28 @@
-"""Whether this worker takes work. worker/watch_fitness.py runs the checks that find it out."""
+"""Whether this worker takes work.
+
+worker/watch_fitness.py runs the checks that find it out.
+"""
 
 import asyncio
 import math
 
 from worker.jobs.claim import now
 
-UNFIT_PAUSE_SECONDS, MAX_PAUSE_SECONDS = 1.0, 5.0
+UNFIT_PAUSE_SECONDS = 1.0
+MAX_PAUSE_SECONDS = 5.0
 
 
 class Fitness:
     """`is_unfit`: the worker can't use the object store or its temporary folder.
 
-    `defers_to_peers`: it is unfit while another worker is fit. So it receives and claims nothing, and only finishes its jobs."""
+    `defers_to_peers`: it is unfit while another worker is fit. So it receives and claims nothing, and only finishes its
+    jobs.
+    """
 
     def __init__(self) -> None:
         self.is_unfit = self.defers_to_peers = False
-        self.met_outage, self._deferring_changed = asyncio.Event(), asyncio.Event()
+        self.met_outage = asyncio.Event()
+        self._deferring_changed = asyncio.Event()
         self._paused_until = -math.inf
 
     @property
@@ -23,7 +30,10 @@ class Fitness:
         return now() < self._paused_until
 
     def pause_after_outage(self, seconds_per_job: float) -> None:
-        """Delays the next claim. Failing is quicker than rendering, so a backlog would flood a service that is recovering."""
+        """Delays the next claim.
+
+        Failing is quicker than rendering, so a backlog would flood a service that is recovering.
+        """
         seconds = UNFIT_PAUSE_SECONDS if self.is_unfit else min(seconds_per_job, MAX_PAUSE_SECONDS)
         self._paused_until = max(self._paused_until, now() + seconds)
         self.record_outage()
@@ -44,6 +54,9 @@ class Fitness:
             self._deferring_changed.set()
 
     def next_change(self) -> asyncio.Event:
-        """Returns an event that is set when `defers_to_peers` next changes. Only one caller can wait for it."""
+        """Returns an event that is set when `defers_to_peers` next changes.
+
+        Only one caller can wait for it.
+        """
         self._deferring_changed.clear()
         return self._deferring_changed

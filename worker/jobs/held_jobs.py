@@ -1,7 +1,7 @@
 """The jobs that a worker holds: which of them gets a process, and how many files and bytes may wait.
 
-A render can't be interrupted, and may take a minute. So a worker has a spare process. While slow pictures occupy the others, it
-renders for an owner who has none of them.
+A render can't be interrupted, and may take a minute. So a worker has a spare process. While slow pictures occupy the
+others, it renders for an owner who has none of them.
 """
 
 import asyncio
@@ -16,20 +16,27 @@ from worker.jobs.claim import Claim, NotBegun, now
 from worker.jobs.forecast import Forecast
 from worker.renders.render_slots import RenderSlots
 
-# A job that was claimed ahead is released if it then waits this long for a process. The forecast was wrong, so it isn't used for
-# a while.
+# A job that was claimed ahead is released if it then waits this long for a process. The forecast was wrong, so it isn't
+# used for a while.
 MAX_WAIT_SECONDS = 0.25
-# For each process: the files and results that may wait, and their bytes. Each process can always have one, however large.
-MAX_FILES, MAX_BYTES = 32, 32 << 20
+# For each process: the files and results that may wait, and their bytes. Each process can always have one, however
+# large.
+MAX_FILES = 32
+MAX_BYTES = 32 << 20
 
 
 class HeldJobs:
-    """Follows each job from its claim until it has ended. `unrendered` are the claims that still need a process."""
+    """Follows each job from its claim until it has ended.
+
+    `unrendered` are the claims that still need a process.
+    """
 
     def __init__(self, processes: int) -> None:
-        self.renders, self.processes = RenderSlots(processes), processes
+        self.renders = RenderSlots(processes)
+        self.processes = processes
         self.unrendered: list[Claim] = []
-        self.is_stopping, self.changed = False, asyncio.Event()
+        self.is_stopping = False
+        self.changed = asyncio.Event()
         self._forecast = Forecast(processes)
         self._claims: set[Claim] = set()
         self._result_sizes: list[int] = []
@@ -55,12 +62,18 @@ class HeldJobs:
 
     @property
     def offers_spare(self) -> bool:
-        """Whether another owner's job would get the spare process. One owner's jobs never use it, however many they are."""
+        """Whether another owner's job would get the spare process.
+
+        One owner's jobs never use it, however many they are.
+        """
         is_free = len(self.unrendered) <= self.processes or len(self.owners) == 1
         return is_free and any(each.is_slow for each in self.unrendered) and not self._is_full(spare=1)
 
     def _is_full(self, spare: int = 0) -> bool:
-        """Whether the files and results that wait have reached a limit. `spare`: 1 for a job of the spare process."""
+        """Whether the files and results that wait have reached a limit.
+
+        `spare`: 1 for a job of the spare process.
+        """
         size_bytes = sum(each.job.upload.size_bytes for each in self.unrendered) + sum(self._result_sizes)
         return len(self._claims) > self.processes + spare and self._exceeds_limits(len(self._claims), size_bytes)
 
@@ -80,14 +93,19 @@ class HeldJobs:
 
     @asynccontextmanager
     async def process(self, claim: Claim, job: Job) -> AsyncIterator[None]:
-        """Waits for a render process, and holds it for one of the claim's jobs. Raises NotBegun instead."""
+        """Waits for a render process, and holds it for one of the claim's jobs.
+
+        Raises NotBegun instead.
+        """
         if claim.fetched_at == math.inf:
             claim.record_fetch()
             self._forecast.learn_from_fetch(now() - claim.claimed_at)
         async with AsyncExitStack() as slot:
             async with self._waiting(claim):
                 await slot.enter_async_context(self.renders.slot(job.account))
-                while len(sizes := self._result_sizes) > self.processes and self._exceeds_limits(len(sizes), sum(sizes)):
+                while len(sizes := self._result_sizes) > self.processes and self._exceeds_limits(
+                    len(sizes), sum(sizes)
+                ):
                     await slot.aclose()  # gateways' requests may not need the store
                     await self.changed.wait()
                     await slot.enter_async_context(self.renders.slot(job.account))

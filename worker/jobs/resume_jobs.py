@@ -1,4 +1,7 @@
-"""End the long pauses that an outage has left behind. Without an outage, a job that keeps failing keeps its growing pauses."""
+"""End the long pauses that an outage has left behind.
+
+Without an outage, a job that keeps failing keeps its growing pauses.
+"""
 
 import asyncio
 from datetime import timedelta
@@ -25,12 +28,17 @@ class Recovery:
         self._fit_at = float("-inf")
 
     async def resume_after_outage(self, ports: Ports) -> None:
-        """Call this after each check that finds the worker fit. It asks the database only at the start and after an outage."""
+        """Call this after each check that finds the worker fit.
+
+        It asks the database only at the start and after an outage.
+        """
         clock = asyncio.get_running_loop().time
         if self._fit_at is not None and clock() - self._fit_at > OUTAGE_SECONDS:
             self._ends_at = clock() + RECOVERY_SECONDS
         try:
-            if (self._fit_at is None or clock() < self._ends_at) and await ports.upkeep.claim_chore("resume jobs", SHORT_PAUSE):
+            if (self._fit_at is None or clock() < self._ends_at) and await ports.upkeep.claim_chore(
+                "resume jobs", SHORT_PAUSE
+            ):
                 while count := await ports.dispatch.end_outage_pauses(SHORT_PAUSE, BATCH):
                     log.info("jobs resumed after an outage", jobs=count)
             self._fit_at = clock()

@@ -1,8 +1,9 @@
 """A job's way through a worker: claim, fetch, render, store, complete.
 
-A claim has a lease and a fence. If the worker dies, the lease ends and dispatch_due.py sends the job again. If it only seemed dead,
-the fence refuses its writes. So a job that is done twice does no harm. end_attempt.py says what an error in an attempt leads to.
-A remake goes the same way until its result is stored. In `_store_and_complete`, it branches off to end_remake.py.
+A claim has a lease and a fence. If the worker dies, the lease ends and dispatch_due.py sends the job again. If it only
+seemed dead, the fence refuses its writes. So a job that is done twice does no harm. end_attempt.py says what an error
+in an attempt leads to. A remake goes the same way until its result is stored. In `_store_and_complete`, it branches off
+to end_remake.py.
 """
 
 import asyncio
@@ -37,7 +38,10 @@ from worker.renders.serve_call import parse_cached
 
 
 class JobRunner:
-    """Runs all of a worker's jobs. `marks` is the worker's cache of watermarks."""
+    """Runs all of a worker's jobs.
+
+    `marks` is the worker's cache of watermarks.
+    """
 
     def __init__(
         self,
@@ -50,14 +54,20 @@ class JobRunner:
         tally: Tally,
         recovery: Recovery,
     ) -> None:
-        self._ports, self._renderer, self._policy = ports, renderer, policy
-        self._claimer, self._held = claimer, claimer.held
-        self._marks, self._tally, self._recovery = marks, tally, recovery
+        self._ports = ports
+        self._renderer = renderer
+        self._policy = policy
+        self._claimer = claimer
+        self._held = claimer.held
+        self._marks = marks
+        self._tally = tally
+        self._recovery = recovery
 
     async def run(self, message: JobMessage, on_claim: Callable[[], None] = lambda: None) -> None:
         """Claims the next jobs with their images' other waiting jobs, and makes one attempt at each.
 
-        Raises Unavailable if a job's next status can't be stored, and NotBegun at a stop."""
+        Raises Unavailable if a job's next status can't be stored, and NotBegun at a stop.
+        """
 
         async def process(claim: Claim) -> None:
             try:
@@ -124,7 +134,9 @@ class JobRunner:
     async def _replace_message(self, message: JobMessage, claims: list[Claim]) -> None:
         """Publishes a message if a process is idle while jobs wait.
 
-        A message that names job A may have claimed job B. If B had no message of its own, none is left to wake a worker for A."""
+        A message that names job A may have claimed job B. If B had no message of its own, none is left to wake a worker
+        for A.
+        """
         other_job = next((each.job for each in claims if each.job.id != message.job_id), None)
         if message is not NO_MESSAGE and other_job and message.queue and self._claimer.lacks_messages:
             with suppress(Unavailable):  # the dispatcher sends messages again, too
@@ -134,7 +146,10 @@ class JobRunner:
 
 
 async def _run_all(works: list[Coroutine[None, None, None]]) -> None:
-    """Runs all to their ends, and then raises the first error. A single one needs no task."""
+    """Runs all to their ends, and then raises the first error.
+
+    A single one needs no task.
+    """
     if len(works) == 1:
         await works[0]
     elif errors := [error for error in await asyncio.gather(*works, return_exceptions=True) if error]:
@@ -143,10 +158,16 @@ async def _run_all(works: list[Coroutine[None, None, None]]) -> None:
 
 async def _fetch(files: SourceFiles, job: Job, new_path: NewPath) -> list[Path | bytes]:
     """Returns the original, and then the job's watermarks."""
-    return [await files.source(job), *[await files.mark(job, mark_id, new_path) for mark_id in parse_cached(job.work).marks]]
+    return [
+        await files.source(job),
+        *[await files.mark(job, mark_id, new_path) for mark_id in parse_cached(job.work).marks],
+    ]
 
 
 @contextmanager
 def _own_log_and_trace(job: Job) -> Iterator[None]:
-    with about(job), span("process", "consumer", job.upload.traceparent, image_id=str(job.image_id), request_id=job.request_id):
+    with (
+        about(job),
+        span("process", "consumer", job.upload.traceparent, image_id=str(job.image_id), request_id=job.request_id),
+    ):
         yield

@@ -22,7 +22,10 @@ LONGEST_FACTOR = 10
 
 
 class SourceFiles:
-    """Small files stay in memory. The first large one makes a temporary folder."""
+    """Small files stay in memory.
+
+    The first large one makes a temporary folder.
+    """
 
     def __init__(self, ports: Ports, marks: MarkFiles) -> None:
         self._ports = ports
@@ -33,7 +36,10 @@ class SourceFiles:
         self.shared: BinaryIO | None = None
         """The pixels that the renderer has decoded once for all renditions."""
         self.unshared: list[Processing] = []
-        """The processings that will share one decoded picture. Empty once the renderer has been asked to decode it."""
+        """The processings that will share one decoded picture.
+
+        Empty once the renderer has been asked to decode it.
+        """
         self.kept_until = 0.0
         """Until then, by the event loop's clock, the decoded picture is worth keeping."""
 
@@ -44,24 +50,33 @@ class SourceFiles:
     async def source(self, job: Job) -> Path | bytes:
         """Fetches the image's file the first time.
 
-        Raises BlobNotFound, Unavailable, and RenderInterrupted if the store returns other bytes than were uploaded."""
+        Raises BlobNotFound, Unavailable, and RenderInterrupted if the store returns other bytes than were uploaded.
+        """
         if self._source is None:
             with stage("fetch"):
                 self._source = await fetch_file(self._ports, job.upload.raw_object, self._path)
         return self._source
 
     async def mark(self, job: Job, mark_id: UUID, new_path: NewPath) -> Path | bytes:
-        """Returns the file of a watermark. Checks in the database each time that the job may use it. Raises as `MarkFiles` does."""
+        """Returns the file of a watermark.
+
+        Checks in the database each time that the job may use it. Raises as `MarkFiles` does.
+        """
         if (mark := await find_mark(self._ports, job.owner, mark_id)) is None:
             self._marks.forget(str(mark_id))
             raise mark_is_gone(mark_id)
         return await self._marks.fetch(self._ports, mark.raw_object, new_path)
 
     async def share(self, renderer: Renderer, job: Job) -> None:
-        """Decodes a still picture once for all renditions. Later calls do nothing. Raises PictureRefused."""
+        """Decodes a still picture once for all renditions.
+
+        Later calls do nothing. Raises PictureRefused.
+        """
         if self.unshared and job.upload.frames == 1:
             now = asyncio.get_running_loop().time
-            began, processings, self.unshared = now(), self.unshared, []
+            began = now()
+            processings = self.unshared
+            self.unshared = []
             self.shared = await renderer.share(
                 await self.source(job), (job.upload.width, job.upload.height), processings, job.owner
             )

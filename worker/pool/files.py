@@ -1,4 +1,7 @@
-"""The files of one render. The worker opens them, because a render process can't (see sandbox.py)."""
+"""The files of one render.
+
+The worker opens them, because a render process can't (see sandbox.py).
+"""
 
 import os
 from collections.abc import Iterator, Sequence
@@ -14,7 +17,9 @@ MAX_FILES = 3 + MAX_MARKS
 
 class Files(NamedTuple):
     """`shared` has the pixels that the renditions of `source` begin from (see shared_decode.py), if there are any; it may be empty.
-    `marks`: one for each of the processing's marks. `last`: only a render process has one."""
+
+    `marks`: one for each of the processing's marks. `last`: only a render process has one.
+    """
 
     source: BinaryIO
     target: BinaryIO
@@ -34,7 +39,10 @@ class Files(NamedTuple):
         return cls(source, target, others[marks] if len(others) > marks else None, others[:marks], last)
 
     def empty_target(self) -> None:
-        """Drops what a render process has written. The next one then writes from the start."""
+        """Drops what a render process has written.
+
+        The next one then writes from the start.
+        """
         os.lseek(self.target.fileno(), 0, os.SEEK_SET)
         os.ftruncate(self.target.fileno(), 0)
 
@@ -43,7 +51,10 @@ class Files(NamedTuple):
 
 
 def size_of(file: BinaryIO) -> int:
-    """Returns the size in bytes, and goes to the start. The sandbox forbids glibc's `fstat`, which can also take a path."""
+    """Returns the size in bytes, and goes to the start.
+
+    The sandbox forbids glibc's `fstat`, which can also take a path.
+    """
     size = file.seek(0, os.SEEK_END)
     file.seek(0)
     return size
@@ -56,7 +67,10 @@ def shared_beside(source: Path) -> Path:
 
 @contextmanager
 def open_files(source: Path, target: Path, marks: Sequence[Path] = ()) -> Iterator[Files]:
-    """For a render in this process, without the pool. Removes the target again if the body raises. Raises OSError."""
+    """For a render in this process, without the pool.
+
+    Removes the target again if the body raises. Raises OSError.
+    """
     shared = shared_beside(source)
     try:
         with (

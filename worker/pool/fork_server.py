@@ -1,7 +1,10 @@
-"""What runs in the fork server. It loads the decoders, and forks all of a worker's render processes.
+"""What runs in the fork server.
 
-It never reads from a render process's socket, so it sees nobody's picture, and each process starts without any. It has no threads,
-which would make forking unsafe. It never waits for a render process that still runs, because all others would wait too.
+It loads the decoders, and forks all of a worker's render processes.
+
+It never reads from a render process's socket, so it sees nobody's picture, and each process starts without any. It has
+no threads, which would make forking unsafe. It never waits for a render process that still runs, because all others
+would wait too.
 """
 
 import errno
@@ -23,12 +26,16 @@ from common.formats import Format
 from worker.pool.render_process import keep_freed_memory, release_freed_memory, respond, serve_renders
 from worker.pool.sandbox import Sandbox
 
-# A request is the worker's number for a render process. If it brings a socket, the process is forked. Otherwise it is killed.
+# A request is the worker's number for a render process. If it brings a socket, the process is forked. Otherwise it is
+# killed.
 REQUEST = struct.Struct("Q")
 
 
 class _Forked(NamedTuple):
-    """`ended` is a pipe that nothing is written to. It becomes readable when the process ends."""
+    """`ended` is a pipe that nothing is written to.
+
+    It becomes readable when the process ends.
+    """
 
     pid: int
     channel: int
@@ -36,9 +43,13 @@ class _Forked(NamedTuple):
 
 
 def serve_forks(module: str, fonts_folder: str | None = None, models_folder: str | None = None) -> None:
-    """Runs the fork server until the worker ends. `module` has the render function.
+    """Runs the fork server until the worker ends.
 
-    The worker's requests come on standard input, which is a socket. A render process's exit code is the last of its responses."""
+    `module` has the render function.
+
+    The worker's requests come on standard input, which is a socket. A render process's exit code is the last of its
+    responses.
+    """
     os.closerange(3, 1 << 16)  # uvloop leaves a second copy of the socket open
     keep_freed_memory()
     gc.disable()  # nearly all objects that the imports create stay alive
@@ -88,7 +99,8 @@ class _ForkLoop:
         return bool(number)
 
     def _fork(self, number: bytes, channel: int) -> None:
-        server, (ended, alive) = os.getpid(), os.pipe()
+        server = os.getpid()
+        (ended, alive) = os.pipe()
         try:
             if not (pid := os.fork()):
                 self._become_render_process(server, channel, ended)
@@ -100,7 +112,10 @@ class _ForkLoop:
         self._forked[number] = _Forked(pid, channel, ended)
 
     def _become_render_process(self, server: int, channel: int, ended: int) -> None:
-        """Never returns. With the server's sockets, the process could take other owners' pictures."""
+        """Never returns.
+
+        With the server's sockets, the process could take other owners' pictures.
+        """
         try:
             self._worker.close()
             os.close(ended)
@@ -126,10 +141,18 @@ def _report_end(channel: int, exit_code: int) -> None:
 
 
 def _load_decoders() -> None:
-    """Imports all that a render may need, which it can't do in the sandbox. numpy's threads for linear algebra would take more
-    memory than all else, and are never used."""
+    """Imports all that a render may need, which it can't do in the sandbox.
+
+    numpy's threads for linear algebra would take more memory than all else, and are never used.
+    """
     os.environ["OPENBLAS_NUM_THREADS"] = "1"
-    for name in ("worker.imaging.rendering", "PIL.WebPImagePlugin", "encodings.ascii", "encodings.latin_1", "encodings.utf_16_be"):
+    for name in (
+        "worker.imaging.rendering",
+        "PIL.WebPImagePlugin",
+        "encodings.ascii",
+        "encodings.latin_1",
+        "encodings.utf_16_be",
+    ):
         import_module(name)
     for traits in (kind.traits for kind in Format):
         if not traits.optional_package or find_spec(traits.optional_package):

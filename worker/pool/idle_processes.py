@@ -1,7 +1,8 @@
 """Keeps idle render processes for their owners' next pictures, because a new process costs more than a small picture.
 
-A worker has memory for a full-sized process in each of its slots. The most recently used idle processes occupy the slots in which
-nothing renders. All others share a bound on memory, and those whose owners have rendered least of late end first.
+A worker has memory for a full-sized process in each of its slots. The most recently used idle processes occupy the
+slots in which nothing renders. All others share a bound on memory, and those whose owners have rendered least of late
+end first.
 """
 
 import asyncio
@@ -56,7 +57,10 @@ class IdleProcesses:
         self._until_halving = HALF_LIFE_RENDERS
 
     def take(self, owner: str | None) -> RenderProcess | None:
-        """Returns the owner's most recently used process. If there is none, or no owner, ends others for a new one if needed."""
+        """Returns the owner's most recently used process.
+
+        If there is none, or no owner, ends others for a new one if needed.
+        """
         self._free_slots -= 1
         found = next((each for each in self._idle if each.process.owner == owner), None)
         if found:
@@ -88,8 +92,12 @@ class IdleProcesses:
             self._renders = Counter({name: count // 2 for name, count in self._renders.items() if count > 1})
 
     def _outside_slots(self) -> list[_Idle]:
-        """The busiest owners' come first, and among equals the most recently used. An owner's nth process counts an nth."""
-        seen, worth = dict[str, int](), dict[_Idle, float]()
+        """The busiest owners' come first, and among equals the most recently used.
+
+        An owner's nth process counts an nth.
+        """
+        seen = dict[str, int]()
+        worth = dict[_Idle, float]()
         for each in self._idle:
             owner = each.process.owner
             seen[owner] = seen.get(owner, 0) + 1

@@ -21,13 +21,16 @@ SYSTEM_FOLDERS = (
 )
 # By their modules.
 _PACKAGES = {"resvg": abilities.RESVG, "pypdfium2_raw": abilities.PDFIUM} | {
-    module: abilities.of_extra(kind.traits.opt_in or kind.label) for kind in Format if (module := kind.traits.optional_package)
+    module: abilities.of_extra(kind.traits.opt_in or kind.label)
+    for kind in Format
+    if (module := kind.traits.optional_package)
 }
 
 
 def font_paths(folders: Iterable[str]) -> Iterator[str]:
     for folder in folders:
-        for parent, _, names in sorted(os.walk(os.path.expanduser(folder))):  # noqa: PTH111  # Path raises without a home
+        # Path raises without a home
+        for parent, _, names in sorted(os.walk(os.path.expanduser(folder))):  # noqa: PTH111
             paths = (f"{parent}/{name}" for name in sorted(names) if name.lower().endswith(_SUFFIXES))
             yield from filter(os.path.isfile, paths)
 

@@ -1,4 +1,7 @@
-"""The picture that a render process decoded last. worker/imaging/shared_decode.py decides which pictures are worth keeping."""
+"""The picture that a render process decoded last.
+
+worker/imaging/shared_decode.py decides which pictures are worth keeping.
+"""
 
 from collections.abc import Callable
 from typing import Any, TypeVar
@@ -7,16 +10,22 @@ _Picture = TypeVar("_Picture")
 
 
 class LastPicture:
-    """Holds at most one picture, with its file. Comparing files is exact, and faster than hashing them."""
+    """Holds at most one picture, with its file.
+
+    Comparing files is exact, and faster than hashing them.
+    """
 
     def __init__(self) -> None:
         self._kept: tuple[bytes, bool, Any] | None = None
         self._is_used = False
 
     def decoded(self, data: bytes, decode: Callable[[], _Picture], *, is_p3: bool) -> _Picture:
-        """Returns the kept picture if it has this file and gamut, and otherwise calls `decode`. Nobody may change the picture.
+        """Returns the kept picture if it has this file and gamut, and otherwise calls `decode`.
 
-        Only a render's first picture is kept, because the render holds that one in memory anyway."""
+        Nobody may change the picture.
+
+        Only a render's first picture is kept, because the render holds that one in memory anyway.
+        """
         if self._kept and self._kept[:2] == (data, is_p3):
             picture: _Picture = self._kept[2]
         elif self._is_used:
@@ -24,7 +33,8 @@ class LastPicture:
         else:
             self.forget()  # before there is another one
             picture = decode()
-        self._kept, self._is_used = (data, is_p3, picture), True
+        self._kept = (data, is_p3, picture)
+        self._is_used = True
         return picture
 
     def end_render(self) -> None:

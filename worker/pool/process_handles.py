@@ -23,8 +23,11 @@ START_SECONDS = 60
 STOP_SECONDS = 5
 # Children get only the environment variables that begin like this.
 INHERITED = ("PYTHON", "PILLOW_", "LD_", "DYLD_", "MALLOC_", "LANG", "LC_")
-# From Python 3.15 on, Pillow and the standard library import some modules only at their first use. The sandbox would forbid that.
-_IMPORT_EAGERLY = "import sys; hasattr(sys, 'set_lazy_imports_filter') and sys.set_lazy_imports_filter(lambda *_: False)"
+# From Python 3.15 on, Pillow and the standard library import some modules only at their first use. The sandbox would
+# forbid that.
+_IMPORT_EAGERLY = (
+    "import sys; hasattr(sys, 'set_lazy_imports_filter') and sys.set_lazy_imports_filter(lambda *_: False)"
+)
 
 
 class ForkServer:
@@ -40,7 +43,10 @@ class ForkServer:
 
     @classmethod
     async def start(cls, module: str, fonts_dir: Path | None, models_dir: Path | None = None) -> Self:
-        """Doesn't wait until it has loaded the decoders and `module`. Raises Unavailable."""
+        """Doesn't wait until it has loaded the decoders and `module`.
+
+        Raises Unavailable.
+        """
         environment = {name: value for name, value in os.environ.items() if name.startswith(INHERITED)}
         environment["PYTHONPATH"] = os.pathsep.join(sys.path)
         # Blocks of up to a kilobyte would go into a cache that doesn't overwrite them (see `keep_freed_memory`).
@@ -69,10 +75,14 @@ class ForkServer:
         return self._is_killed or self._process.returncode is not None
 
     def fork(self, channel: socket.socket) -> int:
-        """Asks for a render process that serves `channel`, and returns its number. If the server is lost, nobody serves it.
+        """Asks for a render process that serves `channel`, and returns its number.
 
-        This side's copy of `channel` stays open until `close_passed`, or until the process or the server ends. macOS may destroy a
-        socket that its sender closes before it has arrived. Python's multiprocessing waits for the same reason (bpo-14669)."""
+        If the server is lost, nobody serves it.
+
+        This side's copy of `channel` stays open until `close_passed`, or until the process or the server ends. macOS
+        may destroy a socket that its sender closes before it has arrived. Python's multiprocessing waits for the same
+        reason (bpo-14669).
+        """
         number = next(self._numbers)
         self._passed[number] = channel
         try:
@@ -109,7 +119,10 @@ class ForkServer:
                 self._process.kill()
 
     async def stop(self) -> None:
-        """The server ends its render processes first. If it doesn't end in time, it is killed."""
+        """The server ends its render processes first.
+
+        If it doesn't end in time, it is killed.
+        """
         self._requests.close()
         with suppress(TimeoutError):
             await asyncio.wait_for(self._process.wait(), STOP_SECONDS)
@@ -162,7 +175,8 @@ class RenderProcess:
     async def response(self, seconds: float) -> Outcome | int:
         """Returns the next response, or the exit code if the process has ended.
 
-        Raises TimeoutError, and EOFError if the process has ended with its fork server."""
+        Raises TimeoutError, and EOFError if the process has ended with its fork server.
+        """
         line = await self._line(seconds)
         if line.startswith(OUTGROWN):
             CHILDREN_OUTGROWN.inc()

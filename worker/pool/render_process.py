@@ -1,6 +1,9 @@
-"""What runs in a render process. It is apart from renderer.py so that the fork server imports little and starts fast.
+"""What runs in a render process.
 
-The worker sends each ChildRequest with its open files. The responses are lines of JSON, because the worker doesn't trust them.
+It is apart from renderer.py so that the fork server imports little and starts fast.
+
+The worker sends each ChildRequest with its open files. The responses are lines of JSON, because the worker doesn't
+trust them.
 """
 
 import ctypes
@@ -28,8 +31,8 @@ from worker.pool.files import MAX_FILES, Files
 from worker.pool.last_picture import LastPicture
 from worker.pool.sandbox import Sandbox
 
-# Takes the files, the canonical text of the processing and the limits. Returns what it wrote to the target, or None if that isn't a
-# result, or a page's measures. It also gets `is_quick` and `leeway`, if they are set.
+# Takes the files, the canonical text of the processing and the limits. Returns what it wrote to the target, or None if
+# that isn't a result, or a page's measures. It also gets `is_quick` and `leeway`, if they are set.
 RenderFunction = Callable[Concatenate[Files, str, Limits, ...], Rendered | Measured | None]
 
 # The maximum size of a request or a response.
@@ -46,15 +49,20 @@ _TRACEBACK_CHARACTERS = 8000
 _SUMMARY_CHARACTERS = 500
 _PR_SET_PDEATHSIG = 1
 # Source: mallopt(3).
-_M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD, _M_PERTURB = -1, -3, -6
+_M_TRIM_THRESHOLD = -1
+_M_MMAP_THRESHOLD = -3
+_M_PERTURB = -6
 _GLIBC = ctypes.CDLL(None) if hasattr(ctypes.CDLL(None), "mallopt") else None
 
 
 class ChildRequest(NamedTuple):
-    """What the worker asks of a render process. `function` names a RenderFunction, as `module:name`, which gets `keywords` too.
+    """What the worker asks of a render process.
 
-    If the render takes more than `cpu_seconds` of CPU time, SIGPROF ends the process, even in the middle of C code. The render may
-    take `more_bytes` of memory, in addition to up to `resident_bytes` that earlier ones left there."""
+    `function` names a RenderFunction, as `module:name`, which gets `keywords` too.
+
+    If the render takes more than `cpu_seconds` of CPU time, SIGPROF ends the process, even in the middle of C code. The
+    render may take `more_bytes` of memory, in addition to up to `resident_bytes` that earlier ones left there.
+    """
 
     mark_count: int
     function: str
@@ -88,12 +96,14 @@ class PluginFault:
 
 
 Outcome = Rendered | Measured | None | Failure | DiskFull | PluginFault | str
-"""A child's response: the function's result, why the picture is refused, that the disk is full, a plugin's mistake, or the
-traceback of an error in this program."""
+"""A child's response: the function's result, why the picture is refused, that the disk is full, a plugin's mistake, or the traceback of an error in this program."""
 
 
 def memory_bytes() -> tuple[int, int]:
-    """Returns how much address space and how much memory this process has. Works on Linux only."""
+    """Returns how much address space and how much memory this process has.
+
+    Works on Linux only.
+    """
     address_space, resident = os.pread(_statm(os.getpid()), 100, 0).split()[:2]
     return int(address_space) * resource.getpagesize(), int(resident) * resource.getpagesize()
 
@@ -137,9 +147,12 @@ def _traceback() -> str:
 
 
 def _release_memory(last: LastPicture, resident_bytes: int) -> bool:
-    """Releases the memory that this process has freed, if it has more than `resident_bytes`. Returns whether it had.
+    """Releases the memory that this process has freed, if it has more than `resident_bytes`.
 
-    The last picture stays only if it takes nothing from the next render's limit (see `_limit_memory`)."""
+    Returns whether it had.
+
+    The last picture stays only if it takes nothing from the next render's limit (see `_limit_memory`).
+    """
     if sys.platform != "linux":
         return False
     address_space, resident = memory_bytes()
@@ -157,8 +170,11 @@ def release_freed_memory() -> None:
 
 
 def serve_renders(server: int, channel: socket.socket, sandbox: Sandbox) -> NoReturn:
-    """Sends this process's id. Then responds twice to each request: when it begins, with whether this process is in the sandbox,
-    and then with its outcome."""
+    """Sends this process's id.
+
+    Then responds twice to each request: when it begins, with whether this process is in the sandbox, and then with its
+    outcome.
+    """
     try:
         _die_with(server)
         _quieten_decoders()
@@ -191,7 +207,10 @@ def respond(channel: int, response: Outcome | int, mark: bytes = b"") -> None:
 
 
 def _die_with(parent: int) -> None:
-    """Ends this process if its parent is killed. On other systems than Linux, it ends when it next looks for work."""
+    """Ends this process if its parent is killed.
+
+    On other systems than Linux, it ends when it next looks for work.
+    """
     if sys.platform == "linux":
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
     if os.getppid() != parent:
@@ -199,10 +218,14 @@ def _die_with(parent: int) -> None:
 
 
 def keep_freed_memory() -> None:
-    """Keeps a picture's memory for the next one. By default glibc releases it at once, and the kernel clears it again, page by
-    page. Blocks that are larger than most pictures need still go back. Without glibc this does nothing.
+    """Keeps a picture's memory for the next one.
 
-    glibc overwrites what it keeps, so that nobody sees an earlier picture if a decoder ever leaves part of one unwritten."""
+    By default glibc releases it at once, and the kernel clears it again, page by page. Blocks that are larger than most
+    pictures need still go back. Without glibc this does nothing.
+
+    glibc overwrites what it keeps, so that nobody sees an earlier picture if a decoder ever leaves part of one
+    unwritten.
+    """
     if _GLIBC is not None:
         _GLIBC.mallopt(_M_MMAP_THRESHOLD, 64 << 20)
         _GLIBC.mallopt(_M_TRIM_THRESHOLD, 128 << 20)
@@ -210,7 +233,10 @@ def keep_freed_memory() -> None:
 
 
 def _quieten_decoders() -> None:
-    """Keeps what C and Rust code writes about damaged files out of the log. Errors come back as values."""
+    """Keeps what C and Rust code writes about damaged files out of the log.
+
+    Errors come back as values.
+    """
     nowhere = os.open(os.devnull, os.O_WRONLY)
     for output in (1, 2):
         os.dup2(nowhere, output)
@@ -223,10 +249,13 @@ def _first_address_space() -> int:
 
 
 def _limit_memory(more_bytes: int, resident_bytes: int) -> None:
-    """Limits the address space to `more_bytes` more than this process has now. Systems other than Linux count differently.
+    """Limits the address space to `more_bytes` more than this process has now.
 
-    Earlier growth counts only up to `resident_bytes`. The heap keeps all addresses below its highest block, so crafted pictures
-    could otherwise raise the limit step by step."""
+    Systems other than Linux count differently.
+
+    Earlier growth counts only up to `resident_bytes`. The heap keeps all addresses below its highest block, so crafted
+    pictures could otherwise raise the limit step by step.
+    """
     if sys.platform == "linux":
         _, hard_limit = resource.getrlimit(resource.RLIMIT_AS)
         limit = min(memory_bytes()[0], _first_address_space() + resident_bytes) + more_bytes

@@ -1,12 +1,15 @@
-"""Renders in child processes, each with a limit of CPU time and memory. A picture that goes over a limit fails for good.
+"""Renders in child processes, each with a limit of CPU time and memory.
 
-- A child renders for one owner only, and has none of the worker's secrets. So a decoder that reads beyond its memory finds nothing
-  of anybody else. One fork server forks all children (fork_server.py), and idle ones wait for their owners (idle_processes.py).
+A picture that goes over a limit fails for good.
+
+- A child renders for one owner only, and has none of the worker's secrets. So a decoder that reads beyond its memory
+  finds nothing of anybody else. One fork server forks all children (fork_server.py), and idle ones wait for their
+  owners (idle_processes.py).
 - On Linux, a child is in a sandbox, and the worker checks its responses. So a decoder that is taken over can't read
   others' pictures either.
 - If a child hangs or crashes, only the picture that it rendered loses an attempt. If the fork server ends, none does.
-- If a child is killed, as when the container's memory runs out, its render is repeated with no other child beside it. The picture
-  loses an attempt only if that child is killed too.
+- If a child is killed, as when the container's memory runs out, its render is repeated with no other child beside it.
+  The picture loses an attempt only if that child is killed too.
 - No child outlives the worker. A signal to the worker's process group doesn't end what is being rendered.
 - A child that keeps too much memory after a picture releases it.
 
@@ -51,9 +54,11 @@ SHARE = "worker.imaging.shared_decode:share"
 MEASURE = "worker.imaging.opening:measure"
 # A render may meet a dead idle process, and then a dead fork server, before it gets a new one.
 _MAX_PROCESSES_PER_RENDER = 3
-# `render_seconds` limits CPU time. A render takes longer on a busy machine, but if it takes this many times as long, it hangs.
+# `render_seconds` limits CPU time. A render takes longer on a busy machine, but if it takes this many times as long, it
+# hangs.
 HANG_FACTOR = 10
-# resvg and PDFium abort when they get no memory. The sandbox lets no process send a signal, so there `abort` ends with another.
+# resvg and PDFium abort when they get no memory. The sandbox lets no process send a signal, so there `abort` ends with
+# another.
 _ABORTS = (signal.SIGABRT, signal.SIGSEGV, signal.SIGTRAP, signal.SIGILL)
 
 
@@ -62,14 +67,20 @@ class _ProcessLost(Exception):
 
 
 class _ProcessKilled(Exception):
-    """A render process got SIGKILL, which the kernel sends when memory runs out. Other processes may have taken that memory."""
+    """A render process got SIGKILL, which the kernel sends when memory runs out.
+
+    Other processes may have taken that memory.
+    """
 
 
 class RenderPool:
-    """A Renderer. Leaving its context ends what is still being rendered.
+    """A Renderer.
 
-    `render` is a function of a module, or its name as `module:name`. `is_sandboxed` says whether every child that has rendered so
-    far was in the sandbox, and `has_face_models` whether the fork server has loaded them."""
+    Leaving its context ends what is still being rendered.
+
+    `render` is a function of a module, or its name as `module:name`. `is_sandboxed` says whether every child that has
+    rendered so far was in the sandbox, and `has_face_models` whether the fork server has loaded them.
+    """
 
     def __init__(self, settings: Settings, render: RenderFunction | str = RENDER, spare_processes: int = 0) -> None:
         self._settings = settings
@@ -133,13 +144,18 @@ class RenderPool:
             raise crashed()
         return measured
 
-    async def share(self, source: Path | bytes, size: Size, requested: Sequence[Processing], owner: str) -> BinaryIO | None:
+    async def share(
+        self, source: Path | bytes, size: Size, requested: Sequence[Processing], owner: str
+    ) -> BinaryIO | None:
         shared = shared_processing(size, requested)
         if shared is None:
             return None
         width, height = shared.leading_resize.size_after(size) if shared.leading_resize else size
         try:
-            with open_source(source) as reading, unnamed_file(width * height * (4 if shared.needs_colours else 1)) as pixels:
+            with (
+                open_source(source) as reading,
+                unnamed_file(width * height * (4 if shared.needs_colours else 1)) as pixels,
+            ):
                 await self._run(SHARE, Files(reading, pixels), shared, owner)
                 return read_only(pixels)
         except (Unavailable, RenderFailed, OSError) as error:
@@ -173,7 +189,13 @@ class RenderPool:
                 return rendered
 
     async def _outcome(
-        self, function: str, files: Files, processing: Processing, owner: str, cpu_seconds: float, how: dict[str, object]
+        self,
+        function: str,
+        files: Files,
+        processing: Processing,
+        owner: str,
+        cpu_seconds: float,
+        how: dict[str, object],
     ) -> Outcome:
         """Raises RenderFailed if the child ends, and Unavailable if none begins or the fork server ends again and again."""
         settings = self._settings
@@ -193,7 +215,9 @@ class RenderPool:
                     await self._require_face_models()
                 return await self._outcome_for(owner, request, files, cpu_seconds)
         except _ProcessKilled:
-            log.warning("render process killed, probably for lack of memory; trying again alone", memory_bytes=usable_bytes())
+            log.warning(
+                "render process killed, probably for lack of memory; trying again alone", memory_bytes=usable_bytes()
+            )
         try:
             async with self._occupy(self._slots):
                 self._idle.end_all()
@@ -203,7 +227,10 @@ class RenderPool:
 
     @asynccontextmanager
     async def _occupy(self, slots: int) -> AsyncIterator[None]:
-        """Holds so many slots. Callers get them in order, so one that needs all neither starves nor deadlocks with another."""
+        """Holds so many slots.
+
+        Callers get them in order, so one that needs all neither starves nor deadlocks with another.
+        """
         with ExitStack() as held:
             async with self._next_in_queue:
                 for _ in range(slots):
@@ -248,7 +275,8 @@ class RenderPool:
     async def _process_for(self, owner: str, *, is_new: bool) -> AsyncIterator[RenderProcess]:
         """Ends the process if the body raises."""
         await self._replace_lost_server()
-        process, kept = self._idle.take(None if is_new else owner), None
+        process = self._idle.take(None if is_new else owner)
+        kept = None
         try:
             CHILDREN_USED.labels("reused" if process else "new").inc()
             process = process or RenderProcess(self._server, owner)
@@ -262,7 +290,9 @@ class RenderPool:
 
     async def _start_server(self) -> ForkServer:
         settings = self._settings
-        self._installed = fonts_and_packages(settings.fonts_dir) + [abilities.of_plugin(name) for name in plugin_names()]
+        self._installed = fonts_and_packages(settings.fonts_dir) + [
+            abilities.of_plugin(name) for name in plugin_names()
+        ]
         self.has_face_models = are_installed(settings.models_dir)
         models_dir = settings.models_dir if self.has_face_models else None
         return await ForkServer.start(self._render.partition(":")[0], settings.fonts_dir, models_dir)
@@ -272,7 +302,8 @@ class RenderPool:
 
         If they were installed meanwhile, a new fork server loads them.
 
-        The renders that end with the old one are repeated, and lose no attempt."""
+        The renders that end with the old one are repeated, and lose no attempt.
+        """
         async with self._restarting:
             if self.has_face_models:
                 return
@@ -309,17 +340,20 @@ class RenderPool:
             detail = "This page of the PDF takes more memory than a picture may have, or is damaged. Ask for a smaller picture."
             return PictureRefused(FailureCode.MEMORY_LIMIT, detail)
         if Format.SVG in kinds:
-            detail = (
-                "Drawing this SVG takes more memory than a picture may have. Simplify its filters, or ask for a smaller picture."
-            )
+            detail = "Drawing this SVG takes more memory than a picture may have. Simplify its filters, or ask for a smaller picture."
             return PictureRefused(FailureCode.MEMORY_LIMIT, detail)
         return crashed()
 
 
 def _out_of_memory() -> RenderInterrupted:
-    """Logs that a render doesn't fit, and returns its error. It isn't final, because another worker may have more memory."""
+    """Logs that a render doesn't fit, and returns its error.
+
+    It isn't final, because another worker may have more memory.
+    """
     size = usable_bytes()
-    log.error("render process killed although it ran alone; give the container or machine more memory", memory_bytes=size)
+    log.error(
+        "render process killed although it ran alone; give the container or machine more memory", memory_bytes=size
+    )
     detail = (
         f"Memory ran out while rendering this picture: the service's container or machine has {size >> 20} MiB. "
         "Send a smaller picture, or ask the operator for more memory."
@@ -328,7 +362,10 @@ def _out_of_memory() -> RenderInterrupted:
 
 
 def _plugin_failed(fault: PluginFault, processing: Processing) -> RenderInterrupted:
-    """Logs a plugin's bug, and returns its error. Users don't see the plugin's message, which may reveal details of the machine."""
+    """Logs a plugin's bug, and returns its error.
+
+    Users don't see the plugin's message, which may reveal details of the machine.
+    """
     step = next((each for each in processing.steps if isinstance(each, PluginStep) and each.name == fault.step), None)
     if step is None:
         return crashed()

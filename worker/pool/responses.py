@@ -27,7 +27,9 @@ _PIECE_BYTES = 1 << 17
 
 
 def crashed() -> RenderInterrupted:
-    return RenderInterrupted(FailureCode.ATTEMPTS_EXHAUSTED, "The renderer crashed on this picture. Try it in another format.")
+    return RenderInterrupted(
+        FailureCode.ATTEMPTS_EXHAUSTED, "The renderer crashed on this picture. Try it in another format."
+    )
 
 
 def parse_response(line: bytes) -> Outcome | int:
@@ -60,10 +62,13 @@ def _is_harmless(rendered: Rendered) -> bool:
 
 
 async def take_result(rendered: Rendered, written: BinaryIO, target: Path | ResultBuffer, max_bytes: int) -> Rendered:
-    """Puts a copy of `written` into the target, and returns its true size and hash. The render process can't change the copy. If
-    a file grew while it is stored, the object store would take the rest for another request.
+    """Puts a copy of `written` into the target, and returns its true size and hash.
 
-    Raises RenderInterrupted if it is empty or too long, and OSError."""
+    The render process can't change the copy. If a file grew while it is stored, the object store would take the rest
+    for another request.
+
+    Raises RenderInterrupted if it is empty or too long, and OSError.
+    """
     size_bytes = os.fstat(written.fileno()).st_size
     if not 0 < size_bytes <= max_bytes:
         raise crashed()
@@ -74,7 +79,8 @@ async def take_result(rendered: Rendered, written: BinaryIO, target: Path | Resu
         target.content = path = target.new_path()  # noqa: ASYNC240 - it makes a temporary folder at most
     else:
         path = target
-    # A cancelled render closes `written` while the thread still copies, and another picture may get the same descriptor.
+    # A cancelled render closes `written` while the thread still copies, and another picture may get the same
+    # descriptor.
     copy = partial(_copy, os.fdopen(os.dup(written.fileno()), "rb"), size_bytes, path)
     sha256 = copy() if size_bytes <= _PIECE_BYTES else await asyncio.to_thread(copy)
     return replace(rendered, size_bytes=size_bytes, sha256=sha256)

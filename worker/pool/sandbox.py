@@ -1,7 +1,7 @@
 """The sandbox of a render process: a seccomp filter that lets it compute, and use the files that it was given.
 
-It can't open a file, use the network, start a program, or reach another process. So somebody who takes a decoder over gets only
-their own pictures. It can't import a module either: the fork server loads all that a render needs.
+It can't open a file, use the network, start a program, or reach another process. So somebody who takes a decoder over
+gets only their own pictures. It can't import a module either: the fork server loads all that a render needs.
 
 This needs Linux and libseccomp. Source: seccomp_rule_add(3), seccomp_export_bpf(3), seccomp(2).
 """
@@ -25,17 +25,27 @@ _ALLOWED = """
     getpid gettid getrandom getrusage getrlimit ugetrlimit setrlimit
 """
 
-_ALLOW, _FAIL = 0x7FFF0000, 0x00050000
+_ALLOW = 0x7FFF0000
+_FAIL = 0x00050000
 _MASKED_EQUAL = 7
-_CLONE_THREAD, _F_DUPFD_CLOEXEC, _ALL_BITS = 0x10000, 1030, 0xFFFFFFFF
-_PR_SET_SECCOMP, _PR_SET_NO_NEW_PRIVS, _MODE_FILTER = 22, 38, 2
+_CLONE_THREAD = 0x10000
+_F_DUPFD_CLOEXEC = 1030
+_ALL_BITS = 0xFFFFFFFF
+_PR_SET_SECCOMP = 22
+_PR_SET_NO_NEW_PRIVS = 38
+_MODE_FILTER = 2
 _INSTRUCTION_BYTES = 8
 
 
 class _Condition(ctypes.Structure):
     """The argument with this number, masked, must have this value."""
 
-    _fields_ = (("argument", ctypes.c_uint), ("operator", ctypes.c_int), ("mask", ctypes.c_uint64), ("value", ctypes.c_uint64))
+    _fields_ = (
+        ("argument", ctypes.c_uint),
+        ("operator", ctypes.c_int),
+        ("mask", ctypes.c_uint64),
+        ("value", ctypes.c_uint64),
+    )
 
 
 class Sandbox:
@@ -51,7 +61,10 @@ class Sandbox:
             self._program = struct.pack("HP", len(self._code) // _INSTRUCTION_BYTES, address)  # a sock_fprog
 
     def enter(self) -> bool:
-        """Confines this process for good. Returns False if this system can't, as when it emulates another processor."""
+        """Confines this process for good.
+
+        Returns False if this system can't, as when it emulates another processor.
+        """
         return (
             bool(self._code)
             and self._prctl(_PR_SET_NO_NEW_PRIVS, 1, None, 0, 0) == 0
@@ -60,7 +73,10 @@ class Sandbox:
 
 
 def try_sandbox() -> NoReturn:
-    """Enters the sandbox, and ends this process. The exit code is 0 only if the sandbox then refused to open a file."""
+    """Enters the sandbox, and ends this process.
+
+    The exit code is 0 only if the sandbox then refused to open a file.
+    """
     Sandbox().enter()
     try:
         os.open(os.devnull, os.O_RDONLY)
@@ -70,12 +86,16 @@ def try_sandbox() -> NoReturn:
 
 
 def _compile_filter(library: ctypes.CDLL) -> bytes:
-    """Returns nothing if that fails. `seccomp_load` would compile the filter again in each render process."""
+    """Returns nothing if that fails.
+
+    `seccomp_load` would compile the filter again in each render process.
+    """
     library.seccomp_init.restype = ctypes.c_void_p
     context = ctypes.c_void_p(library.seccomp_init(_FAIL | errno.EPERM))
     rules: list[tuple[str, int, _Condition | None]] = [(name, _ALLOW, None) for name in _ALLOWED.split()]
     rules += [
-        # Threads, but no processes. A filter can't see the flags of clone3, and with this error glibc uses clone instead.
+        # Threads, but no processes. A filter can't see the flags of clone3, and with this error glibc uses clone
+        # instead.
         ("clone", _ALLOW, _Condition(0, _MASKED_EQUAL, _CLONE_THREAD, _CLONE_THREAD)),
         ("clone3", _FAIL | errno.ENOSYS, None),
         # Only its own limits.

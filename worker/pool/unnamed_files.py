@@ -1,4 +1,7 @@
-"""Opens the files that a render process reads and writes. Small files are anonymous, and stay in memory."""
+"""Opens the files that a render process reads and writes.
+
+Small files are anonymous, and stay in memory.
+"""
 
 import os
 import sys
@@ -13,7 +16,10 @@ from common.ports.renderer import ResultBuffer
 
 
 def unnamed_file(expected_bytes: int = 0) -> BinaryIO:
-    """Returns an empty file. It is in memory if it will be small and the system has memfd_create(2). Raises OSError."""
+    """Returns an empty file.
+
+    It is in memory if it will be small and the system has memfd_create(2). Raises OSError.
+    """
     if expected_bytes <= IN_MEMORY_BYTES and hasattr(os, "memfd_create"):
         return os.fdopen(os.memfd_create("picture"), "r+b")
     return tempfile.TemporaryFile()
@@ -21,7 +27,10 @@ def unnamed_file(expected_bytes: int = 0) -> BinaryIO:
 
 @contextmanager
 def open_source(content: Path | bytes) -> Iterator[BinaryIO]:
-    """A render process can't change `content`: it gets a read-only file, or a copy for this render alone. Raises OSError."""
+    """A render process can't change `content`: it gets a read-only file, or a copy for this render alone.
+
+    Raises OSError.
+    """
     if isinstance(content, Path):
         with content.open("rb") as file:
             yield file
@@ -34,7 +43,10 @@ def open_source(content: Path | bytes) -> Iterator[BinaryIO]:
 
 @contextmanager
 def open_target(target: Path | ResultBuffer) -> Iterator[BinaryIO]:
-    """Removes the target again if the body raises. Raises OSError."""
+    """Removes the target again if the body raises.
+
+    Raises OSError.
+    """
     try:
         with target.open("w+b") if isinstance(target, Path) else unnamed_file() as file:
             yield file
@@ -45,8 +57,10 @@ def open_target(target: Path | ResultBuffer) -> Iterator[BinaryIO]:
 
 
 def read_only(file: BinaryIO) -> BinaryIO:
-    """Opens an unnamed file again, so that render processes can only read it. Other systems than Linux can't do that, but they
-    have no sandbox either. Raises OSError."""
+    """Opens an unnamed file again, so that render processes can only read it.
+
+    Other systems than Linux can't do that, but they have no sandbox either. Raises OSError.
+    """
     if sys.platform == "linux":
         return Path(f"/proc/self/fd/{file.fileno()}").open("rb")
     return os.fdopen(os.dup(file.fileno()), "rb")

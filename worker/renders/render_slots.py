@@ -11,9 +11,12 @@ from common.domain.report import AVERAGE_SECONDS
 
 
 class RenderSlots:
-    """Has `count` slots, and a spare one for an owner who has no other. Unsigned work doesn't count against its owner's other work.
+    """Has `count` slots, and a spare one for an owner who has no other.
 
-    A free slot goes to the waiting account that has fewest. Ties are served round-robin."""
+    Unsigned work doesn't count against its owner's other work.
+
+    A free slot goes to the waiting account that has fewest. Ties are served round-robin.
+    """
 
     def __init__(self, count: int) -> None:
         self.count = count
@@ -23,7 +26,10 @@ class RenderSlots:
         self._load = self._grants_per_second = 0.0
 
     def busy_seconds(self) -> float:
-        """Returns for how long slots have been held in all, including those that are held now. The spare one doesn't count."""
+        """Returns for how long slots have been held in all, including those that are held now.
+
+        The spare one doesn't count.
+        """
         self._count_time()
         return self._busy_seconds
 
@@ -51,7 +57,8 @@ class RenderSlots:
 
     def _count_time(self) -> None:
         now = asyncio.get_running_loop().time()
-        held, seconds = min(len(self._holders), self.count), now - self._counted_at
+        held = min(len(self._holders), self.count)
+        seconds = now - self._counted_at
         self._busy_seconds += held * seconds
         decay = math.exp(-seconds / AVERAGE_SECONDS)
         self._load = held + (self._load - held) * decay

@@ -1,4 +1,7 @@
-"""Render one picture for a gateway that waits. This is the worker's side of `RenderCalls`."""
+"""Render one picture for a gateway that waits.
+
+This is the worker's side of `RenderCalls`.
+"""
 
 import asyncio
 import time
@@ -33,7 +36,10 @@ class RequestRenderer:
 
     def __init__(self, ports: Ports, renderer: Renderer, slots: RenderSlots, marks: MarkFiles, tally: Tally) -> None:
         self._tally = tally
-        self._ports, self._renderer, self._slots, self._marks = ports, renderer, slots, marks
+        self._ports = ports
+        self._renderer = renderer
+        self._slots = slots
+        self._marks = marks
         # More requests start than can render, so the next ones fetch their files. The others take no memory yet.
         self._started = RenderSlots(2 * slots.count)
         self._pace = CallPace()
@@ -44,7 +50,8 @@ class RequestRenderer:
     async def render(self, request: AnyRequest) -> AnyReply:
         """Returns the picture, the file's measurements, or the reason for a failure, each with what it cost.
 
-        Raises Unavailable if the failure isn't the picture's fault."""
+        Raises Unavailable if the failure isn't the picture's fault.
+        """
         mark_working()
         with cpu_meter() as spent:
             reply = await self._reply(request)
@@ -67,7 +74,9 @@ class RequestRenderer:
         except RenderFailed as error:
             failure = error.failure
         except BlobNotFound:
-            failure = Failure(code=FailureCode.SOURCE_MISSING, detail="The uploaded file is gone from the store. Upload it again.")
+            failure = Failure(
+                code=FailureCode.SOURCE_MISSING, detail="The uploaded file is gone from the store. Upload it again."
+            )
         except InvalidProcessing as error:
             raise Unavailable("workers", f"a worker doesn't know a step: {error.detail}") from error
         except TryLater:
@@ -87,7 +96,10 @@ class RequestRenderer:
         return failure
 
     async def _attempt(self, request: AnyRequest, new_path: NewPath) -> RenderedPicture | Measured:
-        ports, original, began, fetch_seconds = self._ports, request.original, time.monotonic(), None
+        ports = self._ports
+        original = request.original
+        began = time.monotonic()
+        fetch_seconds = None
         if isinstance(original, RawObject):
             with stage("fetch"):
                 original = await fetch_file(ports, original, new_path)
@@ -95,7 +107,8 @@ class RequestRenderer:
         if isinstance(request, MeasureRequest):
             async with self._slots.slot(request.account):
                 return await self._renderer.measure(original, request.account.owner, MEASURE_SECONDS, request.page)
-        steps, target = parse_cached(request.processing), ResultBuffer(new_path)
+        steps = parse_cached(request.processing)
+        target = ResultBuffer(new_path)
         marks = [await self._marks.fetch(ports, each, new_path) for each in request.marks]
         async with self._slots.slot(request.account):
             began = time.monotonic()
@@ -110,16 +123,24 @@ class RequestRenderer:
                     is_quick=request.is_quick,
                     leeway=request.leeway,
                 )
-        made_at, content, seconds = datetime.now(UTC), target.content, time.monotonic() - began
+        made_at = datetime.now(UTC)
+        content = target.content
+        seconds = time.monotonic() - began
         if isinstance(content, bytes) and len(content) <= SMALL_BYTES:
             return RenderedPicture(
                 rendered=rendered, made_at=made_at, content=content, seconds=seconds, fetch_seconds=fetch_seconds
             )
         trailer = Variant.of(request.large_key, rendered, made_at).trailer
         with stage("put"):
-            whole = content + trailer if isinstance(content, bytes) else await asyncio.to_thread(_appended, content, trailer)
+            whole = (
+                content + trailer
+                if isinstance(content, bytes)
+                else await asyncio.to_thread(_appended, content, trailer)
+            )
             await ports.blobs.put(Bucket.PROCESSED, request.large_key, whole, rendered.content_type, durable=False)
-        return RenderedPicture(rendered=rendered, made_at=made_at, content=None, seconds=seconds, fetch_seconds=fetch_seconds)
+        return RenderedPicture(
+            rendered=rendered, made_at=made_at, content=None, seconds=seconds, fetch_seconds=fetch_seconds
+        )
 
 
 def _appended(path: Path, more: bytes) -> Path:

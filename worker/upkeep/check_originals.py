@@ -1,4 +1,7 @@
-"""Notice that the originals' bucket was deleted. Readiness creates it again, so the store itself seems well."""
+"""Notice that the originals' bucket was deleted.
+
+Readiness creates it again, so the store itself seems well.
+"""
 
 from contextlib import suppress
 
@@ -6,12 +9,18 @@ from common.errors import Archived, BlobNotFound, StoreFault
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 
-ROWS, SAMPLE = 100, 10
-ORIGINALS_LOST = "the store lacks the originals of the oldest images: raw-images was deleted or emptied, or this is the wrong store"
+ROWS = 100
+SAMPLE = 10
+ORIGINALS_LOST = (
+    "the store lacks the originals of the oldest images: raw-images was deleted or emptied, or this is the wrong store"
+)
 
 
 async def are_originals_lost(ports: Ports) -> bool:
-    """Returns whether the oldest uploads all lack their files. Later uploads don't hide the loss. Raises Unavailable."""
+    """Returns whether the oldest uploads all lack their files.
+
+    Later uploads don't hide the loss. Raises Unavailable.
+    """
     rows = await ports.upkeep.scan(None, ROWS)
     uploads = [row.upload for row in rows if row.is_first and not row.upload.is_copy][:SAMPLE]
     is_lost = False

@@ -35,11 +35,14 @@ KEEP_TICKETS_FOR = timedelta(days=7)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UpkeepPolicy:
-    """`grace`: how long an object must be superfluous before the sweep removes it. `keep_for`: None keeps images for ever.
+    """`grace`: how long an object must be superfluous before the sweep removes it.
+
+    `keep_for`: None keeps images for ever.
     `preset_marks`: the images that presets and DEFAULT_PROCESSING use as watermarks, which never expire.
     `keep_audit_for`: None keeps audit entries for ever.
     `paces_sweep`: a large library is swept less often than `sweep_every`.
-    `has_one_clock`: the database runs in this process, so its clock can't confirm the time."""
+    `has_one_clock`: the database runs in this process, so its clock can't confirm the time.
+    """
 
     sweep_every: timedelta
     grace: timedelta
@@ -53,10 +56,14 @@ class UpkeepPolicy:
 
 
 async def do_chores(ports: Ports, policy: UpkeepPolicy) -> None:
-    """Does the chores that are due, except the sweep. If an outage ends a chore, it is done again when it is due next."""
+    """Does the chores that are due, except the sweep.
+
+    If an outage ends a chore, it is done again when it is due next.
+    """
     try:
         await ports.events.restore_order()
-        # Stored data may hold a replacement that a worker before revision 0021 has completed without passing the key on.
+        # Stored data may hold a replacement that a worker before revision 0021 has completed without passing the key
+        # on.
         while replaced := await ports.keys.finish_replacements(REPLACEMENTS_AT_ONCE):
             await announce_images(ports, replaced)
         if policy.has_one_clock:
@@ -83,7 +90,8 @@ async def do_chores(ports: Ports, policy: UpkeepPolicy) -> None:
 
 async def _delete_unless_paused(ports: Ports, policy: UpkeepPolicy) -> None:
     """Deletes old images and audit entries, unless the clock has just jumped far ahead."""
-    now, stored = await ports.upkeep.now(), await ports.upkeep.retention_clock()
+    now = await ports.upkeep.now()
+    stored = await ports.upkeep.retention_clock()
     clock = stored.at(now) if stored else RetentionClock(now)
     if clock != stored:
         await ports.upkeep.set_retention_clock(clock)
@@ -95,7 +103,10 @@ async def _delete_unless_paused(ports: Ports, policy: UpkeepPolicy) -> None:
 
 
 async def _apply_retention(ports: Ports, policy: UpkeepPolicy, now: datetime) -> bool:
-    """Applies retention and empties the trash as of `now`, even if the clock jumps meanwhile. Returns whether the trash was due."""
+    """Applies retention and empties the trash as of `now`, even if the clock jumps meanwhile.
+
+    Returns whether the trash was due.
+    """
     if policy.keep_for is not None and await ports.upkeep.claim_chore("expire", min(EXPIRE_EVERY, policy.keep_for)):
         await expire_images(ports, policy.keep_for, policy.preset_marks, now=now)
     if is_due := await ports.upkeep.claim_chore(TRASH_CHORE, min(EXPIRE_EVERY, policy.trash_for)):

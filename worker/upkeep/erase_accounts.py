@@ -1,7 +1,7 @@
 """Erase the accounts that an admin has named.
 
-An erasure is one row, which stays until all else is gone. Every step can be repeated, so any worker goes on after a crash.
-Meanwhile, gateways refuse the account's writes, links and tickets (gateway/watch_erasures.py).
+An erasure is one row, which stays until all else is gone. Every step can be repeated, so any worker goes on after a
+crash. Meanwhile, gateways refuse the account's writes, links and tickets (gateway/watch_erasures.py).
 
 The images go first, as if each were deleted through the API. The webhooks go last, so that they can tell of that.
 """
@@ -38,11 +38,16 @@ async def erase_accounts(ports: Ports, stop: asyncio.Event) -> None:
 
 
 async def _advance(ports: Ports, account: str, began_at: datetime, stop: asyncio.Event) -> bool:
-    """Does the erasure's next step. Returns whether another can follow at once."""
+    """Does the erasure's next step.
+
+    Returns whether another can follow at once.
+    """
     accounts = ports.accounts
     if images := await accounts.mark_images_deleted(account, IMAGES_AT_ONCE, GRACE):
         for start in range(0, len(images), BATCH):
-            if not all(await asyncio.gather(*(finish_or_postpone(ports, jobs) for jobs in images[start : start + BATCH]))):
+            if not all(
+                await asyncio.gather(*(finish_or_postpone(ports, jobs) for jobs in images[start : start + BATCH]))
+            ):
                 return False
         return True
     if await ports.upkeep.now() < began_at + MIN_DURATION:

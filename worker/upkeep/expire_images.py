@@ -1,6 +1,7 @@
 """Delete images that are older than the operator wants to keep them, or that have been in the trash for long enough.
 
-This marks them as deleted, and the loop of deletions removes their objects. An image that isn't final doesn't expire until it is.
+This marks them as deleted, and the loop of deletions removes their objects. An image that isn't final doesn't expire
+until it is.
 """
 
 from collections.abc import Container
@@ -15,10 +16,13 @@ from common.usecases.announce import announce
 BATCH = 100
 
 
-async def expire_images(ports: Ports, age: timedelta, exempt: Container[UUID] = (), *, now: datetime | None = None) -> int:
+async def expire_images(
+    ports: Ports, age: timedelta, exempt: Container[UUID] = (), *, now: datetime | None = None
+) -> int:
     """Deletes images that were uploaded longer than `age` ago, except those in `exempt`, and returns how many.
 
-    Raises Unavailable if the database is unavailable; what was marked until then is deleted all the same."""
+    Raises Unavailable if the database is unavailable; what was marked until then is deleted all the same.
+    """
     # By the database's clock and by this process's, so that one wrong clock deletes nothing.
     uploaded_before = min(await ports.upkeep.now(), now or datetime.now(UTC)) - age
     count = 0
@@ -46,7 +50,10 @@ async def _is_final(ports: Ports, job: Job) -> bool:
 
 
 async def empty_trash(ports: Ports, age: timedelta, *, now: datetime | None = None) -> None:
-    """Deletes images that were trashed longer than `age` ago. Raises Unavailable if the database is unavailable."""
+    """Deletes images that were trashed longer than `age` ago.
+
+    Raises Unavailable if the database is unavailable.
+    """
     # By the database's clock and by this process's, so that one wrong clock deletes nothing.
     before = min(await ports.upkeep.now(), now or datetime.now(UTC)) - age
     while image_ids := await ports.upkeep.trashed_before(before, BATCH):

@@ -1,7 +1,7 @@
 """Find jobs that no worker would claim, and hand them to the dispatcher.
 
-An image's further renditions have no turn, because they are claimed with the first. They are stranded if that one ends without
-them, for example because it is removed.
+An image's further renditions have no turn, because they are claimed with the first. They are stranded if that one ends
+without them, for example because it is removed.
 """
 
 from datetime import timedelta

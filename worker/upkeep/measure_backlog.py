@@ -1,4 +1,7 @@
-"""Measure the whole system: how much waits, for how long, and how many workers it needs. Every worker measures the same."""
+"""Measure the whole system: how much waits, for how long, and how many workers it needs.
+
+Every worker measures the same.
+"""
 
 import math
 
@@ -23,9 +26,12 @@ QUEUES = [*Priority, "dead"]
 
 
 async def measure(ports: Ports, tally: Tally) -> int:
-    """Sets the metrics once. If a service is unavailable, its metrics become NaN, so that nobody takes an old number for a new one.
+    """Sets the metrics once.
 
-    Returns how many more messages the queues have than there are unfinished images, or 0 if that isn't known."""
+    If a service is unavailable, its metrics become NaN, so that nobody takes an old number for a new one.
+
+    Returns how many more messages the queues have than there are unfinished images, or 0 if that isn't known.
+    """
     unfinished = None
     try:
         backlog = await ports.upkeep.backlog()
@@ -60,7 +66,10 @@ async def measure(ports: Ports, tally: Tally) -> int:
 
 
 async def _measure_need(ports: Ports, tally: Tally, jobs: int, render_calls: int) -> None:
-    """Sets the wanted workers. The waiting calls go into the next report, because the overview reads only the database."""
+    """Sets the wanted workers.
+
+    The waiting calls go into the next report, because the overview reads only the database.
+    """
     workers = await ports.reports.live_reports(GONE_AFTER)
     # The calls include those that are being rendered.
     tally.calls = max(0, render_calls - sum(each.processes for each in workers))

@@ -1,4 +1,7 @@
-"""Report this worker's state every few seconds, for the overview. The worker goes on whether or not a report arrives."""
+"""Report this worker's state every few seconds, for the overview.
+
+The worker goes on whether or not a report arrives.
+"""
 
 import asyncio
 import os
@@ -30,8 +33,13 @@ class Reporter:
         self, ports: Ports, renderer: Renderer, slots: RenderSlots, claim_ids: Callable[[], list[str]], tally: Tally
     ) -> None:
         self._tally = tally
-        self._ports, self._renderer, self._slots, self._claim_ids = ports, renderer, slots, claim_ids
-        self.id, self._number, self._is_failing = uuid7(), 0, False
+        self._ports = ports
+        self._renderer = renderer
+        self._slots = slots
+        self._claim_ids = claim_ids
+        self.id = uuid7()
+        self._number = 0
+        self._is_failing = False
         self._started_at: datetime | None = None
         self.reaches_store: bool | None = None
         self.fault: str | None = None
@@ -54,7 +62,8 @@ class Reporter:
                     await asyncio.wait([task], timeout=0.1)
 
     def record_check(self, fault: str | None, *, reaches_store: bool) -> None:
-        self.fault, self.reaches_store = fault, reaches_store
+        self.fault = fault
+        self.reaches_store = reaches_store
 
     async def _run(self, stopped: asyncio.Event) -> None:
         while not stopped.is_set():
@@ -63,7 +72,10 @@ class Reporter:
         await self.send(has_stopped=True)
 
     async def send(self, *, has_stopped: bool) -> None:
-        """Sends a report now. Raises nothing."""
+        """Sends a report now.
+
+        Raises nothing.
+        """
         try:
             async with asyncio.timeout(TIMEOUT_SECONDS):
                 self._started_at = self._started_at or await self._ports.upkeep.now()
@@ -76,9 +88,14 @@ class Reporter:
 
     def _next_report(self, started_at: datetime, *, has_stopped: bool) -> Report:
         tally = self._tally
-        self._samples.append((asyncio.get_running_loop().time(), self._slots.busy_seconds(), tally.completed + tally.failed))
-        seconds, busy_seconds, jobs = (last - first for first, last in zip(self._samples[0], self._samples[-1], strict=True))
-        counts, tally.waiting = asdict(tally), 0
+        self._samples.append(
+            (asyncio.get_running_loop().time(), self._slots.busy_seconds(), tally.completed + tally.failed)
+        )
+        seconds, busy_seconds, jobs = (
+            last - first for first, last in zip(self._samples[0], self._samples[-1], strict=True)
+        )
+        counts = asdict(tally)
+        tally.waiting = 0
         load, renders_per_second = self._slots.averages()
         self._number += 1
         return Report(

@@ -1,16 +1,17 @@
 """Remove what nothing refers to: expired idempotency keys, objects that no row names, and the files of ended direct uploads.
 
-This reads the keys in both buckets and the rows side by side, all in the order of their ids, so memory stays small. An object is
-superfluous if it has no row, or if its row is final and names another object. Such an object is removed only if it is still
-superfluous after a grace, which is longer than an upload takes from its object to its row. The grace passes on a monotonic clock,
-so a wrong clock deletes nothing. A retired result is never superfluous: common/usecases/free_results.py deletes it.
+This reads the keys in both buckets and the rows side by side, all in the order of their ids, so memory stays small. An
+object is superfluous if it has no row, or if its row is final and names another object. Such an object is removed only
+if it is still superfluous after a grace, which is longer than an upload takes from its object to its row. The grace
+passes on a monotonic clock, so a wrong clock deletes nothing. A retired result is never superfluous:
+common/usecases/free_results.py deletes it.
 
-A variant's object is superfluous if its image is gone or it isn't recorded, and its record is superfluous if its image is gone.
-Variants say nothing about whether the database is the right one, so they count neither for it nor against it.
+A variant's object is superfluous if its image is gone or it isn't recorded, and its record is superfluous if its image
+is gone. Variants say nothing about whether the database is the right one, so they count neither for it nor against it.
 
-This never removes an image. If a final image has lost an object, that is counted and logged, because a wrong mount or an empty disk
-looks the same. What a source can make again isn't counted. This removes nothing if the database doesn't know a large part of the
-objects, or a picture from before its oldest row: it may be the wrong database, or an old copy.
+This never removes an image. If a final image has lost an object, that is counted and logged, because a wrong mount or
+an empty disk looks the same. What a source can make again isn't counted. This removes nothing if the database doesn't
+know a large part of the objects, or a picture from before its oldest row: it may be the wrong database, or an old copy.
 """
 
 import asyncio
@@ -57,12 +58,16 @@ _INCOMING_KEY = re.compile(INCOMING + _ID)
 
 @dataclass(slots=True)
 class Findings:
-    """What a sweep has found. `objects` counts all objects but variants, `unknown` those that no row names, and `foreign` those
-    whose keys this service never uses. `variants` counts the variants' objects, and `variants_forgotten` records without an image.
+    """What a sweep has found.
 
-    `is_doubtful`: nothing was removed, because the database may be wrong. `superfluous`: bucket and key of objects that no row
-    names. `without_object`: ids of final rows that have lost an object, and `damaged_images` those of their images.
-    One run finds at most MAX_FINDINGS of each kind."""
+    `objects` counts all objects but variants, `unknown` those that no row names, and `foreign` those whose keys this
+    service never uses. `variants` counts the variants' objects, and `variants_forgotten` records without an image.
+
+    `is_doubtful`: nothing was removed, because the database may be wrong. `superfluous`: bucket and key of objects that
+    no row names. `without_object`: ids of final rows that have lost an object, and `damaged_images` those of their
+    images.
+    One run finds at most MAX_FINDINGS of each kind.
+    """
 
     objects: int = 0
     unknown: int = 0
@@ -92,24 +97,35 @@ async def sweep(
     dry_run: bool = False,
     however_many: bool = False,
 ) -> Findings:
-    """Removes superfluous objects and expired keys, and returns what it has found. Raises Unavailable.
+    """Removes superfluous objects and expired keys, and returns what it has found.
 
-    `pause` waits for some seconds, and returns whether to go on; if not, no objects are removed. With `dry_run`, this only returns
-    what it would remove. With `however_many`, it removes objects even if the database knows few of them."""
+    Raises Unavailable.
+
+    `pause` waits for some seconds, and returns whether to go on; if not, no objects are removed. With `dry_run`, this
+    only returns what it would remove. With `however_many`, it removes objects even if the database knows few of them.
+    """
     found, strays, oldest = await _survey(ports)
     if not dry_run:
         while (expired := await ports.upkeep.forget_expired_keys(BATCH)) > 0:
             found.keys_expired += expired
         KEYS_EXPIRED.inc(found.keys_expired)
         if ports.shares_blobs:
-            log.warning("nothing swept: the bucket may have another user; if it has none, run image-processor claim-bucket")
-            found.superfluous, strays.objects = [], []
+            log.warning(
+                "nothing swept: the bucket may have another user; if it has none, run image-processor claim-bucket"
+            )
+            found.superfluous = []
+            strays.objects = []
     are_many = found.unknown > max(FEW, LARGE_PART * (found.objects - found.foreign))
     if not however_many and found.superfluous and (are_many or _has_earlier_picture(found.superfluous, oldest)):
-        log.error("nothing swept: the database does not know many of the objects", unknown=found.unknown, objects=found.objects)
+        log.error(
+            "nothing swept: the database does not know many of the objects",
+            unknown=found.unknown,
+            objects=found.objects,
+        )
         found.is_doubtful = True
         return found
-    candidates, found.superfluous = found.superfluous, []
+    candidates = found.superfluous
+    found.superfluous = []
     missing, found.without_object, found.damaged_images = found.without_object, [], set()
     if (candidates or missing or strays.objects or strays.records) and not await pause(grace.total_seconds()):
         return found
@@ -178,7 +194,9 @@ def _has_earlier_picture(unknown: list[tuple[Bucket, str]], oldest: UUID | None)
 async def _survey(ports: Ports) -> tuple[Findings, _StrayVariants, UUID | None]:
     """Also returns the id of the oldest row."""
     oldest: UUID | None = None
-    found, strays, records = Findings(), _StrayVariants(), _Keys(_recorded_keys(ports))
+    found = Findings()
+    strays = _StrayVariants()
+    records = _Keys(_recorded_keys(ports))
     buckets = [(bucket, _Keys(ports.blobs.keys(bucket))) for bucket in Bucket]
     after: UUID | None = None
     while True:
@@ -273,7 +291,10 @@ def _id_in(key: str) -> UUID:
 
 
 def _needs(job: Job) -> set[tuple[Bucket, str]]:
-    """Returns the bucket and key of each object that a final row should have. The upload's file belongs to the upload's row."""
+    """Returns the bucket and key of each object that a final row should have.
+
+    The upload's file belongs to the upload's row.
+    """
     file = {(Bucket.RAW, job.upload.raw_key)} if job.is_first else set()
     return file | ({(Bucket.PROCESSED, job.result.key)} if job.result else set())
 
@@ -289,7 +310,10 @@ def _lacks_object(row: Job, stored: set[tuple[Bucket, str]]) -> bool:
 
 
 async def _without_caches(ports: Ports, rows: list[Job]) -> list[UUID]:
-    """Returns the images' ids, but leaves out copies that aren't pinned. All of a folder's copies may lack an object."""
+    """Returns the images' ids, but leaves out copies that aren't pinned.
+
+    All of a folder's copies may lack an object.
+    """
     copies = [row.id for row in rows if row.is_first and row.upload.is_copy]
     caches = set(copies) - await ports.upkeep.pinned(copies) if copies else set()
     return [row.id for row in rows if row.id not in caches]
@@ -304,7 +328,10 @@ def _is_superfluous(row: Job | None, bucket: Bucket, key: str) -> bool:
 
 
 async def is_whole(ports: Ports, job: Job) -> bool:
-    """Returns whether the store has every object that a final row names. An unreadable one counts as lost."""
+    """Returns whether the store has every object that a final row names.
+
+    An unreadable one counts as lost.
+    """
 
     async def try_open(bucket: Bucket, key: str) -> None:
         with suppress(Archived):

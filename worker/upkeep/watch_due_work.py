@@ -33,7 +33,10 @@ class DueWatcher:
         self._polled.set()
 
     async def wakeups(self, kind: DueWork) -> AsyncIterator[None]:
-        """Yields after each poll that finds such work, until `stop`. A loop that is still busy skips that poll."""
+        """Yields after each poll that finds such work, until `stop`.
+
+        A loop that is still busy skips that poll.
+        """
         while not self._is_stopping:
             await self._polled.wait()
             if kind in self._due and not self._is_stopping:

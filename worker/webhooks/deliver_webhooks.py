@@ -1,7 +1,7 @@
 """Send events to webhooks, as Standard Webhooks 1.0 (https://www.standardwebhooks.com).
 
-Every worker does this, and no two send the same delivery at the same time. If a worker dies after it has sent one and before it has
-noted that, another worker sends the event again, with the same `webhook-id`.
+Every worker does this, and no two send the same delivery at the same time. If a worker dies after it has sent one and
+before it has noted that, another worker sends the event again, with the same `webhook-id`.
 """
 
 import asyncio
@@ -30,10 +30,12 @@ OF_ONE_WEBHOOK = 5
 # How many of them use the database at the same moment. The others of its connections are for pictures.
 READING_AT_ONCE = 3
 READING_OF_ONE_OWNER = 2
-# To describe an image with a hundred renditions holds up the worker's pictures. So a large event holds its owner's slot for longer.
+# To describe an image with a hundred renditions holds up the worker's pictures. So a large event holds its owner's slot
+# for longer.
 LARGE_BYTES = 8_000
 BYTES_PER_SECOND = 250_000
-# A call that is refused ends at once. Without a pause, a dead receiver's events would take the time of the worker's pictures.
+# A call that is refused ends at once. Without a pause, a dead receiver's events would take the time of the worker's
+# pictures.
 NO_RESPONSE_PAUSE_SECONDS = 2.0
 GONE = 410
 
@@ -43,7 +45,8 @@ class DeliveryPolicy:
     """How a worker delivers webhooks.
 
     `link_of`, `link_keys`: see `describe_event`.
-    `hold`: time after which a delivery is sent again because its worker has died."""
+    `hold`: time after which a delivery is sent again because its worker has died.
+    """
 
     link_of: Callable[[Rendition], str]
     link_keys: tuple[bytes, ...] = field(default=(), repr=False)
@@ -52,9 +55,13 @@ class DeliveryPolicy:
 
 
 class Deliveries:
-    """A worker's deliveries. Each webhook has senders of its own, which send one event after the other.
+    """A worker's deliveries.
 
-    An owner gets another sender while they have fewer than are free. So receivers that are slow or dead delay no other owner's."""
+    Each webhook has senders of its own, which send one event after the other.
+
+    An owner gets another sender while they have fewer than are free. So receivers that are slow or dead delay no other
+    owner's.
+    """
 
     def __init__(self, ports: Ports, policy: DeliveryPolicy) -> None:
         self._ports = ports
@@ -65,7 +72,10 @@ class Deliveries:
         self._owner_slots: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
 
     async def run(self, wakeups: AsyncIterator[None], stop: asyncio.Event) -> None:
-        """Looks for due deliveries at each wakeup. Once `stop` is set, what is being sent comes to its end."""
+        """Looks for due deliveries at each wakeup.
+
+        Once `stop` is set, what is being sent comes to its end.
+        """
         async with asyncio.TaskGroup() as tasks:
             async for _ in wakeups:
                 try:
@@ -94,7 +104,8 @@ class Deliveries:
                 pass
         except Unavailable as error:
             log.warning("webhook postponed", webhook_id=str(webhook.id), service=error.service, reason=error.reason)
-        except Exception:  # noqa: BLE001 - an error in this program must not end the worker; the delivery is due again after `hold`
+        # an error in this program must not end the worker; the delivery is due again after `hold`
+        except Exception:  # noqa: BLE001
             log.exception("webhook not sent", webhook_id=str(webhook.id))
         finally:
             # This removes counts of zero, which would stay for every webhook that ever existed.
@@ -102,7 +113,10 @@ class Deliveries:
             self._of_owners -= Counter([webhook.owner])
 
     async def _send_next(self, webhook_id: UUID, slots: asyncio.Semaphore, stop: asyncio.Event) -> bool:
-        """Returns whether there was anything to send. `slots`: the owner's, to use the database."""
+        """Returns whether there was anything to send.
+
+        `slots`: the owner's, to use the database.
+        """
         async with slots:
             async with self._reading:
                 # As it is now: the address may have changed.
@@ -114,12 +128,16 @@ class Deliveries:
                     return False
                 policy = self._policy
                 body = (
-                    await describe_event(self._ports, delivery.event, policy.link_of, policy.retention, policy.link_keys)
+                    await describe_event(
+                        self._ports, delivery.event, policy.link_of, policy.retention, policy.link_keys
+                    )
                 ).encode()
             if len(body) > LARGE_BYTES:
                 await sleep_or_stop(stop, (len(body) - LARGE_BYTES) / BYTES_PER_SECOND)
         try:
-            status, headers = await self._ports.web.post(webhook.url, _headers(webhook, delivery, body), body, webhook.owner)
+            status, headers = await self._ports.web.post(
+                webhook.url, _headers(webhook, delivery, body), body, webhook.owner
+            )
         except (AddressRefused, NoResponse) as error:
             async with slots, self._reading:
                 await self._note_failed(delivery, None, error.detail)
@@ -142,7 +160,9 @@ class Deliveries:
         WEBHOOK_DELIVERIES.labels("failed" if pause is None else "retried").inc()
         log.info("webhook not delivered", webhook_id=str(delivery.webhook_id), attempt=delivery.attempts, error=error)
         if status == GONE:
-            disabled = await self._ports.webhooks.disable_webhook(delivery.webhook_id, "The receiver responded with 410 (Gone).")
+            disabled = await self._ports.webhooks.disable_webhook(
+                delivery.webhook_id, "The receiver responded with 410 (Gone)."
+            )
         else:
             reason = f"Nothing could be delivered for {DISABLE_AFTER.days} days. The last error: {error}"
             disabled = await self._ports.webhooks.disable_webhook(delivery.webhook_id, reason, DISABLE_AFTER)
@@ -151,7 +171,8 @@ class Deliveries:
 
 
 def _headers(webhook: Webhook, delivery: Delivery, body: bytes) -> dict[str, str]:
-    message_id, now = str(delivery.event.id), datetime.now(UTC)
+    message_id = str(delivery.event.id)
+    now = datetime.now(UTC)
     return {
         "Content-Type": "application/json",
         "webhook-id": message_id,

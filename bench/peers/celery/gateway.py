@@ -18,7 +18,9 @@ def health() -> dict[str, str]:
 @api.post("/upload", status_code=202)
 def upload(image: UploadFile) -> dict[str, str]:
     key = str(uuid4())
-    store.put_object(RAW, key, image.file, image.size or 0, content_type=image.content_type or "application/octet-stream")
+    store.put_object(
+        RAW, key, image.file, image.size or 0, content_type=image.content_type or "application/octet-stream"
+    )
     process.apply_async((key,), task_id=key)
     return {"id": key}
 

@@ -1,4 +1,7 @@
-"""The work that the Celery systems do on a picture. Pillow decodes no more than the result needs."""
+"""The work that the Celery systems do on a picture.
+
+Pillow decodes no more than the result needs.
+"""
 
 import io
 import os
@@ -8,8 +11,11 @@ from functools import lru_cache
 from minio import Minio
 from PIL import ExifTags, Image, ImageCms, ImageOps
 
-store = Minio(os.environ["MINIO_ENDPOINT"], os.environ["MINIO_ACCESS_KEY"], os.environ["MINIO_SECRET_KEY"], secure=False)
-RAW, PROCESSED = os.environ["RAW_BUCKET"], os.environ["PROCESSED_BUCKET"]
+store = Minio(
+    os.environ["MINIO_ENDPOINT"], os.environ["MINIO_ACCESS_KEY"], os.environ["MINIO_SECRET_KEY"], secure=False
+)
+RAW = os.environ["RAW_BUCKET"]
+PROCESSED = os.environ["PROCESSED_BUCKET"]
 
 
 def as_stored(image: Image.Image) -> Image.Image:

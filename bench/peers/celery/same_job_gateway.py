@@ -14,7 +14,9 @@ from same_job_tasks import execute, process, redis
 
 api = FastAPI()
 keys = jwt.PyJWKSet.from_json(os.environ["JWKS"])
-execute("CREATE TABLE pictures (id uuid PRIMARY KEY, owner text, filename text, status text, at timestamptz DEFAULT now())")
+execute(
+    "CREATE TABLE pictures (id uuid PRIMARY KEY, owner text, filename text, status text, at timestamptz DEFAULT now())"
+)
 
 
 @lru_cache(1000)

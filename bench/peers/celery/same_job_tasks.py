@@ -38,4 +38,6 @@ def process(key: str, owner: str) -> None:
     render(key, as_shown)
     execute("UPDATE pictures SET status = 'SUCCESS' WHERE id = %s", key)
     # Celery's own result backend uses this channel, so the same clients serve for both systems.
-    redis.pipeline(transaction=False).set(f"{owner}:{key}", "SUCCESS", ex=60).publish(f"celery-task-meta-{key}", "").execute()
+    redis.pipeline(transaction=False).set(f"{owner}:{key}", "SUCCESS", ex=60).publish(
+        f"celery-task-meta-{key}", ""
+    ).execute()

@@ -1,7 +1,8 @@
 """A plain Celery worker, set up as its documentation advises.
 
-Late acknowledgement, because a task may be done twice (docs: "Should I use retry or acks_late?"); with it a prefetch of one a
-process, because tasks are long ("Prefetch limits"). The result is kept, because the client asks for its state. All else is default.
+Late acknowledgement, because a task may be done twice (docs: "Should I use retry or acks_late?"); with it a prefetch of
+one a process, because tasks are long ("Prefetch limits"). The result is kept, because the client asks for its state.
+All else is default.
 """
 
 import os

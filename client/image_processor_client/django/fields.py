@@ -15,7 +15,8 @@ from image_processor_client.django.storage import ImageProcessorStorage
 from image_processor_client.django.trial import is_outage, trial, validate
 from image_processor_client.errors import ImageProcessorError, Refused
 
-ORIENTATION, SIDEWAYS = 0x0112, (5, 6, 7, 8)
+ORIENTATION = 0x0112
+SIDEWAYS = (5, 6, 7, 8)
 
 
 def _is_svg(file: Any) -> bool:
@@ -42,7 +43,10 @@ class _PictureFormField(forms.ImageField):
 
 
 class PictureFile(ImageFieldFile):
-    """Its size is that of the upright picture. Django's own ignores that a phone stores a portrait on its side."""
+    """Its size is that of the upright picture.
+
+    Django's own ignores that a phone stores a portrait on its side.
+    """
 
     is_unavailable = False
 
@@ -64,7 +68,10 @@ class PictureFile(ImageFieldFile):
             self.storage = storage
 
     def _get_image_dimensions(self) -> Any:
-        """Django's one method behind `width` and `height`. Only the service can measure an SVG."""
+        """Django's one method behind `width` and `height`.
+
+        Only the service can measure an SVG.
+        """
         if not (_is_svg(self) and isinstance(self.storage, ImageProcessorStorage)):
             return super()._get_image_dimensions()  # type: ignore[misc] # the stubs lack Django's private names
         if not hasattr(self, "_dimensions_cache"):
@@ -99,7 +106,10 @@ class PictureFile(ImageFieldFile):
 
 
 class _PictureDescriptor(ImageFileDescriptor):
-    """A form assigns a stored file to its field again, and Django then downloads it to measure it. That may fail."""
+    """A form assigns a stored file to its field again, and Django then downloads it to measure it.
+
+    That may fail.
+    """
 
     def __set__(self, instance: Model, value: Any) -> None:
         is_same = value is instance.__dict__.get(self.field.attname)
@@ -116,14 +126,20 @@ class _PictureDescriptor(ImageFileDescriptor):
 
 
 class PictureField(ImageField):
-    """Makes a file that the service refuses an error of the form. `width_field` and `height_field` get the upright size."""
+    """Makes a file that the service refuses an error of the form.
+
+    `width_field` and `height_field` get the upright size.
+    """
 
     attr_class = PictureFile
     descriptor_class = _PictureDescriptor
 
     @cached_property
     def validators(self) -> list[Callable[[Any], None]]:
-        """Django REST framework copies these, and never calls `validate`. Migrations have only those that a project passes."""
+        """Django REST framework copies these, and never calls `validate`.
+
+        Migrations have only those that a project passes.
+        """
         return [*super().validators, self._validate_picture]
 
     def _validate_picture(self, value: Any) -> None:

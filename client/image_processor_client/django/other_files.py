@@ -12,11 +12,16 @@ from image_processor_client.django.recognition import begins_as_picture, has_pic
 
 
 class OtherFiles:
-    """`alias`: its name in STORAGES. `folders`: where it takes pictures too. All names are in their canonical form."""
+    """`alias`: its name in STORAGES.
+
+    `folders`: where it takes pictures too. All names are in their canonical form.
+    """
 
     def __init__(self, alias: str, folders: Sequence[str]) -> None:
         if not isinstance(alias, str) or not alias or isinstance(folders, str):
-            raise ImproperlyConfigured('"other_storage" must be a name in STORAGES. "other_folders" needs it, and is a list.')
+            raise ImproperlyConfigured(
+                '"other_storage" must be a name in STORAGES. "other_folders" needs it, and is a list.'
+            )
         self._alias = alias
         self._folders = [folder.strip("/") for folder in folders]
 
@@ -27,11 +32,16 @@ class OtherFiles:
         except InvalidStorageError as error:
             raise ImproperlyConfigured(f'Check the option "other_storage". {error}') from error
         if hasattr(storage, "try_upload"):
-            raise ImproperlyConfigured(f'"other_storage" must take any file, but "{self._alias}" is an ImageProcessorStorage.')
+            raise ImproperlyConfigured(
+                f'"other_storage" must take any file, but "{self._alias}" is an ImageProcessorStorage.'
+            )
         return storage
 
     def takes(self, name: str, file: BinaryIO, opt_ins: Collection[str]) -> bool:
-        """Whether a new file belongs in the other storage. `opt_ins`: those of `pdf`, `video` and `raw` that are on."""
+        """Whether a new file belongs in the other storage.
+
+        `opt_ins`: those of `pdf`, `video` and `raw` that are on.
+        """
         has_extension = has_picture_extension(name) or option_for_name(name) in opt_ins
         return self._is_in_folders(name) or not (has_extension or begins_as_picture(file))
 

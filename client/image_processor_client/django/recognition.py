@@ -8,8 +8,13 @@ EXTENSIONS = frozenset(
     {".jpg", ".jpeg", ".jpe", ".jfif", ".png", ".apng", ".gif", ".webp", ".heic", ".heif", ".avif"}
     | {".tif", ".tiff", ".bmp", ".ico", ".svg", ".jxl"}
 )
-OPT_INS = {"pdf": "pdf", "video": "mp4 m4v mov webm mkv", "raw": "dng nef nrw arw cr2 cr3 crw raf orf rw2 pef srw 3fr iiq mrw x3f"}
-# Other files begin as a TIFF, BMP, ICO or SVG does: a camera's raw file, a text about "BMW", XML. So those need their extension.
+OPT_INS = {
+    "pdf": "pdf",
+    "video": "mp4 m4v mov webm mkv",
+    "raw": "dng nef nrw arw cr2 cr3 crw raf orf rw2 pef srw 3fr iiq mrw x3f",
+}
+# Other files begin as a TIFF, BMP, ICO or SVG does: a camera's raw file, a text about "BMW", XML. So those need their
+# extension.
 SIGNATURES = re.compile(
     rb"\xff\xd8\xff | \x89PNG\r\n\x1a\n | GIF8[79]a | RIFF.{4}WEBP | .{4}ftyp(?:.{4})*?(?:avi[fs]|he[iv][cxms])",
     re.DOTALL | re.VERBOSE,
@@ -31,7 +36,11 @@ def option_for_name(name: str) -> str | None:
 
 def option_for_type(content_type: str) -> str | None:
     """Does the same for the type that the service has found."""
-    return "video" if content_type.startswith("video/") else {"application/pdf": "pdf", "image/x-dcraw": "raw"}.get(content_type)
+    return (
+        "video"
+        if content_type.startswith("video/")
+        else {"application/pdf": "pdf", "image/x-dcraw": "raw"}.get(content_type)
+    )
 
 
 def begins_as_picture(file: BinaryIO) -> bool:
@@ -42,7 +51,9 @@ def begins_as_picture(file: BinaryIO) -> bool:
 def begins_as_pdf(file: BinaryIO) -> bool:
     """Leaves the file at its beginning."""
     head = _head_of(file, PDF_HEADER_BYTES)
-    return head.startswith(b"%PDF-") or (b"%PDF-" in head and not SIGNATURES.match(head[:HEAD_BYTES]) and b"<svg" not in head)
+    return head.startswith(b"%PDF-") or (
+        b"%PDF-" in head and not SIGNATURES.match(head[:HEAD_BYTES]) and b"<svg" not in head
+    )
 
 
 def _head_of(file: BinaryIO, size: int = HEAD_BYTES) -> bytes:

@@ -37,18 +37,24 @@ RETRY_SECONDS = 10
 # The cheapest steps that make a worker decode a picture.
 TRIAL_PROCESSING = "frame:1|resize:64x64|format:png"
 ONLY_PICTURES = 'To store files that are not pictures, set the option "other_storage" to a name in STORAGES.'
-NOT_HANDED_OVER = 'Its name, its first bytes or its field say that it is a picture. The option "other_folders" exempts folders.'
+NOT_HANDED_OVER = (
+    'Its name, its first bytes or its field say that it is a picture. The option "other_folders" exempts folders.'
+)
 NO_PDF = """This is a PDF. Send a picture, or set the storage's option "pdf" to have its pages shown."""
 _CONNECTING = threading.Lock()
 
 
 class Options(TypedDict, total=False):
-    """`url`, `login` and `max_seconds` are those of `Client`. `source_url`, `link_key` and `source` are those of `SourceUrls`.
+    """`url`, `login` and `max_seconds` are those of `Client`.
+
+    `source_url`, `link_key` and `source` are those of `SourceUrls`.
 
     `key_prefix`: what every key begins with. It must be the source's `key_prefix`.
-    `other_storage`: the name in STORAGES that takes files that aren't pictures. `other_folders`: where it takes pictures too.
+    `other_storage`: the name in STORAGES that takes files that aren't pictures. `other_folders`: where it takes
+    pictures too.
     `pdf`: PDFs go to the service, and their URLs show a page. The source needs `pdf` too.
-    `video`, `raw`: the same for videos and camera raw files."""
+    `video`, `raw`: the same for videos and camera raw files.
+    """
 
     url: str
     login: Login
@@ -65,21 +71,27 @@ class Options(TypedDict, total=False):
 
 
 class ImageProcessorStorage(Storage):
-    """Keeps pictures in the service, and other files in `other_storage`. Threads may share it.
+    """Keeps pictures in the service, and other files in `other_storage`.
+
+    Threads may share it.
 
     Options that aren't given come from the setting IMAGE_PROCESSOR.
-    All methods but `url` and `srcset` ask the service, and raise Refused and Unreachable as `Client` does."""
+    All methods but `url` and `srcset` ask the service, and raise Refused and Unreachable as `Client` does.
+    """
 
     def __init__(self, **options: Unpack[Options]) -> None:
         self._given = options
         self._options = cast(Options, {**getattr(settings, "IMAGE_PROCESSOR", {}), **options})
         if unknown := sorted(self._options.keys() - Options.__annotations__.keys()):
-            raise ImproperlyConfigured(f"The storage has no option {unknown[0]}. It has {', '.join(Options.__annotations__)}.")
+            raise ImproperlyConfigured(
+                f"The storage has no option {unknown[0]}. It has {', '.join(Options.__annotations__)}."
+            )
         prefix = self._options.get("key_prefix", "")
         # As the service reads a source's.
         self._prefix = f"{prefix}/" if prefix[-1:].isalnum() else prefix
         self._clients: dict[int, Client] = {}
-        alias, folders = self._options.get("other_storage", ""), self._options.get("other_folders", ())
+        alias = self._options.get("other_storage", "")
+        folders = self._options.get("other_folders", ())
         self._other = OtherFiles(alias, folders) if alias or folders else None
         self._hands_over = True
         self._opt_ins = {name for name in OPT_INS if self._options.get(name)}
@@ -101,7 +113,10 @@ class ImageProcessorStorage(Storage):
 
     @cached_property
     def owner(self) -> str:
-        """The account that the login belongs to. The source needs it as its `owner`."""
+        """The account that the login belongs to.
+
+        The source needs it as its `owner`.
+        """
         return self.client.account()
 
     @cached_property
@@ -112,16 +127,27 @@ class ImageProcessorStorage(Storage):
         return storage
 
     def other_storage_of(self, name: str) -> Storage | None:
-        """Returns the other storage if it has this file. The service may have a picture under any name."""
+        """Returns the other storage if it has this file.
+
+        The service may have a picture under any name.
+        """
         return self._other.storage if self._other and self._other.has(_normal(name)) else None
 
     def url(
-        self, name: str | None, *, expires_in: int | None = None, expires_at: Moment | None = None, **parameters: Parameter
+        self,
+        name: str | None,
+        *,
+        expires_in: int | None = None,
+        expires_at: Moment | None = None,
+        **parameters: Parameter,
     ) -> str:
-        """Returns the source's URL, without a request. The other arguments are those of `SourceUrls.url`.
+        """Returns the source's URL, without a request.
 
-        A file in the other storage gets that storage's URL, whatever the arguments are. Parameters that need the missing
-        `link_key` raise ImproperlyConfigured with DEBUG, and are logged without it."""
+        The other arguments are those of `SourceUrls.url`.
+
+        A file in the other storage gets that storage's URL, whatever the arguments are. Parameters that need the
+        missing `link_key` raise ImproperlyConfigured with DEBUG, and are logged without it.
+        """
         if other := self.other_storage_of(name or ""):
             return other.url(_normal(name or ""))
         self._check_signing(parameters)
@@ -141,7 +167,10 @@ class ImageProcessorStorage(Storage):
         return self._urls.srcset(_normal(name), widths, expires_in=expires_in, expires_at=expires_at, **parameters)
 
     def save(self, name: str | None, content: IO[Any], max_length: int | None = None) -> str:
-        """Stores the original, and returns its name. Never replaces a file. Raises Refused if the service refuses it."""
+        """Stores the original, and returns its name.
+
+        Never replaces a file. Raises Refused if the service refuses it.
+        """
         name = content.name if name is None else name
         with opened(_picture(content)) as (_, file):
             # Somebody may take a name after Django has chosen it. The second choice has a random part.
@@ -150,7 +179,10 @@ class ImageProcessorStorage(Storage):
             return self._save_in_either(name, file, max_length)
 
     def _save_in_either(self, name: str, file: BinaryIO, max_length: int | None) -> str:
-        """Raises FileExistsError if the name was taken meanwhile. No lock spans both storages, so each looks again afterwards."""
+        """Raises FileExistsError if the name was taken meanwhile.
+
+        No lock spans both storages, so each looks again afterwards.
+        """
         if self._other and self._hands_over and self._other.takes(_normal(name), file, self._opt_ins):
             validate_file_name(name, allow_relative_path=True)
             name = _normal(self.get_available_name(name, max_length))
@@ -167,7 +199,8 @@ class ImageProcessorStorage(Storage):
         return name
 
     def _save(self, name: str, content: "File[bytes]") -> str:
-        name, mark = _normal(name), uuid4().hex
+        name = _normal(name)
+        mark = uuid4().hex
         try:
             self._check_pdf(cast(BinaryIO, content))
             image = self.client.upload(
@@ -185,27 +218,38 @@ class ImageProcessorStorage(Storage):
             if error.slug == "unsupported-media-type":
                 error.add_note(ONLY_PICTURES if self._other is None else NOT_HANDED_OVER)
             raise
-        # With the same bytes, the service returns the other image. If two rows shared it, deleting one file would delete both.
+        # With the same bytes, the service returns the other image. If two rows shared it, deleting one file would
+        # delete both.
         if image["metadata"].get("django_upload") != mark:
             raise FileExistsError(name)
         return name
 
     def _check_pdf(self, file: BinaryIO) -> None:
-        """Refuses a PDF unless the option `pdf` is set. Raises Refused, as for any other file that isn't a picture."""
+        """Refuses a PDF unless the option `pdf` is set.
+
+        Raises Refused, as for any other file that isn't a picture.
+        """
         if "pdf" not in self._opt_ins and begins_as_pdf(file):
             raise _unsupported(NO_PDF)
 
     def _check_type(self, image: Image, *, is_own: bool = True) -> None:
-        """Deletes and refuses a video or a raw file whose option isn't set. Only the service can tell a raw file from a TIFF."""
+        """Deletes and refuses a video or a raw file whose option isn't set.
+
+        Only the service can tell a raw file from a TIFF.
+        """
         if (option := option_for_type(image["content_type"])) and option not in self._opt_ins:
             if is_own:
                 self.client.delete(image["id"])
             raise _unsupported(f"""This is a {option} file. Send a picture, or set the storage's option "{option}".""")
 
     def try_upload(self, content: IO[Any], *, decode: bool = False) -> Image:
-        """Raises Refused if the service refuses the file. Only it knows its limits, so this uploads the file and deletes it again.
+        """Raises Refused if the service refuses the file.
 
-        `decode`: also waits for a worker to read the pixels, and raises ProcessingFailed and NotFinished as `Client.wait` does."""
+        Only it knows its limits, so this uploads the file and deletes it again.
+
+        `decode`: also waits for a worker to read the pixels, and raises ProcessingFailed and NotFinished as
+        `Client.wait` does.
+        """
         with opened(_picture(content)) as (_, file):
             self._check_pdf(file)
             try:
@@ -229,7 +273,9 @@ class ImageProcessorStorage(Storage):
         if set(mode) & set("wax") and self._other and self._other.may_have(_normal(name)) and not self._find(name):
             return self._other.storage.open(_normal(name), mode)
         if mode not in ("r", "rb"):
-            raise ValueError(f"A stored picture can only be read, not opened with the mode {mode!r}. Use save() to store one.")
+            raise ValueError(
+                f"A stored picture can only be read, not opened with the mode {mode!r}. Use save() to store one."
+            )
         try:
             return ContentFile(self.client.download(self.image(name)["id"], original=True), name)
         except Refused as error:
@@ -238,7 +284,10 @@ class ImageProcessorStorage(Storage):
             raise
 
     def image(self, name: str) -> Image:
-        """Returns the service's image for a name. Raises FileNotFoundError."""
+        """Returns the service's image for a name.
+
+        Raises FileNotFoundError.
+        """
         if (image := self._find(name)) is None:
             raise FileNotFoundError(f"There is no picture with the name {name}.")
         return image
@@ -300,7 +349,10 @@ class ImageProcessorStorage(Storage):
         return super().get_available_name(name, min(max_length or longest, longest))
 
     def listdir(self, path: str) -> tuple[list[str], list[str]]:
-        """Returns the names of the folders and of the files in a folder, from both storages. A missing folder is empty."""
+        """Returns the names of the folders and of the files in a folder, from both storages.
+
+        A missing folder is empty.
+        """
         folders, files = self._list_images(_normal(path))
         other_folders, other_files = self._other.listdir(_normal(path)) if self._other else ([], [])
         return sorted({*folders, *other_folders}), sorted({*files, *other_files})
@@ -310,7 +362,9 @@ class ImageProcessorStorage(Storage):
         if len(prefix) >= LONGEST_KEY:
             return [], []
         folders = (each["key_prefix"][len(prefix) : -1] for each in self.client.folders(prefix, owner=self.owner))
-        files = ((image["key"] or "")[len(prefix) :] for image in self.client.images(owner=self.owner, key_prefix=prefix))
+        files = (
+            (image["key"] or "")[len(prefix) :] for image in self.client.images(owner=self.owner, key_prefix=prefix)
+        )
         return list(filter(_is_name, folders)), list(filter(_is_name, files))
 
     def _find(self, name: str) -> Image | None:
@@ -323,7 +377,9 @@ class ImageProcessorStorage(Storage):
     @cached_property
     def _urls(self) -> SourceUrls:
         try:
-            return SourceUrls(self._needed("source_url"), self._options.get("link_key"), source=self._options.get("source"))
+            return SourceUrls(
+                self._needed("source_url"), self._options.get("link_key"), source=self._options.get("source")
+            )
         except ValueError as error:
             raise ImproperlyConfigured(f"Check the storage's source_url, link_key and source. {error}") from None
 
@@ -344,18 +400,26 @@ class ImageProcessorStorage(Storage):
 
     def _needed(self, option: str) -> Any:
         if not (value := self._options.get(option)):
-            raise ImproperlyConfigured(f'The storage needs "{option}", in the setting IMAGE_PROCESSOR or in its OPTIONS.')
+            raise ImproperlyConfigured(
+                f'The storage needs "{option}", in the setting IMAGE_PROCESSOR or in its OPTIONS.'
+            )
         return value
 
 
 def _normal(name: str) -> str:
-    """Returns the canonical form of a name, as a file system would. Raises SuspiciousFileOperation if it leaves the prefix."""
+    """Returns the canonical form of a name, as a file system would.
+
+    Raises SuspiciousFileOperation if it leaves the prefix.
+    """
     parts = PurePosixPath(str(name).replace("\\", "/").lstrip("/")).parts
     return str(validate_file_name("/".join(parts), allow_relative_path=True)) if parts else ""
 
 
 def _is_name(part: str) -> bool:
-    """Keys from other programs may have parts that no name leads to. With them, a walk through the folders would never end."""
+    """Keys from other programs may have parts that no name leads to.
+
+    With them, a walk through the folders would never end.
+    """
     return part not in ("", ".", "..") and "/" not in part and "\\" not in part
 
 
@@ -367,4 +431,6 @@ def _picture(content: IO[Any]) -> Picture:
 
 
 def _unsupported(detail: str) -> Refused:
-    return Refused(httpx.Response(415, json={"type": "urn:image-processor:problem:unsupported-media-type", "detail": detail}))
+    return Refused(
+        httpx.Response(415, json={"type": "urn:image-processor:problem:unsupported-media-type", "detail": detail})
+    )

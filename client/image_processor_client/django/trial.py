@@ -18,7 +18,10 @@ logger = logging.getLogger(__name__)
 
 
 def trial(storage: ImageProcessorStorage, file: Any) -> Image | ValidationError:
-    """Returns the image that the file would be, or the error. Measuring and validating a file share one upload."""
+    """Returns the image that the file would be, or the error.
+
+    Measuring and validating a file share one upload.
+    """
     subject = id(storage.pictures_only), file.size
     if getattr(file, CACHE, (None,))[0] != subject:
         setattr(file, CACHE, (subject, _run(storage, file)))
@@ -27,7 +30,10 @@ def trial(storage: ImageProcessorStorage, file: Any) -> Image | ValidationError:
 
 
 def validate(storage: ImageProcessorStorage, file: Any) -> None:
-    """Raises ValidationError. The next validation then asks the service again."""
+    """Raises ValidationError.
+
+    The next validation then asks the service again.
+    """
     if isinstance(result := trial(storage, file), ValidationError):
         delattr(file, CACHE)
         raise result

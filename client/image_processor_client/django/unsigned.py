@@ -1,4 +1,7 @@
-"""Reports parameters that no source allows without a signature. A browser would only show a broken picture."""
+"""Reports parameters that no source allows without a signature.
+
+A browser would only show a broken picture.
+"""
 
 import logging
 import re
@@ -23,7 +26,10 @@ logger = logging.getLogger(__name__)
 
 
 def needing_signature(parameters: Mapping[str, Parameter]) -> str | None:
-    """Names a parameter that surely needs a signature. Others, such as `blur` and `txt`, depend on the source's `unsigned`."""
+    """Names a parameter that surely needs a signature.
+
+    Others, such as `blur` and `txt`, depend on the source's `unsigned`.
+    """
     given = {name.lower(): str(value).strip() for name, value in parameters.items() if value is not None}
     if given.get("s"):
         return None
@@ -41,7 +47,8 @@ def needing_signature(parameters: Mapping[str, Parameter]) -> str | None:
 def report_unsigned(parameters: Mapping[str, Parameter]) -> None:
     """Reports parameters that need a signature.
 
-    With DEBUG, it raises ImproperlyConfigured. Otherwise it logs an error, so that the rest of the page is still shown."""
+    With DEBUG, it raises ImproperlyConfigured. Otherwise it logs an error, so that the rest of the page is still shown.
+    """
     if subject := needing_signature(parameters):
         message = (
             f"{subject} needs a signed URL, so the service will refuse this picture with 403. "

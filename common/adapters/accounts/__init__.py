@@ -1,4 +1,7 @@
-"""Makes the programs' account on each service, for `image-processor accounts`. The rights are those of the files in accounts/."""
+"""Makes the programs' account on each service, for `image-processor accounts`.
+
+The rights are those of the files in accounts/.
+"""
 
 from abc import ABC, abstractmethod
 from collections.abc import Collection
@@ -20,11 +23,16 @@ def login_of(url: str) -> Login:
 
 
 def to_make(variable: str, login: Login, *others: str) -> Login:
-    """Returns the login. Raises WrongConfiguration if it is incomplete, or if making it would take the rights of the `others`."""
+    """Returns the login.
+
+    Raises WrongConfiguration if it is incomplete, or if making it would take the rights of the `others`.
+    """
     if not all(login):
         raise WrongConfiguration(variable, "must have the name and password of the account to make")
     if login.name in others:
-        raise WrongConfiguration(variable, "names an administrator, or an account with another job; choose a name of its own")
+        raise WrongConfiguration(
+            variable, "names an administrator, or an account with another job; choose a name of its own"
+        )
     return login
 
 
@@ -33,12 +41,18 @@ def rights(file: str) -> str:
 
 
 class Accounts(ABC):
-    """The accounts on one service. All methods are safe to repeat, and raise Unavailable and WrongConfiguration."""
+    """The accounts on one service.
+
+    All methods are safe to repeat, and raise Unavailable and WrongConfiguration.
+    """
 
     in_use: Collection[str]
 
     def apply(self, remove: str | None) -> str:
-        """Makes the accounts, or removes the one with that name. Returns what to tell the operator."""
+        """Makes the accounts, or removes the one with that name.
+
+        Returns what to tell the operator.
+        """
         if remove is None:
             return self._make()
         if remove in self.in_use:

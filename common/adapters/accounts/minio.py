@@ -24,7 +24,10 @@ FAILURES = (MinioAdminException, MinioException, HTTPError, OSError, ParseError,
 
 
 class MinioAccounts(Accounts):
-    """`locations`: where the programs keep objects, each as BUCKET or BUCKET/PREFIX. `origins`: locations that they only read."""
+    """`locations`: where the programs keep objects, each as BUCKET or BUCKET/PREFIX.
+
+    `origins`: locations that they only read.
+    """
 
     def __init__(
         self,
@@ -38,9 +41,11 @@ class MinioAccounts(Accounts):
         origins: Collection[str] = (),
     ) -> None:
         self._origins = sorted({origin.rstrip("/") for origin in origins})
-        self._app, self._locations = to_make("MINIO_ACCESS_KEY", app, admin.name), [location.rstrip("/") for location in locations]
+        self._app = to_make("MINIO_ACCESS_KEY", app, admin.name)
+        self._locations = [location.rstrip("/") for location in locations]
         self.in_use = app.name, admin.name
-        address, secure = endpoint.rpartition("://")[2], endpoint.startswith("https:")
+        address = endpoint.rpartition("://")[2]
+        secure = endpoint.startswith("https:")
         keys = StaticProvider(access_key=admin.name, secret_key=admin.password)
         http = PoolManager(timeout=seconds, retries=False, ssl_context=trusting(ca_file) if secure else None)
         try:
@@ -50,10 +55,8 @@ class MinioAccounts(Accounts):
             raise WrongConfiguration("MINIO_ENDPOINT", str(error)) from None
 
     def _make(self) -> str:
-        policy, buckets = (
-            json.loads(rights("minio-policy.json")),
-            sorted({location.partition("/")[0] for location in self._locations}),
-        )
+        policy = json.loads(rights("minio-policy.json"))
+        buckets = sorted({location.partition("/")[0] for location in self._locations})
         of_buckets, of_objects = policy["Statement"]
         of_buckets["Resource"] = [f"arn:aws:s3:::{bucket}" for bucket in buckets]
         of_objects["Resource"] = [f"arn:aws:s3:::{location}/*" for location in self._locations]
@@ -62,11 +65,14 @@ class MinioAccounts(Accounts):
             listed = sorted({origin.partition("/")[0] for origin in self._origins})
             policy["Statement"] += [
                 of_buckets | {"Resource": [f"arn:aws:s3:::{bucket}" for bucket in listed]},
-                of_objects | {"Action": ["s3:GetObject"], "Resource": [f"arn:aws:s3:::{origin}/*" for origin in self._origins]},
+                of_objects
+                | {"Action": ["s3:GetObject"], "Resource": [f"arn:aws:s3:::{origin}/*" for origin in self._origins]},
             ]
         # An installation with other buckets must not change the policy of one that has the usual ones.
         name = (
-            POLICY if self._locations == ["raw-images", "processed-images"] and not self._origins else f"{POLICY}-{self._app.name}"
+            POLICY
+            if self._locations == ["raw-images", "processed-images"] and not self._origins
+            else f"{POLICY}-{self._app.name}"
         )
         with _translated():
             for bucket in buckets:

@@ -18,8 +18,12 @@ from common.adapters.sql.connections.postgres_url import read_url
 from common.adapters.sql.schema.metadata import METADATA
 from common.errors import Unavailable, WrongConfiguration
 
-IS_POWERFUL = "SELECT rolsuper OR rolcreaterole OR rolcreatedb OR rolbypassrls OR rolreplication FROM pg_roles WHERE rolname = $1"
-GROUPS = "SELECT pg_get_userbyid(roleid), pg_get_userbyid(grantor) FROM pg_auth_members WHERE pg_get_userbyid(member) = $1"
+IS_POWERFUL = (
+    "SELECT rolsuper OR rolcreaterole OR rolcreatedb OR rolbypassrls OR rolreplication FROM pg_roles WHERE rolname = $1"
+)
+GROUPS = (
+    "SELECT pg_get_userbyid(roleid), pg_get_userbyid(grantor) FROM pg_auth_members WHERE pg_get_userbyid(member) = $1"
+)
 TRIGGERED = "SELECT tgfoid::regprocedure::text FROM pg_trigger WHERE tgrelid = to_regclass($1) AND NOT tgisinternal"
 # 1: the database, 2: its owner, 3: the programs' role.
 RIGHTS = """
@@ -38,9 +42,12 @@ TABLE_RIGHTS = "ALTER TABLE %1$I OWNER TO %2$I; REVOKE ALL ON %1$I FROM %3$I; GR
 
 
 class PostgresAccounts(Accounts):
-    def __init__(self, admin_url: str, owner_url: str, url: str, time_limit_seconds: float, ca_file: Path | None) -> None:
+    def __init__(
+        self, admin_url: str, owner_url: str, url: str, time_limit_seconds: float, ca_file: Path | None
+    ) -> None:
         self._hosts = PostgresHosts(read_url(admin_url, ca_file))
-        self._admin, self._seconds = login_of(admin_url).name, time_limit_seconds
+        self._admin = login_of(admin_url).name
+        self._seconds = time_limit_seconds
         self._owner = to_make("POSTGRES_OWNER_URL", login_of(owner_url))
         self._app = to_make("POSTGRES_URL", login_of(url), self._admin, self._owner.name)
         self._database = unquote(urlsplit(url).path[1:])
@@ -57,7 +64,12 @@ class PostgresAccounts(Accounts):
         async def drop() -> bool:
             async with self._session(self._database) as admin:
                 if is_there := await admin.fetchval(IS_POWERFUL, name) is not None:
-                    await _run(admin, "REASSIGN OWNED BY %1$I TO %2$I; DROP OWNED BY %1$I; DROP ROLE %1$I", name, self._owner.name)
+                    await _run(
+                        admin,
+                        "REASSIGN OWNED BY %1$I TO %2$I; DROP OWNED BY %1$I; DROP ROLE %1$I",
+                        name,
+                        self._owner.name,
+                    )
                 return is_there
 
         return asyncio.run(drop())
@@ -67,7 +79,9 @@ class PostgresAccounts(Accounts):
             for variable, role in (("POSTGRES_OWNER_URL", self._owner), ("POSTGRES_URL", self._app)):
                 is_powerful = await admin.fetchval(IS_POWERFUL, role.name)
                 if is_powerful and role.name != self._admin:
-                    raise WrongConfiguration(variable, f"{role.name} has more rights than it needs; choose another role")
+                    raise WrongConfiguration(
+                        variable, f"{role.name} has more rights than it needs; choose another role"
+                    )
                 await _run(admin, "%s ROLE %I LOGIN PASSWORD %L", "CREATE" if is_powerful is None else "ALTER", *role)
             # An administrator who isn't a superuser can act for the owner only as a member of that role.
             if not await admin.fetchval("SELECT pg_has_role($1, 'USAGE')", self._owner.name):
@@ -79,7 +93,8 @@ class PostgresAccounts(Accounts):
 
     async def _grant(self) -> None:
         """Also gives the owner the tables and the functions, if another role has made them."""
-        owner, app = self._owner.name, self._app.name
+        owner = self._owner.name
+        app = self._app.name
         tables = dict.fromkeys(METADATA.tables, "SELECT, INSERT, UPDATE, DELETE") | {"alembic_version": "SELECT"}
         async with self._session(self._database) as admin, admin.transaction():
             await _run(admin, RIGHTS, self._database, owner, app)
@@ -102,10 +117,17 @@ class PostgresAccounts(Accounts):
                 await connection.close()
         except (asyncpg.InsufficientPrivilegeError, asyncpg.ClientConfigurationError) as error:
             raise WrongConfiguration("POSTGRES_ADMIN_URL", str(error.args[0])) from None
-        except (asyncpg.PostgresError, asyncpg.InterfaceError, asyncpg.TargetServerAttributeNotMatched, OSError) as error:
+        except (
+            asyncpg.PostgresError,
+            asyncpg.InterfaceError,
+            asyncpg.TargetServerAttributeNotMatched,
+            OSError,
+        ) as error:
             raise Unavailable("database", f"{type(error).__name__}: {error}") from error
 
 
 async def _run(connection: Any, statements: str, *names: str) -> None:
     """Lets PostgreSQL quote the names and passwords, because such statements take no parameters."""
-    await connection.execute(await connection.fetchval("SELECT format($1::text, VARIADIC $2::text[])", statements, names))
+    await connection.execute(
+        await connection.fetchval("SELECT format($1::text, VARIADIC $2::text[])", statements, names)
+    )

@@ -1,4 +1,7 @@
-"""The programs' user on RabbitMQ, and one that only counts messages. Both are made through the management API."""
+"""The programs' user on RabbitMQ, and one that only counts messages.
+
+Both are made through the management API.
+"""
 
 import json
 from pathlib import Path
@@ -16,19 +19,33 @@ NOTHING = {"configure": "^$", "write": "^$", "read": "^$"}
 
 class RabbitMqAccounts(Accounts):
     def __init__(
-        self, api_url: str, url: str, monitoring_url: str, time_limit_seconds: float, ca_file: Path | None, *, declares: bool
+        self,
+        api_url: str,
+        url: str,
+        monitoring_url: str,
+        time_limit_seconds: float,
+        ca_file: Path | None,
+        *,
+        declares: bool,
     ) -> None:
-        api, self._admin = urlsplit(api_url), login_of(api_url)
+        api = urlsplit(api_url)
+        self._admin = login_of(api_url)
         if api.scheme not in ("http", "https"):
-            raise WrongConfiguration("RABBITMQ_ADMIN_URL", "must be that of the management API: http[s]://USER:PASSWORD@HOST:PORT")
+            raise WrongConfiguration(
+                "RABBITMQ_ADMIN_URL", "must be that of the management API: http[s]://USER:PASSWORD@HOST:PORT"
+            )
         url, *others = node_urls(url)
         if any((login_of(other), _vhost(other)) != (login_of(url), _vhost(url)) for other in others):
             raise WrongConfiguration("RABBITMQ_URL", "must have the same account and virtual host for every node")
         self._api = f"{api.scheme}://{api.netloc.rpartition('@')[2]}/api/"
-        self._seconds, self._trust, self._vhost = time_limit_seconds, trusting(ca_file), _vhost(url)
+        self._seconds = time_limit_seconds
+        self._trust = trusting(ca_file)
+        self._vhost = _vhost(url)
         self._app = to_make("RABBITMQ_URL", login_of(url), self._admin.name)
         allowed = json.loads(rights("rabbitmq.json"))["permissions"][0]
-        self._users = {self._app: ("", NOTHING | {right: allowed[right] for right in NOTHING if declares or right != "configure"})}
+        self._users = {
+            self._app: ("", NOTHING | {right: allowed[right] for right in NOTHING if declares or right != "configure"})
+        }
         if monitoring_url:
             if _vhost(monitoring_url) != self._vhost:
                 raise WrongConfiguration("RABBITMQ_MONITORING_URL", "must end with the virtual host of RABBITMQ_URL")
@@ -53,7 +70,9 @@ class RabbitMqAccounts(Accounts):
     def _ask(self, method: str, *path: str, **body: str) -> httpx.Response:
         try:
             with httpx.Client(auth=self._admin, timeout=self._seconds, mounts=DIRECT, verify=self._trust) as http:
-                response = http.request(method, self._api + "/".join(quote(part, safe="") for part in path), json=body or None)
+                response = http.request(
+                    method, self._api + "/".join(quote(part, safe="") for part in path), json=body or None
+                )
         except (httpx.HTTPError, httpx.InvalidURL) as error:
             raise Unavailable("queue", f"{self._api}: {error!r}") from error
         if response.status_code in (401, 403):

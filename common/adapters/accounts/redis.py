@@ -1,4 +1,7 @@
-"""The programs' user on Redis. Users aren't replicated, so with Sentinel each server gets the same commands."""
+"""The programs' user on Redis.
+
+Users aren't replicated, so with Sentinel each server gets the same commands.
+"""
 
 import asyncio
 import hashlib
@@ -22,7 +25,8 @@ class RedisAccounts(Accounts):
         self._seconds = time_limit_seconds
 
     def _make(self) -> str:
-        name, digest = self._app.name, hashlib.sha256(self._app.password.encode()).hexdigest()
+        name = self._app.name
+        digest = hashlib.sha256(self._app.password.encode()).hexdigest()
         rules = [f"#{digest}" if rule.startswith(">") else rule for rule in rights("redis.acl").split()[2:]]
         results = asyncio.run(self._change_all("SETUSER", name, "reset", *rules))
         is_saved = all(saved for _, saved in results)
@@ -38,7 +42,9 @@ class RedisAccounts(Accounts):
             pools = await asyncio.wait_for(self._servers.with_replicas(), self._seconds)
         except (RedisError, OSError) as error:
             raise Unavailable("cache", str(error) or "no sentinel responds in time") from error
-        changes = [asyncio.create_task(self._change(f"{host}:{port}", pool, command)) for (host, port), pool in pools.items()]
+        changes = [
+            asyncio.create_task(self._change(f"{host}:{port}", pool, command)) for (host, port), pool in pools.items()
+        ]
         await asyncio.gather(*changes, return_exceptions=True)
         return [change.result() for change in changes]
 
@@ -46,7 +52,8 @@ class RedisAccounts(Accounts):
         """Returns whether the ACL command had an effect, and whether the server has saved its users."""
         try:
             async with asyncio.timeout(self._seconds), Redis.from_pool(pool) as redis:
-                changed = bool(await redis.execute_command("ACL", *command))  # type: ignore[no-untyped-call]  # in redis
+                # in redis
+                changed = bool(await redis.execute_command("ACL", *command))  # type: ignore[no-untyped-call]
                 with suppress(ResponseError):
                     return changed, bool(await redis.acl_save())
                 return changed, False

@@ -1,4 +1,7 @@
-"""Lists the files of a folder in order, within a few megabytes of memory, however many they are. All calls block."""
+"""Lists the files of a folder in order, within a few megabytes of memory, however many they are.
+
+All calls block.
+"""
 
 import heapq
 import os
@@ -14,9 +17,12 @@ READ_BYTES = 4096
 
 
 def sorted_files(folder: str) -> Generator[str, None, None]:
-    """Yields the files' paths within the folder, in the order of their bytes. Follows no link to a folder.
+    """Yields the files' paths within the folder, in the order of their bytes.
 
-    A large folder is sorted in runs, which wait in a temporary file."""
+    Follows no link to a folder.
+
+    A large folder is sorted in runs, which wait in a temporary file.
+    """
     names = _files_in(os.fsencode(folder), b"")
     run = sorted(islice(names, SORTED_AT_ONCE))
     if len(run) < SORTED_AT_ONCE:

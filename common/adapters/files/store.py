@@ -1,10 +1,12 @@
-"""Objects in a folder: one file an object, one folder a bucket. For one machine; several processes may share the folder.
+"""Objects in a folder: one file an object, one folder a bucket.
 
-`put` writes a new file beside the buckets, makes sure that it is on the disk if it has to be durable, and moves it into place.
-Meanwhile it holds a lock on the file. So the next start can tell the files of killed processes from those that are still being
-written, and removes them.
-Keys come from this program itself, so a key that would leave its bucket raises ValueError. Paths are strings here, because
-pathlib takes longer than the system calls.
+For one machine; several processes may share the folder.
+
+`put` writes a new file beside the buckets, makes sure that it is on the disk if it has to be durable, and moves it into
+place. Meanwhile it holds a lock on the file. So the next start can tell the files of killed processes from those that
+are still being written, and removes them.
+Keys come from this program itself, so a key that would leave its bucket raises ValueError. Paths are strings here,
+because pathlib takes longer than the system calls.
 """
 
 import errno
@@ -35,7 +37,8 @@ BACKUP_ID = "backup.id"
 ABSENT = (FileNotFoundError, NotADirectoryError, IsADirectoryError)
 # These errors say nothing about a file.
 EXHAUSTED = (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
-# A delete removes folders that it has emptied, perhaps just when a put needs them. That doesn't happen so often in a row.
+# A delete removes folders that it has emptied, perhaps just when a put needs them. That doesn't happen so often in a
+# row.
 MOVE_ATTEMPTS = 100
 # Space for an ordinary upload and its result. A larger file that doesn't fit is refused by itself.
 LEAST_FREE_BYTES = 32 * 1024 * 1024
@@ -55,10 +58,14 @@ class FileBlobStore:
         with suppress(OSError):
             _remove_leftovers(Path(self._incoming))
 
-    async def put(self, bucket: Bucket, key: str, source: Path | bytes, content_type: str, *, durable: bool = True) -> None:
+    async def put(
+        self, bucket: Bucket, key: str, source: Path | bytes, content_type: str, *, durable: bool = True
+    ) -> None:
         # The row has the content type, so the file doesn't need it.
         target = self._path_of(bucket, key)
-        await self._call(lambda: self._write(source if isinstance(source, bytes) else source.open("rb"), target, durable=durable))
+        await self._call(
+            lambda: self._write(source if isinstance(source, bytes) else source.open("rb"), target, durable=durable)
+        )
 
     async def sync(self, bucket: Bucket, key: str) -> None:
         def flush() -> None:
@@ -84,7 +91,9 @@ class FileBlobStore:
         return await self._call(copy)
 
     @asynccontextmanager
-    async def open(self, bucket: Bucket, key: str, part: range | None = None, read_bytes: int = CHUNK_BYTES) -> AsyncIterator[Blob]:
+    async def open(
+        self, bucket: Bucket, key: str, part: range | None = None, read_bytes: int = CHUNK_BYTES
+    ) -> AsyncIterator[Blob]:
         # A list, because a caller that is cancelled doesn't get the result, but still has to close the object.
         opened: list[BinaryIO] = []
 
@@ -205,7 +214,8 @@ class FileBlobStore:
                 shutil.copyfileobj(origin, file, CHUNK_BYTES)
             file.flush()
             if not durable:
-                # A hard link never replaces a file, which may be durable already. If it fails, the slow way is always right.
+                # A hard link never replaces a file, which may be durable already. If it fails, the slow way is always
+                # right.
                 with suppress(OSError):
                     _place(os.link, path, target)
                     return
@@ -215,7 +225,10 @@ class FileBlobStore:
 
     @contextmanager
     def _new_file(self) -> Iterator[tuple[BinaryIO, str]]:
-        """Yields a new, locked file in the same file system as the buckets. Removes its name at the end."""
+        """Yields a new, locked file in the same file system as the buckets.
+
+        Removes its name at the end.
+        """
         path = f"{self._incoming}/{uuid4().hex}"
         try:
             created = FileIO(path, "x")
@@ -248,7 +261,10 @@ class FileBlobStore:
 
 @contextmanager
 def holding_deleted(root: Path) -> Iterator[None]:
-    """Keeps the objects that any process deletes during the block, for `open_held`. Waits for the end of another such block."""
+    """Keeps the objects that any process deletes during the block, for `open_held`.
+
+    Waits for the end of another such block.
+    """
     root.mkdir(exist_ok=True)
     with _descriptor_of(root) as handle:
         fcntl.flock(handle, fcntl.LOCK_EX)
@@ -262,7 +278,10 @@ def holding_deleted(root: Path) -> Iterator[None]:
 
 
 def open_held(root: Path, bucket: Bucket, key: str) -> BinaryIO:
-    """Opens an object, even if it was deleted within `holding_deleted`. Raises OSError."""
+    """Opens an object, even if it was deleted within `holding_deleted`.
+
+    Raises OSError.
+    """
     path = root / bucket / key
     try:
         return path.open("rb")

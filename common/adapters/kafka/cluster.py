@@ -14,7 +14,13 @@ from typing import Any
 from aiokafka import AIOKafkaConsumer, TopicPartition
 from aiokafka.admin import AIOKafkaAdminClient, NewTopic
 from aiokafka.conn import collect_hosts, create_conn
-from aiokafka.errors import KafkaConnectionError, KafkaError, SaslAuthenticationFailed, TopicAlreadyExistsError, for_code
+from aiokafka.errors import (
+    KafkaConnectionError,
+    KafkaError,
+    SaslAuthenticationFailed,
+    TopicAlreadyExistsError,
+    for_code,
+)
 from aiokafka.protocol.metadata import MetadataRequest
 
 from common.adapters.broker_messages import DEAD
@@ -25,13 +31,15 @@ from common.observability.telemetry import log
 from common.runtime.logins import Login
 
 CLOSE_SECONDS = 2.0
-# A NAT may forget a connection after two idle minutes, and aiokafka has no keepalive. Event Hubs recommends the metadata's age.
+# A NAT may forget a connection after two idle minutes, and aiokafka has no keepalive. Event Hubs recommends the
+# metadata's age.
 IDLE_LIMITS = {"connections_max_idle_ms": 100_000, "metadata_max_age_ms": 180_000}
 # How a TLS alert begins (RFC 8446, section 5.1). aiokafka takes it for the first two of a response size's four bytes.
 TLS_ALERT = 0x1503
 # Six are shared evenly by one, two, three or six workers.
 PARTITIONS = {str(priority): 6 for priority in Priority} | {DEAD: 1}
-# If a backlog outlasts its messages, workers refill the topic. A compacted topic would refuse messages, which have no key.
+# If a backlog outlasts its messages, workers refill the topic. A compacted topic would refuse messages, which have no
+# key.
 CONFIGURATION = {"retention.ms": str(24 * 60 * 60 * 1000), "cleanup.policy": "delete"}
 DEFAULT_REPLICATION = -1
 
@@ -51,7 +59,10 @@ class SaslAccount:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cluster:
-    """`brokers`: each as HOST:PORT. `topic`: how the topics' names begin."""
+    """`brokers`: each as HOST:PORT.
+
+    `topic`: how the topics' names begin.
+    """
 
     brokers: Sequence[str]
     topic: str
@@ -86,7 +97,10 @@ class Cluster:
             await asyncio.wait([asyncio.create_task(_stop(client))], timeout=CLOSE_SECONDS)
 
     async def _raise_the_reason(self) -> None:
-        """aiokafka only logs why it can't start, such as a wrong password or certificate. A single connection raises it."""
+        """aiokafka only logs why it can't start, such as a wrong password or certificate.
+
+        A single connection raises it.
+        """
         host, port, _ = collect_hosts(list(self.brokers))[0]
         connection = None
         try:
@@ -138,7 +152,8 @@ async def _stop(client: Any) -> None:
     except Unavailable as error:
         log.debug("connection closed with an error", reason=error.reason)
         if isinstance(client, AIOKafkaConsumer):
-            # A consumer that was waiting to fetch again fails before it closes its connections. Nothing public closes them then.
+            # A consumer that was waiting to fetch again fails before it closes its connections. Nothing public closes
+            # them then.
             await client._client.close()
 
 
@@ -151,9 +166,12 @@ def translated() -> Iterator[None]:
         raise Unavailable("queue", "no response before the timeout") from error
     # uvloop raises RuntimeError when something is written to a connection that was closed a moment ago.
     except (KafkaError, OSError, RuntimeError) as error:
-        raise Unavailable("queue", str(error) if isinstance(error, KafkaError) else f"{type(error).__name__}: {error}") from error
+        raise Unavailable(
+            "queue", str(error) if isinstance(error, KafkaError) else f"{type(error).__name__}: {error}"
+        ) from error
     except asyncio.CancelledError:
-        # aiokafka passes on the cancellation of its own tasks. That is an outage, unless somebody cancelled this very task.
+        # aiokafka passes on the cancellation of its own tasks. That is an outage, unless somebody cancelled this very
+        # task.
         task = asyncio.current_task()
         if task is None or task.cancelling():
             raise
@@ -161,18 +179,25 @@ def translated() -> Iterator[None]:
 
 
 async def create_missing(admin: AIOKafkaAdminClient, cluster: Cluster) -> None:
-    """Creates the topics that don't exist. Raises WrongConfiguration if Kafka doesn't allow it."""
+    """Creates the topics that don't exist.
+
+    Raises WrongConfiguration if Kafka doesn't allow it.
+    """
     # Asking for a topic by its name would make some clusters create it, with a single partition.
     existing = await admin.list_topics()
     missing = [
-        NewTopic(cluster.topic_of(queue), count, DEFAULT_REPLICATION, replica_assignments={}, topic_configs=CONFIGURATION)
+        NewTopic(
+            cluster.topic_of(queue), count, DEFAULT_REPLICATION, replica_assignments={}, topic_configs=CONFIGURATION
+        )
         for queue, count in PARTITIONS.items()
         if cluster.topic_of(queue) not in existing
     ]
     if not missing:
         return
     results = (await admin.create_topics(missing)).topic_errors
-    refused = {name: for_code(code)(*why) for name, code, *why in results if code not in (0, TopicAlreadyExistsError.errno)}
+    refused = {
+        name: for_code(code)(*why) for name, code, *why in results if code not in (0, TopicAlreadyExistsError.errno)
+    }
     for error in refused.values():
         if error.retriable:
             raise error
@@ -184,7 +209,10 @@ async def create_missing(admin: AIOKafkaAdminClient, cluster: Cluster) -> None:
 
 
 async def partitions_of(admin: AIOKafkaAdminClient, cluster: Cluster) -> list[TopicPartition]:
-    """Returns the partitions of all topics. Raises aiokafka's error if a topic is missing."""
+    """Returns the partitions of all topics.
+
+    Raises aiokafka's error if a topic is missing.
+    """
     topics = await admin.describe_topics([cluster.topic_of(queue) for queue in PARTITIONS])
     for topic in topics:
         if topic["error_code"]:

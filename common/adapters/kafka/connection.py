@@ -1,7 +1,7 @@
 """Sends messages and looks up offsets, each within a time limit.
 
-This connects on first use, and again after any failure, because Kafka may come back without its topics. Once an outage is known,
-callers wait for a second at most.
+This connects on first use, and again after any failure, because Kafka may come back without its topics. Once an outage
+is known, callers wait for a second at most.
 """
 
 import asyncio
@@ -24,7 +24,10 @@ POLL_SECONDS = 0.1
 
 @dataclass(frozen=True, slots=True)
 class _Clients:
-    """`offsets` is in no group and reads nothing. Setting `dropped` closes them all."""
+    """`offsets` is in no group and reads nothing.
+
+    Setting `dropped` closes them all.
+    """
 
     admin: AIOKafkaAdminClient
     producer: AIOKafkaProducer
@@ -113,7 +116,9 @@ class Connection:
             self._holders.add(holder)
             holder.add_done_callback(self._holders.discard)
         if self._connecting is not None:
-            await asyncio.wait([self._connecting], timeout=RETRY_SECONDS if self._error else self._cluster.time_limit_seconds)
+            await asyncio.wait(
+                [self._connecting], timeout=RETRY_SECONDS if self._error else self._cluster.time_limit_seconds
+            )
         if self._clients is None:
             error = self._error or Unavailable("queue", "no response before the timeout")
             if isinstance(error, Unavailable):
@@ -126,7 +131,9 @@ class Connection:
         try:
             with translated():
                 async with self._opened() as clients:
-                    self._clients, self._error, self._connecting = clients, None, None
+                    self._clients = clients
+                    self._error = None
+                    self._connecting = None
                     connecting.set_result(None)
                     await clients.dropped.wait()
         except (Unavailable, WrongConfiguration) as error:
@@ -160,7 +167,10 @@ class Connection:
 
 
 async def _pause_if_passing(error: KafkaError) -> None:
-    """A new topic, and the first group of a cluster, take a moment until every broker knows them. Raises other errors."""
+    """A new topic, and the first group of a cluster, take a moment until every broker knows them.
+
+    Raises other errors.
+    """
     if not (isinstance(error, BrokerResponseError) and error.retriable):
         raise error
     await asyncio.sleep(POLL_SECONDS)

@@ -1,11 +1,11 @@
 """Receives messages as a member of the consumer group.
 
-A message's offset is committed when the worker takes it, not when its job is done. So jobs end in any order, and the group's lag is
-what waits. If the worker dies, the row's `due_at` brings the image back. Fetching goes on while pictures are rendered, so a long
-render doesn't end the membership.
+A message's offset is committed when the worker takes it, not when its job is done. So jobs end in any order, and the
+group's lag is what waits. If the worker dies, the row's `due_at` brings the image back. Fetching goes on while pictures
+are rendered, so a long render doesn't end the membership.
 
-Kafka gives a partition to one member, however busy that is. So an idle worker also borrows: it reads what has waited in the
-partitions of others, and commits nothing. The message's owner later finds the image done.
+Kafka gives a partition to one member, however busy that is. So an idle worker also borrows: it reads what has waited in
+the partitions of others, and commits nothing. The message's owner later finds the image done.
 """
 
 import asyncio
@@ -80,7 +80,10 @@ class Member(ConsumerRebalanceListener):  # type: ignore[misc]  # aiokafka ships
         self.changed = asyncio.Event()
 
     def take(self) -> KafkaDelivery | None:
-        """Returns None if there is no message. `changed` is set when there may be one."""
+        """Returns None if there is no message.
+
+        `changed` is set when there may be one.
+        """
         self._has_capacity = False
         if (record := self._fetched.take()) is not None:
             self._uncommitted[TopicPartition(record.topic, record.partition)] = record.offset + 1
@@ -92,7 +95,10 @@ class Member(ConsumerRebalanceListener):  # type: ignore[misc]  # aiokafka ships
         return None
 
     async def run(self) -> None:
-        """Stays in the group until it is cancelled, and joins again after an outage. Raises WrongConfiguration."""
+        """Stays in the group until it is cancelled, and joins again after an outage.
+
+        Raises WrongConfiguration.
+        """
         while True:
             try:
                 await self._connection.check()
@@ -105,7 +111,8 @@ class Member(ConsumerRebalanceListener):  # type: ignore[misc]  # aiokafka ships
                 await asyncio.sleep(pause)
 
     def on_partitions_assigned(self, assigned: Collection[TopicPartition]) -> None:
-        self._assigned, self.is_receiving = assigned, True
+        self._assigned = assigned
+        self.is_receiving = True
 
     async def on_partitions_revoked(self, revoked: Collection[TopicPartition]) -> None:
         self._assigned = ()
@@ -116,10 +123,15 @@ class Member(ConsumerRebalanceListener):  # type: ignore[misc]  # aiokafka ships
         self._uncommitted.clear()
 
     async def _take_part(self) -> None:
-        async with self._cluster.client(AIOKafkaConsumer, group_id=self._cluster.group_id, **FETCHING, **MEMBERSHIP) as consumer:
+        async with self._cluster.client(
+            AIOKafkaConsumer, group_id=self._cluster.group_id, **FETCHING, **MEMBERSHIP
+        ) as consumer:
             self._consumer = consumer
             consumer.subscribe([self._cluster.topic_of(priority) for priority in Priority], listener=self)
-            tasks = [asyncio.create_task(work()) for work in (self._keep_fetching, self._keep_committing, self._keep_borrowing)]
+            tasks = [
+                asyncio.create_task(work())
+                for work in (self._keep_fetching, self._keep_committing, self._keep_borrowing)
+            ]
             try:
                 ended, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
                 ended.pop().result()
@@ -137,7 +149,9 @@ class Member(ConsumerRebalanceListener):  # type: ignore[misc]  # aiokafka ships
                     self._fetched.put(self._priority_of(partition.topic), record)
                 self.changed.set()
             held = self._fetched.lengths()
-            full = {each for each in self._consumer.assignment() if held[self._cluster.queue_of(each.topic)] >= MAX_FETCHED}
+            full = {
+                each for each in self._consumer.assignment() if held[self._cluster.queue_of(each.topic)] >= MAX_FETCHED
+            }
             self._consumer.pause(*full)
             self._consumer.resume(*self._consumer.paused() - full)
 
@@ -174,13 +188,18 @@ class Member(ConsumerRebalanceListener):  # type: ignore[misc]  # aiokafka ships
                 read_to |= await self._borrow(overdue)
 
     async def _borrow(self, ranges: dict[TopicPartition, range]) -> dict[TopicPartition, int]:
-        """Reads the first of these offsets. Returns where to go on in each partition."""
+        """Reads the first of these offsets.
+
+        Returns where to go on in each partition.
+        """
         read_to = {}
         async with self._cluster.client(AIOKafkaConsumer, **FETCHING) as reader:
             reader.assign(list(ranges))
             for partition, offsets in ranges.items():
                 reader.seek(partition, offsets.start)
-            for partition, records in (await reader.getmany(timeout_ms=self._cluster.time_limit_seconds * 1000)).items():
+            for partition, records in (
+                await reader.getmany(timeout_ms=self._cluster.time_limit_seconds * 1000)
+            ).items():
                 self._borrowed.extend(record for record in records if record.offset in ranges[partition])
                 read_to[partition] = min(records[-1].offset + 1, ranges[partition].stop)
                 self.changed.set()

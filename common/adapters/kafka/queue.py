@@ -1,4 +1,7 @@
-"""The job queue on Kafka. A message whose publishing failed may still have reached its topic."""
+"""The job queue on Kafka.
+
+A message whose publishing failed may still have reached its topic.
+"""
 
 import asyncio
 from collections.abc import AsyncGenerator

@@ -28,13 +28,15 @@ _FETCH_ERRORS = (httpx.HTTPError, httpx.InvalidURL, OSError, ValueError, Attribu
 class RemoteJwks:
     """Fetches the keys when they are first needed, when they are `refresh_seconds` old, and when a token names an unknown key.
 
-    Only one fetch runs at a time, and `cooldown_seconds` pass before the next one, so made-up tokens can't flood Keycloak. Tokens
-    with a known key never wait for a fetch. After a failed fetch the old keys stay in use. `clock` is monotonic, in seconds.
+    Only one fetch runs at a time, and `cooldown_seconds` pass before the next one, so made-up tokens can't flood
+    Keycloak. Tokens with a known key never wait for a fetch. After a failed fetch the old keys stay in use. `clock` is
+    monotonic, in seconds.
 
-    While there are no keys, every caller waits for a fetch instead, so tokens work as soon as Keycloak does. Those fetches are
-    RETRY_SECONDS apart.
+    While there are no keys, every caller waits for a fetch instead, so tokens work as soon as Keycloak does. Those
+    fetches are RETRY_SECONDS apart.
 
-    Each fetched key set goes to `store`. It is read only after a failed fetch, and only if there are no keys yet."""
+    Each fetched key set goes to `store`. It is read only after a failed fetch, and only if there are no keys yet.
+    """
 
     _trusting = staticmethod(trusting)
 
@@ -67,9 +69,12 @@ class RemoteJwks:
         return (await self._current(must_fetch=self._keys is None or kid not in self._keys)).get(kid)
 
     async def check(self) -> None:
-        """Raises Unavailable if the issuer doesn't respond. Old keys still verify tokens then, but nobody can log in.
+        """Raises Unavailable if the issuer doesn't respond.
 
-        The result may be `cooldown_seconds` old. Checks also keep an idle gateway's keys fresh."""
+        Old keys still verify tokens then, but nobody can log in.
+
+        The result may be `cooldown_seconds` old. Checks also keep an idle gateway's keys fresh.
+        """
         await self._current(must_fetch=self._keys is None)
         if self._clock() >= max(self._probed_at, self._ended_at) + self._cooldown_seconds:
             await self._probe()
@@ -85,7 +90,10 @@ class RemoteJwks:
         await self._client.aclose()
 
     async def _probe(self) -> None:
-        """Notes whether the issuer responds. A fetch would start the cooldown, during which tokens with a new key are refused."""
+        """Notes whether the issuer responds.
+
+        A fetch would start the cooldown, during which tokens with a new key are refused.
+        """
         self._probed_at = self._clock()
         try:
             read_jwks(await hedge(self._download, self._timeout_seconds))
@@ -100,7 +108,10 @@ class RemoteJwks:
             self._responds = True
 
     async def _fetched(self) -> None:
-        """Waits for the running fetch, or for a new one if one may start. Cancelling a caller doesn't stop the fetch."""
+        """Waits for the running fetch, or for a new one if one may start.
+
+        Cancelling a caller doesn't stop the fetch.
+        """
         self._start_fetch()
         if self._fetching is not None:
             await asyncio.wait([self._fetching])

@@ -1,4 +1,7 @@
-"""Shares the issuer's last known keys between gateways. The store is only a fallback, so its errors go no further than the log."""
+"""Shares the issuer's last known keys between gateways.
+
+The store is only a fallback, so its errors go no further than the log.
+"""
 
 import asyncio
 import json

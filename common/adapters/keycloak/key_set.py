@@ -34,7 +34,10 @@ class KeySource(Protocol):
     """Where the realm's keys come from."""
 
     async def find(self, kid: str) -> Mapping[str, Key] | None:
-        """Returns the key by algorithm, or None if the realm has no such key. Raises Unavailable if no keys were ever fetched."""
+        """Returns the key by algorithm, or None if the realm has no such key.
+
+        Raises Unavailable if no keys were ever fetched.
+        """
 
     async def check(self) -> None: ...
 
@@ -70,7 +73,10 @@ class EdwardsKey(Key):
 
 
 def read_jwks(document: bytes) -> Keys:
-    """Returns the signing keys that can be used, and leaves out others. Raises ValueError if there is none."""
+    """Returns the signing keys that can be used, and leaves out others.
+
+    Raises ValueError if there is none.
+    """
     try:
         entries = [entry for entry in json.loads(document)["keys"] if entry.get("use", "sig") == "sig"]
         keys = {entry["kid"]: by_algorithm for entry in entries if (by_algorithm := _construct(entry))}
@@ -95,6 +101,7 @@ def _construct(entry: dict[str, Any]) -> Mapping[str, Key]:
         return keys if all(key.prepared_key.key_size >= MIN_RSA_BITS for key in keys.values()) else {}
     name = _CURVE_ALGORITHMS.get((entry["kty"], str(entry.get("crv"))))
     if name and entry.get("alg", name) == name:
-        with suppress(ValueError, KeyError, JOSEError):  # a broken key that only another app uses must not stop our logins
+        # a broken key that only another app uses must not stop our logins
+        with suppress(ValueError, KeyError, JOSEError):
             return {name: EdwardsKey(entry) if name == "EdDSA" else jwk.construct(entry, name)}
     return {}

@@ -1,4 +1,7 @@
-"""Reads what kind of token the claims say it is. Each issuer has its own marks for that."""
+"""Reads what kind of token the claims say it is.
+
+Each issuer has its own marks for that.
+"""
 
 from typing import Any
 
@@ -14,7 +17,8 @@ OF_ID_AND_LOGOUT_TOKENS = frozenset({"at_hash", "c_hash", "events"})
 def other_kind_marked(claims: dict[str, Any]) -> str | None:
     """Returns `refresh` or `id` if any mark says so.
 
-    One is enough, because a refresh token in Casdoor's format JWT-Custom keeps the access token's mark beside its own."""
+    One is enough, because a refresh token in Casdoor's format JWT-Custom keeps the access token's mark beside its own.
+    """
     if _names_its_type(claims):
         return None
     for mark, kind in _OTHER_KINDS.items():
@@ -31,7 +35,10 @@ def has_access_mark(claims: dict[str, Any]) -> bool:
 
 
 def is_anonymous(claims: dict[str, Any]) -> bool:
-    """Says whether Supabase gave the token to a visitor who never logged in. Its role and audience are those of any user."""
+    """Says whether Supabase gave the token to a visitor who never logged in.
+
+    Its role and audience are those of any user.
+    """
     return claims.get("is_anonymous") is True and _OF_SUPABASE.issubset(claims)
 
 

@@ -1,12 +1,13 @@
 """Verifies the access tokens of one Keycloak realm.
 
-A token counts only if a key from the realm's own key set signed it. Nothing in a token's header can add a key, or choose an
-algorithm that the key isn't meant for. Keycloak isn't asked about single tokens, so a revoked one stays valid until it expires.
-The refusals' texts go into the `WWW-Authenticate` header: short ASCII without quotes, and nothing from the token.
+A token counts only if a key from the realm's own key set signed it. Nothing in a token's header can add a key, or
+choose an algorithm that the key isn't meant for. Keycloak isn't asked about single tokens, so a revoked one stays valid
+until it expires. The refusals' texts go into the `WWW-Authenticate` header: short ASCII without quotes, and nothing
+from the token.
 
-python-jose supplies the keys and checks the signatures. Its `jwt.decode` isn't used, for security: it skips characters that aren't
-base64url, so one token has many encodings; it ignores `crit`; and a deeply nested header, which anybody can send, makes it raise
-RecursionError. It also lacks RSASSA-PSS and EdDSA.
+python-jose supplies the keys and checks the signatures. Its `jwt.decode` isn't used, for security: it skips characters
+that aren't base64url, so one token has many encodings; it ignores `crit`; and a deeply nested header, which anybody can
+send, makes it raise RecursionError. It also lacks RSASSA-PSS and EdDSA.
 """
 
 import json
@@ -27,14 +28,20 @@ from common.errors import Unauthorized
 
 LEEWAY_SECONDS = 10
 MAX_TOKEN_CHARACTERS = 32 * 1024  # as much as all headers of a request
-# Anybody can have a header parsed, and JSON can take thirty times its size in memory. Keycloak's have about 110 characters.
+# Anybody can have a header parsed, and JSON can take thirty times its size in memory. Keycloak's have about 110
+# characters.
 MAX_HEADER_CHARACTERS = 1024
 MAX_KNOWN_TOKENS = 1000
 # A longer token is checked in full each time, which bounds the memory of the known ones.
 MAX_KNOWN_CHARACTERS = 16 * 1024
 REALM_ROLES = "realm_access.roles"
 _MISSING = object()
-_OTHER_KINDS = {"id": "an ID token", "refresh": "a refresh token", "offline": "a refresh token", "logout": "a logout token"}
+_OTHER_KINDS = {
+    "id": "an ID token",
+    "refresh": "a refresh token",
+    "offline": "a refresh token",
+    "logout": "a logout token",
+}
 _REFRESH_TYPE = re.compile(rb'"typ": ?"(Refresh|Offline)"')
 # Three parts of base64url without padding (RFC 7515, section 7.1). Python's decoder would skip other characters.
 _COMPACT_JWS = re.compile(r"([A-Za-z0-9_-]+)\.([A-Za-z0-9_-]+)\.([A-Za-z0-9_-]+)")
@@ -42,7 +49,10 @@ _COMPACT_JWS = re.compile(r"([A-Za-z0-9_-]+)\.([A-Za-z0-9_-]+)\.([A-Za-z0-9_-]+)
 
 @dataclass(slots=True)
 class _Token:
-    """`verified_by`: the key that its signature was checked with. Until then, `claims` is empty."""
+    """`verified_by`: the key that its signature was checked with.
+
+    Until then, `claims` is empty.
+    """
 
     header: dict[str, Any]
     claims: dict[str, Any]
@@ -53,7 +63,8 @@ class _Token:
 class KeycloakTokenVerifier:
     """Checks a token's signature only the first time, because that takes long, and its claims with every request.
 
-    `clock` returns seconds since 1970."""
+    `clock` returns seconds since 1970.
+    """
 
     def __init__(
         self,
@@ -105,8 +116,12 @@ class KeycloakTokenVerifier:
         await self._keys.check()
 
     async def _key(self, header: dict[str, Any]) -> Key:
-        """Finds the key by its id and algorithm. Keys and addresses in the header are ignored."""
-        algorithm, kid = header.get("alg"), header.get("kid")
+        """Finds the key by its id and algorithm.
+
+        Keys and addresses in the header are ignored.
+        """
+        algorithm = header.get("alg")
+        kid = header.get("kid")
         if algorithm not in ALGORITHMS:
             raise Unauthorized("The signing algorithm of the token is not accepted.")
         if "crit" in header:  # RFC 7515, section 4.1.11
@@ -143,8 +158,11 @@ class KeycloakTokenVerifier:
         return claims.get("iss") == self._issuer
 
     def _is_access_token(self, kind: str, claims: dict[str, Any]) -> bool:
-        """Keycloak names the type in a claim: `Bearer`, or for other tokens ID, Refresh, Offline or Logout. RFC 9068 names it in
-        the header (`kind`), and a token whose header names any other type is refused (RFC 8725, section 3.11)."""
+        """Keycloak names the type in a claim: `Bearer`, or for other tokens ID, Refresh, Offline or Logout.
+
+        RFC 9068 names it in the header (`kind`), and a token whose header names any other type is refused (RFC 8725,
+        section 3.11).
+        """
         if "typ" in claims:
             return str(claims["typ"]).lower() == "bearer" and kind in ("jwt", "at+jwt")
         return kind == "at+jwt"
@@ -172,7 +190,8 @@ def _read(token: str) -> _Token:
     if len(parts[1]) > MAX_HEADER_CHARACTERS:
         raise Unauthorized("The token is too large.")
     header = _object(parts[1])
-    # Keycloak signs refresh tokens with a secret. Claims that can't be verified aren't parsed, and only choose the refusal's text.
+    # Keycloak signs refresh tokens with a secret. Claims that can't be verified aren't parsed, and only choose the
+    # refusal's text.
     if header.get("alg") not in ALGORITHMS and _REFRESH_TYPE.search(_decode(parts[2])):
         raise _wrong_kind("refresh")
     return _Token(header, {})
@@ -244,7 +263,10 @@ def _claim(claims: dict[str, Any], name: str) -> object:
 
 
 def _at_dotted_path(value: object, path: str) -> object:
-    """Any part of `path` may have dots in it, as a client's id may. The shortest part that leads somewhere wins."""
+    """Any part of `path` may have dots in it, as a client's id may.
+
+    The shortest part that leads somewhere wins.
+    """
     if not isinstance(value, dict):
         return _MISSING
     for dot in re.finditer(r"\.", path):
@@ -266,5 +288,8 @@ def _roles(claims: dict[str, Any], name: str) -> frozenset[str]:
 
 
 def _is_granted(grants: object) -> bool:
-    """Zitadel maps each role to the ids and domains of the organizations that grant it. `{"admin": false}` gives no role."""
+    """Zitadel maps each role to the ids and domains of the organizations that grant it.
+
+    `{"admin": false}` gives no role.
+    """
     return isinstance(grants, dict) and bool(grants) and all(isinstance(domain, str) for domain in grants.values())

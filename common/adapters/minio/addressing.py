@@ -4,13 +4,17 @@ import re
 
 from minio.helpers import BaseURL
 
-# Tigris and Tencent COS. The SDK knows AWS and Alibaba. Railway isn't here, because its older buckets may need the path.
+# Tigris and Tencent COS. The SDK knows AWS and Alibaba. Railway isn't here, because its older buckets may need the
+# path.
 _WANTS_HOST_NAME = re.compile(r"t3\.storage\.dev|fly\.storage\.tigris\.dev|cos\.[\w-]+\.myqcloud\.com", re.IGNORECASE)
 _IP_ADDRESS = re.compile(r"[0-9.:]+|\[.*")
 
 
 def base_url(endpoint: str, region: str, addressing_style: str) -> BaseURL:
-    """`addressing_style`: auto, path or virtual. An IP address has no subdomains, so it always gets path. Raises ValueError."""
+    """`addressing_style`: auto, path or virtual.
+
+    An IP address has no subdomains, so it always gets path. Raises ValueError.
+    """
     url = BaseURL(endpoint=endpoint if "://" in endpoint else f"http://{endpoint}", region=region)
     if addressing_style == "path" or _IP_ADDRESS.fullmatch(url.host):
         url.virtual_style_flag = False

@@ -1,4 +1,7 @@
-"""Lists objects, and finds and makes buckets. Every function raises Unavailable, or one of `retries.FAILURES`."""
+"""Lists objects, and finds and makes buckets.
+
+Every function raises Unavailable, or one of `retries.FAILURES`.
+"""
 
 from http import HTTPStatus
 from urllib.parse import SplitResult, unquote_plus
@@ -39,8 +42,8 @@ async def exists(client: S3Client, url: SplitResult, name: str, region: str) -> 
         if error.status == HTTPStatus.FORBIDDEN:
             reason = f"AccessDenied: the keys are wrong, or this account may not list the bucket {name}"
             raise Unavailable("object store", reason) from error
-        # The response to a HEAD has no body, where stores name the cause. So a GET raises the better error, unless a header
-        # has named another region.
+        # The response to a HEAD has no body, where stores name the cause. So a GET raises the better error, unless a
+        # header has named another region.
         if error.status == HTTPStatus.BAD_REQUEST and (error.region or region) == region:
             await client.document(await client.request("GET", url._replace(query="list-type=2&max-keys=1"), {}))
         raise

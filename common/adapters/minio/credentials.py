@@ -1,7 +1,8 @@
 """Credentials from the settings, or from AWS's standard chain: environment, web identity, profile, container role, instance role.
 
-botocore finds and renews them, as it does for AWS's own tools. The providers of the MinIO SDK don't read `~/.aws/config`, renew
-only ten seconds before the end, and ask the metadata address even with AWS_EC2_METADATA_DISABLED.
+botocore finds and renews them, as it does for AWS's own tools. The providers of the MinIO SDK don't read
+`~/.aws/config`, renew only ten seconds before the end, and ask the metadata address even with
+AWS_EC2_METADATA_DISABLED.
 """
 
 import threading
@@ -43,10 +44,15 @@ class AwsCredentials(Provider):
         self._latest: Credentials | None = None
 
     def retrieve(self) -> Credentials:
-        """Returns valid credentials. Blocks while it finds or renews them. Raises Unavailable."""
+        """Returns valid credentials.
+
+        Blocks while it finds or renews them. Raises Unavailable.
+        """
         try:
             found = (self._source or self._search()).get_frozen_credentials()
-            self._latest = Credentials(access_key=found.access_key, secret_key=found.secret_key, session_token=found.token)
+            self._latest = Credentials(
+                access_key=found.access_key, secret_key=found.secret_key, session_token=found.token
+            )
         except Unavailable:
             raise
         except Exception as error:
@@ -59,7 +65,10 @@ class AwsCredentials(Provider):
         return self.retrieve() if self.lasting(_RENEWAL_SECONDS) else None
 
     def lasting(self, seconds: int) -> Credentials | None:
-        """Returns the latest credentials if they stay valid for this long. Never blocks."""
+        """Returns the latest credentials if they stay valid for this long.
+
+        Never blocks.
+        """
         ends_sooner = hasattr(self._source, "refresh_needed") and self._source.refresh_needed(seconds)
         return None if ends_sooner else self._latest
 
@@ -79,8 +88,11 @@ class AwsCredentials(Provider):
         from botocore.config import Config
         from botocore.session import Session
 
-        session, seconds = Session(), self._timeout_seconds
+        session = Session()
+        seconds = self._timeout_seconds
         # Both are for the calls to STS.
         session.set_config_variable("region", session.get_config_variable("region") or self._region)
-        session.set_default_client_config(Config(connect_timeout=seconds, read_timeout=seconds, retries={"total_max_attempts": 2}))
+        session.set_default_client_config(
+            Config(connect_timeout=seconds, read_timeout=seconds, retries={"total_max_attempts": 2})
+        )
         return session.get_credentials()

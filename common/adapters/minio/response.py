@@ -1,4 +1,7 @@
-"""A response of the store. If an object's body breaks off or stalls, it goes on from its offset, in the same object."""
+"""A response of the store.
+
+If an object's body breaks off or stalls, it goes on from its offset, in the same object.
+"""
 
 import asyncio
 import re
@@ -17,8 +20,12 @@ Repeat = Callable[[dict[str, str]], Awaitable[ClientResponse | None]]
 
 class S3Response(AbstractAsyncContextManager["S3Response", None]):
     def __init__(self, response: ClientResponse, timeout_seconds: float, repeat: Repeat | None = None) -> None:
-        self.status, self.headers, self.content_length = response.status, response.headers, response.content_length
-        self._current, self._timeout_seconds, self._repeat = response, timeout_seconds, repeat
+        self.status = response.status
+        self.headers = response.headers
+        self.content_length = response.content_length
+        self._current = response
+        self._timeout_seconds = timeout_seconds
+        self._repeat = repeat
         self._read_bytes = 0
 
     async def __aexit__(self, *_: object) -> None:
@@ -28,7 +35,10 @@ class S3Response(AbstractAsyncContextManager["S3Response", None]):
         self._current.close()
 
     async def piece(self, max_bytes: int, resumes: int = MAX_RESUMES) -> bytes:
-        """Returns the next bytes of the body, or none at its end. A body that can't be completed raises an error."""
+        """Returns the next bytes of the body, or none at its end.
+
+        A body that can't be completed raises an error.
+        """
         try:
             # If the whole body has arrived, there is nothing to wait for, and a timer would cost more than the read.
             async with nullcontext() if self._current.content.is_eof() else asyncio.timeout(self._timeout_seconds):
@@ -42,7 +52,8 @@ class S3Response(AbstractAsyncContextManager["S3Response", None]):
 
     async def _resume(self) -> bool:
         self.close()
-        etag, part = self.headers.get("ETag", ""), re.match(r"bytes ([0-9]{1,19})-", self.headers.get("Content-Range", ""))
+        etag = self.headers.get("ETag", "")
+        part = re.match(r"bytes ([0-9]{1,19})-", self.headers.get("Content-Range", ""))
         if not (self._repeat and self.content_length and etag) or etag.startswith("W/"):
             return False
         start = int(part[1]) if part else 0
@@ -51,7 +62,10 @@ class S3Response(AbstractAsyncContextManager["S3Response", None]):
             if response := await self._repeat({"Range": f"bytes={rest}", "If-Match": etag}):
                 # A store may ignore either header.
                 found = response.headers.get("ETag"), response.headers.get("Content-Range", "").partition("/")[0]
-                if found == (etag, f"bytes {rest}") and response.content_length == self.content_length - self._read_bytes:
+                if (
+                    found == (etag, f"bytes {rest}")
+                    and response.content_length == self.content_length - self._read_bytes
+                ):
                     self._current = response
                     return True
                 response.close()

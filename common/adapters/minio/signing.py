@@ -25,7 +25,10 @@ def checksum_of(sha256: str) -> str:
 
 
 def digest_of(checksum: str) -> str | None:
-    """The reverse of `checksum_of`. Returns None for anything else, such as the checksum of an object that came in parts."""
+    """The reverse of `checksum_of`.
+
+    Returns None for anything else, such as the checksum of an object that came in parts.
+    """
     return base64.b64decode(checksum).hex() if re.fullmatch(r"[A-Za-z0-9+/]{43}=", checksum) else None
 
 
@@ -59,13 +62,24 @@ def presigned_get(
         query["X-Amz-Security-Token"] = credentials.session_token
     url = base.build(method="GET", region=region, bucket_name=name, object_name=path, query_params=query)
     now = datetime.now(UTC)
-    return presign_v4(method="GET", url=url, region=region, credentials=credentials, date=now, expires=LINK_SECONDS).geturl()
+    return presign_v4(
+        method="GET", url=url, region=region, credentials=credentials, date=now, expires=LINK_SECONDS
+    ).geturl()
 
 
 def presigned_put(
-    url: SplitResult, size_bytes: int, sha256: str, content_type: str, seconds: int, region: str, credentials: Credentials
+    url: SplitResult,
+    size_bytes: int,
+    sha256: str,
+    content_type: str,
+    seconds: int,
+    region: str,
+    credentials: Credentials,
 ) -> UploadLink:
-    """Signs the length and the checksum too. The MinIO SDK signs only the host, so its URL would take any bytes."""
+    """Signs the length and the checksum too.
+
+    The MinIO SDK signs only the host, so its URL would take any bytes.
+    """
     # Imported here, so that programs without direct uploads don't pay for it.
     from botocore.auth import S3SigV4QueryAuth
     from botocore.awsrequest import AWSRequest

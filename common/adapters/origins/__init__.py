@@ -1,4 +1,7 @@
-"""The origins of sources' pictures: see Origin in common/ports/origin.py. Each module imports only its own library."""
+"""The origins of sources' pictures: see Origin in common/ports/origin.py.
+
+Each module imports only its own library.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator, Collection
@@ -11,7 +14,10 @@ from common.ports.origin import NO_SUCH_FILE, Origin
 
 @asynccontextmanager
 async def time_limit(seconds: float, awaited: str = "whole file") -> AsyncIterator[None]:
-    """Raises OriginFailed when the time is up. Another timeout in the block stays what it is."""
+    """Raises OriginFailed when the time is up.
+
+    Another timeout in the block stays what it is.
+    """
     deadline = asyncio.timeout(seconds)
     try:
         async with deadline:
@@ -33,7 +39,10 @@ def refusal(kind: str, reason: str, missing: Collection[str]) -> ImageNotFound |
 
 
 async def ask_for_missing_file(origin: Origin) -> None:
-    """Checks an origin without knowing any of its files. Raises OriginFailed."""
+    """Checks an origin without knowing any of its files.
+
+    Raises OriginFailed.
+    """
     with suppress(ImageNotFound):
         async with origin.open(NO_SUCH_FILE):
             pass

@@ -1,4 +1,7 @@
-"""Removes a response's Content-Encoding. Some servers compress whatever is asked, and buckets send what was stored."""
+"""Removes a response's Content-Encoding.
+
+Some servers compress whatever is asked, and buckets send what was stored.
+"""
 
 import zlib
 from collections.abc import AsyncGenerator, AsyncIterator
@@ -12,7 +15,10 @@ _GZIP_OR_ZLIB = zlib.MAX_WBITS | 32
 
 
 def is_compressed(content_encoding: str) -> bool:
-    """Raises OriginFailed for a compression that `decompressed` can't read. Ignores other words, such as `utf-8`."""
+    """Raises OriginFailed for a compression that `decompressed` can't read.
+
+    Ignores other words, such as `utf-8`.
+    """
     names = [name for name in content_encoding.lower().replace(",", " ").split() if name in _COMPRESSED]
     if len(names) > 1 or (names and names[0] not in _READ):
         raise OriginFailed("it responds with a compressed file (Content-Encoding), and only gzip is read")
@@ -20,7 +26,10 @@ def is_compressed(content_encoding: str) -> bool:
 
 
 async def decompressed(chunks: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
-    """Decompresses one bounded piece at a time, so a reader that stops at its limit of size ends the work. Raises OriginFailed."""
+    """Decompresses one bounded piece at a time, so a reader that stops at its limit of size ends the work.
+
+    Raises OriginFailed.
+    """
     stream = zlib.decompressobj(_GZIP_OR_ZLIB)
     async for chunk in chunks:
         rest = chunk

@@ -1,4 +1,7 @@
-"""The connections to a web origin. They accept a repeated Content-Length, for which aiohttp has no option."""
+"""The connections to a web origin.
+
+They accept a repeated Content-Length, for which aiohttp has no option.
+"""
 
 import asyncio
 import ssl
@@ -16,7 +19,8 @@ class OriginConnector(TCPConnector):
         # The gateway has its own limits. With one here, slow downloads would hold up the pictures.
         super().__init__(ssl=tls, limit=0)
         # Nothing public lets us see a response before the parser does.
-        self._factory = partial(_FilteringHandler, loop=asyncio.get_running_loop())  # type: ignore[assignment]  # it is a subclass
+        # it is a subclass
+        self._factory = partial(_FilteringHandler, loop=asyncio.get_running_loop())  # type: ignore[assignment]
 
 
 class _FilteringHandler(ResponseHandler):

@@ -1,7 +1,7 @@
 """An origin in a folder.
 
-Each piece of a file is read by one call in a thread, which opens and closes the file itself. So a small file takes one call, and a
-caller whose time is up leaves nothing open, even if a network drive hangs.
+Each piece of a file is read by one call in a thread, which opens and closes the file itself. So a small file takes one
+call, and a caller whose time is up leaves nothing open, even if a network drive hangs.
 """
 
 import asyncio
@@ -84,7 +84,9 @@ class FolderOrigin:
         self._check_root()
         raise ImageNotFound(NO_PICTURE)
 
-    async def _pieces(self, file: FileIO, facts: os.stat_result, part: range, piece_bytes: int) -> AsyncGenerator[bytes, None]:
+    async def _pieces(
+        self, file: FileIO, facts: os.stat_result, part: range, piece_bytes: int
+    ) -> AsyncGenerator[bytes, None]:
         def read(offset: int, size_bytes: int) -> bytes:
             content = _read_at(file.fileno(), offset, size_bytes)
             if len(content) < size_bytes or _validator(os.fstat(file.fileno())) != _validator(facts):
@@ -112,7 +114,8 @@ class FolderOrigin:
             return await self._in_thread(_sha256_of, file.path)
 
     def _kept_open(self, file: int, path: str) -> tuple[FileIO, LocalFile]:
-        validator, kept = _validator(os.fstat(file)), FileIO(os.dup(file))
+        validator = _validator(os.fstat(file))
+        kept = FileIO(os.dup(file))
         # Other systems can't reopen a file by its descriptor, but they have no sandbox either.
         name = Path(f"/proc/self/fd/{kept.fileno()}") if sys.platform == "linux" else (self._root / path).resolve()
         return kept, LocalFile(name, validator)
@@ -149,7 +152,10 @@ class FolderOrigin:
             raise OriginFailed(f"cannot read in the folder {self._root}: {error.strerror}") from error
 
     def _check_root(self) -> None:
-        """A drive that isn't mounted leaves an empty folder. That must not delete the copies of its pictures."""
+        """A drive that isn't mounted leaves an empty folder.
+
+        That must not delete the copies of its pictures.
+        """
         with os.scandir(self._root) as entries:
             if next(entries, None) is None:
                 raise OriginFailed(f"the folder {self._root} is empty")
@@ -166,7 +172,8 @@ class FolderOrigin:
         inside = os.path.realpath(self._root).rstrip("/") + "/"
         for variant in _variants(path):
             real = os.path.realpath(self._root / variant)
-            if real.startswith(inside) and os.path.isfile(real):  # noqa: PTH113 - `is_file` raises for a name that is too long
+            # `is_file` raises for a name that is too long
+            if real.startswith(inside) and os.path.isfile(real):  # noqa: PTH113
                 return real.removeprefix(inside)
         return None
 
@@ -188,18 +195,28 @@ class FolderOrigin:
         raise ImageNotFound(NO_PICTURE)
 
     def _opened(self, path: str, stack: ExitStack) -> int | None:
-        """Returns the descriptor of a regular file within the root, or None. Most paths have no link, and need no resolving."""
+        """Returns the descriptor of a regular file within the root, or None.
+
+        Most paths have no link, and need no resolving.
+        """
         if {"", ".", ".."}.isdisjoint(segments := path.split("/")):
             with suppress(OSError):
                 if (file := self._opened_without_links(segments, stack)) is not None:
                     return file
-        inside, real = os.path.realpath(self._root).rstrip("/") + "/", os.path.realpath(self._root / path)
-        return self._opened_without_links(real.removeprefix(inside).split("/"), stack) if real.startswith(inside) else None
+        inside = os.path.realpath(self._root).rstrip("/") + "/"
+        real = os.path.realpath(self._root / path)
+        return (
+            self._opened_without_links(real.removeprefix(inside).split("/"), stack) if real.startswith(inside) else None
+        )
 
     def _opened_without_links(self, segments: list[str], stack: ExitStack) -> int | None:
-        """Opens each folder below the root without following a link. So a link that appears after the resolving fails."""
+        """Opens each folder below the root without following a link.
+
+        So a link that appears after the resolving fails.
+        """
         *folders, name = segments
-        hidden, parent = self._hidden_now(), None
+        hidden = self._hidden_now()
+        parent = None
         for folder in (str(self._root), *folders):
             parent = os.open(folder, _FOLDER if parent is None else _FOLDER | os.O_NOFOLLOW, dir_fd=parent)
             stack.callback(os.close, parent)

@@ -1,4 +1,7 @@
-"""Reads an HTTP server's response to a request for a file, or for a range of it. Web servers and buckets share this."""
+"""Reads an HTTP server's response to a request for a file, or for a range of it.
+
+Web servers and buckets share this.
+"""
 
 import re
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
@@ -12,7 +15,8 @@ from common.errors import OriginFailed, OriginRefused
 from common.ports.origin import FilePart, PartRequest
 from common.ports.web_client import ResponseHead, declared_bytes
 
-# Sends a request with these further headers. It yields only a status that means a file, a part, or a range that doesn't fit.
+# Sends a request with these further headers. It yields only a status that means a file, a part, or a range that doesn't
+# fit.
 Get = Callable[[dict[str, str]], AbstractAsyncContextManager[tuple[ResponseHead, AsyncIterator[bytes]]]]
 
 HTML = re.compile(rb"(?:\xef\xbb\xbf)?\s*<(?:!doctype html|html|head|body)", re.IGNORECASE)
@@ -26,23 +30,32 @@ _DATE = re.compile(r"\w{3}, \d\d \w{3} \d{4} \d\d:\d\d:\d\d GMT", re.ASCII)
 
 @asynccontextmanager
 async def open_part(get: Get, request: PartRequest, seconds: float) -> AsyncIterator[FilePart]:
-    """Implements `Origin.open_part`. If the response to a range can't be used, it asks again for the whole file."""
+    """Implements `Origin.open_part`.
+
+    If the response to a range can't be used, it asks again for the whole file.
+    """
     for asked in (request.part, None):
         async with AsyncExitStack() as stack:
             async with silence_limit(seconds):
                 head, body = await stack.enter_async_context(get({"Range": asked.header} if asked else {}))
             compressed = is_compressed(head.headers.get("content-encoding", ""))
-            file_bytes, part = declared_bytes(head), None
+            file_bytes = declared_bytes(head)
+            part = None
             if head.status in (HTTPStatus.PARTIAL_CONTENT, HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE):
                 # A range of compressed bytes is no part of the file.
                 if compressed or not asked or not (found := _part_of(head, asked)):
                     continue
                 part, file_bytes = found
-            chunks = await stack.enter_async_context(aclosing(_checked(body, len(part) if part else file_bytes, seconds)))
+            chunks = await stack.enter_async_context(
+                aclosing(_checked(body, len(part) if part else file_bytes, seconds))
+            )
             if compressed:
                 if request.path.lower().endswith((".gz", ".tgz")):
-                    raise OriginFailed("it sends a gzip file with Content-Encoding, so it is unclear which bytes are the file")
-                chunks, file_bytes = await stack.enter_async_context(aclosing(decompressed(chunks))), None
+                    raise OriginFailed(
+                        "it sends a gzip file with Content-Encoding, so it is unclear which bytes are the file"
+                    )
+                chunks = await stack.enter_async_context(aclosing(decompressed(chunks)))
+                file_bytes = None
             beginning = await beginning_of(chunks)
             content_type = head.headers.get("content-type", "").lower()
             if "html" in content_type or (not (part and part.start) and HTML.match(beginning)):
@@ -53,7 +66,8 @@ async def open_part(get: Get, request: PartRequest, seconds: float) -> AsyncIter
                 last_modified=date if _DATE.fullmatch(date) else "",
                 file_bytes=file_bytes,
                 part=part,
-                has_ranges=bool(part) or (file_bytes is not None and "bytes" in head.headers.get("accept-ranges", "").lower()),
+                has_ranges=bool(part)
+                or (file_bytes is not None and "bytes" in head.headers.get("accept-ranges", "").lower()),
                 chunks=await stack.enter_async_context(aclosing(joined(beginning, chunks))),
                 charset=named[1] if (named := _CHARSET.search(content_type)) else "",
             )
@@ -62,7 +76,10 @@ async def open_part(get: Get, request: PartRequest, seconds: float) -> AsyncIter
 
 
 def _part_of(head: ResponseHead, asked: ByteRange) -> tuple[range, int] | None:
-    """Returns the part that a response holds, and the file's size, if that is what was asked for. A server may end it early."""
+    """Returns the part that a response holds, and the file's size, if that is what was asked for.
+
+    A server may end it early.
+    """
     found = _CONTENT_RANGE.fullmatch(head.headers.get("content-range", ""))
     if head.status != HTTPStatus.PARTIAL_CONTENT or not found:
         return None
@@ -73,8 +90,12 @@ def _part_of(head: ResponseHead, asked: ByteRange) -> tuple[range, int] | None:
 
 
 async def _checked(body: AsyncIterator[bytes], size_bytes: int | None, seconds: float) -> AsyncGenerator[bytes, None]:
-    """Limits the silence before each piece, and compares the length. The last piece waits until the end has been seen."""
-    count, held = 0, b""
+    """Limits the silence before each piece, and compares the length.
+
+    The last piece waits until the end has been seen.
+    """
+    count = 0
+    held = b""
     while True:
         async with silence_limit(seconds):
             chunk = await anext(body, None)

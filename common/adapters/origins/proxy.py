@@ -13,19 +13,28 @@ _ENTRY = re.compile(r"\[?(?P<host>(?<=\[)[^\]]+|[^:]+)\]?(?::(?P<port>[0-9]{1,5}
 
 
 def proxy_for(url: str) -> str | None:
-    """Returns the proxy's URL, or None to connect directly. A proxy can't be expected to reach this machine or its network."""
-    parts, variables = urlsplit(url), getproxies_environment()
-    host, port = (parts.hostname or "").rstrip("."), parts.port or (443 if parts.scheme == "https" else 80)
-    proxy, exceptions = variables.get(parts.scheme), variables.get("no", "").lower().replace(",", " ").split()
+    """Returns the proxy's URL, or None to connect directly.
+
+    A proxy can't be expected to reach this machine or its network.
+    """
+    parts = urlsplit(url)
+    variables = getproxies_environment()
+    host = (parts.hostname or "").rstrip(".")
+    port = parts.port or (443 if parts.scheme == "https" else 80)
+    proxy = variables.get(parts.scheme)
+    exceptions = variables.get("no", "").lower().replace(",", " ").split()
     if not proxy or _is_internal(host) or any(_covers(entry, host, port) for entry in exceptions):
         return None
     return proxy if "://" in proxy else f"http://{proxy}"
 
 
 def _covers(entry: str, host: str, port: int) -> bool:
-    """Whether an entry of NO_PROXY matches the host and the port. Names aren't resolved.
+    """Whether an entry of NO_PROXY matches the host and the port.
 
-    An entry is `*`, an IP address, a network, or a domain with its subdomains."""
+    Names aren't resolved.
+
+    An entry is `*`, an IP address, a network, or a domain with its subdomains.
+    """
     if found := _ENTRY.fullmatch(entry):
         if int(found["port"] or port) != port:
             return False

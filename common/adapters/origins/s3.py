@@ -52,8 +52,11 @@ class S3Origin:
         is_own_store: bool = True,
         addressing_style: str = "auto",
     ) -> None:
-        """Without `keys`, the credentials come from AWS's chain. `location`: the bucket and the prefix. `hidden`: prefixes in the
-        bucket whose objects count as missing. `missing`: the source's. The service's own store is never reached by a proxy."""
+        """Without `keys`, the credentials come from AWS's chain.
+
+        `location`: the bucket and the prefix. `hidden`: prefixes in the bucket whose objects count as missing.
+        `missing`: the source's. The service's own store is never reached by a proxy.
+        """
         self._url = base_url(endpoint, region, addressing_style)
         self._region = region
         self._bucket, self._prefix = location
@@ -96,11 +99,16 @@ class S3Origin:
     async def _get_part(
         self, request: PartRequest, headers: dict[str, str]
     ) -> AsyncIterator[tuple[ResponseHead, AsyncIterator[bytes]]]:
-        response = await self._get(request.path, request.target, headers) or await self._get(request.path, request.target, {})
+        response = await self._get(request.path, request.target, headers) or await self._get(
+            request.path, request.target, {}
+        )
         if response is None or response.content_length is None:
             raise OriginFailed("it responds without an object of a known length")
         async with response, aclosing(self._chunks(response)) as chunks:
-            yield ResponseHead(response.status, {name.lower(): value for name, value in response.headers.items()}), chunks
+            yield (
+                ResponseHead(response.status, {name.lower(): value for name, value in response.headers.items()}),
+                chunks,
+            )
 
     async def resolve(self, path: str) -> str:
         return path
@@ -137,9 +145,12 @@ class S3Origin:
             raise self._failure(error) from error
 
     async def _request(self, key: str, query: str, headers: dict[str, str]) -> S3Response:
-        """Sends a request. If the store says that the bucket is in another region, this and all later requests go there.
+        """Sends a request.
 
-        The address comes from the endpoint and that region's name, never from the response's `Location`."""
+        If the store says that the bucket is in another region, this and all later requests go there.
+
+        The address comes from the endpoint and that region's name, never from the response's `Location`.
+        """
         region = self._region
         try:
             return await self._client_of(region).request("GET", self._address(region, key, query), headers)
@@ -150,17 +161,27 @@ class S3Origin:
         return await self._client_of(region).request("GET", self._address(region, key, query), headers)
 
     def _address(self, region: str, key: str = "", query: str = "") -> SplitResult:
-        return self._url.build(method="GET", region=region, bucket_name=self._bucket, object_name=key)._replace(query=query)
+        return self._url.build(method="GET", region=region, bucket_name=self._bucket, object_name=key)._replace(
+            query=query
+        )
 
     def _client_of(self, region: str) -> S3Client:
         if region not in self._clients:
             proxy = None if self._is_own_store else proxy_for(self._address(region).geturl())
             self._clients[region] = S3Client(
-                region, self._credentials, self._time_limit_seconds, self._tls, proxy, is_origin=True, login=self._account.login
+                region,
+                self._credentials,
+                self._time_limit_seconds,
+                self._tls,
+                proxy,
+                is_origin=True,
+                login=self._account.login,
             )
         return self._clients[region]
 
-    async def _chunks(self, response: S3Response, note_move: Callable[[], None] = lambda: None) -> AsyncGenerator[bytes, None]:
+    async def _chunks(
+        self, response: S3Response, note_move: Callable[[], None] = lambda: None
+    ) -> AsyncGenerator[bytes, None]:
         try:
             while chunk := await response.piece(CHUNK_BYTES):
                 note_move()

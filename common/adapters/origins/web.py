@@ -1,7 +1,7 @@
 """An origin on a web server.
 
-The operator has named this server, so it may be private, and its connections are kept. A redirect that leaves the origin's prefix
-is followed like an import, through its guard and without the origin's password.
+The operator has named this server, so it may be private, and its connections are kept. A redirect that leaves the
+origin's prefix is followed like an import, through its guard and without the origin's password.
 """
 
 import math
@@ -60,12 +60,18 @@ class WebOrigin:
         missing: Collection[str] = (),
         hides: Callable[[str], bool] = lambda _: False,
     ) -> None:
-        """`prefix`: a percent-encoded URL that ends with a slash. `login`: a user and password, for basic authentication.
+        """`prefix`: a percent-encoded URL that ends with a slash.
 
-        `missing`: the source's. `hides`: whether a decoded path belongs to a private source, so that no redirect may lead there."""
+        `login`: a user and password, for basic authentication.
+
+        `missing`: the source's. `hides`: whether a decoded path belongs to a private source, so that no redirect may
+        lead there.
+        """
         self._prefix = prefix
         self._time_limit_seconds = time_limit_seconds
-        self._headers = HEADERS | ({"Authorization": f"Basic {b64encode(':'.join(login).encode()).decode()}"} if login else {})
+        self._headers = HEADERS | (
+            {"Authorization": f"Basic {b64encode(':'.join(login).encode()).decode()}"} if login else {}
+        )
         self._ca_file = ca_file
         self._missing = missing
         self._hides = hides
@@ -118,7 +124,8 @@ class WebOrigin:
             chunks = await stack.enter_async_context(aclosing(_translated(body, self._line.meter())))
             size_bytes = declared_bytes(head)
             if is_compressed(head.headers.get("content-encoding", "")):
-                chunks, size_bytes = await stack.enter_async_context(aclosing(decompressed(chunks))), None
+                chunks = await stack.enter_async_context(aclosing(decompressed(chunks)))
+                size_bytes = None
             beginning = await beginning_of(chunks)
             if _is_page(head, beginning):
                 kind = "redirect" if url != asked and "redirect" in self._missing else "html"
@@ -132,9 +139,14 @@ class WebOrigin:
     async def _get_allowed(
         self, request: PartRequest, headers: dict[str, str]
     ) -> AsyncIterator[tuple[ResponseHead, AsyncIterator[bytes]]]:
-        async with self._get(self._prefix + (request.target or quote(request.path)), lambda _: headers) as (url, head, body):
+        async with self._get(self._prefix + (request.target or quote(request.path)), lambda _: headers) as (
+            url,
+            head,
+            body,
+        ):
             self._check_status(head.status, _OF_A_PART)
-            segments, depth = _server_and_segments(url)[1], self._prefix.count("/") - 2
+            segments = _server_and_segments(url)[1]
+            depth = self._prefix.count("/") - 2
             if not request.allows("/".join(segments[depth:]) if self._is_within(url) else segments[-1]):
                 raise ImageNotFound(NO_PICTURE)
             async with aclosing(_translated(body)) as chunks:
@@ -160,10 +172,16 @@ class WebOrigin:
 
     @asynccontextmanager
     async def _get(self, url: str, headers_for: Callable[[str], dict[str, str]]) -> AsyncIterator[Response]:
-        """Follows redirects, and yields the last response. `headers_for` returns the further headers for an address."""
+        """Follows redirects, and yields the last response.
+
+        `headers_for` returns the further headers for an address.
+        """
         for _ in range(1 + MAX_REDIRECTS):
             async with await self._request(url, headers_for(url)) as response:
-                headers = {name.decode("latin-1").lower(): value.decode("latin-1").strip() for name, value in response.raw_headers}
+                headers = {
+                    name.decode("latin-1").lower(): value.decode("latin-1").strip()
+                    for name, value in response.raw_headers
+                }
                 if response.status not in REDIRECTS or "location" not in headers:
                     yield Response(url, ResponseHead(response.status, headers), response.content.iter_any())
                     return
@@ -181,7 +199,9 @@ class WebOrigin:
             except (AddressRefused, ImportFailed) as error:
                 reason = f"it redirects out of the origin, to {_without_secrets(url)}: {error.detail}"
                 raise (
-                    refusal("redirect", reason, self._missing) if isinstance(error, AddressRefused) else OriginFailed(reason)
+                    refusal("redirect", reason, self._missing)
+                    if isinstance(error, AddressRefused)
+                    else OriginFailed(reason)
                 ) from None
         raise OriginFailed(f"it redirects more than {MAX_REDIRECTS} times")
 
@@ -201,16 +221,21 @@ class WebOrigin:
     def _check_not_private(self, url: str) -> None:
         """Raises ImageNotFound if a redirect leads into a private source, by whatever scheme or port."""
         try:
-            parts, own = urlsplit(url), urlsplit(self._prefix)
+            parts = urlsplit(url)
+            own = urlsplit(self._prefix)
         except ValueError:
             return
-        path, root = posixpath.normpath("/" + unquote(parts.path).lstrip("/")), unquote(own.path)
+        path = posixpath.normpath("/" + unquote(parts.path).lstrip("/"))
+        root = unquote(own.path)
         if parts.hostname == own.hostname and path.startswith(root) and self._hides(path.removeprefix(root)):
             raise ImageNotFound(NO_PICTURE)
 
     def _is_within(self, url: str) -> bool:
         try:
-            (server, segments), (own_server, own_segments) = _server_and_segments(url), _server_and_segments(self._prefix)
+            (server, segments), (own_server, own_segments) = (
+                _server_and_segments(url),
+                _server_and_segments(self._prefix),
+            )
         except ValueError:
             return False
         is_below = len(segments) >= len(own_segments) and segments[: len(own_segments) - 1] == own_segments[:-1]
@@ -218,7 +243,10 @@ class WebOrigin:
 
 
 def _server_and_segments(url: str) -> tuple[object, list[str]]:
-    """Returns what identifies the server, and the decoded segments of the path. Raises ValueError."""
+    """Returns what identifies the server, and the decoded segments of the path.
+
+    Raises ValueError.
+    """
     parts = urlsplit(url)
     port = {"http": 80, "https": 443}.get(parts.scheme) if parts.port is None else parts.port
     return (parts.scheme, parts.username, parts.hostname, port), [unquote(segment) for segment in parts.path.split("/")]
@@ -244,10 +272,14 @@ def _digest(url: str) -> str:
 
 def _is_page(head: ResponseHead, beginning: bytes) -> bool:
     """Some scripts send pictures as text/html, so the bytes decide."""
-    return bool(HTML.match(beginning)) or ("html" in head.headers.get("content-type", "").lower() and sniff(beginning) is None)
+    return bool(HTML.match(beginning)) or (
+        "html" in head.headers.get("content-type", "").lower() and sniff(beginning) is None
+    )
 
 
-async def _translated(body: AsyncIterator[bytes], note_move: Callable[[], None] = lambda: None) -> AsyncGenerator[bytes, None]:
+async def _translated(
+    body: AsyncIterator[bytes], note_move: Callable[[], None] = lambda: None
+) -> AsyncGenerator[bytes, None]:
     try:
         async for chunk in body:
             note_move()
@@ -257,7 +289,10 @@ async def _translated(body: AsyncIterator[bytes], note_move: Callable[[], None] 
 
 
 def _failure(error: Exception) -> OriginFailed:
-    """The `repr` of aiohttp's errors would show the request's headers, with the password. Their text may have a URL."""
+    """The `repr` of aiohttp's errors would show the request's headers, with the password.
+
+    Their text may have a URL.
+    """
     text = " ".join(f"{type(error).__name__}: {error}".split())[:2000]
     return OriginFailed(re.sub(r"(?<=//)[^/ ]*@|\?[^ ']*", "", text)[:500])
 

@@ -1,7 +1,7 @@
 """A connection to RabbitMQ with one channel, and the translation of aio-pika's errors.
 
-A lost connection isn't restored; its user opens another one. aio-pika's robust connections reconnect by themselves, but then a
-publisher waits without a limit while the broker is unavailable, and an upload must not.
+A lost connection isn't restored; its user opens another one. aio-pika's robust connections reconnect by themselves, but
+then a publisher waits without a limit while the broker is unavailable, and an upload must not.
 """
 
 import asyncio
@@ -49,7 +49,8 @@ ADDRESS_PARAMETERS = {"happy_eyeballs_delay", "interleave"}
 class BrokerAddress:
     """Where the broker is, and which node to try first.
 
-    `urls`: one for each node. `declares`: whether this program declares the exchanges and queues, or an operator has."""
+    `urls`: one for each node. `declares`: whether this program declares the exchanges and queues, or an operator has.
+    """
 
     urls: list[URL]
     logins: dict[URL, Login]
@@ -59,7 +60,9 @@ class BrokerAddress:
     def rank(self, url_or_ip: URL | str) -> float:
         """Sorts the node that worked last to the front, and the one that failed last to the end.
 
-        A node that is cut off from its cluster may accept connections, so connecting alone doesn't earn it the first place."""
+        A node that is cut off from its cluster may accept connections, so connecting alone doesn't earn it the first
+        place.
+        """
         return self._ranks.get(url_or_ip, 0)
 
     def record(self, url: URL, ip: str, *, works: bool) -> None:
@@ -67,13 +70,21 @@ class BrokerAddress:
 
 
 def broker_at(text: str, ca_file: Path | None = None, *, declares: bool = True) -> BrokerAddress:
-    """Reads the broker's URL. `ca_file`: see common/runtime/connections.py. Raises WrongConfiguration."""
+    """Reads the broker's URL.
+
+    `ca_file`: see common/runtime/connections.py. Raises WrongConfiguration.
+    """
     urls = [_node_at(each, ca_file) for each in node_urls(text)]
-    return BrokerAddress(urls, {url: Login(text, parse=partial(_account_of, node)) for node, url in enumerate(urls)}, declares)
+    return BrokerAddress(
+        urls, {url: Login(text, parse=partial(_account_of, node)) for node, url in enumerate(urls)}, declares
+    )
 
 
 def _account_of(node: int, text: str) -> Account:
-    """Each node may have its own account. If the text has fewer nodes by now, the last one's counts."""
+    """Each node may have its own account.
+
+    If the text has fewer nodes by now, the last one's counts.
+    """
     urls = node_urls(text)
     return account_in(urls[min(node, len(urls) - 1)])
 
@@ -121,7 +132,8 @@ def translated() -> Iterator[None]:
     except CONNECTION_EXCEPTIONS as error:
         raise Unavailable("queue", f"{type(error).__name__}: {error}") from error
     except asyncio.CancelledError:
-        # aiormq cancels what waits on a connection that closes. That is an outage, unless somebody cancelled this very task.
+        # aiormq cancels what waits on a connection that closes. That is an outage, unless somebody cancelled this very
+        # task.
         task = asyncio.current_task()
         if task is None or task.cancelling():
             raise
@@ -149,7 +161,10 @@ class Session:
         return self._connection.connected.is_set() and not self.channel.is_closed
 
     async def is_blocked(self) -> bool:
-        """Returns whether the broker has said that it takes no messages now, because its memory or disk runs low. Doesn't wait."""
+        """Returns whether the broker has said that it takes no messages now, because its memory or disk runs low.
+
+        Doesn't wait.
+        """
         if self._connection.transport is None:
             return False
         try:
@@ -162,10 +177,16 @@ class Session:
     async def publish(self, exchange: str, routing_key: str, message: Message) -> None:
         """Publishes a mandatory message, and waits for the broker's confirmation.
 
-        aio-pika's `Exchange.publish` would first wait for the socket, under a lock that all publishers share."""
+        aio-pika's `Exchange.publish` would first wait for the socket, under a lock that all publishers share.
+        """
         channel = await self.channel.get_underlay_channel()
         await channel.basic_publish(  # type: ignore[call-arg]  # the abstract class lacks `wait`
-            message.body, exchange=exchange, routing_key=routing_key, properties=message.properties, mandatory=True, wait=False
+            message.body,
+            exchange=exchange,
+            routing_key=routing_key,
+            properties=message.properties,
+            mandatory=True,
+            wait=False,
         )
 
     async def depths(self, queues: Sequence[str]) -> list[int]:
@@ -174,10 +195,13 @@ class Session:
             return [(await channel.queue_declare(name, passive=True)).message_count or 0 for name in queues]
 
     async def check(self, queues: Sequence[str]) -> None:
-        """Checks that the node responds, and that each queue can be used. Raises Unavailable.
+        """Checks that the node responds, and that each queue can be used.
 
-        RabbitMQ describes a quorum queue without a leader as empty, and tells its consumers nothing. So this asks each empty queue
-        for a message, which only succeeds with most of its members."""
+        Raises Unavailable.
+
+        RabbitMQ describes a quorum queue without a leader as empty, and tells its consumers nothing. So this asks each
+        empty queue for a message, which only succeeds with most of its members.
+        """
         suspect = None
         try:
             with translated():
@@ -200,11 +224,15 @@ class Session:
 
     @asynccontextmanager
     async def _asking(self) -> AsyncIterator[aiormq.abc.AbstractChannel]:
-        """Lends the channel for questions about queues. It is a second one, because asking for a missing queue closes it.
+        """Lends the channel for questions about queues.
 
-        It is aiormq's own, because aio-pika keeps every closed channel in memory for as long as its connection."""
+        It is a second one, because asking for a missing queue closes it.
+
+        It is aiormq's own, because aio-pika keeps every closed channel in memory for as long as its connection.
+        """
         async with self._question_lock:
-            channel, self._question_channel = self._question_channel, None
+            channel = self._question_channel
+            self._question_channel = None
             if channel is None or channel.is_closed:
                 connection = (await self.channel.get_underlay_channel()).connection
                 channel = await connection.channel(publisher_confirms=False)
@@ -221,9 +249,12 @@ class Session:
 
 
 async def open_session(broker: BrokerAddress, name: str, time_limit_seconds: float) -> Session:
-    """Connects, then declares or checks the exchanges and queues. RabbitMQ's console shows `name`.
+    """Connects, then declares or checks the exchanges and queues.
 
-    Leaves nothing open if it fails. Raises Unavailable or WrongConfiguration."""
+    RabbitMQ's console shows `name`.
+
+    Leaves nothing open if it fails. Raises Unavailable or WrongConfiguration.
+    """
     accept_any_properties()
     deadline = asyncio.get_running_loop().time() + time_limit_seconds
     with translated():
@@ -261,7 +292,8 @@ async def _connect_to_any(broker: BrokerAddress, name: str) -> tuple[URL, str, C
                 await connection.connect()
                 return url, ip, connection
             except BaseException as error:
-                await connection.close()  # otherwise its finalizer tries that, perhaps in a thread without an event loop
+                # otherwise its finalizer tries that, perhaps in a thread without an event loop
+                await connection.close()
                 if not (isinstance(error, OSError) and isinstance(cause := error.__cause__, OSError)):
                     raise
         # Left untranslated, so that `race` rather reports another node's refusal, such as of the password.
@@ -276,11 +308,16 @@ async def _connect_to_any(broker: BrokerAddress, name: str) -> tuple[URL, str, C
             sorted(ips, key=broker.rank), partial(try_address, url), discard, head_start_seconds=LOGIN_SECONDS
         )
 
-    return await addresses.race(sorted(broker.urls, key=broker.rank), try_node, discard, head_start_seconds=LOGIN_SECONDS)
+    return await addresses.race(
+        sorted(broker.urls, key=broker.rank), try_node, discard, head_start_seconds=LOGIN_SECONDS
+    )
 
 
 async def _close(connection: Connection) -> None:
-    """Waits for a limited time. The close itself goes on in a task: one that is cancelled halfway never ends."""
+    """Waits for a limited time.
+
+    The close itself goes on in a task: one that is cancelled halfway never ends.
+    """
 
     async def close() -> None:
         try:

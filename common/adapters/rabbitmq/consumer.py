@@ -1,8 +1,8 @@
 """Receives the messages of all priorities.
 
-Each priority's queue has a connection of its own: a queue that the broker can't serve, because its leader is missing, closes the
-connection of whoever consumes it. When a connection is lost, the broker delivers its unacknowledged messages again. Some are then
-processed twice, which is harmless.
+Each priority's queue has a connection of its own: a queue that the broker can't serve, because its leader is missing,
+closes the connection of whoever consumes it. When a connection is lost, the broker delivers its unacknowledged messages
+again. Some are then processed twice, which is harmless.
 """
 
 import asyncio
@@ -29,7 +29,10 @@ WATCH_SECONDS = 4.0
 
 
 class RabbitMqDelivery:
-    """Uses aiormq's message as it is. aio-pika's wrapper would convert a dozen properties that nobody reads."""
+    """Uses aiormq's message as it is.
+
+    aio-pika's wrapper would convert a dozen properties that nobody reads.
+    """
 
     def __init__(self, message: DeliveredMessage, priority: Priority, time_limit_seconds: float) -> None:
         properties = message.header.properties
@@ -77,7 +80,10 @@ class Consumer:
         return self._receiving == set(Priority)
 
     async def deliveries(self, capacity: int) -> AsyncGenerator[RabbitMqDelivery, None]:
-        """Yields the messages of all queues, those of each priority in turn. Raises WrongConfiguration."""
+        """Yields the messages of all queues, those of each priority in turn.
+
+        Raises WrongConfiguration.
+        """
         arrived: PriorityBuffer[RabbitMqDelivery] = PriorityBuffer()
         held: list[RabbitMqDelivery] = []
         changed = asyncio.Event()
@@ -140,13 +146,23 @@ class Consumer:
             except Unavailable as error:
                 # A random pause, so that not all workers come back at the same moment when a broker restarts.
                 pause = RECONNECT_SECONDS * random.uniform(0.5, 1)  # noqa: S311 - not for security
-                log.warning("queue lost, connecting again", priority=priority, reason=error.reason, after_seconds=round(pause, 1))
+                log.warning(
+                    "queue lost, connecting again",
+                    priority=priority,
+                    reason=error.reason,
+                    after_seconds=round(pause, 1),
+                )
                 await asyncio.sleep(pause)
 
-    async def _consume(self, session: Session, priority: Priority, capacity: int, put: Callable[[RabbitMqDelivery], None]) -> None:
-        """Receives until the connection is lost, or the queue is deleted or can't be used. Then it raises Unavailable.
+    async def _consume(
+        self, session: Session, priority: Priority, capacity: int, put: Callable[[RabbitMqDelivery], None]
+    ) -> None:
+        """Receives until the connection is lost, or the queue is deleted or can't be used.
 
-        If this is cancelled, the session stays open, so that what was delivered can still be acknowledged."""
+        Then it raises Unavailable.
+
+        If this is cancelled, the session stays open, so that what was delivered can still be acknowledged.
+        """
         lost = asyncio.Event()
         reason = "the connection was closed, or the queue was deleted"
 

@@ -1,10 +1,10 @@
 """Makes pamqp, the decoder under aio-pika, accept any properties of a message.
 
-Its decoder fails on text that isn't UTF-8 and on times after the year 9999 (such as milliseconds since 1970, which other clients
-send), and then closes the whole connection. The broker would deliver the same message again and again, and no worker would get
-past it. So one message from any account that may publish would stop a whole priority. The error is raised while the frame is read,
-before aio-pika hands over a message that could be rejected, and pamqp has no option for it.
-tests/integration/test_strange_messages.py sends such messages.
+Its decoder fails on text that isn't UTF-8 and on times after the year 9999 (such as milliseconds since 1970, which
+other clients send), and then closes the whole connection. The broker would deliver the same message again and again,
+and no worker would get past it. So one message from any account that may publish would stop a whole priority. The error
+is raised while the frame is read, before aio-pika hands over a message that could be rejected, and pamqp has no option
+for it. tests/integration/test_strange_messages.py sends such messages.
 """
 
 import struct
@@ -45,7 +45,14 @@ def _table(value: bytes) -> tuple[int, dict[str, Any]]:
 
 
 def accept_any_properties() -> None:
-    """Replaces a part of the SDK's decoder, for the whole process. Safe to repeat."""
-    of_properties: dict[str, Callable[[bytes], tuple[int, Any]]] = {"shortstr": _short_text, "timestamp": _time, "table": _table}
+    """Replaces a part of the SDK's decoder, for the whole process.
+
+    Safe to repeat.
+    """
+    of_properties: dict[str, Callable[[bytes], tuple[int, Any]]] = {
+        "shortstr": _short_text,
+        "timestamp": _time,
+        "table": _table,
+    }
     decode.METHODS.update(of_properties)
     decode.TABLE_MAPPING.update({b"T": _time, b"F": _table})

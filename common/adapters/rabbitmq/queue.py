@@ -1,10 +1,13 @@
-"""The job queue on RabbitMQ. Its messages are mandatory, persistent and confirmed within a time limit. All tasks share one channel.
+"""The job queue on RabbitMQ.
 
-This connects on first use, and again on the first use after the connection was lost. While the broker is unavailable, callers wait
-for a second at most, whatever the time limit. A message whose publishing failed may still have reached its queue.
+Its messages are mandatory, persistent and confirmed within a time limit. All tasks share one channel.
 
-Consuming uses connections of its own: RabbitMQ stops reading from a publisher's connection when its memory runs low, and
-acknowledgements must not wait behind that.
+This connects on first use, and again on the first use after the connection was lost. While the broker is unavailable,
+callers wait for a second at most, whatever the time limit. A message whose publishing failed may still have reached its
+queue.
+
+Consuming uses connections of its own: RabbitMQ stops reading from a publisher's connection when its memory runs low,
+and acknowledgements must not wait behind that.
 """
 
 import asyncio
@@ -35,8 +38,8 @@ from common.ports.broker import Delivery
 RETRY_SECONDS = 1.0
 # The shortest time from one connection to the next when a queue is full.
 RENEW_SECONDS = 10.0
-# Nothing needs dead letters: the rows say what failed, and why. Damaged files that somebody sends without end must not fill the
-# broker's disk.
+# Nothing needs dead letters: the rows say what failed, and why. Damaged files that somebody sends without end must not
+# fill the broker's disk.
 DEAD_LETTER_TTL = timedelta(hours=1)
 QUEUES = {str(priority): queue_name(priority) for priority in Priority} | {"dead": DEAD_QUEUE}
 RESULTS = ((PublishError, "unroutable"), (DeliveryError, "refused"))
@@ -45,11 +48,16 @@ Choice = Callable[[UUID | None, str, timedelta | None], bool]
 
 
 class RabbitMqQueue:
-    """A JobQueue and a JobSource. `url` is amqp:// or amqps://."""
+    """A JobQueue and a JobSource.
+
+    `url` is amqp:// or amqps://.
+    """
 
     advice = "Is RabbitMQ running, and RABBITMQ_URL right?"
 
-    def __init__(self, url: str, time_limit_seconds: float, ca_file: Path | None = None, *, declares: bool = True) -> None:
+    def __init__(
+        self, url: str, time_limit_seconds: float, ca_file: Path | None = None, *, declares: bool = True
+    ) -> None:
         """Raises WrongConfiguration if `url` isn't valid."""
         self._broker = broker_at(url, ca_file, declares=declares)
         self._consumer = Consumer(self._broker, time_limit_seconds)
@@ -75,8 +83,10 @@ class RabbitMqQueue:
             return dict(zip(QUEUES, await session.depths(list(QUEUES.values())), strict=True))
 
     async def check(self) -> None:
-        """Raises Unavailable if the broker can't be used, or WrongConfiguration if a wrong setting is the reason. `publish` treats
-        both as an outage."""
+        """Raises Unavailable if the broker can't be used, or WrongConfiguration if a wrong setting is the reason.
+
+        `publish` treats both as an outage.
+        """
         try:
             async with self._ready() as session:
                 try:
@@ -109,8 +119,10 @@ class RabbitMqQueue:
         await self._consumer.close()
 
     async def _publish(self, exchange_name: str, routing_key: str, message: Message) -> None:
-        """Returns when the broker has confirmed the message. Raises Unavailable, also if the broker refuses it or has no queue for
-        it."""
+        """Returns when the broker has confirmed the message.
+
+        Raises Unavailable, also if the broker refuses it or has no queue for it.
+        """
         with counted(*RESULTS):
             async with self._ready() as session:
                 try:
@@ -122,7 +134,10 @@ class RabbitMqQueue:
 
     @asynccontextmanager
     async def _ready(self) -> AsyncIterator[Session]:
-        """Yields the connection for one request. Drops the connection if the broker doesn't respond within the time limit."""
+        """Yields the connection for one request.
+
+        Drops the connection if the broker doesn't respond within the time limit.
+        """
         session: Session | None = None
         with translated():
             try:
@@ -136,20 +151,27 @@ class RabbitMqQueue:
                 raise
 
     async def _leave(self, session: Session, error: Unavailable) -> None:
-        """Drops a connection that has failed. Raises Full instead if the broker has only blocked it."""
+        """Drops a connection that has failed.
+
+        Raises Full instead if the broker has only blocked it.
+        """
         await _check_not_blocked(session)
         if self._session is session:
             self._drop(session)
             self._error = error
 
     async def _connected(self) -> Session:
-        """Returns the connection, and connects if there is none. All callers wait for the same connect, which goes on when one of
-        them gives up."""
+        """Returns the connection, and connects if there is none.
+
+        All callers wait for the same connect, which goes on when one of them gives up.
+        """
         if self._session is not None:
             if self._session.is_open:
                 return self._session
             self._drop(self._session)
-        if self._connecting is None and (self._error is None or asyncio.get_running_loop().time() >= self._next_connect_at):
+        if self._connecting is None and (
+            self._error is None or asyncio.get_running_loop().time() >= self._next_connect_at
+        ):
             self._connecting = asyncio.create_task(self._connect())
         if self._connecting is not None:
             await asyncio.wait([self._connecting], timeout=None if self._error is None else RETRY_SECONDS)
@@ -170,8 +192,10 @@ class RabbitMqQueue:
             self._connecting = None
 
     def _renew(self, session: Session) -> None:
-        """Drops a connection on which a full queue has refused a message. If an operator raises the limit then, RabbitMQ 3.10
-        still refuses all that comes on the old connection."""
+        """Drops a connection on which a full queue has refused a message.
+
+        If an operator raises the limit then, RabbitMQ 3.10 still refuses all that comes on the old connection.
+        """
         now = asyncio.get_running_loop().time()
         if self._session is session and now >= self._renew_at:
             self._renew_at = now + RENEW_SECONDS
@@ -212,9 +236,12 @@ def _message(job: JobMessage, headers: Mapping[str, str | int]) -> Message:
 async def purge_dead(
     broker: BrokerAddress, chosen: Choice, limit: int | None, time_limit_seconds: float, *, dry_run: bool
 ) -> list[str]:
-    """Removes the chosen messages from the dead-letter queue, and returns the reason of each. Raises Unavailable.
+    """Removes the chosen messages from the dead-letter queue, and returns the reason of each.
 
-    The others go back when the connection closes."""
+    Raises Unavailable.
+
+    The others go back when the connection closes.
+    """
     session = await open_session(broker, "image-processor purge", time_limit_seconds)
     reasons: list[str] = []
     try:
@@ -234,11 +261,16 @@ async def purge_dead(
 
 
 def _about(message: AbstractIncomingMessage) -> tuple[UUID | None, str, timedelta | None]:
-    """Reads our headers, or else those that RabbitMQ gives a rejected message. Other programs may have written anything."""
+    """Reads our headers, or else those that RabbitMQ gives a rejected message.
+
+    Other programs may have written anything.
+    """
     headers: dict[str, Any] = message.headers
     image_id = age = None
     with suppress(UnreadableMessage):
         image_id = decode(message.body, None).job_id
     with suppress(LookupError, TypeError, ValueError):
-        age = datetime.now(UTC) - datetime.fromisoformat(str(headers.get("x-failed-at") or headers["x-death"][0]["time"]))
+        age = datetime.now(UTC) - datetime.fromisoformat(
+            str(headers.get("x-failed-at") or headers["x-death"][0]["time"])
+        )
     return image_id, str(headers.get("x-failure-code") or headers.get("x-first-death-reason") or "unknown"), age

@@ -20,7 +20,8 @@ SERVICE = "cache"
 BATCH_ITERATIONS = 2
 # How long no command is sent after Redis could not be reached.
 PAUSE_SECONDS = 1.0
-# OSError includes TimeoutError. uvloop raises RuntimeError when something is written to a connection that was closed a moment ago.
+# OSError includes TimeoutError. uvloop raises RuntimeError when something is written to a connection that was closed a
+# moment ago.
 CONNECTION_ERRORS = (RedisError, OSError, RuntimeError)
 # Running these twice is harmless. A script may count, or take something from a queue.
 REPEATABLE = {"EXISTS", "GET", "GETRANGE", "SET", "PUBLISH", "XADD", "XGROUP CREATE"}
@@ -29,19 +30,29 @@ Command = tuple[tuple[Any, ...], dict[str, Any]]
 
 
 class RedisClient(Redis):
-    """A client that raises Unavailable for every failure. A round trip may take `timeout_seconds`.
+    """A client that raises Unavailable for every failure.
 
-    The first failure may concern only the old connections. So they are replaced, and REPEATABLE commands are sent once more, with
-    half the time.
+    A round trip may take `timeout_seconds`.
 
-    After any other failure it raises at once for a while, so that requests don't each wait for a Redis that is unavailable.
+    The first failure may concern only the old connections. So they are replaced, and REPEATABLE commands are sent once
+    more, with half the time.
 
-    A failover turns the primary into a replica, and leaves its connections open. So when a server responds as a replica, the client
-    closes all connections. New ones look up the address again. It does the same when the sentinels name another primary."""
+    After any other failure it raises at once for a while, so that requests don't each wait for a Redis that is
+    unavailable.
 
-    def __init__(self, url: str, timeout_seconds: float, ca_file: Path | None = None, *, service: str = SERVICE) -> None:
-        """Connects with the first command. Raises WrongConfiguration. `ca_file`: see common/runtime/connections.py. `service`:
-        the role that errors name."""
+    A failover turns the primary into a replica, and leaves its connections open. So when a server responds as a
+    replica, the client closes all connections. New ones look up the address again. It does the same when the sentinels
+    name another primary.
+    """
+
+    def __init__(
+        self, url: str, timeout_seconds: float, ca_file: Path | None = None, *, service: str = SERVICE
+    ) -> None:
+        """Connects with the first command.
+
+        Raises WrongConfiguration. `ca_file`: see common/runtime/connections.py. `service`:
+        the role that errors name.
+        """
         super().__init__(connection_pool=RedisServers("REDIS_URL", url, ca_file).primary(self._drop_connections))
         self._service = service
         self._timeout_seconds = timeout_seconds
@@ -51,14 +62,18 @@ class RedisClient(Redis):
         self._round_trip: asyncio.Task[list[Any]]
         # Stays checked out between round trips: the pool's locks and counters cost as much CPU time as a round trip.
         self._cached: Connection | None = None
-        # The connections that have responded since the last failure, and those that must connect again before their next use.
+        # The connections that have responded since the last failure, and those that must connect again before their
+        # next use.
         self._working: set[Connection] = set()
         self._stale: set[Connection] = set()
         self._ended_by_failover: set[asyncio.Timeout] = set()
 
     @asynccontextmanager
     async def until_failover(self) -> AsyncIterator[None]:
-        """Ends the block with TimeoutError when the client notices a failover. A subscription gets no error that would tell it."""
+        """Ends the block with TimeoutError when the client notices a failover.
+
+        A subscription gets no error that would tell it.
+        """
         async with asyncio.timeout(None) as limit:
             self._ended_by_failover.add(limit)
             try:
@@ -67,8 +82,10 @@ class RedisClient(Redis):
                 self._ended_by_failover.discard(limit)
 
     async def execute_command(self, *command: Any, **options: Any) -> Any:
-        """Sends a command together with others that come at about the same time. Most of what a command costs a busy gateway is
-        the round trip, which these share."""
+        """Sends a command together with others that come at about the same time.
+
+        Most of what a command costs a busy gateway is the round trip, which these share.
+        """
         if asyncio.get_running_loop().time() < self._paused_until:
             raise Unavailable(self._service, "Redis failed a moment ago")
         if not self._unsent:
@@ -88,7 +105,8 @@ class RedisClient(Redis):
         """Returns the response to each command, or the exception that it ended with."""
         for _ in range(BATCH_ITERATIONS):
             await asyncio.sleep(0)
-        commands, self._unsent = self._unsent, []
+        commands = self._unsent
+        self._unsent = []
         now = asyncio.get_running_loop().time
         if self._paused_until:
             # The pause is over, and these commands find out whether Redis is back. Others don't wait for that.
@@ -118,9 +136,14 @@ class RedisClient(Redis):
         return responses
 
     async def _exchange(self, commands: list[Command]) -> list[Any]:
-        """Sends the commands in one write. Returns the response to each, or the error that the server responded with."""
-        cached, self._cached = self._cached, None
-        connection = cached or await self.connection_pool.get_connection()  # type: ignore[no-untyped-call]  # the SDK's gap
+        """Sends the commands in one write.
+
+        Returns the response to each, or the error that the server responded with.
+        """
+        cached = self._cached
+        self._cached = None
+        # the SDK's gap
+        connection = cached or await self.connection_pool.get_connection()  # type: ignore[no-untyped-call]
         responses = []
         try:
             if connection in self._stale:
@@ -154,10 +177,12 @@ class RedisClient(Redis):
         """A connection that is in use closes when its round trip ends."""
         while self._ended_by_failover:
             self._ended_by_failover.pop().reschedule(0)
-        await self.connection_pool.update_active_connections_for_reconnect()  # type: ignore[no-untyped-call]  # the SDK's gap
+        # the SDK's gap
+        await self.connection_pool.update_active_connections_for_reconnect()  # type: ignore[no-untyped-call]
         with suppress(*CONNECTION_ERRORS):
             async with asyncio.timeout(self._timeout_seconds):
-                cached, self._cached = self._cached, None
+                cached = self._cached
+                self._cached = None
                 if cached:
                     await self.connection_pool.release(cached)
                 await self.connection_pool.disconnect(inuse_connections=False)

@@ -16,14 +16,23 @@ KEYS_OF_TWO_SLOTS = "image:a", "image:b"
 
 def shows_cluster_mode(error: Exception) -> bool:
     # AskError includes MOVED. A subclass of ClusterDownError comes from ordinary replicas.
-    return isinstance(error, AskError | ClusterCrossSlotError) or type(error) is ClusterDownError or "in cluster mode" in str(error)
+    return (
+        isinstance(error, AskError | ClusterCrossSlotError)
+        or type(error) is ClusterDownError
+        or "in cluster mode" in str(error)
+    )
 
 
 async def warn_of_cluster_mode(url: str, seconds: float, ca_file: Path | None) -> None:
     """Ignores other failures, which the health probes report."""
     try:
-        async with asyncio.timeout(seconds), Redis.from_pool(RedisServers("REDIS_URL", url, ca_file).primary()) as redis:
+        async with (
+            asyncio.timeout(seconds),
+            Redis.from_pool(RedisServers("REDIS_URL", url, ca_file).primary()) as redis,
+        ):
             await redis.exists(*KEYS_OF_TWO_SLOTS)
     except (RedisError, OSError, RuntimeError) as error:
         if shows_cluster_mode(error):
-            log.warning(CLUSTER_MODE, advice="Name a Redis without cluster mode in REDIS_URL. For failover, use Sentinel.")
+            log.warning(
+                CLUSTER_MODE, advice="Name a Redis without cluster mode in REDIS_URL. For failover, use Sentinel."
+            )

@@ -38,7 +38,10 @@ class SentinelError(RedisError):
 
 
 class RedisServers:
-    """Makes connection pools for one URL. Raises WrongConfiguration, which names `variable`."""
+    """Makes connection pools for one URL.
+
+    Raises WrongConfiguration, which names `variable`.
+    """
 
     def __init__(self, variable: str, url: str, ca_file: Path | None) -> None:
         self._url = read_url(variable, url)
@@ -55,7 +58,10 @@ class RedisServers:
 
         async def open_primary() -> Opened:
             nonlocal last, addresses
-            if self._url.primary_name and (found := await self._addresses.connect(self._ask_sentinel, lambda _: None)) != last:
+            if (
+                self._url.primary_name
+                and (found := await self._addresses.connect(self._ask_sentinel, lambda _: None)) != last
+            ):
                 has_moved, last, addresses = bool(last), found, Addresses(found)
                 if has_moved and on_failover:
                     await on_failover()
@@ -71,7 +77,8 @@ class RedisServers:
         return {host: self._pool(partial(_open_any, Addresses([host])), self._options) for host in hosts}
 
     async def _ask_sentinel(self, address: Address, *, with_replicas: bool = False) -> list[Host]:
-        name, pool = self._url.primary_name, self._pool(partial(_open, address), self._sentinel_options)
+        name = self._url.primary_name
+        pool = self._pool(partial(_open, address), self._sentinel_options)
         sentinel = Redis(connection_pool=pool)
         try:
             primary = await _primary_state(sentinel, name)
@@ -86,7 +93,9 @@ class RedisServers:
         except (AuthenticationError, ResponseError) as error:
             refused = "a command" if isinstance(error, NoPermissionError) else "the request"
             diagnosis = Diagnosis.SENTINEL_RIGHTS if isinstance(error, NoPermissionError) else Diagnosis.SENTINEL_LOGIN
-            raise SentinelError(f"the sentinel refuses {refused}, at {address.host}:{address.port}: {error}", diagnosis) from None
+            raise SentinelError(
+                f"the sentinel refuses {refused}, at {address.host}:{address.port}: {error}", diagnosis
+            ) from None
         except RedisError as error:
             # As an error of the network, it doesn't hide what another sentinel has responded.
             raise ConnectionError(f"no sentinel responds: {error}") from None
@@ -98,7 +107,9 @@ class RedisServers:
             # REDIS_ADMIN_URL may be unix://.
             return BlockingConnectionPool(connection_class=UnixDomainSocketConnection, **_DEFAULTS | self._url.options)
         host, port = self._url.hosts[0]
-        options = _DEFAULTS | options | {"host": host, "port": port, "open_socket": open_socket, "ssl_context": self._tls}
+        options = (
+            _DEFAULTS | options | {"host": host, "port": port, "open_socket": open_socket, "ssl_context": self._tls}
+        )
         return BlockingConnectionPool(connection_class=_Connection, **options)
 
 
@@ -106,14 +117,23 @@ class _Connection(Connection):
     """Overrides two private methods, because the SDK has no public way to be given a socket."""
 
     def __init__(
-        self, *, open_socket: Callable[[], Awaitable[Opened]], ssl_context: RedisSSLContext | None, login: Login, **options: Any
+        self,
+        *,
+        open_socket: Callable[[], Awaitable[Opened]],
+        ssl_context: RedisSSLContext | None,
+        login: Login,
+        **options: Any,
     ) -> None:
         super().__init__(**options)
-        self._open_socket, self.ssl_context = open_socket, ssl_context
+        self._open_socket = open_socket
+        self.ssl_context = ssl_context
         self._login = login
 
     async def connect_check_health(self, *arguments: Any, **named: Any) -> None:
-        """Connects and logs in. The SDK opens every connection through this method."""
+        """Connects and logs in.
+
+        The SDK opens every connection through this method.
+        """
         connect = super().connect_check_health
 
         async def log_in() -> None:
@@ -135,7 +155,10 @@ class _Connection(Connection):
 
 
 async def _primary_state(sentinel: Any, name: str) -> Any:
-    """Returns None for an unknown name. Here and for replicas, a user may have the right to either of two commands."""
+    """Returns None for an unknown name.
+
+    Here and for replicas, a user may have the right to either of two commands.
+    """
     with suppress(NoPermissionError):
         return (await sentinel.sentinel_masters()).get(name)
     try:

@@ -1,7 +1,7 @@
 """Notifications through Redis pub/sub: one channel for all images, whose messages are the images' ids.
 
-Each process that has had a waiting reader keeps one subscribed connection. A channel for each image would cost every wait two
-commands and a round trip.
+Each process that has had a waiting reader keeps one subscribed connection. A channel for each image would cost every
+wait two commands and a round trip.
 """
 
 import asyncio

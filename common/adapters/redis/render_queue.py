@@ -1,4 +1,6 @@
-"""Render calls in Redis, with the commands that the programs' account has. So there are no lists, and no DEL.
+"""Render calls in Redis, with the commands that the programs' account has.
+
+So there are no lists, and no DEL.
 
 | key, after `image:calls:` | holds |
 |---|---|
@@ -19,13 +21,21 @@ from uuid import UUID, uuid4
 
 from common.adapters.redis.client import SERVICE, RedisClient
 from common.adapters.redis.notifier import CHANNEL, listen
-from common.adapters.render_calls.queue import FILE_BUDGET_BYTES, LEASE_SECONDS, MAX_FILE_BYTES, MAX_JSON_BYTES, NoReply, Taken
+from common.adapters.render_calls.queue import (
+    FILE_BUDGET_BYTES,
+    LEASE_SECONDS,
+    MAX_FILE_BYTES,
+    MAX_JSON_BYTES,
+    NoReply,
+    Taken,
+)
 from common.errors import Unavailable
 
 # Without a message for this long, a gateway checks whether its call still has a worker, or can get one.
 CHECK_SECONDS = 0.5
 REPLY_SECONDS = 10
-# Arguments: the operation, the call's id, and the operation's own. A reply's `bytes` count for its `worker` until it is collected.
+# Arguments: the operation, the call's id, and the operation's own. A reply's `bytes` count for its `worker` until it is
+# collected.
 SCRIPT = f"""
 local operation, id, prefix = ARGV[1], ARGV[2], 'image:calls:'
 local function exists(name) return redis.call('EXISTS', prefix .. name) == 1 end
@@ -115,7 +125,8 @@ end
 class RedisCallQueue:
     """A CallQueue in Redis.
 
-    Give it its own client: large files would delay other commands, and a timeout would pause them all."""
+    Give it its own client: large files would delay other commands, and a timeout would pause them all.
+    """
 
     carries_files = True
 
@@ -135,7 +146,10 @@ class RedisCallQueue:
             await asyncio.wait([self._listening])
 
     async def has_workers(self) -> bool:
-        """Returns whether Redis accepts calls, and a worker has looked for them since the last time. Raises Unavailable."""
+        """Returns whether Redis accepts calls, and a worker has looked for them since the last time.
+
+        Raises Unavailable.
+        """
         for call_id in list(self._abandoned):
             await self.remove(call_id)
         return bool(await self._run("probe"))

@@ -1,4 +1,6 @@
-"""The selection store in Redis. The key `image:handover:KEY` holds the bytes.
+"""The selection store in Redis.
+
+The key `image:handover:KEY` holds the bytes.
 
 It uses only keys and commands that the programs' account has. Each key expires, so a full Redis may evict it.
 """

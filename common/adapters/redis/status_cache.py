@@ -1,7 +1,9 @@
-"""The status cache in Redis. The key `image:ID` holds the image's version, a space, and the image as JSON.
+"""The status cache in Redis.
 
-Releases that run side by side agree on the key and the version, so each replaces the other's older entries. JSON in another
-release's shape counts as a miss.
+The key `image:ID` holds the image's version, a space, and the image as JSON.
+
+Releases that run side by side agree on the key and the version, so each replaces the other's older entries. JSON in
+another release's shape counts as a miss.
 """
 
 from uuid import UUID

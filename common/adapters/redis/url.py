@@ -1,4 +1,7 @@
-"""Reads a Redis URL. The SDK accepts any parameter, and fails on an unknown one only when it connects."""
+"""Reads a Redis URL.
+
+The SDK accepts any parameter, and fails on an unknown one only when it connects.
+"""
 
 import re
 from functools import cache
@@ -27,7 +30,10 @@ Host = tuple[str, int]
 
 
 class RedisUrl(NamedTuple):
-    """With a `primary_name`, the `hosts` are sentinels. The dictionaries hold arguments of the SDK's connections."""
+    """With a `primary_name`, the `hosts` are sentinels.
+
+    The dictionaries hold arguments of the SDK's connections.
+    """
 
     hosts: list[Host]
     primary_name: str
@@ -38,7 +44,8 @@ class RedisUrl(NamedTuple):
 
 def read_url(variable: str, url: str) -> RedisUrl:
     """Raises WrongConfiguration, which names `variable`."""
-    sentinels, name = [], ""
+    sentinels = []
+    name = ""
     try:
         if found := _SENTINEL_URL.fullmatch(url):
             sentinels, name = [_sentinel_host(each) for each in found["hosts"].split(",")], unquote(found["name"])
@@ -49,13 +56,20 @@ def read_url(variable: str, url: str) -> RedisUrl:
     except ValueError:
         # Its text could contain the password.
         raise WrongConfiguration(variable, f"must be {_FORMS}") from None
-    login = {argument: options.pop(parameter) for parameter, argument in _SENTINEL_LOGIN.items() if parameter in options}
+    login = {
+        argument: options.pop(parameter) for parameter, argument in _SENTINEL_LOGIN.items() if parameter in options
+    }
     tls = {key: options.pop(key) for key in list(options) if key.startswith("ssl_")}
-    return RedisUrl(hosts, name, options, tls if options.pop("connection_class", None) is SSLConnection else None, login)
+    return RedisUrl(
+        hosts, name, options, tls if options.pop("connection_class", None) is SSLConnection else None, login
+    )
 
 
 def sentinel_account_in(url: str) -> Account:
-    """Returns the sentinels' account. Unlike `read_url`, it takes any text and logs nothing."""
+    """Returns the sentinels' account.
+
+    Unlike `read_url`, it takes any text and logs nothing.
+    """
     asked = parse_qsl(url.strip().partition("?")[2].replace("+", "%2B"))
     login = {_SENTINEL_LOGIN[name]: value for name, value in asked if name in _SENTINEL_LOGIN}
     return login.get("username", ""), login.get("password", "")
@@ -70,9 +84,13 @@ def _sentinel_host(text: str) -> Host:
 
 @cache
 def _usable_url(variable: str, url: str, *, has_sentinels: bool) -> str:
-    """Removes the parameters that can't take effect, and warns of them once. Raises WrongConfiguration, which names `variable`."""
+    """Removes the parameters that can't take effect, and warns of them once.
+
+    Raises WrongConfiguration, which names `variable`.
+    """
     address, _, query = url.partition("#")[0].partition("?")
-    has_tls, usable = url.startswith("rediss:"), []
+    has_tls = url.startswith("rediss:")
+    usable = []
     if re.search(r"sentinel_password=[^&#]*(#|&[^=&]+(&|$))", url):
         raise WrongConfiguration(variable, "in sentinel_password, write %26 for & and %23 for #")
     for name, value in parse_qsl(query):
@@ -81,7 +99,9 @@ def _usable_url(variable: str, url: str, *, has_sentinels: bool) -> str:
             continue
         if "sentinel_password" in dict(usable) and not _USABLE.fullmatch(name):
             # The warning below could show a part of the password.
-            raise WrongConfiguration(variable, "has an unknown parameter after sentinel_password; in a password write %26 for &")
+            raise WrongConfiguration(
+                variable, "has an unknown parameter after sentinel_password; in a password write %26 for &"
+            )
         if name in ("ssl", "tls") and not has_tls and value.lower() not in ("false", "no", "off", "0"):
             # A warning isn't enough: the password would be sent unencrypted.
             raise WrongConfiguration(variable, f"for TLS, begin it with rediss:// and remove the parameter {name}")
@@ -90,8 +110,11 @@ def _usable_url(variable: str, url: str, *, has_sentinels: bool) -> str:
             log.warning(f"a parameter of {variable} has no effect", parameter=name, reason=reason)
             continue
         try:
-            BlockingConnectionPool.from_url(f"rediss://?{urlencode({name: value})}").make_connection()  # type: ignore[no-untyped-call]  # opens no socket
+            # opens no socket
+            BlockingConnectionPool.from_url(f"rediss://?{urlencode({name: value})}").make_connection()  # type: ignore[no-untyped-call]
         except (ValueError, RedisError):
-            raise WrongConfiguration(variable, f"correct or remove the parameter {name}; redis-py refuses its value") from None
+            raise WrongConfiguration(
+                variable, f"correct or remove the parameter {name}; redis-py refuses its value"
+            ) from None
         usable.append((name, value))
     return f"{address}?{urlencode(usable)}"

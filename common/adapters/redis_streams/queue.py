@@ -1,4 +1,7 @@
-"""The job queue on Redis. A worker reads only when it has capacity, so a backlog stays in the streams for all workers."""
+"""The job queue on Redis.
+
+A worker reads only when it has capacity, so a backlog stays in the streams for all workers.
+"""
 
 import asyncio
 import time
@@ -14,13 +17,17 @@ from common.errors import Unavailable
 from common.observability.telemetry import log
 from common.ports.broker import Delivery
 
-# If an entry is unacknowledged for so long, its worker may be dead. If it is only slow, the redelivery finds the image claimed.
+# If an entry is unacknowledged for so long, its worker may be dead. If it is only slow, the redelivery finds the image
+# claimed.
 RECLAIM_SECONDS = 30.0
 RECONNECT_SECONDS = 1.0
 
 
 class RedisQueue:
-    """A JobQueue, a JobSource and a QueueGauge. `url` is redis:// or rediss://."""
+    """A JobQueue, a JobSource and a QueueGauge.
+
+    `url` is redis:// or rediss://.
+    """
 
     advice = "Is Redis running, and REDIS_URL right?"
 
@@ -67,8 +74,8 @@ class RedisQueue:
                 await self._reclaim_if_due()
                 arrived.extend(await self._streams.read())
             except Unavailable as error:
-                # The group goes with its stream: by a restart, FLUSHALL or eviction. It is created only then, because a full Redis
-                # refuses the command, and reading is what frees memory.
+                # The group goes with its stream: by a restart, FLUSHALL or eviction. It is created only then, because a
+                # full Redis refuses the command, and reading is what frees memory.
                 if "NOGROUP" not in error.reason and "UNBLOCKED" not in error.reason:
                     raise
                 await self._streams.create()

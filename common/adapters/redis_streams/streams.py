@@ -19,7 +19,8 @@ from common.observability.telemetry import log
 
 BODY = "body"
 GROUP = "workers"
-# All workers read under one name. Entries are reclaimed by their age alone, and Redis would keep each dead worker's name for ever.
+# All workers read under one name. Entries are reclaimed by their age alone, and Redis would keep each dead worker's
+# name for ever.
 CONSUMER = "worker"
 # Beyond these, the oldest entries go, and the dispatcher sends their messages again. Redis keeps everything in memory.
 MAX_ENTRIES = 100_000
@@ -27,7 +28,8 @@ MAX_DEAD_ENTRIES = 1_000
 # How long one read waits for a message. A worker that stops waits for its last read.
 BLOCK_SECONDS = 0.5
 
-# Removes an entry, and adds its copy to a second stream if there is one. If two workers hold the entry, only the first succeeds.
+# Removes an entry, and adds its copy to a second stream if there is one. If two workers hold the entry, only the first
+# succeeds.
 ACKNOWLEDGE = f"""
 redis.call('XACK', KEYS[1], '{GROUP}', ARGV[1])
 if redis.call('XDEL', KEYS[1], ARGV[1]) == 1 and KEYS[2] then
@@ -79,7 +81,10 @@ class Streams:
         self._blocking = RedisClient(url, time_limit_seconds + BLOCK_SECONDS, ca_file, service="queue")
 
     async def create(self) -> None:
-        """Creates the streams and groups that are missing. A new group begins with the entries that are there already."""
+        """Creates the streams and groups that are missing.
+
+        A new group begins with the entries that are there already.
+        """
         for priority in Priority:
             try:
                 await self._write("XGROUP CREATE", key_of(priority), GROUP, "0", "MKSTREAM")
@@ -94,7 +99,9 @@ class Streams:
         """Returns the next entry of each priority that has one."""
         priorities = {key_of(priority).encode(): priority for priority in Priority}
         options = "GROUP", GROUP, CONSUMER, "COUNT", 1, "BLOCK", int(BLOCK_SECONDS * 1000)
-        found = await self._blocking.execute_command("XREADGROUP", *options, "STREAMS", *priorities, *[">"] * len(priorities))
+        found = await self._blocking.execute_command(
+            "XREADGROUP", *options, "STREAMS", *priorities, *[">"] * len(priorities)
+        )
         return [RedisDelivery(self._redis, priorities[key], *entry) for key, entries in found for entry in entries]
 
     async def reclaim(self, idle_seconds: float) -> None:
@@ -103,11 +110,15 @@ class Streams:
             command = "XAUTOCLAIM", key_of(priority), GROUP, CONSUMER, int(idle_seconds * 1000), "0"
             entries = (await self._redis.execute_command(*command))[1]
             # Before version 7, Redis also lists entries that were trimmed, without their content.
-            await asyncio.gather(*(RedisDelivery(self._redis, priority, *entry).requeue() for entry in entries if entry[1]))
+            await asyncio.gather(
+                *(RedisDelivery(self._redis, priority, *entry).requeue() for entry in entries if entry[1])
+            )
 
     async def depths(self) -> dict[str, int]:
         queues = [*map(str, Priority), DEAD]
-        counts = await asyncio.gather(*(self._redis.execute_command("EVAL", DEPTH, 1, key_of(queue)) for queue in queues))
+        counts = await asyncio.gather(
+            *(self._redis.execute_command("EVAL", DEPTH, 1, key_of(queue)) for queue in queues)
+        )
         return dict(zip(queues, counts, strict=True))
 
     async def close(self) -> None:

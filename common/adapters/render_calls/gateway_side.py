@@ -60,7 +60,10 @@ REPORT_SECONDS = 1.0
 REPORT_VALID_SECONDS = 10.0
 
 Overdue = list[asyncio.Task[AnyReply | Outage | None]]
-"""Waits for each of a request's calls whose lease has ended. Its worker may only be slow, so its reply still counts."""
+"""Waits for each of a request's calls whose lease has ended.
+
+Its worker may only be slow, so its reply still counts.
+"""
 _STILL_OPEN = (NoReply.WAITING, NoReply.PASSED_ON)
 
 
@@ -71,7 +74,10 @@ class _Withdrawn(NamedTuple):
 
 
 class RemoteRenderCalls:
-    """Sends render calls to workers in other processes. `timeout_seconds`: how long a call waits for its reply."""
+    """Sends render calls to workers in other processes.
+
+    `timeout_seconds`: how long a call waits for its reply.
+    """
 
     def __init__(self, redis: RedisCallQueue, table: SqlCallQueue, blobs: BlobStore, timeout_seconds: float) -> None:
         self._redis = redis
@@ -134,7 +140,9 @@ class RemoteRenderCalls:
         kind: Callable[[], str] = str,
     ) -> None:
         queues = (self._redis, self._table)
-        await asyncio.gather(*(serve_queue(queue, self._blobs, handle, processes, stop, health, kind) for queue in queues))
+        await asyncio.gather(
+            *(serve_queue(queue, self._blobs, handle, processes, stop, health, kind) for queue in queues)
+        )
 
     def report_queued(self, count: int) -> None:
         self._queued = count
@@ -142,7 +150,10 @@ class RemoteRenderCalls:
             self._reporting = asyncio.create_task(self._report(), context=Context())
 
     async def _report(self) -> None:
-        """Writes to the table, which also works without Redis. A queue that empties within REPORT_SECONDS costs no query."""
+        """Writes to the table, which also works without Redis.
+
+        A queue that empties within REPORT_SECONDS costs no query.
+        """
         reported = 0
         while self._queued or reported:
             await asyncio.sleep(REPORT_SECONDS)
@@ -158,7 +169,10 @@ class RemoteRenderCalls:
         return count
 
     async def _with_file_in_redis(self, request: AnyRequest, overdue: Overdue) -> AnyReply | Outage | None:
-        """Sends the request and its file through Redis. Returns None if the file has to go through the store."""
+        """Sends the request and its file through Redis.
+
+        Returns None if the file has to go through the store.
+        """
         file = request.original
         if isinstance(file, RawObject) or self._probing:
             return None
@@ -178,13 +192,20 @@ class RemoteRenderCalls:
     def _refund(self, size_bytes: int) -> None:
         self._free_bytes += size_bytes
 
-    async def _through_redis(self, request: AnyRequest, overdue: Overdue, file: bytes = b"") -> AnyReply | Outage | None:
-        """Sends the request through Redis. Returns None if its lease has ended, or it has to go through the table."""
+    async def _through_redis(
+        self, request: AnyRequest, overdue: Overdue, file: bytes = b""
+    ) -> AnyReply | Outage | None:
+        """Sends the request through Redis.
+
+        Returns None if its lease has ended, or it has to go through the table.
+        """
         if not self._probing:
             try:
                 return await self._through(self._redis, request, overdue, file)
             except Unavailable as error:
-                self._probing = self._probing or asyncio.create_task(self._wait_for_redis(error.reason), context=Context())
+                self._probing = self._probing or asyncio.create_task(
+                    self._wait_for_redis(error.reason), context=Context()
+                )
         return None
 
     async def _wait_for_redis(self, reason: str) -> None:
@@ -202,7 +223,8 @@ class RemoteRenderCalls:
     ) -> AnyReply | Outage | None:
         """Sends the request through the queue, and returns its reply or that of an overdue call.
 
-        If its lease ends, adds the call to `overdue` and returns None. Raises Unavailable only if the queue has failed."""
+        If its lease ends, adds the call to `overdue` and returns None. Raises Unavailable only if the queue has failed.
+        """
         while isinstance(reply := await self._send(queue, request, overdue, file), _Withdrawn):
             try:
                 await reply.policy.wait_to_resend()
@@ -235,7 +257,10 @@ class RemoteRenderCalls:
         return None
 
     def _clean_up(self, removal: Coroutine[Any, Any, None]) -> None:
-        """Runs the removal in the background. If it fails, the call expires, or the sweep removes the file."""
+        """Runs the removal in the background.
+
+        If it fails, the call expires, or the sweep removes the file.
+        """
 
         async def remove() -> None:
             with suppress(Unavailable):
@@ -247,7 +272,10 @@ class RemoteRenderCalls:
 
 
 async def _late_reply(queue: CallQueue, call_id: UUID) -> AnyReply | Outage | None:
-    """Waits for the reply to a call whose lease has ended. Returns None if the queue fails."""
+    """Waits for the reply to a call whose lease has ended.
+
+    Returns None if the queue fails.
+    """
     with suppress(Unavailable):
         while isinstance(reply := await queue.collect(call_id), NoReply):
             pass
@@ -284,7 +312,9 @@ def _message_of(request: AnyRequest) -> RenderMessage | MeasureMessage:
         )
     for_edition = None
     if stand_in := request.stand_in:
-        for_edition = messages.ForEdition(edition=stand_in.edition, large_key=request.large_key, leeway=request.leeway.value)
+        for_edition = messages.ForEdition(
+            edition=stand_in.edition, large_key=request.large_key, leeway=request.leeway.value
+        )
     return RenderMessage(
         account=request.account,
         original=original,

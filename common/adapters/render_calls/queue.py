@@ -37,7 +37,10 @@ class Taken(NamedTuple):
 
 
 class CallQueue(Protocol):
-    """Holds calls until their gateway has the reply. Every method but `wait` raises Unavailable."""
+    """Holds calls until their gateway has the reply.
+
+    Every method but `wait` raises Unavailable.
+    """
 
     carries_files: bool
 
@@ -45,7 +48,10 @@ class CallQueue(Protocol):
         """Adds a call, which expires after `seconds`."""
 
     async def collect(self, call_id: UUID) -> bytes | NoReply:
-        """Waits a moment for the reply. A call that has one is removed. Also raises Unavailable if the call is gone."""
+        """Waits a moment for the reply.
+
+        A call that has one is removed. Also raises Unavailable if the call is gone.
+        """
 
     async def remove(self, call_id: UUID) -> None: ...
 
@@ -56,17 +62,26 @@ class CallQueue(Protocol):
         """Waits until it is time for a worker to try `take` again."""
 
     async def take(self, skipped: Collection[str]) -> Taken | None:
-        """Leases a call of the account with the fewest running calls. Ties are served round-robin.
+        """Leases a call of the account with the fewest running calls.
 
-        It leaves calls whose account, or a word of whose `tried_by`, is among the `skipped`."""
+        Ties are served round-robin.
+
+        It leaves calls whose account, or a word of whose `tried_by`, is among the `skipped`.
+        """
 
     async def renew(self, call_id: UUID) -> None: ...
 
     async def release(self, call_id: UUID, tried_by: str) -> None:
-        """Ends the lease, so that the call can be taken again. No other call is taken twice."""
+        """Ends the lease, so that the call can be taken again.
+
+        No other call is taken twice.
+        """
 
     async def reply(self, call_id: UUID, message: bytes) -> bool:
-        """Stores the reply to a call, unless the call is gone. Returns False if the reply's file exceeds this process's budget."""
+        """Stores the reply to a call, unless the call is gone.
+
+        Returns False if the reply's file exceeds this process's budget.
+        """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -80,7 +95,10 @@ class ForEdition:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RenderMessage:
-    """A RenderRequest as a message. If `original` isn't set, the original's bytes follow the JSON."""
+    """A RenderRequest as a message.
+
+    If `original` isn't set, the original's bytes follow the JSON.
+    """
 
     account: Account
     original: RawObject | None
@@ -97,9 +115,12 @@ class RenderMessage:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MeasureMessage:
-    """A MeasureRequest as a message. If `original` isn't set, the original's bytes follow the JSON.
+    """A MeasureRequest as a message.
 
-    `asks` keeps a RenderMessage from being read as a MeasureMessage."""
+    If `original` isn't set, the original's bytes follow the JSON.
+
+    `asks` keeps a RenderMessage from being read as a MeasureMessage.
+    """
 
     asks: Literal["measure"]
     account: Account
@@ -111,7 +132,10 @@ class MeasureMessage:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PictureMessage:
-    """A RenderedPicture. Its content follows the JSON, unless it is in the store."""
+    """A RenderedPicture.
+
+    Its content follows the JSON, unless it is in the store.
+    """
 
     rendered: Rendered
     made_at: datetime
@@ -137,7 +161,10 @@ def encode(message: Message, file: bytes = b"") -> bytes:
 
 
 def decode(data: bytes) -> tuple[Message, bytes]:
-    """Returns the message and its file. An unreadable message becomes an Outage."""
+    """Returns the message and its file.
+
+    An unreadable message becomes an Outage.
+    """
     try:
         end = data.index(b"\n", 0, MAX_JSON_BYTES)
         if len(data) - end - 1 <= MAX_FILE_BYTES:

@@ -54,7 +54,9 @@ class _Call(NamedTuple):
 
     def shares(self, pace: CallPace) -> int:
         """Returns how many of a process's `calls_per_process` it counts for: all, if it needs no fetch or turns out slow."""
-        return pace.calls_per_process if self.has_file or time.monotonic() - self.taken_at > 2 * pace.call_seconds else 1
+        return (
+            pace.calls_per_process if self.has_file or time.monotonic() - self.taken_at > 2 * pace.call_seconds else 1
+        )
 
 
 async def serve_queue(
@@ -66,7 +68,10 @@ async def serve_queue(
     health: WorkerHealth | None = None,
     kind: Callable[[], str] = str,
 ) -> None:
-    """Passes the calls of one queue to `handle` until `stop` is set. See `RenderCalls.serve`."""
+    """Passes the calls of one queue to `handle` until `stop` is set.
+
+    See `RenderCalls.serve`.
+    """
     calls: dict[asyncio.Task[None], _Call] = {}
     pace = CallPace()
 
@@ -81,20 +86,29 @@ async def serve_queue(
         while not stop.is_set():
             calls = {task: call for task, call in calls.items() if not task.done()}
             is_busy = sum(call.shares(pace) for call in calls.values()) >= processes * pace.calls_per_process
-            if is_busy and (await asyncio.wait(calls, timeout=SPARE_DELAY_SECONDS, return_when=asyncio.FIRST_COMPLETED))[0]:
+            if (
+                is_busy
+                and (await asyncio.wait(calls, timeout=SPARE_DELAY_SECONDS, return_when=asyncio.FIRST_COMPLETED))[0]
+            ):
                 continue
             if arrival.done():
                 arrival = asyncio.create_task(queue.wait())
             skipped = {call.account for call in calls.values()} if is_busy else set()
             # Calls that were taken ahead don't use up other accounts' spare calls.
             has_room = len(calls) < processes + SPARE_CALLS or len(skipped) <= SPARE_CALLS
-            if has_room and not (health and health.defers_to_peers) and (taken := await _take(queue, {*skipped, kind()})):
+            if (
+                has_room
+                and not (health and health.defers_to_peers)
+                and (taken := await _take(queue, {*skipped, kind()}))
+            ):
                 has_file = taken.message.find(b"\n") < len(taken.message) - 1
                 serving = asyncio.create_task(_serve_call(queue, blobs, handle_and_record, taken, health))
                 calls[serving] = _Call(taken.account, has_file, time.monotonic())
             else:
                 # With a free process and an empty queue, the end of a call changes nothing.
-                await asyncio.wait([stopping, arrival, *(calls if is_busy else ())], return_when=asyncio.FIRST_COMPLETED)
+                await asyncio.wait(
+                    [stopping, arrival, *(calls if is_busy else ())], return_when=asyncio.FIRST_COMPLETED
+                )
         await asyncio.gather(*calls)
     finally:
         for task in (stopping, arrival, *calls):
@@ -110,9 +124,13 @@ async def _take(queue: CallQueue, skipped: set[str]) -> Taken | None:
         return None
 
 
-async def _serve_call(queue: CallQueue, blobs: BlobStore, handle: RenderHandler, taken: Taken, health: WorkerHealth | None) -> None:
+async def _serve_call(
+    queue: CallQueue, blobs: BlobStore, handle: RenderHandler, taken: Taken, health: WorkerHealth | None
+) -> None:
     renewing = asyncio.create_task(_renew(queue, taken.call_id, health))
-    replying = asyncio.create_task(_render_and_reply(queue, blobs, handle, taken, health), context=(context := copy_context()))
+    replying = asyncio.create_task(
+        _render_and_reply(queue, blobs, handle, taken, health), context=(context := copy_context())
+    )
     try:
         await asyncio.wait([renewing, replying], return_when=asyncio.FIRST_COMPLETED)
         # A silent store would hold the call for longer than its visitor waits.
@@ -136,7 +154,9 @@ async def _render_and_reply(
 ) -> None:
     message, file = decode(taken.message)
     if not isinstance(message, RenderMessage | MeasureMessage):
-        await queue.reply(taken.call_id, encode(Outage(service="workers", reason="a render call has an unreadable request")))
+        await queue.reply(
+            taken.call_id, encode(Outage(service="workers", reason="a render call has an unreadable request"))
+        )
         return
     bind_contextvars(request_id=message.request_id)
     request = _request_in(message, file, taken.tried_by)
@@ -155,10 +175,16 @@ async def _render_and_reply(
                     cpu_seconds=result.cpu_seconds,
                 )
                 if (content := result.content) and isinstance(request, RenderRequest):
-                    if queue.carries_files and len(content) <= MAX_FILE_BYTES and await _has_replied(queue, taken, reply, content):
+                    if (
+                        queue.carries_files
+                        and len(content) <= MAX_FILE_BYTES
+                        and await _has_replied(queue, taken, reply, content)
+                    ):
                         return
                     whole = content + Variant.of(request.large_key, result.rendered, result.made_at).trailer
-                    await blobs.put(Bucket.PROCESSED, request.large_key, whole, result.rendered.content_type, durable=False)
+                    await blobs.put(
+                        Bucket.PROCESSED, request.large_key, whole, result.rendered.content_type, durable=False
+                    )
         except PassedOn as error:
             await queue.release(taken.call_id, error.tried_by)
             return
@@ -172,7 +198,9 @@ async def _render_and_reply(
 
 def _request_in(message: RenderMessage | MeasureMessage, file: bytes, tried_by: str) -> AnyRequest:
     if isinstance(message, MeasureMessage):
-        return MeasureRequest(account=message.account, original=message.original or file, page=message.page, tried_by=tried_by)
+        return MeasureRequest(
+            account=message.account, original=message.original or file, page=message.page, tried_by=tried_by
+        )
     own = message.for_edition if message.for_edition and message.for_edition.edition <= LATEST_EDITION else message
     return RenderRequest(
         account=message.account,

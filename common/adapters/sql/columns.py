@@ -21,7 +21,10 @@ def first_as(convert: Callable[[Row], T], rows: Iterable[Row]) -> T | None:
 
 
 class UtcDateTime(TypeDecorator[datetime]):
-    """An aware time in UTC, to the microsecond. SQLite has no time zones, so its column holds UTC as text that sorts."""
+    """An aware time in UTC, to the microsecond.
+
+    SQLite has no time zones, so its column holds UTC as text that sorts.
+    """
 
     impl = DateTime(timezone=True)
     cache_ok = True

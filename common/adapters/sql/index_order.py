@@ -14,8 +14,10 @@ _ONE_ROW = func.generate_series(literal_column("1"), literal_column("(SELECT 1)"
 class InIndexOrder(Join):
     """Stands for the table in a query with ORDER BY and LIMIT.
 
-    If ANALYZE saw no backlog, PostgreSQL expects one row. Sorting then seems free, so it may read all of any partial index.
-    This join changes no result, but multiplies the expected rows. Unlike a setting, it also works through a pooler."""
+    If ANALYZE saw no backlog, PostgreSQL expects one row. Sorting then seems free, so it may read all of any partial
+    index.
+    This join changes no result, but multiplies the expected rows. Unlike a setting, it also works through a pooler.
+    """
 
     inherit_cache = True
 
@@ -27,13 +29,17 @@ class LeadingKey(FunctionElement[Any]):
     """The value of an index's first column: compare the column with it by `=`, and order by IndexColumns.
 
     With a plain `=`, PostgreSQL drops the column from the order, and may filter all of an index that lacks it.
-    With BETWEEN, a condition on the second column wouldn't end the scan."""
+    With BETWEEN, a condition on the second column wouldn't end the scan.
+    """
 
     inherit_cache = True
 
 
 class IndexColumns(FunctionElement[Any]):
-    """The order of a query with a LeadingKey. SQLite doesn't get the first column, because it would sort by a fixed expression."""
+    """The order of a query with a LeadingKey.
+
+    SQLite doesn't get the first column, because it would sort by a fixed expression.
+    """
 
     inherit_cache = True
 

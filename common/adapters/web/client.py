@@ -1,12 +1,12 @@
 """Calls addresses that users gave: see WebClient in common/ports/web_client.py.
 
-Whoever can name an address could otherwise reach what only this machine can, such as a cloud's metadata or a database. Checking the
-name first doesn't help: DNS may return one address for the check, and another for the connection. So this resolves the name once,
-checks the addresses, and connects to one of them. TLS still verifies the name.
+Whoever can name an address could otherwise reach what only this machine can, such as a cloud's metadata or a database.
+Checking the name first doesn't help: DNS may return one address for the check, and another for the connection. So this
+resolves the name once, checks the addresses, and connects to one of them. TLS still verifies the name.
 
-httpx reads the URL, httpcore connects and httptools parses the response. httpx's own client would let one server stop a worker's
-event loop. It decodes certificates there (see tls.py), and its parser, h11, takes time that grows with the square of a
-crafted header's length: seconds for 16 KiB of spaces and a NUL, for which httptools takes 0.1 ms.
+httpx reads the URL, httpcore connects and httptools parses the response. httpx's own client would let one server stop a
+worker's event loop. It decodes certificates there (see tls.py), and its parser, h11, takes time that grows with the
+square of a crafted header's length: seconds for 16 KiB of spaces and a NUL, for which httptools takes 0.1 ms.
 """
 
 import asyncio
@@ -36,7 +36,8 @@ MAX_NON_ASCII = 63
 CONNECT_SECONDS = 5.0
 # DNS can respond with thousands of addresses, and each takes time to check and to try.
 MAX_ADDRESSES = 4
-# Lookups and handshakes can't be stopped, so a call waits for its own even after its time limit. Otherwise they could pile up.
+# Lookups and handshakes can't be stopped, so a call waits for its own even after its time limit. Otherwise they could
+# pile up.
 # Each has a thread, so that slow ones delay nobody else.
 THREADS = 200
 
@@ -61,14 +62,19 @@ def is_public(text: str) -> bool:
 
 
 def look_up(host: str, port: int, flags: int = 0) -> list[str]:
-    """Returns the addresses of a host. Also understands them written as one number, in octal or in hexadecimal."""
+    """Returns the addresses of a host.
+
+    Also understands them written as one number, in octal or in hexadecimal.
+    """
     found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=flags)
     return [str(address[0]) for *_, address in found]
 
 
 class HttpWebClient:
-    """`private_hosts`: the hosts that may be private. `time_limit_seconds`: the limit of one call, DNS included. `ca_file`: CAs
-    that are trusted beside the system's."""
+    """`private_hosts`: the hosts that may be private.
+
+    `time_limit_seconds`: the limit of one call, DNS included. `ca_file`: CAs that are trusted beside the system's.
+    """
 
     def __init__(
         self,
@@ -90,7 +96,8 @@ class HttpWebClient:
     def _context(self) -> ssl.SSLContext:
         """Made for the first call, because reading the system's CAs would double the time in which many programs start."""
         context = trusting_also(self._ca_file)
-        # With the DHE of TLS 1.2, a server could choose a key of any size. The owner's Share pays for the slower named groups.
+        # With the DHE of TLS 1.2, a server could choose a key of any size. The owner's Share pays for the slower named
+        # groups.
         context.set_ciphers("ECDHE+AESGCM:ECDHE+CHACHA20")
         context.options |= ssl.OP_NO_RENEGOTIATION
         return context
@@ -110,9 +117,15 @@ class HttpWebClient:
             return await ResponseReader(stream, share).head()
 
     @asynccontextmanager
-    async def _connected(self, parsed: httpx.URL, owner: str) -> AsyncIterator[tuple[httpcore.AsyncNetworkStream, Share]]:
-        """Connects to an allowed address. The time limit and the translation of errors also cover the `with` block."""
-        host, is_secure = parsed.raw_host.decode(), parsed.scheme == "https"
+    async def _connected(
+        self, parsed: httpx.URL, owner: str
+    ) -> AsyncIterator[tuple[httpcore.AsyncNetworkStream, Share]]:
+        """Connects to an allowed address.
+
+        The time limit and the translation of errors also cover the `with` block.
+        """
+        host = parsed.raw_host.decode()
+        is_secure = parsed.scheme == "https"
         share = self._shares.setdefault(owner, Share(self._threads))
         try:
             async with (

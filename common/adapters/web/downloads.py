@@ -1,4 +1,7 @@
-"""Fetches files for imports, through the guard in client.py. See Downloader in common/ports/web_client.py."""
+"""Fetches files for imports, through the guard in client.py.
+
+See Downloader in common/ports/web_client.py.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Mapping
@@ -43,7 +46,10 @@ class HttpDownloader(HttpWebClient):
     async def get(
         self, url: str, owner: str, headers_for: Callable[[str], Mapping[str, str]] = lambda _: {}
     ) -> AsyncIterator[Response]:
-        """Follows redirects, and yields the last response, whatever its status. Raises ImportFailed."""
+        """Follows redirects, and yields the last response, whatever its status.
+
+        Raises ImportFailed.
+        """
         subject = "The address"
         try:
             async with asyncio.timeout(self._time_limit_seconds):
@@ -64,7 +70,9 @@ class HttpDownloader(HttpWebClient):
         except NoResponse as error:
             raise ImportFailed(f"{subject} doesn't respond with a whole file. {error.detail}") from None
         except TimeoutError:
-            raise ImportFailed(f"{subject} doesn't respond with a whole file in {self._time_limit_seconds:g} seconds.") from None
+            raise ImportFailed(
+                f"{subject} doesn't respond with a whole file in {self._time_limit_seconds:g} seconds."
+            ) from None
         raise ImportFailed(f"The address redirects more than {MAX_REDIRECTS} times. Give the picture's own address.")
 
     def _check_origin(self, scheme: str, host: str) -> None:
@@ -75,7 +83,9 @@ class HttpDownloader(HttpWebClient):
 
 
 def _request(url: httpx.URL, more_headers: Mapping[str, str]) -> bytes:
-    headers = "".join(f"{name}: {value}\r\n" for name, value in {**HEADERS, **more_headers, "Connection": "close"}.items())
+    headers = "".join(
+        f"{name}: {value}\r\n" for name, value in {**HEADERS, **more_headers, "Connection": "close"}.items()
+    )
     return b"GET %b HTTP/1.1\r\nHost: %b\r\n%b\r\n" % (url.raw_path, url.netloc, headers.encode())
 
 
@@ -92,5 +102,7 @@ def _size_of_file(head: ResponseHead) -> int | None:
     if head.status not in (HTTPStatus.OK, HTTPStatus.NON_AUTHORITATIVE_INFORMATION):
         raise ImportFailed(f"The address responds with the status {head.status}. Check that it works without a login.")
     if any(name.strip() in _COMPRESSED for name in head.headers.get("content-encoding", "").lower().split(",")):
-        raise ImportFailed("The address responds with a compressed file (Content-Encoding). Download it, and upload it.")
+        raise ImportFailed(
+            "The address responds with a compressed file (Content-Encoding). Download it, and upload it."
+        )
     return declared_bytes(head)

@@ -1,4 +1,7 @@
-"""Limits what the servers that one owner chose may cost. Their DNS responses and certificates can be made to take long."""
+"""Limits what the servers that one owner chose may cost.
+
+Their DNS responses and certificates can be made to take long.
+"""
 
 import asyncio
 import time
@@ -25,7 +28,9 @@ class Share:
 
     def __init__(self, threads: Executor) -> None:
         self._threads = threads
-        self._lookups, self._decoding, self._reading = asyncio.Semaphore(LOOKUPS_AT_ONCE), asyncio.Semaphore(), asyncio.Lock()
+        self._lookups = asyncio.Semaphore(LOOKUPS_AT_ONCE)
+        self._decoding = asyncio.Semaphore()
+        self._reading = asyncio.Lock()
 
     async def give_way(self) -> None:
         """Lets only one of the owner's calls go on in each turn of the event loop."""
@@ -39,9 +44,12 @@ class Share:
         return await self._compute(work, self._decoding, QUICK_TLS_SECONDS, 1)
 
     async def _compute(self, work: Callable[[], T], slots: asyncio.Semaphore, quick_seconds: float, at_once: int) -> T:
-        """Runs `work` in a thread. It holds its slot until the pause after it is over.
+        """Runs `work` in a thread.
 
-        `at_once`: how many slots there are. Each pauses by itself, so several need longer pauses."""
+        It holds its slot until the pause after it is over.
+
+        `at_once`: how many slots there are. Each pauses by itself, so several need longer pauses.
+        """
         timed = _Timed(work)
         await slots.acquire()
         try:

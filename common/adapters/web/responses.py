@@ -17,17 +17,23 @@ BODY_PIECE_BYTES = 16 * 1024
 
 
 class ResponseReader:
-    """Reads one response. Raises httpcore's errors."""
+    """Reads one response.
+
+    Raises httpcore's errors.
+    """
 
     def __init__(self, stream: httpcore.AsyncNetworkStream, share: Share) -> None:
-        self._stream, self._share, self._parsed = stream, share, _Parsed()
+        self._stream = stream
+        self._share = share
+        self._parsed = _Parsed()
         self._length_filter = RepeatedLengthFilter()
         self._is_malformed = False
 
     async def head(self) -> ResponseHead:
         """Reads up to the end of the final response's headers.
 
-        A malformed header ends them, because the status before it still says whether the server has taken the request."""
+        A malformed header ends them, because the status before it still says whether the server has taken the request.
+        """
         left = MAX_HEAD_BYTES
         while self._parsed.response is None and not self._is_malformed:
             size = left > 0 and await self._read(min(left, PIECE_BYTES))
@@ -40,11 +46,16 @@ class ResponseReader:
         return self._parsed.response
 
     async def body(self) -> AsyncGenerator[bytes, None]:
-        """Yields the body. Its framing may be about as long as its content, so a limit on the content limits both."""
-        parsed, left = self._parsed, MAX_HEAD_BYTES
+        """Yields the body.
+
+        Its framing may be about as long as its content, so a limit on the content limits both.
+        """
+        parsed = self._parsed
+        left = MAX_HEAD_BYTES
         ends_with_connection = not (await self.head()).headers.keys() & {"content-length", "transfer-encoding"}
         while True:
-            content, parsed.body = b"".join(parsed.body), []
+            content = b"".join(parsed.body)
+            parsed.body = []
             left += 2 * len(content)
             yield content
             if parsed.is_complete:

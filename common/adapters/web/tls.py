@@ -1,7 +1,8 @@
 """TLS to servers that users chose, with everything that they send decoded in a thread.
 
-OpenSSL decodes all of a server's certificates before it verifies one. With crafted keys that takes many seconds, and can't be
-interrupted. On the event loop, it would stop everybody's pictures. Thousands of session tickets would slow them down, too.
+OpenSSL decodes all of a server's certificates before it verifies one. With crafted keys that takes many seconds, and
+can't be interrupted. On the event loop, it would stop everybody's pictures. Thousands of session tickets would slow
+them down, too.
 """
 
 import ssl
@@ -13,7 +14,8 @@ import httpcore
 
 from common.adapters.web.owner_limits import Share
 
-# All that is read from a server for the handshake, or for one read. Certificates usually take a fifth of it, and a record half.
+# All that is read from a server for the handshake, or for one read. Certificates usually take a fifth of it, and a
+# record half.
 MAX_BYTES = 32 * 1024
 
 T = TypeVar("T")
@@ -22,7 +24,10 @@ T = TypeVar("T")
 async def start_tls(
     below: httpcore.AsyncNetworkStream, context: ssl.SSLContext, host: str, share: Share
 ) -> httpcore.AsyncNetworkStream:
-    """Returns a stream to read and write. Both raise httpcore's errors and ssl.SSLError. The caller closes `below`."""
+    """Returns a stream to read and write.
+
+    Both raise httpcore's errors and ssl.SSLError. The caller closes `below`.
+    """
     stream = _TlsStream(below, context, host, share)
     await stream.shake_hands()
     return stream
@@ -30,8 +35,10 @@ async def start_tls(
 
 class _TlsStream(httpcore.AsyncNetworkStream):
     def __init__(self, below: httpcore.AsyncNetworkStream, context: ssl.SSLContext, host: str, share: Share) -> None:
-        self._below, self._share = below, share
-        self._received, self._to_send = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._below = below
+        self._share = share
+        self._received = ssl.MemoryBIO()
+        self._to_send = ssl.MemoryBIO()
         self._tls = context.wrap_bio(self._received, self._to_send, server_hostname=host)
 
     async def shake_hands(self) -> None:
@@ -48,7 +55,10 @@ class _TlsStream(httpcore.AsyncNetworkStream):
         await self._below.write(self._to_send.read())
 
     async def _until_done(self, attempt: Callable[[], T]) -> T:
-        """Repeats the attempt with more of the server's bytes until it succeeds. The last of a handshake is sent by `write`."""
+        """Repeats the attempt with more of the server's bytes until it succeeds.
+
+        The last of a handshake is sent by `write`.
+        """
         left = MAX_BYTES - self._received.pending
         while True:
             try:

@@ -17,20 +17,27 @@ NAME = re.compile(r"[A-Za-z0-9_-]{1,64}")
 
 
 def read_sources(given: object) -> dict[str, SourceFields]:
-    """Reads the value of SOURCES. Raises WrongConfiguration, which names the source and the field."""
+    """Reads the value of SOURCES.
+
+    Raises WrongConfiguration, which names the source and the field.
+    """
     try:
         given = understood("sources", dict[str, object], given)
     except ValueError:
         given = None
     if not isinstance(given, dict):
         example = '{"shop": {"origin": "https://example.com/media/", "public": true}}'
-        raise WrongConfiguration("SOURCES", f"must be NAME=ORIGIN, separated by commas, or names with fields, as in {example}")
+        raise WrongConfiguration(
+            "SOURCES", f"must be NAME=ORIGIN, separated by commas, or names with fields, as in {example}"
+        )
     if len(given) > 1 and isinstance(given.get("origin"), str) and given.keys() <= SourceFields.model_fields.keys():
         raise WrongConfiguration("SOURCES", "put these fields under the source's name, as in shop: {origin: …}")
     sources = {}
     for name, fields in given.items():
         if not NAME.fullmatch(str(name)):
-            raise WrongConfiguration("SOURCES", f"a name may have 1 to 64 letters, digits, _ and -{safe_name(name, ', unlike ')}")
+            raise WrongConfiguration(
+                "SOURCES", f"a name may have 1 to 64 letters, digits, _ and -{safe_name(name, ', unlike ')}"
+            )
         try:
             sources[str(name)] = read_source(fields)
         except ValueError as error:
@@ -39,7 +46,10 @@ def read_sources(given: object) -> dict[str, SourceFields]:
 
 
 def read_source(given: object) -> SourceFields:
-    """Reads a source's fields, or its origin alone. Raises ValueError, whose text begins with the field."""
+    """Reads a source's fields, or its origin alone.
+
+    Raises ValueError, whose text begins with the field.
+    """
     if isinstance(given, SourceFields):
         return given
     if given is None or isinstance(given, str | Path):
@@ -51,11 +61,14 @@ def read_source(given: object) -> SourceFields:
         name = str(key).lower().replace("-", "_")
         if name not in SourceFields.model_fields:
             nearest = get_close_matches(name, SourceFields.model_fields, 1)
-            advice = f"did you mean {nearest[0]}?" if nearest else f"the fields are {', '.join(SourceFields.model_fields)}"
+            advice = (
+                f"did you mean {nearest[0]}?" if nearest else f"the fields are {', '.join(SourceFields.model_fields)}"
+            )
             raise ValueError(f"there is no such field{safe_name(key, ' as ')}; {advice}")
         if name in fields:
             raise ValueError(f"{name}: is set twice; keep one")
-        # An empty value means the default, but an empty prefix means all of the owner's keys, and an empty alias bare paths.
+        # An empty value means the default, but an empty prefix means all of the owner's keys, and an empty alias bare
+        # paths.
         if value is not None and (value != "" or name in ("key_prefix", "aliases")):
             fields[name] = str(value) if isinstance(value, Path) else value
     try:

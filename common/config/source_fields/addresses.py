@@ -1,4 +1,7 @@
-"""Reads a source's origin and host. No error shows a value, because an origin may contain a password."""
+"""Reads a source's origin and host.
+
+No error shows a value, because an origin may contain a password.
+"""
 
 import os
 import re
@@ -12,7 +15,9 @@ from common.config.value_parsing import understood
 
 _HOST = re.compile(r"(?:https?://)?([\w-]+(?:\.[\w-]+)*)\.?(?::[0-9]{1,5})?/?")
 _LOOPBACK = re.compile(r"(?:localhost|127\.0\.0\.1|\[::1\])(?::[0-9]+)?(?:/.*)?", re.IGNORECASE)
-_WITHOUT_SCHEME = re.compile(r"[^/]*:.*@.*|[\w-]+(?:(?:\.[\w-]+)*\.[A-Za-z]{2,}(?::[0-9]+)?|(?:\.[\w-]+)*:[0-9]+)(?:/.*)?")
+_WITHOUT_SCHEME = re.compile(
+    r"[^/]*:.*@.*|[\w-]+(?:(?:\.[\w-]+)*\.[A-Za-z]{2,}(?::[0-9]+)?|(?:\.[\w-]+)*:[0-9]+)(?:/.*)?"
+)
 ENDPOINT = re.compile(r"(?:https?://)?(?:[a-z0-9._-]+|\[[0-9a-f:]+\])(?::[0-9]{1,5})?")
 _AN_ORIGIN = "must be https://HOST/PREFIX/, s3://BUCKET/PREFIX/ or a folder, as in ./photos"
 
@@ -53,7 +58,8 @@ def whole_origin(text: str) -> str:
 
 def _folder(text: str) -> str:
     """Keeps symbolic links, because a deployment may point one elsewhere."""
-    return os.path.abspath(str(understood("origin", Path, text))).rstrip("/") + "/"  # noqa: PTH100 - `resolve` follows links
+    # `resolve` follows links
+    return os.path.abspath(str(understood("origin", Path, text))).rstrip("/") + "/"  # noqa: PTH100
 
 
 def _web_origin(text: str) -> str:

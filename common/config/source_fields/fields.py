@@ -1,4 +1,7 @@
-"""The fields of one source, and how they may be written. No error shows a value, because an origin may contain a password."""
+"""The fields of one source, and how they may be written.
+
+No error shows a value, because an origin may contain a password.
+"""
 
 import re
 from pathlib import Path
@@ -82,7 +85,9 @@ class SourceFields(BaseModel, extra="forbid", frozen=True, defer_build=True, coe
     def _normalize(cls, value: object, info: ValidationInfo) -> object:
         name = info.field_name or ""
         if name == "defaults" and isinstance(value, dict):
-            value = urlencode({key: ",".join(map(str, each)) if isinstance(each, list) else each for key, each in value.items()})
+            value = urlencode(
+                {key: ",".join(map(str, each)) if isinstance(each, list) else each for key, each in value.items()}
+            )
 
         if name == "upload_presets" and isinstance(value, list | str) and not str(value).lstrip().startswith("{"):
             value = dict.fromkeys(map(str, value) if isinstance(value, list) else re.split(r"\s*,\s*", value.strip()))
@@ -100,7 +105,9 @@ class SourceFields(BaseModel, extra="forbid", frozen=True, defer_build=True, coe
     @field_validator("owner")
     @classmethod
     def _owner(cls, value: str | None) -> str | None:
-        if value is not None and (not 1 <= len(value) <= 255 or not value.isascii() or not value.isprintable() or value == "*"):
+        if value is not None and (
+            not 1 <= len(value) <= 255 or not value.isascii() or not value.isprintable() or value == "*"
+        ):
             raise ValueError("must be an account's id, which is `sub` in its tokens")
         return value
 
@@ -131,9 +138,13 @@ class SourceFields(BaseModel, extra="forbid", frozen=True, defer_build=True, coe
         extensions = tuple(dict.fromkeys(each.lower().lstrip("*.").removeprefix("tar.") for each in value))
         for each in (each for each in extensions if each not in FILE_TYPES):
             if each in RUN_BY_BROWSERS:
-                raise ValueError(f"can't have {each}: a browser may run scripts in such a file, with the rights of this host")
+                raise ValueError(
+                    f"can't have {each}: a browser may run scripts in such a file, with the rights of this host"
+                )
             if each in EXTENSIONS:
-                raise ValueError(f"can't have {each}: pictures are shown anyway, and their originals may hold a place or a name")
+                raise ValueError(
+                    f"can't have {each}: pictures are shown anyway, and their originals may hold a place or a name"
+                )
             raise ValueError(f"takes a list of these extensions{safe_name(each, ', unlike ')}: {', '.join(FILE_TYPES)}")
         return extensions
 
@@ -200,7 +211,9 @@ class SourceFields(BaseModel, extra="forbid", frozen=True, defer_build=True, coe
     @model_validator(mode="after")
     def _fields_of_cloudinary(self) -> Self:
         if self.cloudinary_url and self.origin:
-            raise ValueError("origin: a source with cloudinary_url has none. Bring its pictures with `image-processor import`")
+            raise ValueError(
+                "origin: a source with cloudinary_url has none. Bring its pictures with `image-processor import`"
+            )
         if self.upload_presets and not self.cloudinary_url:
             raise ValueError("upload_presets: is only for a source with cloudinary_url")
         if not all(PRESET_NAME.fullmatch(name) and name.strip(".") for name in self.upload_presets):
@@ -224,7 +237,10 @@ class SourceFields(BaseModel, extra="forbid", frozen=True, defer_build=True, coe
 
 
 class TrialSource(SourceFields, frozen=True):
-    """A source of `standalone --source`. The demo user may see its images. No setting can make one."""
+    """A source of `standalone --source`.
+
+    The demo user may see its images. No setting can make one.
+    """
 
 
 def safe_name(name: object, before: str) -> str:

@@ -1,4 +1,7 @@
-"""Reads Cloudinary's URLs. docs/reference/cloudinary.md lists their forms and parameters."""
+"""Reads Cloudinary's URLs.
+
+docs/reference/cloudinary.md lists their forms and parameters.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -36,9 +39,12 @@ Action = Step | Sizing | Caption | Region
 
 
 def parse(url: Url, presets: Mapping[str, Processing], bounds: Source | None) -> UrlOptions:
-    """Returns what the URL asks for. Raises InvalidParameter.
+    """Returns what the URL asks for.
 
-    `bounds`: the source whose bounds apply; None for a signed URL."""
+    Raises InvalidParameter.
+
+    `bounds`: the source whose bounds apply; None for a signed URL.
+    """
     ignored: list[Note] = []
     chain = [Parameters(each, ignored) for each in url.transformations]
 
@@ -79,7 +85,9 @@ def parse(url: Url, presets: Mapping[str, Processing], bounds: Source | None) ->
         filename=filename or None,
         is_attachment=filename is not None,
         as_stored=as_stored,
-        rights=Rights(is_preset, passes_presets_only=is_preset and keeps_page, signed_only=("watermark",) * bool(reading.marks)),
+        rights=Rights(
+            is_preset, passes_presets_only=is_preset and keeps_page, signed_only=("watermark",) * bool(reading.marks)
+        ),
         page=output.page or 1,
         marks=tuple(reading.marks),
         may_send_svg=True,
@@ -92,13 +100,17 @@ class _Reading:
     """Collects what the transformations ask for, in their order."""
 
     def __init__(self, presets: Mapping[str, Processing], dpr: Fraction, *, may_recolor: bool) -> None:
-        self._presets, self._dpr, self._may_recolor = presets, dpr, may_recolor
+        self._presets = presets
+        self._dpr = dpr
+        self._may_recolor = may_recolor
         # Until a resize has applied the `dpr`, lengths count the original's pixels.
         self._applied_dpr = Fraction(1)
         self.actions: list[Action] = []
         self.marks: list[Mark] = []
         self.unsupported: list[str] = []
-        self.output, self.preset_count, self.adds_to_preset = Processing(), 0, False
+        self.output = Processing()
+        self.preset_count = 0
+        self.adds_to_preset = False
 
     def add(self, given: Parameters) -> None:
         if "l" not in given.rest and (names := given.text("t")):
@@ -118,7 +130,9 @@ class _Reading:
         try:
             preset = grammar.resolve(f"@{name}", self._presets, presets_only=True)
         except InvalidProcessing:
-            raise InvalidParameter(f"t_{printable(name)}", "there is no preset with this name; add it to PRESETS") from None
+            raise InvalidParameter(
+                f"t_{printable(name)}", "there is no preset with this name; add it to PRESETS"
+            ) from None
         self.actions += preset.steps
         self.output, self.preset_count = merged(self.output, preset), self.preset_count + 1
 
@@ -145,7 +159,10 @@ class _Reading:
 
 
 def _with_layers_joined(chain: list[Parameters]) -> list[Parameters]:
-    """Moves everything up to `fl_layer_apply` into its layer. Without that flag, a layer has only its own transformation."""
+    """Moves everything up to `fl_layer_apply` into its layer.
+
+    Without that flag, a layer has only its own transformation.
+    """
     joined: list[Parameters] = []
     for given in chain:
         joined.append(given)
@@ -189,16 +206,25 @@ def _in_writable_format(processing: Processing, original: Original) -> Processin
     if not kind.is_written or processing.output_format(kind) is not kind:
         return processing
     size = processing.size_after(original.size)
-    max_pixels = (processing.output_frames(kind, original.frames) > 1 and kind.traits.max_moving_pixels) or kind.max_pixels
+    max_pixels = (
+        processing.output_frames(kind, original.frames) > 1 and kind.traits.max_moving_pixels
+    ) or kind.max_pixels
     if max(size) <= kind.max_side and size[0] * size[1] <= max_pixels:
         return processing
-    return replace(processing, format=Format.WEBP if kind.traits.is_lossy and max(size) <= Format.WEBP.max_side else Format.PNG)
+    return replace(
+        processing, format=Format.WEBP if kind.traits.is_lossy and max(size) <= Format.WEBP.max_side else Format.PNG
+    )
 
 
 def _format(name: str, word: str) -> Format | None:
-    """Returns None for a format that is only read. `name` is empty for an extension."""
+    """Returns None for a format that is only read.
+
+    `name` is empty for an extension.
+    """
     if word == "pdf":
-        raise InvalidParameter(name or ".pdf", "originals are never sent; ask for a page as a picture, as in pg_1/NAME.jpg")
+        raise InvalidParameter(
+            name or ".pdf", "originals are never sent; ask for a page as a picture, as in pg_1/NAME.jpg"
+        )
     if word and word not in EXTENSIONS:
         raise InvalidParameter(name, f"takes auto or one of {', '.join(EXTENSIONS)}")
     return OUTPUTS.get(EXTENSIONS[word].label) if word else None

@@ -29,8 +29,10 @@ from common.domain.steps.redact import BLUR, PIXELATE, covering
 from common.errors import InvalidParameter
 from common.formats import Size
 
-# Cloudinary doesn't say what its strengths measure, so these are estimates: for a sigma of 1 pixel, and for an amount of 1.
-BLUR_PER_SIGMA, SHARPEN_PER_AMOUNT = 40, 100
+# Cloudinary doesn't say what its strengths measure, so these are estimates: for a sigma of 1 pixel, and for an amount
+# of 1.
+BLUR_PER_SIGMA = 40
+SHARPEN_PER_AMOUNT = 100
 # The least, the greatest and the default argument of each effect.
 _EFFECTS = {
     "e_grayscale": (0, 100, 100),
@@ -48,7 +50,10 @@ _LEAST = Fraction(1, 10)
 
 
 def read_effects(given: Parameters, dpr: Fraction, *, may_recolor: bool) -> list[Step]:
-    """Returns the steps that follow the transformation's resize. `dpr`: the factor for pixels. Raises InvalidParameter."""
+    """Returns the steps that follow the transformation's resize.
+
+    `dpr`: the factor for pixels. Raises InvalidParameter.
+    """
     return [*_turns(given.text("a")), *_effect(given), *_recolor(given, may_recolor), *_corners(given.text("r"), dpr)]
 
 
@@ -83,7 +88,11 @@ def _effect(given: Parameters) -> list[Step]:
             return [Sharpen(amount=thousandths(min(max(level / SHARPEN_PER_AMOUNT, _LEAST), Fraction(10))))]
         case "e_pixelate":
             return [Pixelate(side=round(level))] if round(level) > 1 else []
-    return [{"e_brightness": Brightness, "e_contrast": Contrast, "e_saturation": Saturation}[name](amount=thousandths(level))]
+    return [
+        {"e_brightness": Brightness, "e_contrast": Contrast, "e_saturation": Saturation}[name](
+            amount=thousandths(level)
+        )
+    ]
 
 
 def _recolor(given: Parameters, is_allowed: bool) -> list[Step]:
@@ -118,7 +127,10 @@ def _corners(text: str, dpr: Fraction) -> list[Step]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Region:
-    """A part of the picture to hide. Its offsets count from the `anchor`. `dpr`: the factor for pixels."""
+    """A part of the picture to hide.
+
+    Its offsets count from the `anchor`. `dpr`: the factor for pixels.
+    """
 
     style: str
     offsets: tuple[Length | None, Length | None]
@@ -143,9 +155,13 @@ class Region:
 
 
 def read_redaction(given: Parameters, dpr: Fraction) -> Redact | Region | None:
-    """Takes an effect that hides faces or a region out of a transformation. Raises InvalidParameter.
+    """Takes an effect that hides faces or a region out of a transformation.
 
-    A region also takes its size, position and gravity. The strength is ignored, because the step takes its own from the size."""
+    Raises InvalidParameter.
+
+    A region also takes its size, position and gravity. The strength is ignored, because the step takes its own from the
+    size.
+    """
     for style in (BLUR, PIXELATE):
         if given.flag(f"e_{style}_faces"):
             return Redact(style=style)

@@ -25,13 +25,17 @@ _BOLD = {"bold", "semibold", "extrabold", "ultrabold", "heavy", "black", "600", 
 _ALIGNMENTS = {"left": "left", "start": "left", "center": "center", "right": "right", "end": "right"}
 _ALIGNS = Align.START, Align.MIDDLE, Align.END
 # The usual width of a letter and height of a line, as multiples of the font's size.
-_LETTER, _LINE = Fraction(9, 20), Fraction(27, 20)
+_LETTER = Fraction(9, 20)
+_LINE = Fraction(27, 20)
 _NO_OFFSET = Length(Fraction(0))
 
 
 @dataclass(frozen=True, slots=True)
 class Caption:
-    """A text whose place depends on the picture's size. Lengths in pixels already have the `dpr`."""
+    """A text whose place depends on the picture's size.
+
+    Lengths in pixels already have the `dpr`.
+    """
 
     text: Text
     gravity: Point
@@ -39,35 +43,55 @@ class Caption:
     width: Length | None
 
     def steps(self, size: Size, _: Point | None) -> list[Step]:
-        """The step keeps one distance from all edges. Where `x` and `y` differ, the larger needs an estimate of the text's size."""
+        """The step keeps one distance from all edges.
+
+        Where `x` and `y` differ, the larger needs an estimate of the text's size.
+        """
         offsets = [length.of(side) for length, side in zip(self.offset, size, strict=True)]
-        pad = max(Fraction(0), min((each for each, at in zip(offsets, self.gravity, strict=True) if at in (0, 1)), default=0))
+        pad = max(
+            Fraction(0), min((each for each, at in zip(offsets, self.gravity, strict=True) if at in (0, 1)), default=0)
+        )
         width = self.width and min(max(self.width.of(size[0]), Fraction(1)), Fraction(MAX_SIDE))
-        font_size, max_width = Fraction(self.text.size.amount), width or max(size[0] - 2 * pad, Fraction(1))
+        font_size = Fraction(self.text.size.amount)
+        max_width = width or max(size[0] - 2 * pad, Fraction(1))
         lines = [max(1, len(line)) * font_size * _LETTER for line in self.text.text.split("\n")]
         block = min(max(lines), max_width), sum(math.ceil(line / max_width) for line in lines) * font_size * _LINE
         middles = []
         for at, offset, part, side in zip(map(Fraction, self.gravity), offsets, block, size, strict=True):
             inwards = offset if at not in (0, 1) else Fraction(0) if offset <= pad else offset + Fraction(part) / 2
-            middles.append(thousandths(min(max(at + Fraction(-inwards if at == 1 else inwards, side), Fraction(0)), Fraction(1))))
-        return [replace(self.text, at=(middles[0], middles[1]), pad=_distance(pad), width=_distance(width) if width else None)]
+            middles.append(
+                thousandths(min(max(at + Fraction(-inwards if at == 1 else inwards, side), Fraction(0)), Fraction(1)))
+            )
+        return [
+            replace(
+                self.text, at=(middles[0], middles[1]), pad=_distance(pad), width=_distance(width) if width else None
+            )
+        ]
 
 
 def read_layer(given: Parameters, dpr: Fraction) -> Mark | Caption:
-    """Takes the layer's parameters out of a transformation. `dpr`: the factor for pixels. Raises InvalidParameter."""
+    """Takes the layer's parameters out of a transformation.
+
+    `dpr`: the factor for pixels. Raises InvalidParameter.
+    """
     name = given.text("l")
     if other := _OTHER_LAYER.match(name):
         raise UnsupportedOptions([f"l_{other[1]}"])
-    gravity, mode = COMPASS[given.choice("g", COMPASS) or "center"], given.choice("c", MODES) or "scale"
+    gravity = COMPASS[given.choice("g", COMPASS) or "center"]
+    mode = given.choice("c", MODES) or "scale"
     x, y, width, height = (given.length(each) for each in "xywh")
-    offset, opacity = (x or _NO_OFFSET, y or _NO_OFFSET), given.number("o", 0, 100)
-    opacity, is_relative = Fraction(1) if opacity is None else opacity / 100, given.flag("fl_relative")
+    offset = (x or _NO_OFFSET, y or _NO_OFFSET)
+    opacity = given.number("o", 0, 100)
+    opacity = Fraction(1) if opacity is None else opacity / 100
+    is_relative = given.flag("fl_relative")
     if name.startswith("text:"):
         given.ignored += ["the size of l_text without c_fit"] * bool((width or height) and mode != "fit")
         is_estimated = all(at in (0, 1) for at in gravity) and offset[0] != offset[1]
         given.ignored += ["the exact place of l_text in a corner"] * is_estimated
         wrapped = _times(width, dpr) if width and (is_relative or not width.is_relative) else None
-        return Caption(_text(name, given, dpr, opacity), gravity, (_times(offset[0], dpr), _times(offset[1], dpr)), wrapped)
+        return Caption(
+            _text(name, given, dpr, opacity), gravity, (_times(offset[0], dpr), _times(offset[1], dpr)), wrapped
+        )
     if "ar" in given.rest or mode == "crop" or (width and height and mode not in ("scale", "fit", "limit")):
         raise UnsupportedOptions(["a crop or pad of a layer"])
     given.ignored += ["c_scale of a layer, which keeps its shape"] * bool(width and height and mode == "scale")
@@ -91,9 +115,13 @@ def layer_path(name: str) -> str:
 
 def _text(name: str, given: Parameters, dpr: Fraction, opacity: Fraction) -> Text:
     if not (style := _STYLE.fullmatch(name)) or "$(" in name:
-        raise InvalidParameter("l_text", "takes a font, a size and a text, as in l_text:Arial_40:Hello; variables aren't supported")
+        raise InvalidParameter(
+            "l_text", "takes a font, a size and a text, as in l_text:Arial_40:Hello; variables aren't supported"
+        )
     words = style["words"].lower().split("_")[1:]
-    given.ignored += ["styles of l_text other than bold and alignment"] * bool({*words} - {"normal", *_BOLD, *_ALIGNMENTS})
+    given.ignored += ["styles of l_text other than bold and alignment"] * bool(
+        {*words} - {"normal", *_BOLD, *_ALIGNMENTS}
+    )
     font = re.sub(r"@google\Z|\.(ttf|otf|woff2)\Z", "", style["font"].rpartition(":")[2])
 
     def faded(colour: str) -> str:

@@ -43,9 +43,13 @@ def is_transformation(segment: str) -> bool:
 
 
 class Parameters:
-    """The values by name. A flag has the name `fl_FLAG`, and an effect `e_EFFECT`. Of a repeated name the last value counts.
+    """The values by name.
 
-    Each method takes its parameter out of `rest`, and raises InvalidParameter. `ignored` is shared by a URL's transformations."""
+    A flag has the name `fl_FLAG`, and an effect `e_EFFECT`. Of a repeated name the last value counts.
+
+    Each method takes its parameter out of `rest`, and raises InvalidParameter. `ignored` is shared by a URL's
+    transformations.
+    """
 
     def __init__(self, segment: str, ignored: list[Note]) -> None:
         self.rest: dict[str, str] = {}
@@ -53,7 +57,9 @@ class Parameters:
         effect = ""
         for name, _, value in (each.partition("_") for each in segment.split(",") if each):
             if name == "fl":
-                self.rest |= {f"fl_{flag}": rest for flag, _, rest in (each.partition(":") for each in value.split("."))}
+                self.rest |= {
+                    f"fl_{flag}": rest for flag, _, rest in (each.partition(":") for each in value.split("."))
+                }
             elif name == "e":
                 effect = value
             else:
@@ -77,18 +83,20 @@ class Parameters:
         return checked_number(name, text, minimum, maximum) if (text := self.text(name)) else None
 
     def length(self, name: str) -> Length | None:
-        """Reads `w`, `h`, `x` or `y`. Without client hints, `w_auto` stands for its fallback width, if it has one."""
+        """Reads `w`, `h`, `x` or `y`.
+
+        Without client hints, `w_auto` stands for its fallback width, if it has one.
+        """
         text = self.text(name)
         if name == "w" and text.partition(":")[0] == "auto":
             self.ignored.append("w_auto")
             text = "".join(text.split(":")[2:3])
         if not text:
             return None
-        number, is_side = number_in(text), name in ("w", "h")
+        number = number_in(text)
+        is_side = name in ("w", "h")
         if number is None or abs(number) > MAX_KEPT_SIDE or (is_side and number <= 0):
-            advice = (
-                f"takes up to {MAX_KEPT_SIDE} pixels or a fraction, as in {name}_400 or {name}_0.5; expressions aren't supported"
-            )
+            advice = f"takes up to {MAX_KEPT_SIDE} pixels or a fraction, as in {name}_400 or {name}_0.5; expressions aren't supported"
             raise InvalidParameter(name, advice)
         return Length(number, is_relative="." in text and abs(number) <= (_LARGEST_MULTIPLE if is_side else 1))
 
@@ -113,5 +121,7 @@ def rgba(name: str, text: str) -> str:
     """Returns a colour as RRGGBBAA."""
     text = text.lower()
     if not (found := _COLOUR.fullmatch("0000" if text in ("transparent", "none") else NAMED_COLOURS.get(text, text))):
-        raise InvalidParameter(name, "takes a colour's name, or rgb: and 3, 4, 6 or 8 hexadecimal digits, as in rgb:ff8800")
+        raise InvalidParameter(
+            name, "takes a colour's name, or rgb: and 3, 4, 6 or 8 hexadecimal digits, as in rgb:ff8800"
+        )
     return (found[1] if len(found[1]) > 4 else "".join(digit * 2 for digit in found[1])).ljust(8, "f")

@@ -14,13 +14,17 @@ from common.formats import Size
 
 COMPASS = {
     "center": CENTER,
-    **{name: POSITIONS[side] for name, side in (("north", "top"), ("south", "bottom"), ("west", "left"), ("east", "right"))},
+    **{
+        name: POSITIONS[side]
+        for name, side in (("north", "top"), ("south", "bottom"), ("west", "left"), ("east", "right"))
+    },
     "north_west": POSITIONS["top-left"],
     "north_east": POSITIONS["top-right"],
     "south_west": POSITIONS["bottom-left"],
     "south_east": POSITIONS["bottom-right"],
 }
-_FILLS, _PADS = ("fill", "lfill", "thumb", "auto"), ("pad", "lpad", "mpad")
+_FILLS = ("fill", "lfill", "thumb", "auto")
+_PADS = ("pad", "lpad", "mpad")
 MODES = ("scale", "fit", "limit", "mfit", "crop", *_FILLS, *_PADS)
 _FACES = ("face", "faces", "adv_face", "adv_faces")
 # The gravities whose place only the worker finds.
@@ -35,7 +39,8 @@ class Sizing:
     """The resize, crop or pad of one transformation.
 
     `gravity`: a compass point, `xy_center`, `auto`, `face`, `faces`, or empty. `zoom`: that of `fill:face`.
-    `dpr`: the factor for pixels. `multiple`: the factor for lengths that are fractions of the picture."""
+    `dpr`: the factor for pixels. `multiple`: the factor for lengths that are fractions of the picture.
+    """
 
     mode: str
     width: Length | None
@@ -52,7 +57,11 @@ class Sizing:
         """Whether the steps depend on the picture's size, which only the worker knows after a trim."""
         sides = [side for side in (self.width, self.height) if side]
         has_box = len(sides) + bool(self.ratio) > 1
-        by_size = self.mode in ("crop", "mfit", "mpad") or self.gravity == "xy_center" or any(side.is_relative for side in sides)
+        by_size = (
+            self.mode in ("crop", "mfit", "mpad")
+            or self.gravity == "xy_center"
+            or any(side.is_relative for side in sides)
+        )
         return by_size or not (has_box or (sides and self.mode != "lpad"))
 
     def steps(self, size: Size, focus: Point | None) -> list[Step]:
@@ -75,7 +84,9 @@ class Sizing:
             return [pad] if self.mode == "mpad" else [fitted, pad]
         if width and height and self.mode in _FILLS:
             return [replace(filled, width=width, height=height, focus=self._focus(size, focus))]
-        return [Resize(width=width, height=height, fit=Fit.STRETCH) if width and height and self.mode == "scale" else fitted]
+        return [
+            Resize(width=width, height=height, fit=Fit.STRETCH) if width and height and self.mode == "scale" else fitted
+        ]
 
     def _pixels(self, length: Length, side: int) -> Fraction:
         return length.of(side) * (self.multiple if length.is_relative else self.dpr)
@@ -89,19 +100,27 @@ class Sizing:
             width = width or (height * self.ratio if height else around(Fraction(size[0]), size[1] * self.ratio))
             height = width / self.ratio
         is_long = any(length and length.number > MAX_SIDE for length in (self.width, self.height))
-        scale = min(Fraction(1), (MAX_KEPT_SIDE if is_long else MAX_SIDE) / max(side for side in (width, height) if side))
+        scale = min(
+            Fraction(1), (MAX_KEPT_SIDE if is_long else MAX_SIDE) / max(side for side in (width, height) if side)
+        )
         width_pixels, height_pixels = (whole_pixels(side * scale) if side else None for side in (width, height))
         return width_pixels, height_pixels
 
     def _focus(self, size: Size, own: Point | None) -> Point | None:
         if self.gravity == "xy_center":
             x, y = (self._pixels(at, side) / side for at, side in zip(self.offset, size, strict=True))
-            return thousandths(min(max(x, Fraction(0)), Fraction(1))), thousandths(min(max(y, Fraction(0)), Fraction(1)))
+            return thousandths(min(max(x, Fraction(0)), Fraction(1))), thousandths(
+                min(max(y, Fraction(0)), Fraction(1))
+            )
         return COMPASS.get(self.gravity) if self.gravity else own or CENTER
 
     def _span(self, axis: int, side: int, length: int) -> tuple[int, int]:
-        """Returns the start and the length of a crop along one axis. What lies outside the picture is left out."""
-        offset, at = self._pixels(self.offset[axis], side), Fraction(COMPASS.get(self.gravity, CENTER)[axis])
+        """Returns the start and the length of a crop along one axis.
+
+        What lies outside the picture is left out.
+        """
+        offset = self._pixels(self.offset[axis], side)
+        at = Fraction(COMPASS.get(self.gravity, CENTER)[axis])
         if self.gravity == "xy_center":
             start = min(max(round(offset - Fraction(length, 2)), 0), side - length)
         else:
@@ -111,20 +130,33 @@ class Sizing:
 
 
 def read_sizing(given: Parameters, dpr: Fraction, applied_dpr: Fraction) -> Sizing | None:
-    """Returns None if the transformation has no size. `applied_dpr`: the factor that earlier resizes have applied."""
+    """Returns None if the transformation has no size.
+
+    `applied_dpr`: the factor that earlier resizes have applied.
+    """
     mode = given.choice("c", MODES) or "scale"
-    width, height, ratio = given.length("w"), given.length("h"), _ratio(given.text("ar"))
+    width = given.length("w")
+    height = given.length("h")
+    ratio = _ratio(given.text("ar"))
     if not (width or height or ratio):
-        if mode in ("crop", "thumb") and ({"x", "y"} & given.rest.keys() or not given.rest.get("g", "custom").startswith("custom")):
+        if mode in ("crop", "thumb") and (
+            {"x", "y"} & given.rest.keys() or not given.rest.get("g", "custom").startswith("custom")
+        ):
             raise UnsupportedOptions([f"c_{mode} without a size"])
         return None
-    gravity, offset, zoom = _gravity(given) if mode in ("crop", *_FILLS, *_PADS) else "", (_NO_OFFSET, _NO_OFFSET), None
+    gravity = _gravity(given) if mode in ("crop", *_FILLS, *_PADS) else ""
+    offset = (_NO_OFFSET, _NO_OFFSET)
+    zoom = None
     if mode == "crop" or gravity == "xy_center":
-        x, y = given.length("x"), given.length("y")
-        gravity, offset = gravity or ("north_west" if x or y else ""), (x or _NO_OFFSET, y or _NO_OFFSET)
+        x = given.length("x")
+        y = given.length("y")
+        gravity = gravity or ("north_west" if x or y else "")
+        offset = (x or _NO_OFFSET, y or _NO_OFFSET)
     if gravity == "face":
         closer = mode in ("thumb", "auto", "crop") and (given.number("z", 0, 100) or Fraction(1))
-        zoom = thousandths(min(max(Fraction(DEFAULT_ZOOM) / closer, Fraction(1)), _WIDEST_ZOOM) if closer else _WIDEST_ZOOM)
+        zoom = thousandths(
+            min(max(Fraction(DEFAULT_ZOOM) / closer, Fraction(1)), _WIDEST_ZOOM) if closer else _WIDEST_ZOOM
+        )
     if mode == "crop" and gravity in _SEARCHED:
         given.ignored.append(f"c_crop with g_{gravity}, which also scales")
     # A crop counts the pixels that the picture has at that point.
@@ -158,7 +190,8 @@ def _ratio(text: str) -> Fraction | None:
     if not text:
         return None
     across, _, down = text.partition(":")
-    first, second = number_in(across), number_in(down or "1")
+    first = number_in(across)
+    second = number_in(down or "1")
     if not (first and second and Fraction(1, 10_000) <= first / second <= 10_000):
         raise InvalidParameter("ar", "takes the ratio of width to height, as in ar_16:9 or ar_1.5")
     return first / second

@@ -15,7 +15,8 @@ from common.domain.source import NO_PICTURE
 from common.errors import InvalidParameter, InvalidPath
 from common.formats import EXTENSIONS
 
-MAX_CHARACTERS, MAX_TRANSFORMATIONS = 8_192, 30
+MAX_CHARACTERS = 8_192
+MAX_TRANSFORMATIONS = 30
 SIGNATURE = re.compile(r"s--([\w-]{8}|[\w-]{32})--", re.ASCII)
 _VERSION = re.compile(r"v[0-9]{1,20}")
 _KIND = re.compile(r"(?:(?:image|video|raw)/[a-z0-9_]+|iu|images|videos|files|(?:private|authenticated)_images)/")
@@ -30,7 +31,8 @@ class Url(NamedTuple):
     """The parts of a Cloudinary URL.
 
     `transformations` are decoded once. `target` is percent-encoded: a public id, or with `is_fetch` an address.
-    `extension` is in lower case. `signed_text`: what the signature covers, as it was sent."""
+    `extension` is in lower case. `signed_text`: what the signature covers, as it was sent.
+    """
 
     cloud: str
     is_fetch: bool
@@ -43,20 +45,25 @@ class Url(NamedTuple):
 
 
 def split(path: str) -> Url:
-    """Takes the path from the cloud's name on, as it was sent. Raises InvalidParameter and ImageNotFound."""
+    """Takes the path from the cloud's name on, as it was sent.
+
+    Raises InvalidParameter and ImageNotFound.
+    """
     if len(path) > MAX_CHARACTERS:
         raise InvalidParameter("url", f"may have {MAX_CHARACTERS} characters")
     cloud, _, rest = path.partition("/")
     kind = found[0] if (found := _KIND.match(rest)) else ""
     if kind not in ("", "image/upload/", "image/fetch/", "iu/", "images/"):
         raise InvalidParameter(kind[:-1][:40], "isn't supported here; only pictures of the types upload and fetch are")
-    rest, is_fetch = rest.removeprefix(kind), kind == "image/fetch/"
+    rest = rest.removeprefix(kind)
+    is_fetch = kind == "image/fetch/"
     first, _, after = rest.partition("/")
     signature, rest = (signed[1], after) if (signed := SIGNATURE.fullmatch(first)) else ("", rest)
     if not is_fetch:
         *folders, name = re.split("/|%2[Ff]", rest)
     elif address := _ADDRESS.search(rest):
-        folders, name = re.split("/|%2[Ff]", rest[: address.start()]), rest[address.start(1) :]
+        folders = re.split("/|%2[Ff]", rest[: address.start()])
+        name = rest[address.start(1) :]
     else:
         raise InvalidParameter("image/fetch", "takes an address that begins with http:// or https://")
     chain, version, folders = _before_public_id([folder for folder in folders if folder], is_fetch)
@@ -71,15 +78,23 @@ def split(path: str) -> Url:
 
 
 def without_extension(name: str) -> tuple[str, str]:
-    """Splits off the extension of a known format. Any other ending belongs to the public id."""
+    """Splits off the extension of a known format.
+
+    Any other ending belongs to the public id.
+    """
     stem, _, ending = name.rpartition(".")
     return (stem, ending) if stem and ending.lower() in (*EXTENSIONS, "pdf") else (name, "")
 
 
 def is_signed(cloud: Cloud, url: Url) -> bool:
     """Returns whether one of the SDKs could have made the URL's signature with the cloud's secret."""
-    length, texts = len(url.signature), _signable_texts(url)
-    made = [_signature(cloud, text, name)[:length] for text in texts for name in ("sha256", "sha1")[: 2 if length == 8 else 1]]
+    length = len(url.signature)
+    texts = _signable_texts(url)
+    made = [
+        _signature(cloud, text, name)[:length]
+        for text in texts
+        for name in ("sha256", "sha1")[: 2 if length == 8 else 1]
+    ]
     return bool(length) and any(hmac.compare_digest(each, url.signature) for each in made)
 
 
@@ -88,10 +103,13 @@ def signature_segment(cloud: Cloud, signed_text: str) -> str:
     return f"s--{_signature(cloud, signed_text, 'sha1')[:8]}--"
 
 
-def delivery_path(cloud: Cloud, public_id: str, version: int, extension: str, transformation: str = "", *, is_signed: bool) -> str:
+def delivery_path(
+    cloud: Cloud, public_id: str, version: int, extension: str, transformation: str = "", *, is_signed: bool
+) -> str:
     """Returns the path of a picture from the cloud's name on, which `split` reads back as exactly this public id.
 
-    `transformation` is written as in a URL. Raises InvalidParameter if a part of it isn't a transformation."""
+    `transformation` is written as in a URL. Raises InvalidParameter if a part of it isn't a transformation.
+    """
     written = quote(transformation[: MAX_CHARACTERS + 1], safe="/:,%;$!@()", errors="replace")
     chain = [each for each in re.split("/|%2[Ff]", written) if each]
     _check_chain(chain)
@@ -105,7 +123,10 @@ def delivery_path(cloud: Cloud, public_id: str, version: int, extension: str, tr
 
 
 def _signable_texts(url: Url) -> set[str]:
-    """Most SDKs sign the path as it is sent, but with a font's name unencoded. Go's decodes the public id, and Ruby's all of it."""
+    """Most SDKs sign the path as it is sent, but with a font's name unencoded.
+
+    Go's decodes the public id, and Ruby's all of it.
+    """
     *chain, target = url.signed_text.split("/", len(url.transformations))
     texts = {url.signed_text, _FONT.sub(lambda font: unquote(font[0]), url.signed_text)}
     with_commas = [_TEXT.sub(lambda text: _COMMA_IN_TEXT.sub(",", text[0]), each) for each in url.transformations]
@@ -122,9 +143,12 @@ def _before_public_id(segments: list[str], is_fetch: bool) -> tuple[list[str], s
     at = next((at for at, segment in enumerate(segments) if _VERSION.fullmatch(segment)), None)
     if at is None:
         chain = segments if is_fetch else [*takewhile(lambda each: is_transformation(unquote(each)), segments)]
-        version, folders = "", segments[len(chain) :]
+        version = ""
+        folders = segments[len(chain) :]
     else:
-        chain, version, folders = segments[:at], segments[at][1:], segments[at + 1 :]
+        chain = segments[:at]
+        version = segments[at][1:]
+        folders = segments[at + 1 :]
     _check_chain(chain)
     if is_fetch and folders:
         raise InvalidParameter("image/fetch", "takes the address right after the version")
@@ -147,4 +171,6 @@ def _address(written: str) -> str:
 
 
 def _signature(cloud: Cloud, text: str, algorithm: str) -> str:
-    return urlsafe_b64encode(hashlib.new(algorithm, (text + cloud.api_secret).encode(errors="replace")).digest()).decode()
+    return urlsafe_b64encode(
+        hashlib.new(algorithm, (text + cloud.api_secret).encode(errors="replace")).digest()
+    ).decode()

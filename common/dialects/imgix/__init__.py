@@ -1,4 +1,7 @@
-"""Reads imgix's parameters, which are also ours, and checks imgix's signatures. docs/reference/parameters.md lists them."""
+"""Reads imgix's parameters, which are also ours, and checks imgix's signatures.
+
+docs/reference/parameters.md lists them.
+"""
 
 import hashlib
 import hmac
@@ -59,34 +62,46 @@ def is_signed(token: str, signature: str, path_and_query: str) -> bool:
 def parse(
     query: str, presets: Mapping[str, Processing], *, defaults: str = "", unsigned: Collection[str] | None = None
 ) -> UrlOptions:
-    """Takes the query as it was sent, without the signature. Raises InvalidParameter.
+    """Takes the query as it was sent, without the signature.
 
-    `defaults` and `unsigned` are the source's fields, but `unsigned` is None for a signed URL."""
+    Raises InvalidParameter.
+
+    `defaults` and `unsigned` are the source's fields, but `unsigned` is None for a signed URL.
+    """
     given = Query(query)
     dropped = {} if unsigned is None else given.drop_opt_in(unsigned)
     own = dict(given.rest)
     given.add_defaults(defaults, unsigned)
     crop = given.rest.get("crop", "")
     description = read_description(given)
-    marks, redaction = read_marks(given), read_redaction(given)
+    marks = read_marks(given)
+    redaction = read_redaction(given)
     last = (*read_text_steps(given), *([redaction] if redaction else []))
     removal = _background_removal(given)
     _refuse_unsupported(given.rest)
     edges = read_edges(given)
-    face_zoom, recolors = read_face_zoom(given), read_recolors(given)
-    keeps_gamut, prefers_lossless = given.switch("cs", ("origin",)), given.switch("lossless")
+    face_zoom = read_face_zoom(given)
+    recolors = read_recolors(given)
+    keeps_gamut = given.switch("cs", ("origin",))
+    prefers_lossless = given.switch("lossless")
     second = _second(given, is_signed=unsigned is None)
     ignored: list[Note] = [name for name, value in (given.rest | dropped).items() if value and is_ignored(name, value)]
     layout = read_layout(given, edges, face_zoom, recolors, ignored)
     if face_zoom and not (layout.ratio or (layout.width and layout.height)):
         ignored.append(IgnoredUse("fit", "=facearea", " without a shape"))
-    ignored += [IgnoredUse("trim", condition=" with a size that depends on it")] if edges.trim and not layout.can_trim else []
+    ignored += (
+        [IgnoredUse("trim", condition=" with a size that depends on it")] if edges.trim and not layout.can_trim else []
+    )
     auto = given.words("auto")
     ignored += [IgnoredUse("auto", f"={word}") for word in ("enhance", "redeye", "true") if word in auto]
-    preset, steps = given.text("preset"), given.text("steps")
-    before, (after, picks_format) = _preset(preset, presets), read_steps(steps)
+    preset = given.text("preset")
+    steps = given.text("steps")
+    before = _preset(preset, presets)
+    (after, picks_format) = read_steps(steps)
     if layout.needs_size and any(isinstance(step, Trim) for step in before.steps):
-        raise InvalidParameter("preset", "trims the picture, so it can't go with parameters that need its size; leave those out")
+        raise InvalidParameter(
+            "preset", "trims the picture, so it can't go with parameters that need its size; leave those out"
+        )
     asked = replace(_output(given, layout, ignored), second=second)
     picks_format = (picks_format or "format" in auto) and not (asked.format or after.format)
     output = merged(merged(before, after), asked)
@@ -112,7 +127,9 @@ def parse(
         is_attachment="dl" in given.rest,
         filename=given.text("dl") or None,
         rights=Rights(
-            is_preset, passes_presets_only=is_preset and keeps_preset(before, replace(asked, page=page)), signed_only=signed_only
+            is_preset,
+            passes_presets_only=is_preset and keeps_preset(before, replace(asked, page=page)),
+            signed_only=signed_only,
         ),
         page=page or output.page or 1,
         marks=marks,
@@ -125,12 +142,18 @@ def parse(
 
 
 def _processing(
-    before: tuple[Step, ...], layout: Layout, after: tuple[Step, ...], output: Processing, page: int | None, original: Original
+    before: tuple[Step, ...],
+    layout: Layout,
+    after: tuple[Step, ...],
+    output: Processing,
+    page: int | None,
+    original: Original,
 ) -> Processing:
     """Returns the processing that the parameters mean for this original.
 
     The background's removal and a preset's steps come first, and those of `steps` last.
-    imgix ignores `page` for anything but a PDF."""
+    imgix ignores `page` for anything but a PDF.
+    """
     if page and original.kind is Format.PDF:
         output = replace(output, page=page)
     if original.kind.is_drawn:
@@ -145,7 +168,9 @@ def _processing(
     if len(text) > processing.max_text or text.count("|") >= MAX_STEPS:
         if not (before or after):
             raise InvalidParameter("query", f"may make {MAX_STEPS} steps; use fewer parameters")
-        raise InvalidParameter("steps" if after else "preset", f"may make {MAX_STEPS} steps with the other parameters; use fewer")
+        raise InvalidParameter(
+            "steps" if after else "preset", f"may make {MAX_STEPS} steps with the other parameters; use fewer"
+        )
     return processing
 
 
@@ -157,7 +182,10 @@ def _lossless(processing: Processing, original: Original, picks_format: bool) ->
 
 
 def _background_removal(given: Query) -> tuple[Step, ...]:
-    """Reads `bg-remove`. Without a plugin for it, the parameter stays, and is refused."""
+    """Reads `bg-remove`.
+
+    Without a plugin for it, the parameter stays, and is refused.
+    """
     remover = background_remover() if "bg-remove" in given.rest else None
     return (remover,) if remover and given.switch("bg-remove") else ()
 
@@ -181,7 +209,9 @@ def _refuse_unsupported(given: Mapping[str, str]) -> None:
 def _output(given: Query, layout: Layout, ignored: list[Note]) -> Processing:
     if (fill := given.text("fill").lower()) in ("blur", "gen", "generative", "gradient"):
         ignored.append(IgnoredUse("fill", f"={fill}"))
-    fill_colour, colour, mask_colour = given.colour("fill-color"), given.colour("bg"), given.colour("mask-bg")
+    fill_colour = given.colour("fill-color")
+    colour = given.colour("bg")
+    mask_colour = given.colour("mask-bg")
     quality = given.number("q", 0, 100, "75")
     return Processing(
         background=(fill_colour if layout.fit in PADS else None) or colour or (mask_colour if layout.radii else None),
@@ -192,7 +222,10 @@ def _output(given: Query, layout: Layout, ignored: list[Note]) -> Processing:
 
 
 def _page(given: Query, ignored: list[Note]) -> int | None:
-    """Returns the page number, or None. An invalid value is ignored, because a website may add its own `page` to every URL."""
+    """Returns the page number, or None.
+
+    An invalid value is ignored, because a website may add its own `page` to every URL.
+    """
     text = given.text("page")
     if re.fullmatch("[0-9]{1,9}", text) and int(text):
         return min(int(text), MAX_PAGE)
@@ -201,7 +234,10 @@ def _page(given: Query, ignored: list[Note]) -> int | None:
 
 
 def _second(given: Query, *, is_signed: bool) -> Decimal | None:
-    """Reads `video-thumbnail`, unsigned in tenths. An invalid value stays, and is ignored."""
+    """Reads `video-thumbnail`, unsigned in tenths.
+
+    An invalid value stays, and is ignored.
+    """
     if given.switch("video-thumbnail", ("auto",)) or not SECOND.fullmatch(given.rest.get("video-thumbnail", "")):
         return None
     return to_second(given.text("video-thumbnail"), 3 if is_signed else 1)
@@ -211,7 +247,9 @@ def _preset(name: str, presets: Mapping[str, Processing]) -> Processing:
     try:
         return resolve(f"@{name.removeprefix('@')}", presets, presets_only=True) if name else Processing()
     except InvalidProcessing:
-        raise InvalidParameter("preset", f"takes a preset's name; the presets are: {', '.join(presets) or 'none'}") from None
+        raise InvalidParameter(
+            "preset", f"takes a preset's name; the presets are: {', '.join(presets) or 'none'}"
+        ) from None
 
 
 def read_steps(text: str) -> tuple[Processing, bool]:
@@ -225,7 +263,8 @@ def read_steps(text: str) -> tuple[Processing, bool]:
 def _names_of(own: Processing) -> tuple[str, ...]:
     """Returns the names that a source's `unsigned` must list to allow the parameter `steps`.
 
-    Only plugins' steps can be allowed by name, because no other parameter names them."""
+    Only plugins' steps can be allowed by name, because no other parameter names them.
+    """
     names = tuple(step.name for step in own.steps if isinstance(step, PluginStep))
     return names if own == Processing(steps=own.steps) and len(set(names)) == len(own.steps) > 0 else ("steps",)
 
@@ -253,7 +292,10 @@ def keeps_preset(preset: Processing, asked: Processing) -> bool:
 
 
 def read_expiry(given: Query) -> datetime | None:
-    """Takes `expires` out of the query. Raises InvalidParameter."""
+    """Takes `expires` out of the query.
+
+    Raises InvalidParameter.
+    """
     if not (text := given.text("expires")):
         return None
     if not re.fullmatch(r"[0-9]{1,11}(\.[0-9]{1,9})?", text):

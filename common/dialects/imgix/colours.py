@@ -1,6 +1,7 @@
 """Reads imgix's parameters that become the step `recolor`.
 
-A value that can't be read stays in the query, so it is ignored and `check-urls` lists it. A number out of range is clamped.
+A value that can't be read stays in the query, so it is ignored and `check-urls` lists it. A number out of range is
+clamped.
 """
 
 from fractions import Fraction

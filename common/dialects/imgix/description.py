@@ -10,7 +10,10 @@ _COUNTS = {str(count): count for count in range(1, 17)}
 
 
 def read_description(given: Query) -> Description | None:
-    """Takes a description's parameters out of the query. An invalid `colors` stays, and is ignored."""
+    """Takes a description's parameters out of the query.
+
+    An invalid `colors` stays, and is ignored.
+    """
     if (kind := given.rest.get("fm", "").lower()) not in ("json", "blurhash"):
         return None
     given.text("fm")

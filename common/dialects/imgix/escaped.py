@@ -26,10 +26,14 @@ def unescaped(query: str) -> str:
     return _SEPARATOR.sub("&", query)
 
 
-def read_escaped(query: str, parse: Callable[[str], Parsed], left_out: Collection[str] | None) -> tuple[Parsed, list[str]]:
+def read_escaped(
+    query: str, parse: Callable[[str], Parsed], left_out: Collection[str] | None
+) -> tuple[Parsed, list[str]]:
     """Returns what `parse` makes of the query, and the names of the escaped parameters that were ignored.
 
-    `left_out`: the names of those that are ignored without a trial; None for all. Raises what `parse` does without any of them."""
+    `left_out`: the names of those that are ignored without a trial; None for all. Raises what `parse` does without any
+    of them.
+    """
     pairs = query.split("&")
     plain = unescaped(query).split("&")
     names = {at: decoded_pair(pair)[0] for at, pair in enumerate(plain) if pair and pair != pairs[at]}

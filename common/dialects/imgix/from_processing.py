@@ -1,6 +1,7 @@
 """Writes a processing as imgix's parameters.
 
-Parameters have a fixed order of steps, and fewer options. So a result is only a proposal: parse it, and compare the processings.
+Parameters have a fixed order of steps, and fewer options. So a result is only a proposal: parse it, and compare the
+processings.
 """
 
 import math
@@ -47,7 +48,10 @@ _AMOUNTS: dict[type[Step], tuple[str, int]] = {
 
 
 def proposed_parameters(processing: Processing, *, picks_format: bool, has_focus: bool) -> Parameters:
-    """Returns the parameters that come nearest to a processing. `has_focus`: the image has one, which a crop keeps by default."""
+    """Returns the parameters that come nearest to a processing.
+
+    `has_focus`: the image has one, which a crop keeps by default.
+    """
     found: Parameters = {}
     for step in processing.steps:
         found |= _resize(step, has_focus) if isinstance(step, Resize) else _step(step, found)
@@ -95,7 +99,9 @@ def _recolor(step: Recolor) -> Parameters:
         case "gamma":
             return {"gam": plain(round(Decimal(GAM_PER_DOUBLING * math.log2(step.amount)), 3))}
         case "duotone":
-            return {"duotone": ",".join(step.colours)} | ({"duotone-alpha": plain(step.amount)} if step.amount < 100 else {})
+            return {"duotone": ",".join(step.colours)} | (
+                {"duotone-alpha": plain(step.amount)} if step.amount < 100 else {}
+            )
     return {step.effect: plain(step.amount)}
 
 
@@ -111,7 +117,12 @@ def _step(step: Step, before: Parameters) -> Parameters:
         case Rotate(degrees=180):
             return {"rot": "180"}
         case Rotate():
-            turned = {"w": before.pop("h", ""), "h": before.pop("w", ""), "rot": str(360 - step.degrees), "rot-type": "pivot"}
+            turned = {
+                "w": before.pop("h", ""),
+                "h": before.pop("w", ""),
+                "rot": str(360 - step.degrees),
+                "rot-type": "pivot",
+            }
             return {name: value for name, value in turned.items() if value}
         case Grayscale():
             return {"sat": "-100"}
@@ -128,7 +139,9 @@ def _step(step: Step, before: Parameters) -> Parameters:
             keeps_size = before.get("fit") == "max" or not before.keys() & {"w", "h"}
             return {"w": str(step.width), "h": str(step.height), "fit": "fillmax" if keeps_size else "fill"}
         case Margin() if step.top == step.right == step.bottom == step.left:
-            return {name: str(int(before[name]) + 2 * step.top) for name in "wh" if name in before} | {"pad": str(step.top)}
+            return {name: str(int(before[name]) + 2 * step.top) for name in "wh" if name in before} | {
+                "pad": str(step.top)
+            }
         case Corners():
             return {"corner-radius": ",".join(map(str, step.radii[:1] if len(set(step.radii)) == 1 else step.radii))}
     return {}

@@ -14,30 +14,43 @@ from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOption
 
 MARK_NAMES = ("mark", *(f"mark-{name}" for name in ("align", "alpha", "fit", "h", "pad", "scale", "w", "x", "y")))
 _AXES = ("left", "center", "right"), ("top", "middle", "bottom")
-_ALIGNS = {word: align for axis in _AXES for word, align in zip(axis, (Align.START, Align.MIDDLE, Align.END), strict=True)}
+_ALIGNS = {
+    word: align for axis in _AXES for word, align in zip(axis, (Align.START, Align.MIDDLE, Align.END), strict=True)
+}
 _MARK_PAD = 5
 _WHOLE = Extent.percent(100)
 _LARGEST = 100_000
 TEXT_NAMES = ("txt", *(f"txt-{name}" for name in ("align", "color", "font", "pad", "size", "width")))
-_USUAL_SIZE, _TEXT_PAD, _USUAL_COLOUR = Fraction(12), Fraction(10), "000000"
+_USUAL_SIZE = Fraction(12)
+_TEXT_PAD = Fraction(10)
+_USUAL_COLOUR = "000000"
 
 
 def read_marks(given: Query) -> tuple[Mark, ...]:
-    """Takes the mark's parameters out of the query, and leaves `dpr` there. Raises InvalidParameter."""
+    """Takes the mark's parameters out of the query, and leaves `dpr` there.
+
+    Raises InvalidParameter.
+    """
     if not (address := given.text("mark")):
         for name in MARK_NAMES:
             given.text(name)
         return ()
     is_path = not re.match("[A-Za-z0-9]+://", address)
     if is_path and "?" in address:
-        raise InvalidParameter("mark", "takes a path without parameters; give the mark's size with mark-w or mark-scale")
+        raise InvalidParameter(
+            "mark", "takes a path without parameters; give the mark's size with mark-w or mark-scale"
+        )
     x, y = _places(given)
     (width, own_width), (height, own_height) = _side(given, "mark-w"), _side(given, "mark-h")
     if scale := given.number("mark-scale", 0, 100, "20"):
-        width, height, own_width, own_height = Extent.percent(float(scale)), _WHOLE, 0, 0
+        width = Extent.percent(float(scale))
+        height = _WHOLE
+        own_width = 0
+        own_height = 0
     has_size = bool(scale or width.number or height.number or own_width or own_height)
     down = given.choice("mark-fit", ("clip", "max")) == "max" or not has_size
-    alpha, dpr = given.number("mark-alpha", 0, 100, "50"), float(given.dpr)
+    alpha = given.number("mark-alpha", 0, 100, "50")
+    dpr = float(given.dpr)
     mark = Mark(
         address=quote(address.lstrip("/"), safe="/:?@[]!$&'()*+,;=%", errors="replace"),
         is_path=is_path,
@@ -51,14 +64,21 @@ def read_marks(given: Query) -> tuple[Mark, ...]:
 
 def _places(given: Query) -> list[Place]:
     """`mark-x` and `mark-y` override the alignment and the padding along their side."""
-    words, pad = given.words("mark-align"), given.number("mark-pad", 0, _LARGEST, "10")
+    words = given.words("mark-align")
+    pad = given.number("mark-pad", 0, _LARGEST, "10")
     places = []
     for side, name in zip(_alignment("mark-align", words), ("mark-x", "mark-y"), strict=True):
         align = _ALIGNS[side]
         if (start := given.number(name, -_LARGEST, _LARGEST, "30")) is not None:
-            places.append(Place(Align.START, Extent.percent(100 * float(start)) if abs(start) < 1 else Extent.pixels(float(start))))
+            places.append(
+                Place(
+                    Align.START, Extent.percent(100 * float(start)) if abs(start) < 1 else Extent.pixels(float(start))
+                )
+            )
         else:
-            places.append(Place(align, Extent.pixels(0 if align is Align.MIDDLE else _MARK_PAD if pad is None else float(pad))))
+            places.append(
+                Place(align, Extent.pixels(0 if align is Align.MIDDLE else _MARK_PAD if pad is None else float(pad)))
+            )
     return places
 
 
@@ -69,7 +89,10 @@ def _side(given: Query, name: str) -> tuple[Extent, float]:
 
 
 def read_text_steps(given: Query) -> tuple[Text, ...]:
-    """Takes the text's parameters out of the query, and leaves `dpr` there. Raises InvalidParameter."""
+    """Takes the text's parameters out of the query, and leaves `dpr` there.
+
+    Raises InvalidParameter.
+    """
     if not (text := given.text("txt")):
         for name in TEXT_NAMES:
             given.text(name)
@@ -89,7 +112,9 @@ def read_text_steps(given: Query) -> tuple[Text, ...]:
         *_font(given),
     ]
     if width := given.number("txt-width", 0, MAX_SIDE, "600"):
-        options.append(f"width={thousandths(max(100 * width, Fraction(1)))}p" if width < 1 else f"width={pixels(width)}")
+        options.append(
+            f"width={thousandths(max(100 * width, Fraction(1)))}p" if width < 1 else f"width={pixels(width)}"
+        )
     try:
         return (Text.parse([coded(text), *options]),)
     except InvalidProcessing as error:
@@ -102,7 +127,10 @@ def _position(given: Query) -> str:
 
 
 def _alignment(name: str, words: list[str]) -> list[str]:
-    """Returns the alignment across and down. The default is the bottom right."""
+    """Returns the alignment across and down.
+
+    The default is the bottom right.
+    """
     if not {*words} <= {*_AXES[0], *_AXES[1]}:
         raise InvalidParameter(name, f"takes top, middle, bottom, left, center or right, as in {name}=top,left")
     return [next((word for word in words if word in axis), axis[-1]) for axis in _AXES]

@@ -1,4 +1,7 @@
-"""Reads imgix's parameters that cut, size, turn, filter and pad a picture. steps.py turns the result into steps."""
+"""Reads imgix's parameters that cut, size, turn, filter and pad a picture.
+
+steps.py turns the result into steps.
+"""
 
 import re
 from collections.abc import Collection, Sequence
@@ -10,27 +13,50 @@ from common.dialects.imgix.steps import CUTS, PADS, Edges, Layout, Span
 from common.dialects.notes import IgnoredUse, Note, UnknownValue
 from common.dialects.values import Length, number_in, thousandths
 from common.domain.step_arguments import CENTER, MAX_SIDE, POSITIONS, Point
-from common.domain.steps import Blur, Brightness, Contrast, Flip, Grayscale, Mirror, Pixelate, Saturation, Sharpen, Step, Trim
+from common.domain.steps import (
+    Blur,
+    Brightness,
+    Contrast,
+    Flip,
+    Grayscale,
+    Mirror,
+    Pixelate,
+    Saturation,
+    Sharpen,
+    Step,
+    Trim,
+)
 from common.errors import InvalidParameter
 
-# imgix doesn't say what its numbers measure, so these are estimates: `blur` for a sigma of 1 pixel, and `sharp` for an amount of 1.
-BLUR_PER_SIGMA, SHARP_PER_AMOUNT = 5, 20
+# imgix doesn't say what its numbers measure, so these are estimates: `blur` for a sigma of 1 pixel, and `sharp` for an
+# amount of 1.
+BLUR_PER_SIGMA = 5
+SHARP_PER_AMOUNT = 20
 _FITS = ("clip", "max", "crop", "min", "scale", "fill", "fillmax")
 _NEAREST_FITS = {"clamp": "fill", "facearea": "crop"}
 _SUBJECTS = ("faces", "face", "entropy", "edges", "auto")
 _CROPS = ("top", "bottom", "left", "right", "center", "centre", "middle", "focalpoint", *_SUBJECTS)
-_FLIPS: dict[str, tuple[Step, ...]] = {"h": (Mirror(),), "v": (Flip(),), "hv": (Mirror(), Flip()), "vh": (Mirror(), Flip())}
+_FLIPS: dict[str, tuple[Step, ...]] = {
+    "h": (Mirror(),),
+    "v": (Flip(),),
+    "hv": (Mirror(), Flip()),
+    "vh": (Mirror(), Flip()),
+}
 _STARTS = {"left": 0, "center": 1, "right": 2}, {"top": 0, "middle": 1, "center": 1, "bottom": 2}
 _USUAL_RADIUS = Length(Fraction(1, 5), is_relative=True)
 
 
-def read_layout(given: Query, edges: Edges, face_zoom: Decimal | None, recolors: Sequence[Step], ignored: list[Note]) -> Layout:
+def read_layout(
+    given: Query, edges: Edges, face_zoom: Decimal | None, recolors: Sequence[Step], ignored: list[Note]
+) -> Layout:
     """Adds to `ignored` what is only approximated."""
     # A second word is imgix's fallback for `facearea`.
     fit, *_ = _known_words(given, "fit", (*_FITS, *_NEAREST_FITS), ignored) or ["clip"]
     ignored += [IgnoredUse("fit", "=clamp")] if fit == "clamp" else []
-    fit, crops = _NEAREST_FITS.get(fit, fit), _known_words(given, "crop", _CROPS, ignored)
-    ratio, zoom = _ratio(given), given.number("fp-z", 0, 100, "2") or Fraction(1)
+    fit = _NEAREST_FITS.get(fit, fit)
+    crops = _known_words(given, "crop", _CROPS, ignored)
+    ratio = _ratio(given)
+    zoom = given.number("fp-z", 0, 100, "2") or Fraction(1)
     return Layout(
         rect=_rect(given),
         width=_side(given, "w"),
@@ -53,7 +79,10 @@ def read_layout(given: Query, edges: Edges, face_zoom: Decimal | None, recolors:
 
 
 def read_face_zoom(given: Query) -> Decimal | None:
-    """Returns the zoom of `fit=facearea`, or None for another fit. As at imgix, the face fills the picture without `facepad`."""
+    """Returns the zoom of `fit=facearea`, or None for another fit.
+
+    As at imgix, the face fills the picture without `facepad`.
+    """
     fits = (word.strip() for word in given.rest.get("fit", "").lower().split(","))
     if next((word for word in fits if word in (*_FITS, *_NEAREST_FITS)), "") != "facearea":
         return None
@@ -69,7 +98,10 @@ def _known_words(given: Query, name: str, known: Collection[str], ignored: list[
 
 
 def _length(text: str) -> Length | None:
-    """Between 0 and 1, a number is a fraction of a side. So is 1.0, but 1 is a pixel."""
+    """Between 0 and 1, a number is a fraction of a side.
+
+    So is 1.0, but 1 is a pixel.
+    """
     number = number_in(text)
     return None if number is None else Length(number, is_relative=0 < number < 1 or (number == 1 and "." in text))
 
@@ -96,16 +128,20 @@ def _rect(given: Query) -> tuple[Span, Span] | None:
         return None
     spans = []
     for starts, start, length in zip(_STARTS, words, words[2:], strict=False):
-        at, size = Fraction(starts[start], 2) if start in starts else _length(start), _length("1.0" if length == "full" else length)
+        at = Fraction(starts[start], 2) if start in starts else _length(start)
+        size = _length("1.0" if length == "full" else length)
         if at is not None and size and size.number > 0:
             spans.append(Span(at, size))
     if len(words) != 4 or len(spans) != 2:
-        raise InvalidParameter("rect", "takes x, y, width and height, as in rect=10,20,400,300 or rect=center,top,0.5,full")
+        raise InvalidParameter(
+            "rect", "takes x, y, width and height, as in rect=10,20,400,300 or rect=center,top,0.5,full"
+        )
     return spans[0], spans[1]
 
 
 def _position(given: Query, crops: list[str]) -> Point | None:
-    x, y = given.number("fp-x", 0, 1, "0.3"), given.number("fp-y", 0, 1, "0.7")
+    x = given.number("fp-x", 0, 1, "0.3")
+    y = given.number("fp-y", 0, 1, "0.7")
     if crops[:1] == ["focalpoint"]:
         if x is None and y is None:
             return None
@@ -115,7 +151,10 @@ def _position(given: Query, crops: list[str]) -> Point | None:
 
 
 def _degrees(given: Query) -> int:
-    """Returns the angle clockwise. imgix turns anticlockwise."""
+    """Returns the angle clockwise.
+
+    imgix turns anticlockwise.
+    """
     angle = given.number("rot", -360, 360, "90") or 0
     if angle % 90:
         raise InvalidParameter("rot", "takes a right angle: 0, 90, 180 or 270")
@@ -139,17 +178,23 @@ def _filters(given: Query, recolors: Sequence[Step]) -> tuple[Step, ...]:
 
 
 def _radii(given: Query) -> tuple[Length, ...]:
-    words, is_masked = given.words("corner-radius"), given.text("mask").lower() == "corners"
+    words = given.words("corner-radius")
+    is_masked = given.text("mask").lower() == "corners"
     radii = [radius for radius in map(_length, words[:4]) if radius and radius.number >= 0]
     if len(radii) != len(words) or len(radii) not in (0, 1, 4):
-        raise InvalidParameter("corner-radius", "takes one radius, or four from the top left on, as in corner-radius=20,20,0,0")
+        raise InvalidParameter(
+            "corner-radius", "takes one radius, or four from the top left on, as in corner-radius=20,20,0,0"
+        )
     if any(radius.number for radius in radii):
         return tuple(radii * (4 // len(radii)))
     return (_USUAL_RADIUS,) * 4 if is_masked and len(radii) < 4 else ()
 
 
 def read_edges(given: Query) -> Edges:
-    """Reads `trim`, `pad`, `max-w` and `max-h`. An invalid value stays in the query, so it is ignored and `check-urls` lists it."""
+    """Reads `trim`, `pad`, `max-w` and `max-h`.
+
+    An invalid value stays in the query, so it is ignored and `check-urls` lists it.
+    """
     trim = _trim(given)
     around = (_number(given, "trim-pad") if trim else None) or 0
     every = _number(given, "pad") or Fraction(0)

@@ -55,7 +55,8 @@ _REFUSED = re.compile(
     """,
     re.VERBOSE | re.DOTALL,
 )
-# These change the look or the file, and the picture is still right without them. Some count here only with a value that isn't read.
+# These change the look or the file, and the picture is still right without them. Some count here only with a value that
+# isn't read.
 _IGNORED = re.compile(
     r"""
       exp | gam | high | hue | invert | shad | usm(rad)? | vib | nrs? | duotone(-alpha)? | htn | monochrome | sepia
@@ -82,7 +83,10 @@ def is_refused(name: str, value: str) -> bool:
 
 
 def is_placeholder(name: str, value: str) -> bool:
-    """Whether the parameter counts as not given, as `w=undefined` does. No watermark, preset or expiry is lost this way."""
+    """Whether the parameter counts as not given, as `w=undefined` does.
+
+    No watermark, preset or expiry is lost this way.
+    """
     if _OPTIONAL.fullmatch(name) is None:
         return False
     return value.lower() in _NO_VALUE or (name, value) in (("flip", "0"), ("ar", "0"), ("rect", "0,0,0,0"))

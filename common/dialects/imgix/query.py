@@ -18,9 +18,12 @@ _COLOUR = re.compile(r"#?([0-9a-f]{3,4}|[0-9a-f]{6}|[0-9a-f]{8})")
 
 
 class Query:
-    """The parameters by their standard names, decoded. Of a repeated name the last value counts, but those of `auto` add up.
+    """The parameters by their standard names, decoded.
 
-    Each method takes its parameter out of `rest`. An empty value counts as none. All raise InvalidParameter."""
+    Of a repeated name the last value counts, but those of `auto` add up.
+
+    Each method takes its parameter out of `rest`. An empty value counts as none. All raise InvalidParameter.
+    """
 
     def __init__(self, query: str) -> None:
         if len(query) > MAX_QUERY or query.count("&") >= MAX_PARAMETERS:
@@ -33,14 +36,20 @@ class Query:
             self.rest[name] = f"{self.rest[name]},{value}" if name == "auto" and name in self.rest else value
 
     def drop_opt_in(self, allowed: Collection[str]) -> dict[str, str]:
-        """Takes out and returns the parameters that do nothing without a signature. `allowed`: the source's `unsigned`."""
+        """Takes out and returns the parameters that do nothing without a signature.
+
+        `allowed`: the source's `unsigned`.
+        """
         return {name: self.text(name) for name in [*self.rest] if name in OPT_IN and OPT_IN[name] not in allowed}
 
     def add_defaults(self, defaults: str, unsigned: Collection[str] | None) -> None:
-        """Adds the source's default parameters. `unsigned`: the source's field, or None for a signed URL.
+        """Adds the source's default parameters.
+
+        `unsigned`: the source's field, or None for a signed URL.
 
         The URL's own values win, even empty ones. But only a URL that may draw a text can change a default text.
-        An unsigned URL gets the default watermark later, as a protection."""
+        An unsigned URL gets the default watermark later, as a protection.
+        """
         usual = Query(defaults).rest
         if unsigned is not None and "text" not in unsigned and usual.get("txt"):
             self.rest = {name: value for name, value in self.rest.items() if name.partition("-")[0] != "txt"}
@@ -48,7 +57,10 @@ class Query:
 
     @property
     def dpr(self) -> Fraction:
-        """Leaves the parameter in `rest`. The layout reads it later, and refuses a wrong one."""
+        """Leaves the parameter in `rest`.
+
+        The layout reads it later, and refuses a wrong one.
+        """
         return number_in(self.rest.get("dpr", "").lower()) or Fraction(1)
 
     def text(self, name: str) -> str:
@@ -59,7 +71,10 @@ class Query:
         return [word for item in self.text(name).lower().split(",") if (word := item.strip())]
 
     def switch(self, name: str, words: Collection[str] = ("1", "true")) -> bool:
-        """Returns whether the parameter has one of the words. Any other value stays in `rest`."""
+        """Returns whether the parameter has one of the words.
+
+        Any other value stays in `rest`.
+        """
         return self.rest.get(name, "").lower() in words and bool(self.text(name))
 
     def choice(self, name: str, allowed: Collection[str]) -> str:
@@ -101,7 +116,8 @@ def decoded_pair(pair: str) -> tuple[str, str]:
     # In `steps`, a plus belongs to a crop.
     value = unquote(encoded) if name == "steps" else unquote_plus(encoded)
     if name.endswith("64"):
-        name, value = name.removesuffix("64"), _from_base64(value)
+        name = name.removesuffix("64")
+        value = _from_base64(value)
     return ALIASES.get(name, name), value.strip()
 
 

@@ -1,4 +1,7 @@
-"""Reads imgix's parameters that hide faces. Their strength is ignored, because the step takes its own from each face's size."""
+"""Reads imgix's parameters that hide faces.
+
+Their strength is ignored, because the step takes its own from each face's size.
+"""
 
 from common.dialects.imgix.query import Query
 from common.dialects.values import number_in
@@ -10,7 +13,10 @@ PARAMETERS = {BLUR: "face-blur", PIXELATE: "face-pixel"}
 
 
 def read_redaction(given: Query) -> Redact | None:
-    """Takes both parameters out of the query, and returns the step, if one is on. Raises InvalidParameter."""
+    """Takes both parameters out of the query, and returns the step, if one is on.
+
+    Raises InvalidParameter.
+    """
     styles = [style for style, name in PARAMETERS.items() if _is_on(name, given.text(name).lower())]
     return Redact(style=styles[-1]) if styles else None
 

@@ -22,7 +22,14 @@ FACE_SLIPS = dict.fromkeys(("redact", "anonymize", "anonymise", "censor"), "face
 }
 _MISTAKEN_NAMES = {name: meant for meant, names in _MEANT.items() for name in names.split()} | FACE_SLIPS
 # The words of CSS and of other services for `fit`.
-MISTAKEN_FITS = {"cover": "crop", "contain": "clip", "inside": "clip", "scale-down": "max", "pad": "fill", "stretch": "scale"}
+MISTAKEN_FITS = {
+    "cover": "crop",
+    "contain": "clip",
+    "inside": "clip",
+    "scale-down": "max",
+    "pad": "fill",
+    "stretch": "scale",
+}
 # For each name that `find_slips` may return.
 SLIP_REASONS = {
     **{name: f"use `{meant}`" for name, meant in _MISTAKEN_NAMES.items()},
@@ -37,7 +44,8 @@ _AUTO_WORDS = {"format", "compress", ""}
 def find_slips(given: Mapping[str, str], layout: Layout, crop: str) -> tuple[str, ...]:
     """Returns the names of the parameters that have no effect here.
 
-    `given`: the URL's own parameters. `crop`: that parameter's value, which may come from the source's defaults."""
+    `given`: the URL's own parameters. `crop`: that parameter's value, which may come from the source's defaults.
+    """
     is_cut = layout.fit in CUTS
     in_vain = {*_MISTAKEN_NAMES}
     if not is_cut:

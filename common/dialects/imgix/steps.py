@@ -13,11 +13,16 @@ from common.domain.step_arguments import CENTER, MAX_SIDE, Point, whole_pixels
 from common.domain.steps import Corners, Crop, Fit, Margin, Pad, Resize, Rotate, Step, Trim
 from common.formats import Size
 
-CUTS, PADS, NEVER_ENLARGES = ("crop", "min"), ("fill", "fillmax"), ("max", "min", "fillmax")
+CUTS = ("crop", "min")
+PADS = ("fill", "fillmax")
+NEVER_ENLARGES = ("max", "min", "fillmax")
 
 
 class Span(NamedTuple):
-    """One axis of `rect`. A `start` that is no Length is the fraction of the free space that lies before the span."""
+    """One axis of `rect`.
+
+    A `start` that is no Length is the fraction of the free space that lies before the span.
+    """
 
     start: Length | Fraction
     length: Length
@@ -30,7 +35,10 @@ class Span(NamedTuple):
 
 
 class Edges(NamedTuple):
-    """Lengths are in pixels, before `dpr`. `padding`: top, right, bottom and left."""
+    """Lengths are in pixels, before `dpr`.
+
+    `padding`: top, right, bottom and left.
+    """
 
     trim: Trim | None
     padding: tuple[Fraction, ...]
@@ -42,9 +50,9 @@ class Edges(NamedTuple):
 class Layout:
     """What the parameters say, without the output.
 
-    `position`: what a crop keeps, if the URL says so; `finds_subject` overrides it. `face_zoom`: the subject is a face, with
-    this zoom. `degrees`: clockwise. `pivots`: the picture's
-    outline turns with it. `radii`: four, or none."""
+    `position`: what a crop keeps, if the URL says so; `finds_subject` overrides it. `face_zoom`: the subject is a face,
+    with this zoom. `degrees`: clockwise. `pivots`: the picture's outline turns with it. `radii`: four, or none.
+    """
 
     rect: tuple[Span, Span] | None
     width: Length | None
@@ -92,7 +100,8 @@ def steps_for(layout: Layout, size: Size, focus: Point | None) -> list[Step]:
     if layout.rect:
         (x, width), (y, height) = layout.rect[0].within(size[0]), layout.rect[1].within(size[1])
         steps.append(crop := Crop(width=width, height=height, x=x, y=y))
-        focus, size = focus and _focus_in(crop, size, focus), (width, height)
+        focus = focus and _focus_in(crop, size, focus)
+        size = (width, height)
     if layout.edges.trim and layout.can_trim:
         steps.append(layout.edges.trim)
     focus = layout.position or focus or CENTER
@@ -139,13 +148,17 @@ def _box(layout: Layout, size: Size) -> tuple[int | None, int | None]:
 
 
 def _capped(layout: Layout, size: Size, box: tuple[int | None, int | None]) -> tuple[int | None, int | None]:
-    """Shortens a side that would be over `max-w` or `max-h`. The other side keeps its length, so the picture is cropped."""
+    """Shortens a side that would be over `max-w` or `max-h`.
+
+    The other side keeps its length, so the picture is cropped.
+    """
     if not layout.has_maximum:
         return box
     whole = Resize(width=box[0], height=box[1], fit=Fit.FILL).size_after(size) if any(box) else size
     limits = layout.edges.max_width, layout.edges.max_height
     width, height = (
-        min(side, whole_pixels(limit * layout.dpr)) if limit else side for side, limit in zip(whole, limits, strict=True)
+        min(side, whole_pixels(limit * layout.dpr)) if limit else side
+        for side, limit in zip(whole, limits, strict=True)
     )
     return box if (width, height) == whole else (width, height)
 
@@ -179,5 +192,6 @@ def _zoomed(size: Size, focus: Point, zoom: Fraction) -> Crop:
 
 def _focus_in(crop: Crop, size: Size, focus: Point) -> Point:
     """Returns where a point of the picture lies in a part of it, or the nearest point there."""
-    x, y = (Fraction(focus[0]) * size[0] - crop.x) / crop.width, (Fraction(focus[1]) * size[1] - crop.y) / crop.height
+    x = (Fraction(focus[0]) * size[0] - crop.x) / crop.width
+    y = (Fraction(focus[1]) * size[1] - crop.y) / crop.height
     return thousandths(min(max(x, Fraction(0)), Fraction(1))), thousandths(min(max(y, Fraction(0)), Fraction(1)))

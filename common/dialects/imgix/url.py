@@ -17,7 +17,10 @@ _ADDRESS = re.compile(r"https?(?:(://)|(?::|%3A)%2F%2F)", re.IGNORECASE)
 
 
 class Signing(NamedTuple):
-    """`query` is what the signature covers. `token`: the source's `imgix_token`, if the signature is imgix's."""
+    """`query` is what the signature covers.
+
+    `token`: the source's `imgix_token`, if the signature is imgix's.
+    """
 
     query: str
     is_signed: bool = False
@@ -30,18 +33,24 @@ class Signing(NamedTuple):
 
 
 def read_signing(source: Source, within: str, query: str, link_keys: tuple[bytes, ...]) -> Signing:
-    """Takes the path within the source and the query as they were sent. Raises InvalidLink if a signature is wrong.
+    """Takes the path within the source and the query as they were sent.
 
-    Ours comes last. imgix's may stand anywhere, and covers all other parameters in their order."""
+    Raises InvalidLink if a signature is wrong.
+
+    Ours comes last. imgix's may stand anywhere, and covers all other parameters in their order.
+    """
     if "&s=" not in f"&{query}":
         return Signing(query)
     if len(query) > 2 * MAX_QUERY:
         raise InvalidLink(WRONG_SIGNATURE)
     pairs = query.split("&")
     at = max(index for index, pair in enumerate(pairs) if pair.startswith("s="))
-    signature, before, after = pairs[at].removeprefix("s="), pairs[:at], pairs[at + 1 :]
+    signature = pairs[at].removeprefix("s=")
+    before = pairs[:at]
+    after = pairs[at + 1 :]
     untracked = after[: max((count for count, pair in enumerate(after, 1) if not _TRACKER.match(pair)), default=0)]
-    root, token = f"{PREFIX}{source.name}", source.imgix_token
+    root = f"{PREFIX}{source.name}"
+    token = source.imgix_token
     for covered in dict.fromkeys(("&".join(before + untracked), "&".join(before + after))):
         signed = f"/{within}?{covered}" if covered else f"/{within}"
         if covered == "&".join(before) and not untracked and is_signed(link_keys, signature, root + signed):
@@ -56,7 +65,10 @@ def read_signing(source: Source, within: str, query: str, link_keys: tuple[bytes
 
 
 def proxied_address(within: str) -> str | None:
-    """Returns the percent-encoded address if the path within a source is a whole URL. imgix's clients encode it once more."""
+    """Returns the percent-encoded address if the path within a source is a whole URL.
+
+    imgix's clients encode it once more.
+    """
     if not (found := _ADDRESS.match(within)):
         return None
     given = within.encode(errors="replace")

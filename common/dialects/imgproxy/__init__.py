@@ -1,6 +1,9 @@
-"""Reads imgproxy's URLs: `/SIGNATURE/option:argument/…/ADDRESS`. docs/reference/imgproxy.md lists the options.
+"""Reads imgproxy's URLs: `/SIGNATURE/option:argument/…/ADDRESS`.
 
-option_parser.py reads them into `Options`, geometry.py computes the sizes that imgproxy would make, and steps.py writes the steps.
+docs/reference/imgproxy.md lists the options.
+
+option_parser.py reads them into `Options`, geometry.py computes the sizes that imgproxy would make, and steps.py writes
+the steps.
 """
 
 import base64
@@ -42,9 +45,12 @@ _BLOCK_BYTES = 16
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Config:
-    """imgproxy's settings. `keys`: pairs of key and salt. `signature_size`: in bytes. `presets`: each is `name=options`.
+    """imgproxy's settings.
 
-    `path_prefix`: empty, or with a slash at its end only. Raises ValueError for a wrong value."""
+    `keys`: pairs of key and salt. `signature_size`: in bytes. `presets`: each is `name=options`.
+
+    `path_prefix`: empty, or with a slash at its end only. Raises ValueError for a wrong value.
+    """
 
     keys: tuple[tuple[bytes, bytes], ...] = field(default=(), repr=False)
     encryption_key: bytes = field(default=b"", repr=False)
@@ -73,7 +79,10 @@ class Config:
 
 
 def is_signed(config: Config, signature: str, path: str) -> bool:
-    """Returns whether one of the keys made the signature. `path` is what follows it, with its leading slash."""
+    """Returns whether one of the keys made the signature.
+
+    `path` is what follows it, with its leading slash.
+    """
     if len(path) > MAX_PATH:
         return False
     digests = (
@@ -81,7 +90,9 @@ def is_signed(config: Config, signature: str, path: str) -> bool:
         for variant in {path, _restored(path)}
         for key, salt in config.keys
     )
-    return any(hmac.compare_digest(base64.urlsafe_b64encode(digest).rstrip(b"="), _bytes(signature)) for digest in digests)
+    return any(
+        hmac.compare_digest(base64.urlsafe_b64encode(digest).rstrip(b"="), _bytes(signature)) for digest in digests
+    )
 
 
 def parse(
@@ -93,10 +104,13 @@ def parse(
     is_listed: Callable[[str], bool] = lambda _: False,
     left_out: Collection[str] = (),
 ) -> UrlOptions:
-    """Reads the path that follows the signature, with its leading slash. Raises InvalidParameter and InvalidLink.
+    """Reads the path that follows the signature, with its leading slash.
+
+    Raises InvalidParameter and InvalidLink.
 
     `unsigned`: the source's, if the URL has no signature. `may_decrypt`: the caller has checked its signature.
-    `is_listed`: whether `raw` may ask for the file at an address. `left_out`: options that are ignored."""
+    `is_listed`: whether `raw` may ask for the file at an address. `left_out`: options that are ignored.
+    """
     given, rest = _options_and_address(_segments(path), config.named_presets, only_presets=config.only_presets)
     address, extension = _read_address(rest, config, may_decrypt=may_decrypt)
     given = [*given, f"format:{extension}"] if extension else given
@@ -122,10 +136,13 @@ def parse(
 
 def _of_picture(of_file: UrlOptions, options: Options, config: Config, *, is_signed: bool) -> UrlOptions:
     is_trusted = is_signed or options.rights.is_preset
-    pipelines, auto_formats = options.pipelines, _auto_formats(options, config)
+    pipelines = options.pipelines
+    auto_formats = _auto_formats(options, config)
     marks = [
         mark_of(
-            each, _of_option(each.mark_address, config) if each.mark_address else config.watermark_address, config.watermark_opacity
+            each,
+            _of_option(each.mark_address, config) if each.mark_address else config.watermark_address,
+            config.watermark_opacity,
         )
         for each in pipelines
     ]
@@ -137,14 +154,20 @@ def _of_picture(of_file: UrlOptions, options: Options, config: Config, *, is_sig
         stamps = [[mark.provisional_step] if mark else stamp for mark, stamp in zip(marks, stamps, strict=True)]
     make = partial(processing_of, options, stamps, usual_quality=config.quality, picks_format=bool(auto_formats))
     # The gateway derives the quality of a negotiated format from the JPEG's.
-    unused_qualities = ["format_quality"] if not options.quality and auto_formats & options.format_qualities.keys() else []
+    unused_qualities = (
+        ["format_quality"] if not options.quality and auto_formats & options.format_qualities.keys() else []
+    )
     # If WebP is enforced, a URL that names another format mustn't get the original's.
-    names_output = options.quality or options.format_qualities or any(options.auto_quality) or (options.format and auto_formats)
+    names_output = (
+        options.quality or options.format_qualities or any(options.auto_quality) or (options.format and auto_formats)
+    )
     ignored = (name for each in pipelines for name in (*each.ignored.values(), *ignored_with_trim(each)))
     return replace(
         of_file,
         is_file=False,
-        processing=make if is_trusted or not options.earlier else lambda original: checked_chain(make(original), has_mark=True),
+        processing=make
+        if is_trusted or not options.earlier
+        else lambda original: checked_chain(make(original), has_mark=True),
         auto_formats=auto_formats,
         leeway=Leeway.of_url(names_quality=bool(names_output)),
         names_file=True,
@@ -159,7 +182,9 @@ def _of_picture(of_file: UrlOptions, options: Options, config: Config, *, is_sig
     )
 
 
-def parse_info(path: str, config: Config, *, unsigned: Collection[str] | None = None, may_decrypt: bool = False) -> UrlOptions:
+def parse_info(
+    path: str, config: Config, *, unsigned: Collection[str] | None = None, may_decrypt: bool = False
+) -> UrlOptions:
     """Reads the path that follows `/info/` and the signature, as `parse` reads a picture's."""
     segments = _segments(path)
     given = [*takewhile(lambda segment: ":" in segment, segments)]
@@ -181,14 +206,19 @@ def parse_info(path: str, config: Config, *, unsigned: Collection[str] | None = 
 
 
 def _read_address(segments: list[str], config: Config, *, may_decrypt: bool) -> tuple[str, str]:
-    """Returns the whole address and the extension. Both are empty for an encrypted address if there is no key."""
+    """Returns the whole address and the extension.
+
+    Both are empty for an encrypted address if there is no key.
+    """
     if segments[:1] != ["enc"]:
         address, extension = _address_and_extension(segments)
         return _whole(address, config.base_url), extension
     if not config.encryption_key:
         return "", ""
     if not may_decrypt:
-        raise InvalidLink("An encrypted address needs a valid signature, made with IMGPROXY_KEY and IMGPROXY_SALT.", "address")
+        raise InvalidLink(
+            "An encrypted address needs a valid signature, made with IMGPROXY_KEY and IMGPROXY_SALT.", "address"
+        )
     content, extension = _address_and_extension(["".join(segments[1:])])
     return _whole(_decrypted(config.encryption_key, content), config.base_url), extension
 
@@ -197,7 +227,11 @@ def _auto_formats(options: Options, config: Config) -> frozenset[Format]:
     if options.picks_best:
         offered = {Format.WEBP: True, Format.AVIF: True, Format.JXL: config.auto_jxl}
     elif (named := options.format) is None:
-        offered = {Format.WEBP: config.auto_webp or config.enforce_webp, Format.AVIF: config.auto_avif, Format.JXL: config.auto_jxl}
+        offered = {
+            Format.WEBP: config.auto_webp or config.enforce_webp,
+            Format.AVIF: config.auto_avif,
+            Format.JXL: config.auto_jxl,
+        }
     else:
         # Negotiation falls back only to these formats, so other clients wouldn't get any other named one.
         offered = {Format.WEBP: config.enforce_webp and named in (Format.JPEG, Format.PNG, Format.GIF)}
@@ -230,17 +264,25 @@ def _address_and_extension(segments: list[str]) -> tuple[bytes, str]:
         except ValueError:
             raise InvalidParameter("address", "must be in URL-safe base64, or follow /plain/") from None
     if not address:
-        raise InvalidParameter("address", "is missing; it follows the options, as in /rs:fit:300/plain/https://example.com/cat.jpg")
+        raise InvalidParameter(
+            "address", "is missing; it follows the options, as in /rs:fit:300/plain/https://example.com/cat.jpg"
+        )
     return address, extension
 
 
 def _of_option(address: bytes, config: Config) -> str:
-    """Returns the whole address of a watermark or a fallback. One that has a scheme gets no base."""
+    """Returns the whole address of a watermark or a fallback.
+
+    One that has a scheme gets no base.
+    """
     return _whole(address, "" if _SCHEME.match(address) else config.base_url)
 
 
 def _whole(address: bytes, base: str) -> str:
-    """Returns the whole address as a percent-encoded URL. In that of a file or an object, % and # belong to the name."""
+    """Returns the whole address as a percent-encoded URL.
+
+    In that of a file or an object, % and # belong to the name.
+    """
     base_url = _bytes(base)
     whole = address if address.startswith(base_url) else base_url + address
     is_web = whole.lower().startswith((b"http://", b"https://"))
@@ -251,10 +293,13 @@ def _bytes(text: str) -> bytes:
     return text.encode(errors="surrogatepass")
 
 
-def _options_and_address(segments: list[str], presets: Container[str], *, only_presets: bool) -> tuple[list[str], list[str]]:
+def _options_and_address(
+    segments: list[str], presets: Container[str], *, only_presets: bool
+) -> tuple[list[str], list[str]]:
     """Returns the options, each as `name:argument…`, and the segments of the address.
 
-    A path has one of three forms: options, presets alone, or version 2's `/fit/WIDTH/HEIGHT/GRAVITY/ENLARGE/`."""
+    A path has one of three forms: options, presets alone, or version 2's `/fit/WIDTH/HEIGHT/GRAVITY/ENLARGE/`.
+    """
     is_basic = len(segments) > 5 and segments[0] in _BASIC_TYPES and segments[1].isdecimal() and segments[2].isdecimal()
     if is_basic and not only_presets:
         kind, width, height, gravity, enlarge, *address = segments
@@ -286,13 +331,15 @@ def _decrypted(key: bytes, content: bytes) -> bytes:
     """Decrypts the address that follows `/enc/`: AES-CBC, with the initialization vector first and PKCS #7 padding.
 
     Call it only for a URL with a valid signature, because its errors would let anybody decrypt an address.
-    Raises InvalidParameter."""
+    Raises InvalidParameter.
+    """
     # Imported here, because few installations need it.
     from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
     from cryptography.hazmat.primitives.padding import PKCS7
 
     try:
-        decryptor, unpadder = Cipher(algorithms.AES(key), modes.CBC(content[:_BLOCK_BYTES])).decryptor(), PKCS7(128).unpadder()
+        decryptor = Cipher(algorithms.AES(key), modes.CBC(content[:_BLOCK_BYTES])).decryptor()
+        unpadder = PKCS7(128).unpadder()
         return unpadder.update(decryptor.update(content[_BLOCK_BYTES:]) + decryptor.finalize()) + unpadder.finalize()
     except ValueError:
         raise InvalidParameter("address", "can't be decrypted with IMGPROXY_SOURCE_URL_ENCRYPTION_KEY") from None

@@ -1,7 +1,9 @@
-"""Computes the sizes that imgproxy makes. All are those of the rotated picture.
+"""Computes the sizes that imgproxy makes.
 
-Whatever the order of the options, imgproxy trims, crops, scales, rotates and flips, cuts off what is beyond the asked size, applies
-filters, extends, and pads.
+All are those of the rotated picture.
+
+Whatever the order of the options, imgproxy trims, crops, scales, rotates and flips, cuts off what is beyond the asked
+size, applies filters, extends, and pads.
 """
 
 from dataclasses import dataclass
@@ -15,9 +17,12 @@ Margins = tuple[int, ...]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Layout:
-    """The picture's size after it is `cropped`, then `scaled`, then cut to what is `shown`. The `margins` lie around that.
+    """The picture's size after it is `cropped`, then `scaled`, then cut to what is `shown`.
 
-    `dpr`: the factor for offsets. It is lower than the asked one if that would enlarge the picture."""
+    The `margins` lie around that.
+
+    `dpr`: the factor for offsets. It is lower than the asked one if that would enlarge the picture.
+    """
 
     cropped: Size
     scaled: Size
@@ -42,7 +47,10 @@ def layout_of(options: Options, size: Size) -> Layout:
 
 
 def box_of(options: Options, dpr: float) -> Size:
-    """Returns the asked size in the result's pixels. A side is 0 if it is free."""
+    """Returns the asked size in the result's pixels.
+
+    A side is 0 if it is free.
+    """
     return _rounded(options.width * (dpr * options.zoom[0])), _rounded(options.height * (dpr * options.zoom[1]))
 
 
@@ -57,7 +65,10 @@ def _cropped(side: int, crop: float) -> int:
 
 
 def _in_ratio(options: Options, crop: Size, whole: Size) -> Size:
-    """Returns the crop with the shape of `crop_aspect_ratio`. It never reaches beyond the picture."""
+    """Returns the crop with the shape of `crop_aspect_ratio`.
+
+    It never reaches beyond the picture.
+    """
     if not (ratio := options.crop_ratio):
         return crop
     width = min((max if options.enlarges_crop else min)(crop[0], crop[1] * ratio), whole[0], whole[1] * ratio)
@@ -67,10 +78,13 @@ def _in_ratio(options: Options, crop: Size, whole: Size) -> Size:
 def _scales(options: Options, size: Size) -> tuple[float, float, float]:
     """Returns the factors for the width and the height, and the dpr that is part of them."""
     across, down = _fitting_scales(options, size)
-    across, down, dpr = across * options.zoom[0], down * options.zoom[1], options.dpr
+    across = across * options.zoom[0]
+    down = down * options.zoom[1]
+    dpr = options.dpr
     if not options.enlarge:
         if (excess := max(across, down)) > 1:
-            across, down = across / excess, down / excess
+            across = across / excess
+            down = down / excess
             # A dpr below 1 counts from the asked size, unless the picture has to keep its share of a canvas.
             dpr *= 1 if options.extend else excess
         dpr = min(dpr, 1 / max(across, down))
@@ -80,8 +94,10 @@ def _scales(options: Options, size: Size) -> tuple[float, float, float]:
 
 
 def _fitting_scales(options: Options, size: Size) -> tuple[float, float]:
-    width, height = options.width or size[0], options.height or size[1]
-    across, down = width / size[0], height / size[1]
+    width = options.width or size[0]
+    height = options.height or size[1]
+    across = width / size[0]
+    down = height / size[1]
     if options.resizing_type == "force":
         return across, down
     if not (options.width and options.height):
@@ -96,7 +112,12 @@ def _fitting_scales(options: Options, size: Size) -> tuple[float, float]:
 def _layout(options: Options, cropped: Size, across: float, down: float, dpr: float) -> Layout:
     scaled = max(1, _rounded(cropped[0] * across)), max(1, _rounded(cropped[1] * down))
     box = cut = box_of(options, dpr)
-    if options.resizing_type == "fill-down" and not options.enlarge and all(box) and (box[0] > scaled[0] or box[1] > scaled[1]):
+    if (
+        options.resizing_type == "fill-down"
+        and not options.enlarge
+        and all(box)
+        and (box[0] > scaled[0] or box[1] > scaled[1])
+    ):
         is_wider = box[0] * scaled[1] > box[1] * scaled[0]
         cut = _in_shape(box, width=scaled[0]) if is_wider else _in_shape(box, height=scaled[1])
     shown = min(scaled[0], cut[0] or scaled[0]), min(scaled[1], cut[1] or scaled[1])
@@ -105,16 +126,21 @@ def _layout(options: Options, cropped: Size, across: float, down: float, dpr: fl
 
 
 def _extension(options: Options, shown: Size, box: Size, dpr: float) -> Margins:
-    """Returns what `extend` or `extend_aspect_ratio` adds. After the first, the picture has the asked shape already."""
+    """Returns what `extend` or `extend_aspect_ratio` adds.
+
+    After the first, the picture has the asked shape already.
+    """
     if options.extend:
-        canvas, gravity = box, options.extend_gravity
+        canvas = box
+        gravity = options.extend_gravity
     elif options.extend_aspect_ratio and all(box):
         is_wider = box[0] * shown[1] > box[1] * shown[0]
         canvas = _in_shape(box, height=shown[1]) if is_wider else _in_shape(box, width=shown[0])
         gravity = options.aspect_gravity
     else:
         return 0, 0, 0, 0
-    width, height = max(canvas[0], shown[0]), max(canvas[1], shown[1])
+    width = max(canvas[0], shown[0])
+    height = max(canvas[1], shown[1])
     left, top = gravity.corner((width, height), shown, dpr)
     return top, width - shown[0] - left, height - shown[1] - top, left
 

@@ -30,8 +30,11 @@ _FRACTIONS = {Anchor.START: 0.0, Anchor.MIDDLE: 0.5, Anchor.END: 1.0}
 
 @dataclass(frozen=True, slots=True)
 class Axis:
-    """Gravity along one side. `offset` leads away from an edge, or from the middle towards the end. It is in pixels, or below 1 a
-    fraction of the whole. For a POINT, it is that point as a fraction."""
+    """Gravity along one side.
+
+    `offset` leads away from an edge, or from the middle towards the end. It is in pixels, or below 1 a fraction of the
+    whole. For a POINT, it is that point as a fraction.
+    """
 
     anchor: Anchor = Anchor.MIDDLE
     offset: float = 0
@@ -46,7 +49,10 @@ class Axis:
         return self.anchor is not Anchor.POINT and self.offset != 0
 
     def start(self, whole: int, part: int, dpr: float) -> int:
-        """Returns the pixels before the part, which stays inside the whole. Halves are rounded to even, as in imgproxy."""
+        """Returns the pixels before the part, which stays inside the whole.
+
+        Halves are rounded to even, as in imgproxy.
+        """
         free = whole - part
         shift = round(self.offset * (dpr if abs(self.offset) >= 1 else whole))
         match self.anchor:
@@ -70,7 +76,8 @@ class Axis:
 class Gravity:
     """Which part of a picture a crop keeps, or where the picture lies on a canvas.
 
-    `is_smart`: the pixels decide, and the axes don't count. `keeps_faces`: the faces among them do."""
+    `is_smart`: the pixels decide, and the axes don't count. `keeps_faces`: the faces among them do.
+    """
 
     x: Axis = Axis()
     y: Axis = Axis()
@@ -87,7 +94,8 @@ class Gravity:
 
     def before(self, degrees: int, mirror: bool, flip: bool) -> "Gravity":
         """Returns the same place in the picture as it was before it was rotated clockwise, and then mirrored and flipped."""
-        x, y = self.x.reversed() if mirror else self.x, self.y.reversed() if flip else self.y
+        x = self.x.reversed() if mirror else self.x
+        y = self.y.reversed() if flip else self.y
         for _ in range(degrees // 90):
             x, y = y, x.reversed()
         return Gravity(x, y, self.is_smart, self.keeps_faces)

@@ -1,4 +1,7 @@
-"""The options of imgproxy's `/info/`, and its response. Their names differ from those of a picture's options."""
+"""The options of imgproxy's `/info/`, and its response.
+
+Their names differ from those of a picture's options.
+"""
 
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -32,7 +35,10 @@ Compute = Callable[[Thumbnail], object]
 
 
 class Info(NamedTuple):
-    """The options of an `/info/` URL. `shared`: the options that mean the same as in a picture's URL."""
+    """The options of an `/info/` URL.
+
+    `shared`: the options that mean the same as in a picture's URL.
+    """
 
     description: Description
     shared: list[str]
@@ -40,8 +46,12 @@ class Info(NamedTuple):
 
 
 def read_info(options: list[str]) -> Info:
-    """Reads the options, each written as `name:argument…`. Raises InvalidParameter."""
-    parts, shared = {part: part != "pages" for part in _PARTS.values()}, []
+    """Reads the options, each written as `name:argument…`.
+
+    Raises InvalidParameter.
+    """
+    parts = {part: part != "pages" for part in _PARTS.values()}
+    shared = []
     ignored: list[str] = []
     lacking: list[str] = []
     of_pixels: dict[str, Compute | None] = {}
@@ -64,12 +74,17 @@ def read_info(options: list[str]) -> Info:
     wanted = frozenset(part for part, is_on in parts.items() if is_on)
     computed = {name: compute for name, compute in of_pixels.items() if compute}
     side = max((SIDE if name in ("blurhash", "average") else SIDE_FOR_COLOURS for name in computed), default=0)
-    description = Description(partial(_write, wanted, computed), needs_orientation="dimensions" in wanted, thumbnail_side=side)
+    description = Description(
+        partial(_write, wanted, computed), needs_orientation="dimensions" in wanted, thumbnail_side=side
+    )
     return Info(description, shared, tuple(dict.fromkeys(ignored)))
 
 
 def _read_compute(name: str, arguments: list[str]) -> Compute | None:
-    """Returns what computes a field, or None if the arguments turn it off. Raises ValueError."""
+    """Returns what computes a field, or None if the arguments turn it off.
+
+    Raises ValueError.
+    """
     first, second = padded(arguments, 2)
     if name == "palette":
         count = whole(first, 2, 256)
@@ -81,7 +96,9 @@ def _read_compute(name: str, arguments: list[str]) -> Compute | None:
         return None
     if name == "average":
         return lambda tiny: _channels(mean_of([pixel for pixel in tiny.pixels if pixel[3] or not flag(second or "1")]))
-    return lambda tiny: {kind: _channels(each) for kind, each in dominant_colours(tiny.pixels, builds_missing=flag(second)).items()}
+    return lambda tiny: {
+        kind: _channels(each) for kind, each in dominant_colours(tiny.pixels, builds_missing=flag(second)).items()
+    }
 
 
 def _channels(colour: tuple[int, ...]) -> dict[str, int]:

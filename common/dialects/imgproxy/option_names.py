@@ -1,4 +1,7 @@
-"""The names of imgproxy's options, those of its paid edition included. Each entry has the long name first, then the short ones."""
+"""The names of imgproxy's options, those of its paid edition included.
+
+Each entry has the long name first, then the short ones.
+"""
 
 
 def _by_alias(*entries: str) -> dict[str, str]:
@@ -6,15 +9,45 @@ def _by_alias(*entries: str) -> dict[str, str]:
 
 
 SUPPORTED = _by_alias(
-    *("resize rs", "size s", "resizing_type rt", "width w", "height h", "min-width mw", "min-height mh", "zoom z", "dpr"),
+    *(
+        "resize rs",
+        "size s",
+        "resizing_type rt",
+        "width w",
+        "height h",
+        "min-width mw",
+        "min-height mh",
+        "zoom z",
+        "dpr",
+    ),
     *("enlarge el", "extend ex", "extend_aspect_ratio extend_ar exar", "gravity g", "crop c", "trim t", "padding pd"),
     *("rotate rot", "flip fl", "background bg", "blur bl", "sharpen sh", "pixelate pix", "watermark wm"),
-    *("quality q", "format_quality fq", "max_bytes mb", "format f ext", "max_animation_frames maf", "max_result_dimension mrd"),
+    *(
+        "quality q",
+        "format_quality fq",
+        "max_bytes mb",
+        "format f ext",
+        "max_animation_frames maf",
+        "max_result_dimension mrd",
+    ),
     *("preset pr", "cachebuster cb", "expires exp", "filename fn", "return_attachment att"),
     *("auto_rotate ar", "adjust a", "brightness br", "contrast co", "saturation sa", "page pg"),
     *("monochrome mc", "duotone dt", "strip_color_profile scp", "blur_areas ba", "blur_detections bd"),
-    *("video_thumbnail_second vts", "watermark_url wmu", "watermark_text wmt", "watermark_size wms", "colorize col", "gradient gr"),
-    *("crop_aspect_ratio crop_ar car", "background_alpha bga", "disable_animation da", "autoquality aq", "fallback_image_url fiu"),
+    *(
+        "video_thumbnail_second vts",
+        "watermark_url wmu",
+        "watermark_text wmt",
+        "watermark_size wms",
+        "colorize col",
+        "gradient gr",
+    ),
+    *(
+        "crop_aspect_ratio crop_ar car",
+        "background_alpha bga",
+        "disable_animation da",
+        "autoquality aq",
+        "fallback_image_url fiu",
+    ),
 )
 # In an unsigned URL these do nothing, unless the source's `unsigned` has the name beside them.
 OPT_IN = {"auto_rotate": "auto-rotate", "brightness": "brightness", "contrast": "contrast", "saturation": "saturation"}

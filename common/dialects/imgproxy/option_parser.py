@@ -1,4 +1,7 @@
-"""Reads imgproxy's options and presets. A later option replaces the arguments that it gives."""
+"""Reads imgproxy's options and presets.
+
+A later option replaces the arguments that it gives.
+"""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import dropwhile, islice
@@ -34,26 +37,35 @@ def read_options(
     max_animation_frames: int = 1,
     left_out: Collection[str] = (),
 ) -> Options:
-    """Applies the preset `default`, then the segments, each `name:argument…`. Raises InvalidParameter.
+    """Applies the preset `default`, then the segments, each `name:argument…`.
+
+    Raises InvalidParameter.
 
     `unsigned`: the source's, if the URL has no signature. `max_animation_frames`: that option's default.
-    `left_out`: options that are ignored."""
+    `left_out`: options that are ignored.
+    """
     given = [_option(segment) for segment in segments[: MAX_OPTIONS + 1]]
     if "default" in presets:
         given.insert(0, ("preset", ["default"]))
     is_preset = any(name == "preset" for name, _ in given) and all(name in _BESIDE_PRESETS for name, _ in given)
-    skipped = [] if unsigned is None or is_preset else [name for name, step in names.OPT_IN.items() if step not in unsigned]
+    skipped = (
+        [] if unsigned is None or is_preset else [name for name, step in names.OPT_IN.items() if step not in unsigned]
+    )
     options = _applied(Options(max_animation_frames=max_animation_frames), given, presets, [*skipped, *left_out])
     if unsigned is not None and options.second:
         options.second = round(options.second, 1)
     of_presets = [option for _, option in _expanded([each for each in given if each[0] == "preset"], presets, ())]
     effects = *(name for each in options.pipelines for name in each.effects), *_overrides(options, given, of_presets)
     # After another preset, `default` could undo that one's size.
-    chosen = [*dropwhile("default".__eq__, (preset for name, arguments in given if name == "preset" for preset in arguments))]
+    chosen = [
+        *dropwhile("default".__eq__, (preset for name, arguments in given if name == "preset" for preset in arguments))
+    ]
     pages = [each for each in of_presets if each[0] == "page"]
     keeps_page = not pages or _applied(Options(), pages, presets, ()).page == options.page
     is_chosen = is_preset and keeps_page and bool(chosen) and "default" not in chosen
-    options.rights = Rights(is_preset, passes_presets_only=is_chosen, signed_only=() if is_preset else (*dict.fromkeys(effects),))
+    options.rights = Rights(
+        is_preset, passes_presets_only=is_chosen, signed_only=() if is_preset else (*dict.fromkeys(effects),)
+    )
     return options
 
 
@@ -66,9 +78,12 @@ def _overrides(options: Options, given: Sequence[Option], of_presets: Sequence[O
 
 
 def read_presets(lines: Iterable[str]) -> Presets:
-    """Reads lines such as `thumb=rs:fill:100:100/q:70`, and skips empty lines and comments. Raises ValueError.
+    """Reads lines such as `thumb=rs:fill:100:100/q:70`, and skips empty lines and comments.
 
-    A preset may have options that this service lacks. Only the URLs that use it are refused."""
+    Raises ValueError.
+
+    A preset may have options that this service lacks. Only the URLs that use it are refused.
+    """
     presets: dict[str, list[Option]] = {}
     name = ""
     try:
@@ -77,7 +92,9 @@ def read_presets(lines: Iterable[str]) -> Presets:
             if not line.strip() or name.startswith("#"):
                 continue
             if not name or not all(":" in segment or segment == names.CHAIN for segment in text.split("/")):
-                raise ValueError(f"the preset {line.strip()!r} must be a name and options, as in thumb=rs:fill:100:100/q:70")
+                raise ValueError(
+                    f"the preset {line.strip()!r} must be a name and options, as in thumb=rs:fill:100:100/q:70"
+                )
             presets[name] = [_option(segment) for segment in text.split("/")]
         for name in presets:
             _applied(Options(), [("preset", [name])], presets, names.OPT_IN)
@@ -115,9 +132,13 @@ def _applied(options: Options, given: Sequence[Option], presets: Presets, skippe
 def _expanded(
     given: Sequence[Option], presets: Presets, within: tuple[str, ...], pipeline: int = 0
 ) -> Iterator[tuple[int, Option]]:
-    """Yields the options, and after each use of a preset those of the preset. A preset that includes itself is skipped there.
+    """Yields the options, and after each use of a preset those of the preset.
 
-    Each comes with the number of its pipeline. A preset's further pipelines merge with those that follow where it is used."""
+    A preset that includes itself is skipped there.
+
+    Each comes with the number of its pipeline. A preset's further pipelines merge with those that follow where it is
+    used.
+    """
     for name, arguments in given:
         pipeline += name == names.CHAIN
         if name == "adjust" and len(arguments) <= len(_ADJUSTED):

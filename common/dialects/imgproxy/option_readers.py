@@ -1,4 +1,7 @@
-"""Reads one option of imgproxy into `Options`. ValueError has the end of a sentence that begins with the option."""
+"""Reads one option of imgproxy into `Options`.
+
+ValueError has the end of a sentence that begins with the option.
+"""
 
 import re
 from collections.abc import Callable, Collection
@@ -9,7 +12,17 @@ from urllib.parse import unquote
 
 from common.dialects.imgproxy import option_names as names
 from common.dialects.imgproxy.gravity import ANCHORS, Axis, Gravity
-from common.dialects.imgproxy.option_syntax import LARGEST, OFF, colour, factor, flag, from_base64, number, padded, whole
+from common.dialects.imgproxy.option_syntax import (
+    LARGEST,
+    OFF,
+    colour,
+    factor,
+    flag,
+    from_base64,
+    number,
+    padded,
+    whole,
+)
 from common.dialects.imgproxy.options import Options
 from common.dialects.imgproxy.paid_options import READERS as PAID_READERS
 from common.dialects.imgproxy.paid_options import are_faces
@@ -23,7 +36,14 @@ _RESIZING_TYPES = ("fit", "fill", "fill-down", "force", "auto")
 _FORMATS = OUTPUTS | {"jpg": Format.JPEG}
 _LACKING_FORMATS = ("heic", "best", "mp4")
 _ONE = re.compile(r"1(\.0*)?|t|T|true|True|TRUE")
-_NEUTRAL = {"auto_rotate": _ONE, "brightness": OFF, "contrast": _ONE, "saturation": _ONE, "monochrome": OFF, "duotone": OFF}
+_NEUTRAL = {
+    "auto_rotate": _ONE,
+    "brightness": OFF,
+    "contrast": _ONE,
+    "saturation": _ONE,
+    "monochrome": OFF,
+    "duotone": OFF,
+}
 _NEUTRAL |= {"background_alpha": _ONE, "autoquality": re.compile("none|")}
 
 Reader = Callable[[Options, list[str]], None]
@@ -171,7 +191,10 @@ def _background(options: Options, arguments: list[str]) -> None:
 
 
 def _tones(name: str, options: Options, arguments: list[str]) -> None:
-    """Reads `monochrome` or `duotone`. With a wrong argument, the option is ignored."""
+    """Reads `monochrome` or `duotone`.
+
+    With a wrong argument, the option is ignored.
+    """
     _, earlier = getattr(options, name)
     try:
         intensity, *given = padded(arguments, 1 + len(earlier))

@@ -1,4 +1,7 @@
-"""Reads the arguments of imgproxy's options. ValueError from here has the end of a sentence that begins with the option."""
+"""Reads the arguments of imgproxy's options.
+
+ValueError from here has the end of a sentence that begins with the option.
+"""
 
 import base64
 import re
@@ -14,7 +17,10 @@ _NUMBER = re.compile(r"[+-]?([0-9]{1,30}(\.[0-9]{0,30})?|\.[0-9]{1,30})([eE][+-]
 
 
 def padded(arguments: list[str], maximum: int) -> list[str]:
-    """Returns exactly `maximum` arguments. Those that are left out are empty."""
+    """Returns exactly `maximum` arguments.
+
+    Those that are left out are empty.
+    """
     if len(arguments) > maximum:
         raise ValueError("takes one argument" if maximum == 1 else f"takes at most {maximum} arguments")
     return arguments + [""] * (maximum - len(arguments))

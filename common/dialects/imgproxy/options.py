@@ -10,9 +10,19 @@ from common.domain.steps import Overlay
 from common.formats import Format, Size
 
 # Smaller sigmas change nothing.
-LEAST_BLUR, LEAST_SHARPEN = 0.1, 0.5
+LEAST_BLUR = 0.1
+LEAST_SHARPEN = 0.5
 _OF_OUTPUT = (
-    *("auto_rotate", "background", "background_alpha", "format", "picks_best", "quality", "format_qualities", "max_bytes"),
+    *(
+        "auto_rotate",
+        "background",
+        "background_alpha",
+        "format",
+        "picks_best",
+        "quality",
+        "format_qualities",
+        "max_bytes",
+    ),
     *("auto_quality", "is_still", "keeps_gamut", "max_animation_frames", "page", "second", "expires_at", "filename"),
     *("is_attachment", "fallback"),
 )
@@ -20,12 +30,15 @@ _OF_OUTPUT = (
 
 @dataclass(slots=True, kw_only=True)
 class Options:
-    """Sides and gravities are those of the picture after it is rotated and flipped. A number that is 0 wasn't asked for.
+    """Sides and gravities are those of the picture after it is rotated and flipped.
 
-    `crop`: pixels, or below 1 fractions. `padding`: top, right, bottom, left. `lacking` and `ignored` have the names to report,
-    by the option that can take them back.
+    A number that is 0 wasn't asked for.
 
-    These are the options of a URL's last pipeline, and of its output. `earlier` has those of the pipelines before it."""
+    `crop`: pixels, or below 1 fractions. `padding`: top, right, bottom, left. `lacking` and `ignored` have the names to
+    report, by the option that can take them back.
+
+    These are the options of a URL's last pipeline, and of its output. `earlier` has those of the pipelines before it.
+    """
 
     resizing_type: str = "fit"
     width: int = 0

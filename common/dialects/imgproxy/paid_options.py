@@ -1,7 +1,7 @@
 """Reads options of imgproxy's paid edition that hide a part of the picture, colour it, or lighten its file.
 
-They follow its documentation, and weren't compared with its pictures. ValueError has the end of a sentence that begins with the
-option.
+They follow its documentation, and weren't compared with its pictures. ValueError has the end of a sentence that begins
+with the option.
 """
 
 from collections.abc import Callable
@@ -20,8 +20,12 @@ def _blur_areas(options: Options, arguments: list[str]) -> None:
     if OFF.fullmatch(sigma) or not number(sigma):
         numbers = []
     elif not numbers or len(numbers) % 4 or len(numbers) > 4 * MAX_STEPS:
-        raise ValueError("takes a sigma, and the left, top, width and height of a few areas, as in ba:10:0.1:0.2:0.3:0.3")
-    options.hidden_areas = tuple(tuple(number(text, 0, 1) for text in numbers[at : at + 4]) for at in range(0, len(numbers), 4))
+        raise ValueError(
+            "takes a sigma, and the left, top, width and height of a few areas, as in ba:10:0.1:0.2:0.3:0.3"
+        )
+    options.hidden_areas = tuple(
+        tuple(number(text, 0, 1) for text in numbers[at : at + 4]) for at in range(0, len(numbers), 4)
+    )
 
 
 def _blur_detections(options: Options, arguments: list[str]) -> None:
@@ -33,7 +37,10 @@ def _blur_detections(options: Options, arguments: list[str]) -> None:
 
 
 def are_faces(classes: list[str]) -> bool:
-    """Whether the classes of objects mean faces. So do `all` and none, because imgproxy's own model finds only faces."""
+    """Whether the classes of objects mean faces.
+
+    So do `all` and none, because imgproxy's own model finds only faces.
+    """
     return {*classes} <= {"face", "all", ""}
 
 

@@ -24,18 +24,25 @@ _QUALITIES = {Format.WEBP: 79, Format.AVIF: 63, Format.JXL: 77}
 
 
 def processing_of(
-    options: Options, stamps: Sequence[Sequence[Step | PlacedText]], original: Original, *, usual_quality: int, picks_format: bool
+    options: Options,
+    stamps: Sequence[Sequence[Step | PlacedText]],
+    original: Original,
+    *,
+    usual_quality: int,
+    picks_format: bool,
 ) -> Processing:
     """Turns the pipelines of a URL into one processing for this original.
 
-    `stamps`: for each pipeline, the watermarks and texts that end it. `picks_format`: the gateway chooses the format for each
-    client. Raises InvalidProcessing if a side would be too long, or if there are too many steps."""
+    `stamps`: for each pipeline, the watermarks and texts that end it. `picks_format`: the gateway chooses the format
+    for each client. Raises InvalidProcessing if a side would be too long, or if there are too many steps.
+    """
     if options.format is Format.ICO:
         # imgproxy shrinks a picture that is too large for an icon.
         longest = Format.ICO.max_side
         options = replace(options, max_result_dimension=min(options.max_result_dimension or longest, longest))
     steps: list[str] = []
-    picture, is_trimmed = original, False
+    picture = original
+    is_trimmed = False
     for pipeline, following, stamp in zip(options.pipelines, (*options.pipelines[1:], options), stamps, strict=True):
         if steps:
             picture = replace(original, size=_size_after(steps, original), focus=None)
@@ -89,7 +96,9 @@ def ignored_with_trim(options: Options) -> list[Note]:
     gravities = options.gravity or Gravity(), options.extend_gravity, options.aspect_gravity
     is_trimmed = any(each.trim is not None for each in options.pipelines)
     return (
-        [IgnoredUse("trim", condition=" with offsets")] if is_trimmed and any(gravity.is_shifted for gravity in gravities) else []
+        [IgnoredUse("trim", condition=" with offsets")]
+        if is_trimmed and any(gravity.is_shifted for gravity in gravities)
+        else []
     )
 
 
@@ -105,9 +114,15 @@ def _redactions(options: Options, size: Size) -> list[str]:
 def _steps(options: Options, original: Original) -> list[str]:
     layout = layout_of(options, original.size)
     cropped, scaled, shown = map(options.turned, (layout.cropped, layout.scaled, layout.shown))
-    gravity, own_focus = options.gravity or Gravity(), _own_focus(options, original)
+    gravity = options.gravity or Gravity()
+    own_focus = _own_focus(options, original)
     steps = _cut(original.size, cropped, options.unturned(options.crop_gravity or gravity), 1)
-    if shown != scaled and scaled != cropped and layout.keeps_shape and (shown[0] == scaled[0] or shown[1] == scaled[1]):
+    if (
+        shown != scaled
+        and scaled != cropped
+        and layout.keeps_shape
+        and (shown[0] == scaled[0] or shown[1] == scaled[1])
+    ):
         # One step, so that the part which is cut off isn't scaled first.
         focus = own_focus or options.unturned(_without_offsets(gravity, layout))
         steps += [f"resize:{_size(shown)}:fill:{_position(focus)}", *_turns(options)]
@@ -121,10 +136,17 @@ def _steps(options: Options, original: Original) -> list[str]:
 
 
 def _steps_of_any_size(options: Options) -> list[str]:
-    """For a pipeline with or after a trim. The steps are imgproxy's if what is left needn't be enlarged, or may be."""
+    """For a pipeline with or after a trim.
+
+    The steps are imgproxy's if what is left needn't be enlarged, or may be.
+    """
     width, height = box = box_of(options, options.dpr)
     further = options.trim_colour, "equal-x" * options.trim_equal_x, "equal-y" * options.trim_equal_y
-    steps = [] if options.trim is None else [":".join((f"trim:{min(255, max(0, options.trim)):.3f}", *filter(None, further)))]
+    steps = (
+        []
+        if options.trim is None
+        else [":".join((f"trim:{min(255, max(0, options.trim)):.3f}", *filter(None, further)))]
+    )
     steps += _turns(options)
     down = "" if options.enlarge else ":down"
     if width and height:
@@ -135,7 +157,9 @@ def _steps_of_any_size(options: Options) -> list[str]:
         steps.append(f"resize:{width or f'x{height}'}{down}")
     steps += _filters(options)
     if width and height and (options.extend or (options.extend_aspect_ratio and options.resizing_type == "fit")):
-        steps.append(f"pad:{_size(box)}:{_position(options.extend_gravity if options.extend else options.aspect_gravity)}")
+        steps.append(
+            f"pad:{_size(box)}:{_position(options.extend_gravity if options.extend else options.aspect_gravity)}"
+        )
     return [*steps, *_margin(padding_of(options, options.dpr))]
 
 
@@ -202,9 +226,13 @@ def _output(options: Options, original: Original, usual_quality: int, picks_form
     # A format without transparency gets the opaque colour.
     is_translucent = options.background and options.background_alpha < 1 and kind.traits.has_alpha
     quality = (
-        options.quality or options.auto_quality[1] or options.format_qualities.get(kind) or _QUALITIES.get(kind, usual_quality)
+        options.quality
+        or options.auto_quality[1]
+        or options.format_qualities.get(kind)
+        or _QUALITIES.get(kind, usual_quality)
     )
-    # For a client that names none of these, the gateway looks into the file, and chooses between JPEG and PNG as imgproxy does.
+    # For a client that names none of these, the gateway looks into the file, and chooses between JPEG and PNG as
+    # imgproxy does.
     is_left_open = picks_format and original.kind in (Format.WEBP, Format.AVIF, Format.JXL) and kind is Format.PNG
     is_usual = kind is original.kind or is_left_open or (original.kind.is_drawn and kind is Format.PNG)
     used = {
@@ -222,14 +250,19 @@ def _output(options: Options, original: Original, usual_quality: int, picks_form
 
 
 def _usual_format(options: Options, original: Original, moves: bool) -> Format:
-    """imgproxy takes the first of JPEG, PNG and GIF that loses nothing. A TIFF's header doesn't tell us whether it is opaque."""
+    """imgproxy takes the first of JPEG, PNG and GIF that loses nothing.
+
+    A TIFF's header doesn't tell us whether it is opaque.
+    """
     if original.kind in _UNCHANGED_FORMATS:
         return original.kind
     if moves:
         return Format.GIF
     is_opaque = original.is_photo or original.kind is Format.BMP or original.kind.traits.default_output is Format.JPEG
     may_be_transparent = any(each.extend or any(each.padding) for each in options.pipelines) or not is_opaque
-    return Format.PNG if may_be_transparent and not (options.background and options.background_alpha == 1) else Format.JPEG
+    return (
+        Format.PNG if may_be_transparent and not (options.background and options.background_alpha == 1) else Format.JPEG
+    )
 
 
 def _size(size: Size) -> str:

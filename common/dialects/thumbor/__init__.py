@@ -1,4 +1,6 @@
-"""Reads thumbor's URLs: the signature, and the path after it. docs/reference/thumbor.md lists what is supported.
+"""Reads thumbor's URLs: the signature, and the path after it.
+
+docs/reference/thumbor.md lists what is supported.
 
 filters.py reads the filters, and steps.py turns both into steps for a picture.
 """
@@ -49,7 +51,10 @@ _ENCODED_SEPARATOR = re.compile("%(?:3A|2[89C])", re.IGNORECASE)
 
 @dataclass(frozen=True, slots=True)
 class Config:
-    """`key`: thumbor's SECURITY_KEY. Without it, no signature is valid."""
+    """`key`: thumbor's SECURITY_KEY.
+
+    Without it, no signature is valid.
+    """
 
     key: bytes | None = field(default=None, repr=False)
     auto_webp: bool = False
@@ -58,21 +63,30 @@ class Config:
 def is_signed(config: Config, signature: str, path: str) -> bool:
     """Whether the signature, in which `=` may be encoded, is that of the path as it was sent.
 
-    It may also be that of the path before a browser encoded it. Encoded separators stay, because they change what a path means."""
+    It may also be that of the path before a browser encoded it. Encoded separators stay, because they change what a
+    path means.
+    """
     if not config.key or len(signature) > 100 or len(path) > LONGEST_PATH:
         return False
-    given, sent = unquote(signature).encode(errors="surrogatepass"), path.encode(errors="surrogatepass")
+    given = unquote(signature).encode(errors="surrogatepass")
+    sent = path.encode(errors="surrogatepass")
     written = _ENCODED_BY_BROWSERS.sub(lambda code: bytes([int(code[1], 16)]), sent)
-    return any(hmac.compare_digest(given, urlsafe_b64encode(hmac.digest(config.key, text, "sha1"))) for text in {sent, written})
+    return any(
+        hmac.compare_digest(given, urlsafe_b64encode(hmac.digest(config.key, text, "sha1"))) for text in {sent, written}
+    )
 
 
 def parse(path: str, config: Config) -> UrlOptions:
-    """Reads the path that follows the signature and its slash. Raises InvalidParameter."""
+    """Reads the path that follows the signature and its slash.
+
+    Raises InvalidParameter.
+    """
     if len(path) > LONGEST_PATH:
         raise InvalidParameter("path", f"may have {LONGEST_PATH} characters")
     if not (parts := _PATH.fullmatch(_restored(path))):
         raise InvalidParameter("path", "must end with the picture's address, as in 300x200/example.com/cat.jpg")
-    layout, filters = _layout(parts), read_filters(unquote(parts["filters"] or ""))
+    layout = _layout(parts)
+    filters = read_filters(unquote(parts["filters"] or ""))
     trimmed_meta = parts["meta"] and parts["trim"] and "trim with meta"
     if refused := [*filter(None, (parts["debug"], trimmed_meta)), *filters.refused, *beyond_trim(layout, filters)]:
         raise UnsupportedOptions([*dict.fromkeys(refused)])
@@ -91,7 +105,10 @@ def parse(path: str, config: Config) -> UrlOptions:
 
 
 def _restored(path: str) -> str:
-    """Decodes the separators within options, as in `filters%3Aformat%28webp%29`. Slashes stay encoded."""
+    """Decodes the separators within options, as in `filters%3Aformat%28webp%29`.
+
+    Slashes stay encoded.
+    """
     return _ENCODED_OPTION.sub(lambda option: _ENCODED_SEPARATOR.sub(lambda code: unquote(code[0]), option[0]), path)
 
 
@@ -120,7 +137,10 @@ def _side(text: str | None) -> Side:
 
 
 def _address(text: str) -> str:
-    """thumbor decodes an address once. If escapes remain, the whole URL had been encoded, and they belong to it."""
+    """thumbor decodes an address once.
+
+    If escapes remain, the whole URL had been encoded, and they belong to it.
+    """
     try:
         decoded = unquote(text, errors="strict")
         address = quote(decoded, safe="~@#$&()*!+=:;,?/'[]" + ("" if unquote(decoded) == decoded else "%"))

@@ -1,4 +1,7 @@
-"""Reads the filters in a thumbor URL. As in thumbor, a filter whose arguments don't fit does nothing."""
+"""Reads the filters in a thumbor URL.
+
+As in thumbor, a filter whose arguments don't fit does nothing.
+"""
 
 import math
 import re
@@ -24,8 +27,11 @@ Colour = tuple[int, int, int]
 _DRAWING = frozenset({"frame", "label", "text", "image"})
 # The service lacks these, which makes no difference if all their arguments are 0.
 _NEUTRAL_AT_ZERO = frozenset({"rgb", "noise"})
-_WHOLE, _SIGNED, _DECIMAL = r"([0-9]+)", r"(-?[0-9]+)", r"(-?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+))"
-_BOOLEAN, _WORD = r"([Tt]rue|[Ff]alse|1|0)", r"(\w+)"
+_WHOLE = r"([0-9]+)"
+_SIGNED = r"(-?[0-9]+)"
+_DECIMAL = r"(-?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+))"
+_BOOLEAN = r"([Tt]rue|[Ff]alse|1|0)"
+_WORD = r"(\w+)"
 _YES = "true", "True", "1"
 _ARGUMENTS = {
     name: re.compile(pattern)
@@ -44,15 +50,20 @@ _ARGUMENTS = {
     }.items()
 }
 _FORMATS = frozenset({"jpeg", "jpg", "png", "gif", "webp", "avif"})
-_PLACE, _RATIO = "(-?[0-9]{1,9}p?|center|repeat)", "(?:,(?:(100|[0-9]{1,2})|none))?"
+_PLACE = "(-?[0-9]{1,9}p?|center|repeat)"
+_RATIO = "(?:,(?:(100|[0-9]{1,2})|none))?"
 _MARK = re.compile(f"('[^']+'|[^,]+),{_PLACE},{_PLACE},([0-9]{{1,9}}){_RATIO}{_RATIO}")
 MERGED_SLASHES = re.compile(r"\A(https?:/)(?!/)", re.IGNORECASE)
 
 
 class Effect(NamedTuple):
-    """A filter that works on the resized picture. `amount` is in the unit of the step that does it.
+    """A filter that works on the resized picture.
 
-    `colour`: of what it adds, or None for transparent. `covers`: the colour also goes under the picture's transparent parts."""
+    `amount` is in the unit of the step that does it.
+
+    `colour`: of what it adds, or None for transparent. `covers`: the colour also goes under the picture's transparent
+    parts.
+    """
 
     name: str
     amount: float = 0
@@ -63,7 +74,10 @@ class Effect(NamedTuple):
 
 @dataclass(slots=True)
 class Filters:
-    """`effects` are in the URL's order. `switches`: the other filters without arguments. `focal`: areas of the original."""
+    """`effects` are in the URL's order.
+
+    `switches`: the other filters without arguments. `focal`: areas of the original.
+    """
 
     effects: list[Effect] = field(default_factory=list)
     switches: set[str] = field(default_factory=set)
@@ -88,7 +102,10 @@ def _between(minimum: float, number: float, maximum: float) -> float:
 
 
 def read_filters(text: str) -> Filters:
-    """Reads the decoded text after `filters:`. Raises InvalidParameter."""
+    """Reads the decoded text after `filters:`.
+
+    Raises InvalidParameter.
+    """
     calls = text.removesuffix(")").split("):") if text else []
     if len(calls) > MAX_FILTERS:
         raise InvalidParameter("filters", f"there may be {MAX_FILTERS} at most")
@@ -103,7 +120,9 @@ def read_filters(text: str) -> Filters:
             continue
         elif name not in _ARGUMENTS:
             filters.ignored.append(name[:40] or "()")
-        elif given := _ARGUMENTS[name].fullmatch(",".join(part.strip() for part in arguments.partition(")")[0].split(","))):
+        elif given := _ARGUMENTS[name].fullmatch(
+            ",".join(part.strip() for part in arguments.partition(")")[0].split(","))
+        ):
             _add(filters, name, given.groups(""))
     if len({effect.colour for effect in filters.effects if effect.name in ("fill", "round_corner")}) > 1:
         filters.ignored.append("a second colour")
@@ -133,7 +152,9 @@ def _add(filters: Filters, name: str, arguments: tuple[str, ...]) -> None:
             if down and whole(down) != whole(across):
                 filters.ignored.append(IgnoredUse("round_corner", "(a|b)"))
             levels = whole(red) % 256, whole(green) % 256, whole(blue) % 256
-            filters.effects.append(Effect(name, min(whole(across), whole(down or across)), None if transparent in _YES else levels))
+            filters.effects.append(
+                Effect(name, min(whole(across), whole(down or across)), None if transparent in _YES else levels)
+            )
         case "grayscale" | "upscale", []:
             filters.effects.append(Effect(name))
         case _, []:
@@ -186,10 +207,14 @@ def _colour(name: str, text: str) -> Colour | None:
 
 
 def _read_mark(arguments: str) -> Mark:
-    """Reads the decoded `ADDRESS,X,Y,ALPHA[,WIDTH[,HEIGHT]]`. Raises InvalidParameter where thumbor would leave the mark out."""
+    """Reads the decoded `ADDRESS,X,Y,ALPHA[,WIDTH[,HEIGHT]]`.
+
+    Raises InvalidParameter where thumbor would leave the mark out.
+    """
     if not (given := _MARK.fullmatch(",".join(part.strip() for part in arguments.split(",")))):
         raise InvalidParameter(
-            "watermark", "takes an address, x, y, a transparency and up to two percentages, as in watermark(logo.png,-10,-10,50,20)"
+            "watermark",
+            "takes an address, x, y, a transparency and up to two percentages, as in watermark(logo.png,-10,-10,50,20)",
         )
     address, x, y, transparency, width, height = given.groups("0")
     return Mark(

@@ -10,22 +10,33 @@ from common.formats import Size
 
 
 def write_meta(layout: Layout, filters: Filters, address: str, facts: Facts) -> Json:
-    """Returns thumbor's JSON for `meta`. Raises InvalidProcessing."""
+    """Returns thumbor's JSON for `meta`.
+
+    Raises InvalidProcessing.
+    """
     area, size, position = geometry_of(layout, filters, Original(facts.kind, facts.size, facts.frames, facts.focus))
     current = area[2] - area[0], area[3] - area[1]
     operations = [_crop(*area)] if current != facts.size else []
     if position and round(current[0] / current[1], 2) != round(size[0] / size[1], 2):
         width, height = _largest(size, current)
-        left, top = _start(position[0], width, current[0]), _start(position[1], height, current[1])
+        left = _start(position[0], width, current[0])
+        top = _start(position[1], height, current[1])
         operations.append(_crop(left, top, left + width, top + height))
         current = width, height
     if current != size or layout.is_full:
         operations.append({"type": "resize", "width": size[0], "height": size[1]})
     operations += [
-        {"type": name} for name, is_on in (("flip_horizontally", layout.mirrors), ("flip_vertically", layout.flips)) if is_on
+        {"type": name}
+        for name, is_on in (("flip_horizontally", layout.mirrors), ("flip_vertically", layout.flips))
+        if is_on
     ]
     # thumbor encodes all of an address but its slashes, also a port's colon.
-    source = {"url": quote(unquote(address)), "width": facts.size[0], "height": facts.size[1], "frameCount": facts.frames}
+    source = {
+        "url": quote(unquote(address)),
+        "width": facts.size[0],
+        "height": facts.size[1],
+        "frameCount": facts.frames,
+    }
     target = dict(zip(("width", "height"), facts.result_size(), strict=True))
     return {"thumbor": {"source": source, "operations": operations, "target": target}}
 

@@ -22,7 +22,10 @@ Side = int | Literal["orig"]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Layout:
-    """What the path says before its filters. `trim`: the tolerance. `alignment`: fractions of the width and the height."""
+    """What the path says before its filters.
+
+    `trim`: the tolerance. `alignment`: fractions of the width and the height.
+    """
 
     trim: int | None
     area: Box
@@ -39,9 +42,13 @@ class Layout:
 
 @dataclass(slots=True)
 class _Plan:
-    """The steps so far, and the `size` after them. While the picture `is_trimmed`, its size is unknown, and this is a guess.
+    """The steps so far, and the `size` after them.
 
-    `box`: what `fill` and `upscale` aim at; a side may be 0. `background`: the colour of all that is transparent in the end."""
+    While the picture `is_trimmed`, its size is unknown, and this is a guess.
+
+    `box`: what `fill` and `upscale` aim at; a side may be 0. `background`: the colour of all that is transparent in the
+    end.
+    """
 
     size: Size
     is_trimmed: bool
@@ -68,7 +75,10 @@ class _Plan:
 
 
 def beyond_trim(layout: Layout, filters: Filters) -> list[str]:
-    """Names the options that depend on the size that a trim leaves. Only the worker learns that size."""
+    """Names the options that depend on the size that a trim leaves.
+
+    Only the worker learns that size.
+    """
     if layout.trim is None:
         return []
     names = [effect.name for effect in filters.effects]
@@ -83,7 +93,9 @@ def beyond_trim(layout: Layout, filters: Filters) -> list[str]:
         "proportion": is_open and "proportion" in names,
         "focal": bool(filters.focal) and not layout.fits and all(sides),
         "fill and one side": "fill" in names and layout.fits and any(sides) and not all(sides),
-        "rotate and fill or upscale": is_turned and any(sides) and bool({"fill", "upscale"} & {*names[names.index("rotate") :]}),
+        "rotate and fill or upscale": is_turned
+        and any(sides)
+        and bool({"fill", "upscale"} & {*names[names.index("rotate") :]}),
     }
     return [f"trim with {name}" for name, applies in needs.items() if applies]
 
@@ -97,13 +109,17 @@ def processing_for(layout: Layout, filters: Filters, original: Original) -> Proc
     if layout.trim is not None:
         # thumbor measures the distance across all three channels, and `trim` in each.
         plan.add(f"trim:{min(255, int(layout.trim / math.sqrt(3)))}")
-    plan.box = _box(layout, plan, original.size if "no_upscale" in filters.switches and not original.kind.is_drawn else None)
+    plan.box = _box(
+        layout, plan, original.size if "no_upscale" in filters.switches and not original.kind.is_drawn else None
+    )
     if layout.fits and plan.is_trimmed:
         _fit_trimmed(plan, layout)
     elif layout.fits:
         _fit(plan, layout, enlarges=original.kind.is_drawn)
     else:
-        _cover(plan, "stretch" if "stretch" in filters.switches else f"fill:{_position(layout, filters, original, area)}")
+        _cover(
+            plan, "stretch" if "stretch" in filters.switches else f"fill:{_position(layout, filters, original, area)}"
+        )
     plan.steps += ["mirror"] * layout.mirrors + ["flip"] * layout.flips
     for effect in filters.effects:
         _apply(plan, effect)
@@ -113,10 +129,13 @@ def processing_for(layout: Layout, filters: Filters, original: Original) -> Proc
 def geometry_of(layout: Layout, filters: Filters, original: Original) -> tuple[Box, Size, tuple[float, float] | None]:
     """Returns the manual crop, the size before the filters, and the point that a crop to that size keeps, if there is such a crop.
 
-    It is for a layout without a trim. Only a worker finds what `smart` keeps, so that counts as the centre."""
+    It is for a layout without a trim. Only a worker finds what `smart` keeps, so that counts as the centre.
+    """
     area = _area(layout.area, original.size)
     plan = _Plan((area[2] - area[0], area[3] - area[1]), is_trimmed=False)
-    plan.box = _box(layout, plan, original.size if "no_upscale" in filters.switches and not original.kind.is_drawn else None)
+    plan.box = _box(
+        layout, plan, original.size if "no_upscale" in filters.switches and not original.kind.is_drawn else None
+    )
     if layout.fits:
         _fit(plan, layout, enlarges=original.kind.is_drawn)
         return area, plan.size, None
@@ -125,15 +144,22 @@ def geometry_of(layout: Layout, filters: Filters, original: Original) -> tuple[B
 
 
 def _area(asked: Box, size: Size) -> Box:
-    """Returns the part of a manual crop that lies in the picture. If there is none, thumbor doesn't crop."""
-    left, top, right, bottom = asked[0], asked[1], min(asked[2], size[0]), min(asked[3], size[1])
+    """Returns the part of a manual crop that lies in the picture.
+
+    If there is none, thumbor doesn't crop.
+    """
+    left = asked[0]
+    top = asked[1]
+    right = min(asked[2], size[0])
+    bottom = min(asked[3], size[1])
     return (left, top, right, bottom) if left < right and top < bottom else (0, 0, *size)
 
 
 def _box(layout: Layout, plan: _Plan, maximum: Size | None) -> Size:
     """`no_upscale` holds each side to that of the original, `maximum`, whatever is cropped."""
     own = (0, 0) if plan.is_trimmed else plan.size
-    width, height = own[0] if layout.width == "orig" else layout.width, own[1] if layout.height == "orig" else layout.height
+    width = own[0] if layout.width == "orig" else layout.width
+    height = own[1] if layout.height == "orig" else layout.height
     return (min(width, maximum[0]), min(height, maximum[1])) if maximum else (width, height)
 
 
@@ -180,12 +206,20 @@ def _fit_trimmed(plan: _Plan, layout: Layout) -> None:
 
 def _position(layout: Layout, filters: Filters, original: Original, area: Box) -> str:
     """Returns what a crop to the box keeps: focal areas, or else what `smart` finds, the alignment, or the image's own focus."""
-    weighted = [((box[0] + box[2]) // 2, (box[1] + box[3]) // 2, (box[2] - box[0]) * (box[3] - box[1])) for box in filters.focal]
-    own = [(int(original.focus[0] * original.size[0]), int(original.focus[1] * original.size[1]), 1)] if original.focus else []
+    weighted = [
+        ((box[0] + box[2]) // 2, (box[1] + box[3]) // 2, (box[2] - box[0]) * (box[3] - box[1])) for box in filters.focal
+    ]
+    own = (
+        [(int(original.focus[0] * original.size[0]), int(original.focus[1] * original.size[1]), 1)]
+        if original.focus
+        else []
+    )
     is_cropped = area != (0, 0, *original.size)
     for points in weighted, own if layout.is_smart or not layout.alignment else []:
         if inside := [
-            (x, y, weight) for x, y, weight in points if not is_cropped or (area[0] <= x <= area[2] and area[1] <= y <= area[3])
+            (x, y, weight)
+            for x, y, weight in points
+            if not is_cropped or (area[0] <= x <= area[2] and area[1] <= y <= area[3])
         ]:
             total = sum(weight for _, _, weight in inside)
             across = (sum(x * weight for x, _, weight in inside) / total - area[0]) / (area[2] - area[0])
@@ -229,12 +263,16 @@ def _upscale(plan: _Plan) -> None:
 
 
 def _fill(plan: _Plan) -> bool:
-    """Puts the picture in the middle of the box, and cuts off what stands out. Returns whether that may add to the picture."""
+    """Puts the picture in the middle of the box, and cuts off what stands out.
+
+    Returns whether that may add to the picture.
+    """
     if plan.is_trimmed and not all(plan.box):
         return False
     (across, down), width, height = plan.size, plan.box[0] or plan.size[0], plan.box[1] or plan.size[1]
     if across > width or down > height:
-        left, top = max(0, -((width - across) // 2)), max(0, -((height - down) // 2))
+        left = max(0, -((width - across) // 2))
+        top = max(0, -((height - down) // 2))
         plan.add(f"crop:{min(across, width)}x{min(down, height)}+{left}+{top}")
     if adds := plan.is_trimmed or plan.size != (width, height):
         plan.add(f"pad:{width}x{height}")
@@ -242,8 +280,12 @@ def _fill(plan: _Plan) -> bool:
 
 
 def _recoloured(colour: Colour, effect: Effect) -> Colour:
-    """Returns a colour after a later filter. `background` comes after all steps, so they don't change it."""
-    gray, factor = 0.299 * colour[0] + 0.587 * colour[1] + 0.114 * colour[2], 1 + effect.amount / 100
+    """Returns a colour after a later filter.
+
+    `background` comes after all steps, so they don't change it.
+    """
+    gray = 0.299 * colour[0] + 0.587 * colour[1] + 0.114 * colour[2]
+    factor = 1 + effect.amount / 100
 
     def level(before: int) -> int:
         after = {

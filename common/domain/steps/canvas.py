@@ -22,8 +22,10 @@ from common.formats import Size
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pad(Step):
-    """Puts the picture on a transparent canvas of `width` × `height` pixels. `position`: the fractions of the free space that lie
-    left of the picture and above it."""
+    """Puts the picture on a transparent canvas of `width` × `height` pixels.
+
+    `position`: the fractions of the free space that lie left of the picture and above it.
+    """
 
     name = "pad"
     examples = "pad:2200x1700", "pad:2200x1700:top-left"
@@ -37,8 +39,12 @@ class Pad(Step):
     def parse(cls, arguments: list[str]) -> Self:
         width, height = read_box(arguments[0] if arguments else "")
         if not (width and height) or len(arguments) > 2:
-            raise InvalidProcessing("takes a size in pixels, WIDTHxHEIGHT, and a position may follow, as in pad:800x600:top.")
-        return cls(width=width, height=height, position=read_position(arguments[1], "the size") if arguments[1:] else CENTER)
+            raise InvalidProcessing(
+                "takes a size in pixels, WIDTHxHEIGHT, and a position may follow, as in pad:800x600:top."
+            )
+        return cls(
+            width=width, height=height, position=read_position(arguments[1], "the size") if arguments[1:] else CENTER
+        )
 
     @property
     def canonical(self) -> str:
@@ -100,7 +106,10 @@ class Margin(Step):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Corners(Step):
-    """Rounds the corners. `radii`: in pixels, clockwise from the top left."""
+    """Rounds the corners.
+
+    `radii`: in pixels, clockwise from the top left.
+    """
 
     name = "corners"
     examples = "corners:20", "corners:9999:0:9000:1"
@@ -127,7 +136,10 @@ class Corners(Step):
         return any(self.radii)
 
     def radii_on(self, size: Size) -> list[int]:
-        """Returns the radii on a picture of that size. As in CSS, all shrink by one factor if two on a side would overlap."""
+        """Returns the radii on a picture of that size.
+
+        As in CSS, all shrink by one factor if two on a side would overlap.
+        """
         on_sides = zip(size * 2, self.radii, (*self.radii[1:], self.radii[0]), strict=True)
         scale = min(Fraction(side, max(side, first + second)) for side, first, second in on_sides)
         return [int(radius * scale) for radius in self.radii]

@@ -56,7 +56,10 @@ class Sharpen(Filter):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pixelate(Step):
-    """Gives each block of `side` × `side` pixels its mean colour. The first block is at the top left."""
+    """Gives each block of `side` × `side` pixels its mean colour.
+
+    The first block is at the top left.
+    """
 
     name = "pixelate"
     examples = "pixelate:2", "pixelate:1000"

@@ -29,8 +29,7 @@ DEFAULT_ZOOM = Decimal(2)
 
 
 class Fit(StrEnum):
-    """How a picture fits into a box: `fit` keeps all of it inside the box, `fill` covers the box and cuts off the rest, and
-    `stretch` changes the aspect ratio."""
+    """How a picture fits into a box: `fit` keeps all of it inside the box, `fill` covers the box and cuts off the rest, and `stretch` changes the aspect ratio."""
 
     FIT = "fit"
     FILL = "fill"
@@ -39,10 +38,13 @@ class Fit(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Resize(Step):
-    """Resizes to `width`, to `height`, or into a box of both. A side that isn't given follows from the aspect ratio. With `down`,
-    pictures are never enlarged. `focus`: what stays as near to the middle as possible when `fill` cuts something off. It is
-    None where the worker finds it in the pixels: for `fill:auto`, for `fill:faces`, which `keeps_faces`, and for `fill:face`,
-    which has a `zoom`: how many times the face's side the crop's shorter side is."""
+    """Resizes to `width`, to `height`, or into a box of both.
+
+    A side that isn't given follows from the aspect ratio. With `down`, pictures are never enlarged. `focus`: what stays
+    as near to the middle as possible when `fill` cuts something off. It is None where the worker finds it in the
+    pixels: for `fill:auto`, for `fill:faces`, which `keeps_faces`, and for `fill:face`, which has a `zoom`: how many
+    times the face's side the crop's shorter side is.
+    """
 
     name = "resize"
     examples = "resize:50", "resize:7x5:fill", "resize:5x7:fill:auto", "resize:3000"
@@ -68,7 +70,9 @@ class Resize(Step):
         down = options[-1:] == ["down"]
         modes = options[:-1] if down else options
         if modes and not (width and height):
-            raise InvalidProcessing(f"{modes[0]!r} does not go with one side; after it may come only down, as in resize:800:down.")
+            raise InvalidProcessing(
+                f"{modes[0]!r} does not go with one side; after it may come only down, as in resize:800:down."
+            )
         if modes[:2] == [Fit.FILL, "face"]:
             zoom = read_decimal(":".join(modes[2:]), "after face a zoom", "1", "10") if modes[2:] else DEFAULT_ZOOM
             return cls(width=width, height=height, fit=Fit.FILL, focus=None, zoom=zoom, down=down)
@@ -98,10 +102,14 @@ class Resize(Step):
         return self.keeps_faces or self.zoom is not None
 
     def without_faces(self) -> Self:
-        """Returns `fill:auto` in place of `fill:face` or `fill:faces`. Any other resize stays."""
+        """Returns `fill:auto` in place of `fill:face` or `fill:faces`.
+
+        Any other resize stays.
+        """
         return replace(self, zoom=None, keeps_faces=False)
 
-    @lru_cache(maxsize=1024)  # noqa: B019 - it holds only small values. Fractions are slow, and each check of a URL asks again
+    # it holds only small values. Fractions are slow, and each check of a URL asks again
+    @lru_cache(maxsize=1024)  # noqa: B019
     def size_after(self, size: Size) -> Size:
         width, height = size
         if self.width is None or self.height is None:
@@ -111,12 +119,17 @@ class Resize(Step):
             return self.width or whole_pixels(width * scale), self.height or whole_pixels(height * scale)
         if self.fit is Fit.STRETCH:
             return (min(self.width, width), min(self.height, height)) if self.down else (self.width, self.height)
-        across, upward = Fraction(self.width, width), Fraction(self.height, height)
+        across = Fraction(self.width, width)
+        upward = Fraction(self.height, height)
         if self.fit is Fit.FIT:
             scale = min(across, upward)
             if self.down and scale >= 1:
                 return size
-            return (self.width, whole_pixels(height * scale)) if across <= upward else (whole_pixels(width * scale), self.height)
+            return (
+                (self.width, whole_pixels(height * scale))
+                if across <= upward
+                else (whole_pixels(width * scale), self.height)
+            )
         if self.down and max(across, upward) > 1:
             # The largest part of the picture that has the box's shape.
             part = 1 / max(across, upward)
@@ -147,7 +160,8 @@ class Crop(Step):
         if area is None:
             raise InvalidProcessing("takes an area in pixels, WIDTHxHEIGHT+X+Y, as in crop:400x300+10+20.")
         width, height, x, y = map(int, area.groups())
-        width, height = within(width, "the width", 1, MAX_KEPT_SIDE), within(height, "the height", 1, MAX_KEPT_SIDE)
+        width = within(width, "the width", 1, MAX_KEPT_SIDE)
+        height = within(height, "the height", 1, MAX_KEPT_SIDE)
         return cls(width=width, height=height, x=x, y=y)
 
     @property
@@ -164,9 +178,13 @@ class Crop(Step):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Trim(Filter):
-    """Cuts off a border of one colour. Only the worker finds the border, so limits apply to the untrimmed size.
+    """Cuts off a border of one colour.
 
-    `colour`: the border's, as RRGGBB; None for that of the top left corner. `equal_x`, `equal_y`: opposite sides lose the same."""
+    Only the worker finds the border, so limits apply to the untrimmed size.
+
+    `colour`: the border's, as RRGGBB; None for that of the top left corner. `equal_x`, `equal_y`: opposite sides lose
+    the same.
+    """
 
     name = "trim"
     takes = "a tolerance", "0", "255"
@@ -184,8 +202,12 @@ class Trim(Filter):
         amount = read_decimal(tolerance, *cls.takes)
         colours = [each.removeprefix("#") for each in others if each not in ("equal-x", "equal-y")]
         if len(colours) > 1 or not all(re.fullmatch("[0-9a-f]{6}", colour) for colour in colours):
-            raise InvalidProcessing("takes a tolerance; a colour, equal-x and equal-y may follow, as in trim:10:ffffff:equal-x.")
-        return cls(amount=amount, colour=next(iter(colours), None), equal_x="equal-x" in others, equal_y="equal-y" in others)
+            raise InvalidProcessing(
+                "takes a tolerance; a colour, equal-x and equal-y may follow, as in trim:10:ffffff:equal-x."
+            )
+        return cls(
+            amount=amount, colour=next(iter(colours), None), equal_x="equal-x" in others, equal_y="equal-y" in others
+        )
 
     @property
     def canonical(self) -> str:

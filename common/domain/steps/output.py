@@ -1,4 +1,7 @@
-"""The steps that describe the output, such as `format` and `quality`. Each sets a field of `Processing`."""
+"""The steps that describe the output, such as `format` and `quality`.
+
+Each sets a field of `Processing`.
+"""
 
 import re
 from collections.abc import Callable

@@ -11,7 +11,8 @@ from common.errors import InvalidProcessing
 
 # Degrees clockwise, by where the gradient becomes opaque.
 DIRECTIONS = {"down": 0, "left": 90, "up": 180, "right": 270}
-KEEP_ALPHA, UNDER = "keep-alpha", "under"
+KEEP_ALPHA = "keep-alpha"
+UNDER = "under"
 _ARGUMENTS = re.compile(
     rf"#?(?P<colour>[0-9a-f]{{6}})(?P<alpha>[0-9a-f]{{2}})?"
     rf"(:(?P<direction>{'|'.join(DIRECTIONS)}|[0-9]{{1,3}})(:(?P<start>[0-9.]+)(:(?P<stop>[0-9.]+))?)?)?"
@@ -25,12 +26,20 @@ _HOW = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Overlay(Step):
-    """`colour`: RRGGBBAA. With `degrees`, it fades in along that direction, between the fractions `start` and `stop`.
+    """`colour`: RRGGBBAA.
 
-    `blend`: KEEP_ALPHA leaves transparency as it is, and UNDER lays the colour behind the picture."""
+    With `degrees`, it fades in along that direction, between the fractions `start` and `stop`.
+
+    `blend`: KEEP_ALPHA leaves transparency as it is, and UNDER lays the colour behind the picture.
+    """
 
     name = "overlay"
-    examples = "overlay:00000080", "overlay:000000cc:down:0.5:1", "overlay:ff000080:45:keep-alpha", "overlay:ffffff80:under"
+    examples = (
+        "overlay:00000080",
+        "overlay:000000cc:down:0.5:1",
+        "overlay:ff000080:45:keep-alpha",
+        "overlay:ffffff80:under",
+    )
     cost = Cost(simd=20, stock=25)
 
     colour: str

@@ -12,7 +12,8 @@ from common.formats import Size
 # A mark isn't enlarged beyond this many pixels a side, unless the picture is larger.
 MAX_MARK_SIDE = 4096
 # If `spread` would make more copies than this, it makes at most _FEW along each side.
-_MANY, _FEW = 100, 6
+_MANY = 100
+_FEW = 6
 _NARROW_GAP = 10
 _LENGTH = re.compile(r"([+-]?[0-9]{1,5})|([+-]?[0-9]{1,3}(?:\.[0-9]{1,3})?)p")
 _USAGE = "after `at` come two places, a width, a height and an opacity, as in watermark:ID:at:end+10:start+5p:20p:0:1."
@@ -48,7 +49,10 @@ class Extent(NamedTuple):
 
 
 class Align(StrEnum):
-    """TILE repeats the mark outwards from the middle. SPREAD puts as many whole copies as fit from edge to edge."""
+    """TILE repeats the mark outwards from the middle.
+
+    SPREAD puts as many whole copies as fit from edge to edge.
+    """
 
     START = "start"
     MIDDLE = "middle"
@@ -58,7 +62,10 @@ class Align(StrEnum):
 
 
 class Place(NamedTuple):
-    """Along one side. `offset` leads away from an edge, or from the middle towards the end. For TILE, it is the gap."""
+    """Along one side.
+
+    `offset` leads away from an edge, or from the middle towards the end. For TILE, it is the gap.
+    """
 
     align: Align
     offset: Extent = Extent()
@@ -74,8 +81,12 @@ class Place(NamedTuple):
         return f"{self.align}{'+' * (self.offset.number >= 0)}{self.offset.canonical}"
 
     def starts(self, side: int, part: int, max_spread: int) -> range:
-        """Returns where each copy of the mark begins. That may be outside the picture."""
-        offset, free = self.offset.of(side), side - part
+        """Returns where each copy of the mark begins.
+
+        That may be outside the picture.
+        """
+        offset = self.offset.of(side)
+        free = side - part
         if self.align is Align.TILE:
             step = part + max(0, offset)
             return range(free // 2 % step - step, side, step)
@@ -88,7 +99,10 @@ class Place(NamedTuple):
 
 
 class Placement(NamedTuple):
-    """The mark is fitted into `width` and `height`, of which 0 is free. With `down`, or with neither side, it isn't enlarged."""
+    """The mark is fitted into `width` and `height`, of which 0 is free.
+
+    With `down`, or with neither side, it isn't enlarged.
+    """
 
     x: Place
     y: Place
@@ -119,6 +133,8 @@ class Placement(NamedTuple):
 
     def starts(self, size: Size, mark: Size) -> tuple[range, range]:
         """Returns the left edges and the top edges of the mark's copies."""
-        is_crowded = self.x.align is self.y.align is Align.SPREAD and (size[0] // mark[0]) * (size[1] // mark[1]) > _MANY
+        is_crowded = (
+            self.x.align is self.y.align is Align.SPREAD and (size[0] // mark[0]) * (size[1] // mark[1]) > _MANY
+        )
         max_spread = _FEW if is_crowded else MAX_SIDE
         return self.x.starts(size[0], mark[0], max_spread), self.y.starts(size[1], mark[1], max_spread)

@@ -1,4 +1,7 @@
-"""Makes a step of the service from what a plugin declares. common/runtime/plugins.py finds the plugins."""
+"""Makes a step of the service from what a plugin declares.
+
+common/runtime/plugins.py finds the plugins.
+"""
 
 import re
 from dataclasses import dataclass
@@ -19,7 +22,10 @@ _MAX_WORD = 32
 
 
 class PluginFailed(Exception):
-    """A mistake in a plugin. It says nothing about the picture or the request."""
+    """A mistake in a plugin.
+
+    It says nothing about the picture or the request.
+    """
 
     def __init__(self, step: str, summary: str) -> None:
         super().__init__(summary)
@@ -32,7 +38,8 @@ class PluginStep(Step):
 
     `declared`: the plugin's object. `package`: its package and version. `words`: all arguments in canonical form.
 
-    The canonical form has the defaults too, so a plugin that changes one doesn't change what a stored processing means."""
+    The canonical form has the defaults too, so a plugin that changes one doesn't change what a stored processing means.
+    """
 
     declared: ClassVar[interface.Step]
     package: ClassVar[str]
@@ -63,7 +70,10 @@ class PluginStep(Step):
         return {each.name: _value(each, word) for each, word in zip(self.declared.arguments, self.words, strict=True)}
 
     def size_after(self, size: Size) -> Size:
-        """Asks the plugin for the result's size. Raises InvalidProcessing, or PluginFailed if the plugin has a bug."""
+        """Asks the plugin for the result's size.
+
+        Raises InvalidProcessing, or PluginFailed if the plugin has a bug.
+        """
         try:
             width, height = map(index, self.declared.size(size, **self.values))
         except interface.Refused as error:
@@ -76,13 +86,19 @@ class PluginStep(Step):
 
     @classmethod
     def failure(cls, what: str) -> PluginFailed:
-        """Returns the error for a bug in this plugin. It names the step and the package."""
+        """Returns the error for a bug in this plugin.
+
+        It names the step and the package.
+        """
         return PluginFailed(cls.name, f"the step {cls.name} of {cls.package}: {what}")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AbsentStep(Step):
-    """A step that this program doesn't know, such as that of a plugin that isn't installed. It only finds stored pictures."""
+    """A step that this program doesn't know, such as that of a plugin that isn't installed.
+
+    It only finds stored pictures.
+    """
 
     name = "absent"
 
@@ -94,10 +110,15 @@ class AbsentStep(Step):
 
 
 def step_class(declared: interface.Step, package: str) -> type[PluginStep]:
-    """Returns the step that a plugin declares. Raises ValueError, which says what is wrong with the declaration."""
+    """Returns the step that a plugin declares.
+
+    Raises ValueError, which says what is wrong with the declaration.
+    """
     name, description, examples = (getattr(declared, each, None) for each in ("name", "description", "examples"))
     if not _is_word(name) or not str(name)[0].isalpha():
-        raise ValueError(f"the name {name!r} must be up to {_MAX_WORD} of a-z, 0-9 and hyphens, and begin with a letter")
+        raise ValueError(
+            f"the name {name!r} must be up to {_MAX_WORD} of a-z, 0-9 and hyphens, and begin with a letter"
+        )
     if not isinstance(description, str) or not description or not description.isprintable():
         raise ValueError("description must be one line of text")
     if not isinstance(examples, tuple | list) or not examples:
@@ -114,11 +135,14 @@ def step_class(declared: interface.Step, package: str) -> type[PluginStep]:
         "cost": _cost(declared),
         "removes_background": bool(declared.removes_background),
     }
-    return type(type(declared).__name__, (PluginStep,), {"__slots__": (), "declared": declared, "package": package, **facts})
+    return type(
+        type(declared).__name__, (PluginStep,), {"__slots__": (), "declared": declared, "package": package, **facts}
+    )
 
 
 def _cost(declared: interface.Step) -> Cost:
-    per_megapixel, per_picture = declared.milliseconds_per_megapixel, declared.milliseconds_per_picture
+    per_megapixel = declared.milliseconds_per_megapixel
+    per_picture = declared.milliseconds_per_picture
     if not isinstance(per_megapixel, int) or per_megapixel < 1:
         raise ValueError("milliseconds_per_megapixel must be a whole number, at least 1")
     if not isinstance(per_picture, int) or per_picture < 0:
@@ -135,8 +159,12 @@ def _check_arguments(arguments: tuple[Argument, ...]) -> None:
     if has_default != sorted(has_default):
         raise ValueError("arguments with a default must come last")
     for each in arguments:
-        if isinstance(each, interface.Choice) and not (isinstance(each.words, tuple | list) and all(map(_is_word, each.words))):
-            raise ValueError(f"the words of {each.name} must be a tuple, and each up to {_MAX_WORD} of a-z, 0-9 and hyphens")
+        if isinstance(each, interface.Choice) and not (
+            isinstance(each.words, tuple | list) and all(map(_is_word, each.words))
+        ):
+            raise ValueError(
+                f"the words of {each.name} must be a tuple, and each up to {_MAX_WORD} of a-z, 0-9 and hyphens"
+            )
         if each.default is not None:
             try:
                 _read(each, str(each.default))
@@ -149,7 +177,10 @@ def _is_word(word: object) -> bool:
 
 
 def _read(argument: Argument, text: str) -> str:
-    """Returns an argument in canonical form. Raises InvalidProcessing."""
+    """Returns an argument in canonical form.
+
+    Raises InvalidProcessing.
+    """
     match argument:
         case interface.Integer(name, minimum, maximum):
             if not re.fullmatch("[+-]?[0-9]{1,9}", text):

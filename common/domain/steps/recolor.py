@@ -1,4 +1,7 @@
-"""The step `recolor`. Its effects share one name, so that they take none that a plugin is likely to have."""
+"""The step `recolor`.
+
+Its effects share one name, so that they take none that a plugin is likely to have.
+"""
 
 import re
 from dataclasses import dataclass
@@ -17,11 +20,18 @@ FULL = Decimal(100)
 class Recolor(Step):
     """Changes each pixel's colour by itself, and keeps its alpha.
 
-    `amount`: percent for `sepia` and `duotone`, degrees from 0 to below 360 for `hue`, and for `gamma` a number that makes the
-    picture lighter if it is above 1. `colours`: a duotone's dark and light one, as RRGGBB."""
+    `amount`: percent for `sepia` and `duotone`, degrees from 0 to below 360 for `hue`, and for `gamma` a number that
+    makes the picture lighter if it is above 1. `colours`: a duotone's dark and light one, as RRGGBB.
+    """
 
     name = "recolor"
-    examples = "recolor:sepia", "recolor:invert", "recolor:hue:90", "recolor:gamma:2.2", "recolor:duotone:400060:ffd0a0:80"
+    examples = (
+        "recolor:sepia",
+        "recolor:invert",
+        "recolor:hue:90",
+        "recolor:gamma:2.2",
+        "recolor:duotone:400060:ffd0a0:80",
+    )
     cost = Cost(simd=15, stock=15)
 
     effect: Effect

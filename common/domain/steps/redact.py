@@ -11,23 +11,32 @@ from common.domain.steps.step import Cost, Step
 from common.errors import InvalidProcessing
 from common.formats import Size
 
-BLUR, PIXELATE = "blur", "pixelate"
-_ARGUMENTS = re.compile(r"(faces?|(?P<area>[0-9]+x[0-9]+\+[0-9]+\+[0-9]+))(:(?P<word>blur|pixelate)|:#?(?P<colour>[0-9a-f]{6}))?")
+BLUR = "blur"
+PIXELATE = "pixelate"
+_ARGUMENTS = re.compile(
+    r"(faces?|(?P<area>[0-9]+x[0-9]+\+[0-9]+\+[0-9]+))(:(?P<word>blur|pixelate)|:#?(?P<colour>[0-9a-f]{6}))?"
+)
 _HOW = "takes faces or an area, and then perhaps blur, pixelate or a colour, as in redact:faces or redact:400x300+10+20:000000."
 
 # The detector sees a square of this many pixels. Neighbouring squares overlap by a small face.
-TILE, _TILE_STEP = 192, 172
-# It finds a face from about 12 of its pixels on. So the finest search shrinks the picture by this factor, or to so many pixels.
-_FINEST_SCALE, _SEARCHED_PIXELS = 0.75, 1_990_000
+TILE = 192
+_TILE_STEP = 172
+# It finds a face from about 12 of its pixels on. So the finest search shrinks the picture by this factor, or to so many
+# pixels.
+_FINEST_SCALE = 0.75
+_SEARCHED_PIXELS = 1_990_000
 # Each further search is coarser by this factor, until one square holds the picture.
 _COARSER = 2.5
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Redact(Step):
-    """Hides an `area`, or else all faces. `style`: BLUR, PIXELATE, or a colour as RRGGBB.
+    """Hides an `area`, or else all faces.
 
-    Faces are hidden in the whole original, so `Processing.with_faces_first` moves that step to the start."""
+    `style`: BLUR, PIXELATE, or a colour as RRGGBB.
+
+    Faces are hidden in the whole original, so `Processing.with_faces_first` moves that step to the start.
+    """
 
     name = "redact"
     examples = "redact:90x90+1+1", "redact:90x90+1+1:pixelate", "redact:90x90+1+1:ff0000"
@@ -40,7 +49,9 @@ class Redact(Step):
     def parse(cls, arguments: list[str]) -> Self:
         if (found := _ARGUMENTS.fullmatch(":".join(arguments))) is None:
             raise InvalidProcessing(_HOW)
-        return cls(area=Crop.parse([found["area"]]) if found["area"] else None, style=found["word"] or found["colour"] or BLUR)
+        return cls(
+            area=Crop.parse([found["area"]]) if found["area"] else None, style=found["word"] or found["colour"] or BLUR
+        )
 
     @property
     def canonical(self) -> str:
@@ -48,12 +59,17 @@ class Redact(Step):
 
         # Its text would call the plugin, which may hide nothing.
         if STEPS[self.name] is not Redact:
-            raise InvalidProcessing("redact: a plugin has a step of this name, so nothing can be hidden. Rename the plugin's step.")
+            raise InvalidProcessing(
+                "redact: a plugin has a step of this name, so nothing can be hidden. Rename the plugin's step."
+            )
         what = self.area.canonical.partition(":")[2] if self.area else "faces"
         return f"{self.name}:{what}" if self.style == BLUR else f"{self.name}:{what}:{self.style}"
 
     def scaled(self, scale: Fraction) -> Self:
-        """Returns the step for a picture that is scaled by this factor. The area is rounded outwards."""
+        """Returns the step for a picture that is scaled by this factor.
+
+        The area is rounded outwards.
+        """
         if (area := self.area) is None:
             return self
         return replace(self, area=covering(area.x * scale, area.y * scale, area.width * scale, area.height * scale))
@@ -61,7 +77,8 @@ class Redact(Step):
 
 def covering(x: Fraction | float, y: Fraction | float, width: Fraction | float, height: Fraction | float) -> Crop:
     """Returns the smallest area of whole pixels that has this rectangle."""
-    left, top = math.floor(x), math.floor(y)
+    left = math.floor(x)
+    top = math.floor(y)
     return Crop(x=left, y=top, width=max(1, math.ceil(x + width) - left), height=max(1, math.ceil(y + height) - top))
 
 
@@ -74,7 +91,10 @@ def is_area(step: Step) -> bool:
 
 
 def search_tiles(size: Size) -> list[tuple[float, float, float]]:
-    """Returns the squares in which a picture of that size is searched for faces. Each has its middle and its side, in pixels."""
+    """Returns the squares in which a picture of that size is searched for faces.
+
+    Each has its middle and its side, in pixels.
+    """
     tiles: list[tuple[float, float, float]] = []
     side = TILE / min(_FINEST_SCALE, math.sqrt(_SEARCHED_PIXELS / (size[0] * size[1])))
     # A square that has nearly all of the picture would find what the last one does.

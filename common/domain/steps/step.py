@@ -10,9 +10,12 @@ from common.formats import Size
 
 
 class Cost(NamedTuple):
-    """CPU milliseconds a megapixel, with and without pillow-simd's kernels. `decodes`: the step decodes the upload once more.
+    """CPU milliseconds a megapixel, with and without pillow-simd's kernels.
 
-    `per_picture`: further milliseconds for each picture or frame, whatever its size."""
+    `decodes`: the step decodes the upload once more.
+
+    `per_picture`: further milliseconds for each picture or frame, whatever its size.
+    """
 
     simd: int = 3
     stock: int = 3
@@ -25,10 +28,11 @@ class Step:
     """Unless its class says otherwise, a step has no arguments, keeps the size and costs little.
 
     `examples`: what `scripts/bench costs` measures, and what the tests draw in every mode.
-    `works_on_gray`: whether the result of making the picture gray is the same before and after the step. If so, a JPEG can be
-    decoded without its colours.
+    `works_on_gray`: whether the result of making the picture gray is the same before and after the step. If so, a JPEG
+    can be decoded without its colours.
     `raw_arguments`: `parse` gets the arguments as they were written, and reads a text with `read_text`.
-    `removes_background`: only a plugin's step does; see `image_processor_plugin.Step`."""
+    `removes_background`: only a plugin's step does; see `image_processor_plugin.Step`.
+    """
 
     name: ClassVar[str]
     examples: ClassVar[tuple[str, ...]]
@@ -39,7 +43,10 @@ class Step:
 
     @classmethod
     def parse(cls, arguments: list[str]) -> Self:
-        """Takes arguments in canonical form. Raises InvalidProcessing with the end of a sentence that begins with the step."""
+        """Takes arguments in canonical form.
+
+        Raises InvalidProcessing with the end of a sentence that begins with the step.
+        """
         if arguments:
             raise InvalidProcessing("takes no argument.")
         return cls()
@@ -65,7 +72,10 @@ class Step:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Filter(Step):
-    """A step with one number. `takes`: what that means, its minimum and its maximum. With a `default`, it may be left out."""
+    """A step with one number.
+
+    `takes`: what that means, its minimum and its maximum. With a `default`, it may be left out.
+    """
 
     takes: ClassVar[tuple[str, str, str]]
     default: ClassVar[str] = ""

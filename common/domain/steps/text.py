@@ -48,15 +48,19 @@ class Distance(NamedTuple):
         return Distance(Decimal(min(max(round(Fraction(self.amount) * factor), 1), MAX_SIDE)))
 
 
-_USUAL_SIZE, _USUAL_PAD = Distance(Decimal(5), percent=True), Distance(Decimal(3), percent=True)
+_USUAL_SIZE = Distance(Decimal(5), percent=True)
+_USUAL_PAD = Distance(Decimal(3), percent=True)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Text(Step):
-    """Draws `text`, whose only control character is the line break. Colours are RRGGBB or RRGGBBAA.
+    """Draws `text`, whose only control character is the line break.
 
-    None means: no box for `background`, all that `pad` leaves for `width`, as `at` suggests for `align` (see `alignment`), and
-    the bundled font for `font`. `weight` is `normal` or `bold`."""
+    Colours are RRGGBB or RRGGBBAA.
+
+    None means: no box for `background`, all that `pad` leaves for `width`, as `at` suggests for `align` (see
+    `alignment`), and the bundled font for `font`. `weight` is `normal` or `bold`.
+    """
 
     name = "text"
     examples = ('text:"Summer sale: 20 % off":background=00000080',)
@@ -106,7 +110,10 @@ class Text(Step):
         if factor == 1:
             return self
         return replace(
-            self, size=self.size.scaled(factor), pad=self.pad.scaled(factor), width=self.width and self.width.scaled(factor)
+            self,
+            size=self.size.scaled(factor),
+            pad=self.pad.scaled(factor),
+            width=self.width and self.width.scaled(factor),
         )
 
     @property
@@ -122,7 +129,9 @@ def _drawable(text: str, what: str, maximum: int) -> str:
     if len(text) > maximum:
         raise InvalidProcessing(f"{what} may have {maximum} characters, and has {len(text)}.")
     if found := _UNDRAWABLE.search(text):
-        raise InvalidProcessing(f"{what} has the control character U+{ord(found[0]):04X}, which can't be drawn. Leave it out.")
+        raise InvalidProcessing(
+            f"{what} has the control character U+{ord(found[0]):04X}, which can't be drawn. Leave it out."
+        )
     return text
 
 

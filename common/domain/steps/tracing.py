@@ -24,7 +24,9 @@ class Move(NamedTuple):
     def is_known(self) -> bool:
         """False if only the worker learns which part the step keeps."""
         step = self.step
-        return not (isinstance(step, Trim) or (isinstance(step, Resize) and step.focus is None and (step.zoom or self.cuts)))
+        return not (
+            isinstance(step, Trim) or (isinstance(step, Resize) and step.focus is None and (step.zoom or self.cuts))
+        )
 
     @property
     def cuts(self) -> bool:
@@ -45,7 +47,10 @@ class Move(NamedTuple):
 
     @property
     def _window(self) -> Box:
-        """The part of the picture that the result shows. That of a canvas reaches beyond the picture."""
+        """The part of the picture that the result shows.
+
+        That of a canvas reaches beyond the picture.
+        """
         match step := self.step:
             case Crop():
                 return box_of(step)
@@ -105,5 +110,6 @@ def around(middle: Fraction, length: Fraction | int, within: Span) -> Span:
 
 def _turned(box: Box, size: Size, degrees: int) -> Box:
     for _ in range(degrees // 90):
-        box, size = [(size[1] - box[1][1], size[1] - box[1][0]), box[0]], (size[1], size[0])
+        box = [(size[1] - box[1][1], size[1] - box[1][0]), box[0]]
+        size = (size[1], size[0])
     return box

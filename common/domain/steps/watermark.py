@@ -18,9 +18,12 @@ _MARGIN = 0.02
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Watermark(Step):
-    """Lays the original of another image over the picture. `scale`: its width, as a fraction of the picture's.
+    """Lays the original of another image over the picture.
 
-    A `placement` takes the place of `position` and `scale`. `hides_faces`: the mark is drawn as after `redact:faces`."""
+    `scale`: its width, as a fraction of the picture's.
+
+    A `placement` takes the place of `position` and `scale`. `hides_faces`: the mark is drawn as after `redact:faces`.
+    """
 
     name = "watermark"
     examples = ()
@@ -63,7 +66,13 @@ class Watermark(Step):
             parts = (part.canonical for part in (at.x, at.y, at.width, at.height))
             return ":".join((self.name, str(self.image_id), "at", *parts, plain(self.opacity), *["down"] * at.down))
         usual = Watermark(image_id=self.image_id)
-        given = 3 if self.opacity != usual.opacity else 2 if self.scale != usual.scale else int(self.position != usual.position)
+        given = (
+            3
+            if self.opacity != usual.opacity
+            else 2
+            if self.scale != usual.scale
+            else int(self.position != usual.position)
+        )
         options = position_text(self.position), plain(self.scale), plain(self.opacity)
         return ":".join((self.name, str(self.image_id), *options[:given]))
 
@@ -84,7 +93,9 @@ class Watermark(Step):
 
 
 def _start(length: int, part: int, at: Decimal, margin: int) -> int:
-    """Returns where the mark begins along one side: with its middle as near to `at` as the margin allows. A mark that needs the
-    margin's space gets it."""
+    """Returns where the mark begins along one side: with its middle as near to `at` as the margin allows.
+
+    A mark that needs the margin's space gets it.
+    """
     margin = min(margin, (length - part) // 2)
     return min(max(int(float(at) * length - part / 2), margin), length - part - margin)

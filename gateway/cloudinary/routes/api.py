@@ -32,7 +32,10 @@ def cloudinary_router() -> APIRouter:
         ("POST", "image/destroy", _destroy),
         ("POST", "image/rename", _rename),
         ("GET", "ping", _ping),
-        *(("GET", path, _list) for path in ("resources/image", "resources/image/upload", "resources/image/tags/{tag:path}")),
+        *(
+            ("GET", path, _list)
+            for path in ("resources/image", "resources/image/upload", "resources/image/tags/{tag:path}")
+        ),
         ("GET", "resources/image/upload/{public_id:path}", _describe),
         ("DELETE", "resources/image/upload", _delete),
         *((method, "{rest:path}", _unsupported) for method in ("GET", "POST", "PUT", "DELETE")),
@@ -90,7 +93,8 @@ async def _describe(request: Request, gateway: Gateway, pictures: CloudPictures)
 
 async def _list(request: Request, gateway: Gateway, pictures: CloudPictures) -> Json:
     await _log_in(request, pictures)
-    fields, tag = await _fields(request, gateway), request.path_params.get("tag")
+    fields = await _fields(request, gateway)
+    tag = request.path_params.get("tag")
     query = pictures.cloud.name, fields.text("prefix"), tag
     after = position_in(cursor, *query) if (cursor := fields.text("next_cursor")) else None
     images, last = await pictures.page(fields, tag, after)
@@ -103,7 +107,9 @@ async def _delete(request: Request, gateway: Gateway, pictures: CloudPictures) -
     found = await pictures.delete_many(await _fields(request, gateway))
     return {
         "deleted": {public_id: "deleted" if was_there else "not_found" for public_id, was_there in found.items()},
-        "deleted_counts": {public_id: {"original": int(was_there), "derived": 0} for public_id, was_there in found.items()},
+        "deleted_counts": {
+            public_id: {"original": int(was_there), "derived": 0} for public_id, was_there in found.items()
+        },
         "partial": False,
     }
 
@@ -111,7 +117,9 @@ async def _delete(request: Request, gateway: Gateway, pictures: CloudPictures) -
 async def _unsupported(request: Request, gateway: Gateway, pictures: CloudPictures) -> Json:
     path = request.path_params["rest"]
     if _NOT_IMAGES.match(path):
-        raise BadRequest("Video and raw files aren't supported. For a picture, pass resource_type=image, also to upload_large.")
+        raise BadRequest(
+            "Video and raw files aren't supported. For a picture, pass resource_type=image, also to upload_large."
+        )
     if _NOT_UPLOADS.match(path):
         raise BadRequest("Private and authenticated pictures aren't supported. This server has only the type upload.")
     # An application may take a 404 to mean that the picture is gone.

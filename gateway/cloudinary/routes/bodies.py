@@ -1,6 +1,7 @@
 """Reads a request to Cloudinary's API: its query, and a body that is a multipart form, a URL-encoded form or JSON.
 
-A signature covers fields that we don't use, so all are kept. A multipart form is read in two steps, before and from its file.
+A signature covers fields that we don't use, so all are kept. A multipart form is read in two steps, before and from its
+file.
 """
 
 import asyncio
@@ -33,22 +34,34 @@ MAX_HEADER_BYTES = 8 * 1024
 LONGEST_ADDRESS = 4096
 _ADDRESS = re.compile(rb"(?:https?|ftp|s3|gs)://", re.IGNORECASE)
 _CHUNK = re.compile(r"bytes ([0-9]{1,18})-([0-9]{1,18})/([0-9]{1,18})")
-_FIELDS_TOO_LARGE = f"The fields beside the file may have {FORM_ALLOWANCE_BYTES} bytes. A file as text must be a data URI."
+_FIELDS_TOO_LARGE = (
+    f"The fields beside the file may have {FORM_ALLOWANCE_BYTES} bytes. A file as text must be a data URI."
+)
 
 
 class CloudRequestBody:
-    """Implements `UploadBody`. Every method raises BadRequest, BadMultipart and TooLarge."""
+    """Implements `UploadBody`.
+
+    Every method raises BadRequest, BadMultipart and TooLarge.
+    """
 
     def __init__(self, request: Request, gateway: Gateway, chunks: AsyncIterator[bytes]) -> None:
-        self.fields, self._request, self._gateway, self._chunks = Fields(), request, gateway, chunks
+        self.fields = Fields()
+        self._request = request
+        self._gateway = gateway
+        self._chunks = chunks
         content_type = request.headers.get("Content-Type", "")
         is_multipart = content_type.lstrip().lower().startswith("multipart/")
         self.events = self._events(boundary_of(content_type, "file")) if is_multipart else None
         self._file_part: MultipartSegment | None = None
-        self._max_bytes, self._file_bytes, self._stack = gateway.uploads.max_file_bytes, 0, ExitStack()
+        self._max_bytes = gateway.uploads.max_file_bytes
+        self._file_bytes = 0
+        self._stack = ExitStack()
         # Base64 adds a third, and escapes some more.
         self._max_sent_bytes = self._max_bytes * 3 // 2 + FORM_ALLOWANCE_BYTES
-        self._account, self._sent, self._data_uri = "", list[ReceivedFile](), range(0)
+        self._account = ""
+        self._sent = list[ReceivedFile]()
+        self._data_uri = range(0)
         self._add_query(request.scope["query_string"])
 
     def check_one_chunk(self) -> None:
@@ -65,7 +78,10 @@ class CloudRequestBody:
             )
 
     async def read_leading_fields(self) -> None:
-        """Reads the fields that come before the file. Only a multipart form has such."""
+        """Reads the fields that come before the file.
+
+        Only a multipart form has such.
+        """
         self._file_part = await self._read_fields()
 
     async def read_all_fields(self) -> None:
@@ -82,7 +98,8 @@ class CloudRequestBody:
     @asynccontextmanager
     async def receive(self, account: str) -> AsyncIterator[None]:
         declared = self._request.headers.get("Content-Length", "")
-        length, self._account = int(declared) if declared.isdecimal() else None, account
+        length = int(declared) if declared.isdecimal() else None
+        self._account = account
         if (length or 0) > self._max_sent_bytes:
             raise self._too_large()
         with self._stack:
@@ -95,7 +112,9 @@ class CloudRequestBody:
     async def file(self) -> ReceivedFile | str:
         if self._data_uri:
             spool = self._stack.enter_context(self._gateway.limits.spool(self._account, len(self._data_uri) * 3 // 4))
-            return await self._spooled(spool, self._in_thread(data_uri.decoded(self._sent[0].content, self._data_uri)), None)
+            return await self._spooled(
+                spool, self._in_thread(data_uri.decoded(self._sent[0].content, self._data_uri)), None
+            )
         if address := self.fields.text("file"):
             if len(address) > LONGEST_ADDRESS or not _ADDRESS.match(address.encode()):
                 raise InvalidParameter("file", "must be a file, a data URI, or an address that begins with https://")
@@ -121,7 +140,9 @@ class CloudRequestBody:
         self._sent.append(sent)
         if await self._read_fields():
             raise BadMultipart("There are several files in the form: send one file in one upload.")
-        start = b"" if filename else await self._gateway.limits.in_thread(self._account, partial(_beginning, sent.content))
+        start = (
+            b"" if filename else await self._gateway.limits.in_thread(self._account, partial(_beginning, sent.content))
+        )
         if start[:5].lower() == b"data:":
             self._data_uri = range(sent.size_bytes)
         elif _ADDRESS.match(start):
@@ -157,8 +178,12 @@ class CloudRequestBody:
             async for chunk in self._chunks:
                 for event in parser.parse(chunk) if chunk else ():  # an empty chunk would close the parser
                     if isinstance(event, MultipartSegment):
-                        if (header_bytes := header_bytes + sum(len(a) + len(b) for a, b in event.headerlist)) > MAX_HEADER_BYTES:
-                            raise BadMultipart(f"The headers of the form's parts may have {MAX_HEADER_BYTES} bytes together.")
+                        if (
+                            header_bytes := header_bytes + sum(len(a) + len(b) for a, b in event.headerlist)
+                        ) > MAX_HEADER_BYTES:
+                            raise BadMultipart(
+                                f"The headers of the form's parts may have {MAX_HEADER_BYTES} bytes together."
+                            )
                         await asyncio.sleep(0)
                     yield event
                 received += len(chunk)
@@ -168,13 +193,18 @@ class CloudRequestBody:
             raise BadMultipart(f"The body is not a well-formed multipart form: {error.args[0]}.") from None
 
     async def _read_fields(self) -> MultipartSegment | None:
-        """Reads up to the next file, and returns its part. Returns None at the end."""
-        name, value = "", bytearray()
+        """Reads up to the next file, and returns its part.
+
+        Returns None at the end.
+        """
+        name = ""
+        value = bytearray()
         part: MultipartSegment | None = None
         if self.events is not None:
             async for event in self.events:
                 if isinstance(event, MultipartSegment):
-                    name, value = header_text(event.name or ""), bytearray()
+                    name = header_text(event.name or "")
+                    value = bytearray()
                     part = event
                     if name == "file":
                         return event
@@ -207,9 +237,13 @@ class CloudRequestBody:
         for name, value in given.items():
             for each in value if isinstance(value, list) else [value]:
                 if not isinstance(each, str | bool | None):
-                    raise BadRequest("Each value in the body must be a text, a number, true or false, or a list of those.")
+                    raise BadRequest(
+                        "Each value in the body must be a text, a number, true or false, or a list of those."
+                    )
                 text = each if isinstance(each, str) else "" if each is None else str(each).lower()
-                self.fields.add(f"{name.removesuffix('[]')}[]" if isinstance(value, list) else name, _text(_bytes(text)))
+                self.fields.add(
+                    f"{name.removesuffix('[]')}[]" if isinstance(value, list) else name, _text(_bytes(text))
+                )
 
     def _add_query(self, query: bytes) -> None:
         try:

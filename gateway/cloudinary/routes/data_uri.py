@@ -1,4 +1,7 @@
-"""Finds and decodes a data URI in a body of any size, a slice at a time. Every function here blocks."""
+"""Finds and decodes a data URI in a body of any size, a slice at a time.
+
+Every function here blocks.
+"""
 
 import binascii
 import mmap
@@ -12,7 +15,10 @@ from common.errors import BadRequest
 SLICE_BYTES = 256 * 1024
 Buffer = bytes | mmap.mmap
 # By whether the body is JSON: what comes before the data URI, and what ends it.
-_FIELD = {True: (re.compile(rb'"file"\s{0,16}:\s{0,16}"(?=data:)'), b'"'), False: (re.compile(rb"(?:^|&)file=(?=data[:%])"), b"&")}
+_FIELD = {
+    True: (re.compile(rb'"file"\s{0,16}:\s{0,16}"(?=data:)'), b'"'),
+    False: (re.compile(rb"(?:^|&)file=(?=data[:%])"), b"&"),
+}
 _HEADER = re.compile(rb"data(?::|%3A).{0,250}?base64(?:,|%2C)", re.IGNORECASE)
 # How forms and JSON write the signs of base64, and the spaces between them.
 _FORMS = ("%%%02X", "%%%02x", "\\u%04X", "\\u%04x")
@@ -38,7 +44,10 @@ def opened(content: bytes | Path) -> Iterator[Buffer]:
 
 
 def span_in(body: Buffer, *, is_json: bool, within_bytes: int) -> range:
-    """Returns where the field `file` has a data URI that begins in the body's first bytes. The range is empty if it has none."""
+    """Returns where the field `file` has a data URI that begins in the body's first bytes.
+
+    The range is empty if it has none.
+    """
     before, end = _FIELD[is_json]
     if (found := before.search(body[:within_bytes])) is None:
         return range(0)
@@ -47,12 +56,16 @@ def span_in(body: Buffer, *, is_json: bool, within_bytes: int) -> range:
 
 
 def decoded(content: bytes | Path, span: range) -> Iterator[bytes]:
-    """Yields the file in the data URI at `span`. Raises BadRequest."""
+    """Yields the file in the data URI at `span`.
+
+    Raises BadRequest.
+    """
     with opened(content) as body:
         header = _HEADER.match(body[span.start : min(span.stop, span.start + 300)])
     if header is None:
         raise BadRequest(_ADVICE)
-    start, left_over = span.start + header.end(), b""
+    start = span.start + header.end()
+    left_over = b""
     while start < span.stop:
         with opened(content) as body:
             text = body[start : min(start + SLICE_BYTES, span.stop)]

@@ -28,7 +28,8 @@ def json_response(content: Json, status: int = 200, headers: dict[str, str] | No
 
 
 def error_response(error: ImageProcessorError) -> JSONResponse:
-    message, headers = error.detail, {}
+    message = error.detail
+    headers = {}
     if isinstance(error, UnsupportedMedia):
         message = f"Invalid image file. {message} (Video and raw files aren't supported.)"
     elif isinstance(error, RateLimited | Unavailable):
@@ -37,8 +38,13 @@ def error_response(error: ImageProcessorError) -> JSONResponse:
 
 
 def resource(settings: Settings, pictures: CloudPictures, image: Upload, public_id: str | None = None) -> Json:
-    """Describes a picture. `public_id`: for one that doesn't have its key."""
-    public_id, kind, version = public_id or pictures.public_id(image), Format(image.content_type), version_of(image)
+    """Describes a picture.
+
+    `public_id`: for one that doesn't have its key.
+    """
+    public_id = public_id or pictures.public_id(image)
+    kind = Format(image.content_type)
+    version = version_of(image)
     folder, _, name = public_id.rpartition("/")
     context = {key: value for key, value in image.metadata.items() if isinstance(value, str)}
     return {
@@ -66,7 +72,8 @@ def resource(settings: Settings, pictures: CloudPictures, image: Upload, public_
 
 
 def upload_result(settings: Settings, pictures: CloudPictures, uploaded: Uploaded, request_signature: str) -> Json:
-    image, public_id = uploaded.image, uploaded.public_id
+    image = uploaded.image
+    public_id = uploaded.public_id
     return resource(settings, pictures, image, public_id) | {
         "signature": response_signature(pictures.cloud, public_id, version_of(image), request_signature),
         "original_filename": PurePosixPath(image.filename).stem,
@@ -89,7 +96,8 @@ def _eager(settings: Settings, variant: EagerVariant) -> Json:
 
 def _urls(settings: Settings, path: str) -> Json:
     """CLOUDINARY_HOST has the scheme and the port of PUBLIC_URL."""
-    base, own = settings.base_url + PREFIX, urlsplit(settings.base_url)
+    base = settings.base_url + PREFIX
+    own = urlsplit(settings.base_url)
     if settings.cloudinary_host:
         base = f"{own.scheme}://{settings.cloudinary_host}{f':{own.port}' if own.port else ''}/"
     return {"url": base + path, "secure_url": base + path}

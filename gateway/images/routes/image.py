@@ -43,7 +43,9 @@ from gateway.responses.reading import (
 from gateway.responses.waiting import awaited
 from gateway.state import InGateway, gateway_of
 
-OnlyIfTrashed = Annotated[bool, Query(description="`true` deletes the image only if it is in the trash, and otherwise gets 412")]
+OnlyIfTrashed = Annotated[
+    bool, Query(description="`true` deletes the image only if it is in the trash, and otherwise gets 412")
+]
 
 
 class ImageChange(BaseModel):
@@ -51,12 +53,18 @@ class ImageChange(BaseModel):
 
     filename: str = Field(default_factory=str, min_length=1, description="replaces the file name")
     tags: list[str] | None = Field(default_factory=list, description="replace all tags")
-    metadata: dict[str, Any] | None = Field(default_factory=dict, description="is merged (RFC 7396): null removes a member")
+    metadata: dict[str, Any] | None = Field(
+        default_factory=dict, description="is merged (RFC 7396): null removes a member"
+    )
     focus: Focus | None = Field(
         None, description="the point that crops keep, as fractions from the left and the top; null removes it"
     )
-    key: str | None = Field(None, description="moves the image; null removes its key. In the trash, the key that it gets back")
-    trashed: bool = Field(default_factory=bool, strict=True, description="true puts it into the trash, and false restores it")
+    key: str | None = Field(
+        None, description="moves the image; null removes its key. In the trash, the key that it gets back"
+    )
+    trashed: bool = Field(
+        default_factory=bool, strict=True, description="true puts it into the trash, and false restores it"
+    )
 
     @field_validator("focus", mode="wrap")
     @classmethod
@@ -64,7 +72,9 @@ class ImageChange(BaseModel):
         with suppress(ValidationError):
             if not (isinstance(value, list) and any(isinstance(each, bool) for each in value)):
                 return validate(value)
-        raise InvalidParameter("focus", "must be null, or two numbers from 0 (left, top) to 1 (right, bottom), as in [0.3, 0.7]")
+        raise InvalidParameter(
+            "focus", "must be null, or two numbers from 0 (left, top) to 1 (right, bottom), as in [0.3, 0.7]"
+        )
 
 
 class Deleted(BaseModel):
@@ -80,7 +90,9 @@ def images_router() -> APIRouter:
     add_read(router, IMAGE, read_image, response_model=ImageResource, responses=BYTES, openapi_extra=of_state)
     for path in (f"{IMAGE}/content", "/image/{id}"):
         add_read(router, path, read_content, response_class=Response, responses=BYTES, openapi_extra=of_bytes)
-    add_read(router, f"{IMAGE}/original", read_original, response_class=Response, responses=BYTES, openapi_extra=of_bytes)
+    add_read(
+        router, f"{IMAGE}/original", read_original, response_class=Response, responses=BYTES, openapi_extra=of_bytes
+    )
     of_change = describes_json(ImageChange) | _headers(If_Match="*")
     router.add_api_route(IMAGE, patch_image, methods=["PATCH"], response_model=ImageResource, openapi_extra=of_change)
     router.add_api_route(IMAGE, delete, methods=["DELETE"], response_model=Deleted)
@@ -88,12 +100,20 @@ def images_router() -> APIRouter:
 
 
 def _headers(**examples: str) -> dict[str, Any]:
-    """Describes request headers for OpenAPI. They have no pattern, because malformed ones are ignored (RFC 7240, RFC 9110).
+    """Describes request headers for OpenAPI.
 
-    The examples are only text, because Bruno sends every header that has an `example`."""
+    They have no pattern, because malformed ones are ignored (RFC 7240, RFC 9110).
+
+    The examples are only text, because Bruno sends every header that has an `example`.
+    """
     return {
         "parameters": [
-            {"name": name.replace("_", "-"), "in": "header", "schema": {"type": "string"}, "description": f"As in `{example}`"}
+            {
+                "name": name.replace("_", "-"),
+                "in": "header",
+                "schema": {"type": "string"},
+                "description": f"As in `{example}`",
+            }
             for name, example in examples.items()
         ]
     }
@@ -108,7 +128,11 @@ async def read_image(caller: CallerOrReader, image_id: ImageId, request: Request
     if as_picture:
         # A cached image that isn't final may be old.
         async with gateway.limits.reads.slot(caller.subject):
-            content = content_of(first_of(image)) if image.status.is_final else await find_content(gateway.ports, caller, image_id)
+            content = (
+                content_of(first_of(image))
+                if image.status.is_final
+                else await find_content(gateway.ports, caller, image_id)
+            )
         return await result_response(request, gateway, caller, content, NEGOTIATED | applied, image_id)
     if image.is_abridged:  # whole, it can be as large as a page of a search
         async with gateway.limits.searches.slot(caller.subject):
@@ -163,7 +187,9 @@ async def patch_image(caller: Caller, gateway: InGateway, image_id: ImageId, req
     image = await change_image(gateway.ports, gateway.limits, caller, found, change)
     async with gateway.limits.changes.slot(caller.subject):
         resource = await image_resource(gateway, image)
-    return json_response(resource, {"Cache-Control": "no-store", "ETag": entity_tag(image, has_link=resource.has_presigned_urls)})
+    return json_response(
+        resource, {"Cache-Control": "no-store", "ETag": entity_tag(image, has_link=resource.has_presigned_urls)}
+    )
 
 
 def _rounded(fraction: float) -> Decimal:

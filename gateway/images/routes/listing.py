@@ -21,13 +21,25 @@ from gateway.responses.reading import NOT_CACHED, add_read, image_resource, json
 from gateway.state import InGateway
 
 Status = Annotated[ImageStatus | None, Query(description="only images with this status")]
-Owner = Annotated[str | None, PRINTABLE, Query(description="only this subject's images; somebody else's need the role admin")]
-Name = Annotated[str | None, PRINTABLE, Query(description="only images whose file name contains this, in capitals or not")]
-Tags = Annotated[list[str], Query(default_factory=list, description="only images with this tag; if repeated, with all of them")]
-Key = Annotated[str | None, Query(min_length=1, max_length=LONGEST_KEY, description="only the image with exactly this key")]
-FormerKey = Annotated[str | None, Query(min_length=1, max_length=LONGEST_KEY, description="only images replaced under this key")]
+Owner = Annotated[
+    str | None, PRINTABLE, Query(description="only this subject's images; somebody else's need the role admin")
+]
+Name = Annotated[
+    str | None, PRINTABLE, Query(description="only images whose file name contains this, in capitals or not")
+]
+Tags = Annotated[
+    list[str], Query(default_factory=list, description="only images with this tag; if repeated, with all of them")
+]
+Key = Annotated[
+    str | None, Query(min_length=1, max_length=LONGEST_KEY, description="only the image with exactly this key")
+]
+FormerKey = Annotated[
+    str | None, Query(min_length=1, max_length=LONGEST_KEY, description="only images replaced under this key")
+]
 KeyPrefix = Annotated[str | None, Query(max_length=LONGEST_KEY, description="only keys that begin with exactly this")]
-Sha256 = Annotated[str | None, Query(pattern=r"^[0-9a-fA-F]{64}$", description="only images whose original has this hash, in hex")]
+Sha256 = Annotated[
+    str | None, Query(pattern=r"^[0-9a-fA-F]{64}$", description="only images whose original has this hash, in hex")
+]
 WORDS = f"up to {MAX_WORDS} words, each of which is a part of the file name, the key, a tag or `metadata.alt`"
 Search = Annotated[str, Query(max_length=LONGEST_SEARCH, description=WORDS)]
 Trashed = Annotated[bool, Query(description="`true` lists only the images in the trash")]
@@ -35,7 +47,9 @@ Earlier = Annotated[bool, Query(description="`false` leaves out the earlier vers
 OnlyEarlier = Annotated[bool, Query(description="`true` lists only the earlier versions of replaced images")]
 Order = Annotated[Literal["newest", "oldest"], Query(description="which images come first")]
 # It has a part of a key in hex, and a character may have four bytes.
-FolderCursor = Annotated[str | None, Query(max_length=8 * LONGEST_KEY + 100, description="`next_cursor` of the previous page")]
+FolderCursor = Annotated[
+    str | None, Query(max_length=8 * LONGEST_KEY + 100, description="`next_cursor` of the previous page")
+]
 USAGE = "/api/v1/usage"
 TAGS = "/api/v1/tags"
 FOLDERS = "/api/v1/folders"
@@ -118,8 +132,11 @@ async def list_page(
 ) -> Response:
     """Your images, newest first unless `order` says otherwise; with the role `admin`, everybody's."""
     require_json(request.headers)
-    tags, key, words = checked_tags(tag + bracketed_items(request, "tag"), "tag"), checked_key(key), checked_words(q)
-    key_prefix, sha256 = checked_key(key_prefix, "key_prefix"), sha256 and sha256.lower()
+    tags = checked_tags(tag + bracketed_items(request, "tag"), "tag")
+    key = checked_key(key)
+    words = checked_words(q)
+    key_prefix = checked_key(key_prefix, "key_prefix")
+    sha256 = sha256 and sha256.lower()
     # Filters that aren't used are left out, so that the cursors of earlier releases go on working.
     filters = [name, key, *sorted(tags)] if tags or key else [name] if name else []
     if key_prefix or sha256 or order != "newest":
@@ -155,7 +172,9 @@ async def list_page(
             items.append(await image_resource(gateway, image))
             # Signing a link can take most of a millisecond. This lets other requests run in between.
             await asyncio.sleep(0)
-    return json_response(ImagePage(items=items, next_cursor=cursor_of(page.last, *query) if page.last else None), NOT_CACHED)
+    return json_response(
+        ImagePage(items=items, next_cursor=cursor_of(page.last, *query) if page.last else None), NOT_CACHED
+    )
 
 
 async def tag_page(

@@ -57,7 +57,9 @@ def renditions_router() -> APIRouter:
     return router
 
 
-async def make_rendition(caller: Caller, gateway: InGateway, image_id: ImageId, name: Name, request: Request) -> Response:
+async def make_rendition(
+    caller: Caller, gateway: InGateway, image_id: ImageId, name: Name, request: Request
+) -> Response:
     """Make one more picture from an upload, under a name of your choice. Nothing is made twice; one that failed is tried again.
 
     With `remake`, the picture is made again, with new steps or its own."""
@@ -82,7 +84,9 @@ async def make_rendition(caller: Caller, gateway: InGateway, image_id: ImageId, 
     return _as_json(gateway, rendition, name, applied, status)
 
 
-async def read_rendition(caller: CallerOrReader, gateway: InGateway, image_id: ImageId, name: Name, request: Request) -> Response:
+async def read_rendition(
+    caller: CallerOrReader, gateway: InGateway, image_id: ImageId, name: Name, request: Request
+) -> Response:
     """The rendition's bytes, or its state as JSON if `Accept` prefers that."""
     async with gateway.limits.reads.slot(caller.subject):
         rendition = await find_rendition(gateway.ports, caller, image_id, name)
@@ -122,4 +126,6 @@ async def _awaited(
 def _as_json(gateway: Gateway, rendition: Rendition, name: str, headers: dict[str, str], status: int = 200) -> Response:
     if not _is_settled(name, rendition):
         headers = {**headers, "Retry-After": "1"}
-    return json_response(RenditionResource.of(rendition, name, partial(addresses, gateway)), {**NEGOTIATED, **headers}, status)
+    return json_response(
+        RenditionResource.of(rendition, name, partial(addresses, gateway)), {**NEGOTIATED, **headers}, status
+    )

@@ -68,7 +68,9 @@ async def retry_failed_jobs(caller: Caller, gateway: InGateway, request: Request
     """Queue up to 1,000 failed or delayed renditions of all accounts again. Send `cursor` to go on. For admins."""
     body = await json_body(request, RetriesRequest) if has_body(request) else RetriesRequest.model_validate({})
     # Without the defaults, so that earlier releases make the same cursor.
-    query = [f"{name}={value}" for name, value in body.model_dump(exclude={"code", "cursor"}, exclude_defaults=True).items()]
+    query = [
+        f"{name}={value}" for name, value in body.model_dump(exclude={"code", "cursor"}, exclude_defaults=True).items()
+    ]
     code, before = (body.code, None) if body.cursor is None else _continued(body.cursor, body.code, query)
     selection = JobSelection(
         state=body.state, owner=body.owner, code=code, failed_since=body.failed_since, failed_until=body.failed_until
@@ -76,12 +78,19 @@ async def retry_failed_jobs(caller: Caller, gateway: InGateway, request: Request
     async with gateway.limits.searches.slot(caller.subject):
         jobs, last = await retry_all(gateway.ports, caller, selection, before)
     gateway.overview.invalidate()
-    return json_response(RetriesResource(jobs=jobs, next_cursor=last and cursor_of(last, RETRIES, code, *query)), status=202)
+    return json_response(
+        RetriesResource(jobs=jobs, next_cursor=last and cursor_of(last, RETRIES, code, *query)), status=202
+    )
 
 
 def _continued(cursor: str, code: FailureCode | None, query: list[str]) -> tuple[FailureCode | None, UUID]:
-    """Returns the code that the cursor was made for, and its position. Raises InvalidParameter."""
+    """Returns the code that the cursor was made for, and its position.
+
+    Raises InvalidParameter.
+    """
     for each in [code] if code else [None, *FailureCode]:
         with suppress(InvalidParameter):
             return each, position_in(cursor, RETRIES, each, *query)
-    raise InvalidParameter("cursor", "must be the next_cursor of a call with the same fields; begin again without a cursor")
+    raise InvalidParameter(
+        "cursor", "must be the next_cursor of a call with the same fields; begin again without a cursor"
+    )

@@ -32,9 +32,15 @@ _OF_EVERY_FILE = {
 }
 
 
-async def file_response(request: Request, gateway: Gateway, client: Client, parsed: ParsedRequest, tag: str) -> Response:
-    """`tag`: the path's, for purges of a CDN. Raises HTTPException (416), PreconditionFailed, and what `SourceFiles.open` does."""
-    given, asked = request.headers, range_asked(request)
+async def file_response(
+    request: Request, gateway: Gateway, client: Client, parsed: ParsedRequest, tag: str
+) -> Response:
+    """`tag`: the path's, for purges of a CDN.
+
+    Raises HTTPException (416), PreconditionFailed, and what `SourceFiles.open` does.
+    """
+    given = request.headers
+    asked = range_asked(request)
     piece_bytes = AHEAD_BYTES if gateway.limits.files.running < _AHEAD_AT_ONCE else CHUNK_BYTES
     headers = public_headers(parsed.max_age_seconds, parsed.options.expires_at, picks_format=False)
     headers |= tag_headers([tag]) | _OF_EVERY_FILE
@@ -67,11 +73,15 @@ async def file_response(request: Request, gateway: Gateway, client: Client, pars
 
 
 def _check_unchanged(request: Request, file: FilePart) -> None:
-    """Raises PreconditionFailed. Some clients resume a download with these conditions, and would join two versions."""
+    """Raises PreconditionFailed.
+
+    Some clients resume a download with these conditions, and would join two versions.
+    """
     if "If-Match" in request.headers:
         has_changed = not matches_strongly(request.headers, file.etag)
     else:
-        known, actual = parsedate_tz(request.headers.get("If-Unmodified-Since")), parsedate_tz(file.last_modified)
+        known = parsedate_tz(request.headers.get("If-Unmodified-Since"))
+        actual = parsedate_tz(file.last_modified)
         has_changed = known is not None and (actual is None or actual[:6] > known[:6])
     if has_changed:
         raise PreconditionFailed("The file has changed. Download it again from its beginning.")
@@ -85,9 +95,14 @@ def _is_unmodified(request: Request, file: FilePart) -> bool:
 
 
 def _is_of_this_file(request: Request, file: FilePart) -> bool:
-    """Whether the range may be joined to what the client has. A weak tag doesn't promise the same bytes."""
+    """Whether the range may be joined to what the client has.
+
+    A weak tag doesn't promise the same bytes.
+    """
     known = request.headers.getlist("If-Range")
-    return not known or (known in ([file.etag], [file.last_modified]) and bool(known[0]) and not known[0].startswith("W/"))
+    return not known or (
+        known in ([file.etag], [file.last_modified]) and bool(known[0]) and not known[0].startswith("W/")
+    )
 
 
 def _validators(file: FilePart) -> dict[str, str]:
@@ -96,7 +111,8 @@ def _validators(file: FilePart) -> dict[str, str]:
 
 def _about(parsed: ParsedRequest, file: FilePart) -> dict[str, str]:
     """Returns the headers that describe the body."""
-    options, extension = parsed.options, extension_of(parsed.path)
+    options = parsed.options
+    extension = extension_of(parsed.path)
     headers = {"Content-Type": content_type_of(extension, file.charset)}
     if file.has_ranges:
         headers["Accept-Ranges"] = "bytes"

@@ -61,10 +61,17 @@ class SourceList(BaseModel):
 def sources_router() -> APIRouter:
     router = APIRouter(tags=["Sources"], responses=DOCUMENTED)
     in_query = [
-        {"name": name, "in": "query", "description": text, "schema": {"type": "string"}} for name, text in _PARAMETERS.items()
+        {"name": name, "in": "query", "description": text, "schema": {"type": "string"}}
+        for name, text in _PARAMETERS.items()
     ]
-    in_path = [{"name": name, "in": "path", "required": True, "schema": {"type": "string"}} for name in ("source", "path")]
-    documentation = {"response_class": Response, "responses": BYTES, "openapi_extra": {"parameters": in_path + in_query}}
+    in_path = [
+        {"name": name, "in": "path", "required": True, "schema": {"type": "string"}} for name in ("source", "path")
+    ]
+    documentation = {
+        "response_class": Response,
+        "responses": BYTES,
+        "openapi_extra": {"parameters": in_path + in_query},
+    }
     for path in HEALTHCHECKS:
         add_read(router, path, thumbor_healthcheck, include_in_schema=False)
     add_read(router, f"{PREFIX}{{source}}/{{path:path}}", show_by_path, **documentation)
@@ -110,7 +117,8 @@ _parse_cached = lru_cache(maxsize=2048)(_parse)
 async def show_by_path(request: Request) -> Response:
     """A source's picture, in the size that imgix's parameters ask for. It is fetched and made on the first request, and kept."""
     gateway = await gateway_of(request)
-    path, query = request.scope["raw_path"].decode(errors="replace"), request.scope["query_string"].decode(errors="replace")
+    path = request.scope["raw_path"].decode(errors="replace")
+    query = request.scope["query_string"].decode(errors="replace")
     parse = _parse_cached if len(path) + len(query) <= CACHED_CHARACTERS else _parse
     parsed, path_tag = parse(gateway.settings.url_parser, path, query)
     if parsed.has_old_key:
@@ -121,24 +129,33 @@ async def show_by_path(request: Request) -> Response:
     try:
         if parsed.options.is_file:
             response = await file_response(request, gateway, client, parsed, path_tag)
-            timings.format, timings.is_file = extension_of(parsed.path), True
+            timings.format = extension_of(parsed.path)
+            timings.is_file = True
             return response
         return await gateway.sources.show(client, parsed, partial(_respond, request, gateway, path_tag))
     except ImageNotFound as error:
         return tagged_not_found(request, error, path_tag)
 
 
-async def _respond(request: Request, gateway: Gateway, path_tag: str, parsed: ParsedRequest, picture: ShownPicture) -> Response:
-    content, options, timings = picture.content, parsed.options, request.scope["state"]["timings"]
+async def _respond(
+    request: Request, gateway: Gateway, path_tag: str, parsed: ParsedRequest, picture: ShownPicture
+) -> Response:
+    content = picture.content
+    options = parsed.options
+    timings = request.scope["state"]["timings"]
     headers = public_headers(picture.max_age_seconds, options.expires_at, picks_format=bool(options.auto_formats))
     headers |= tag_headers([*map(str, picture.image_ids), path_tag])
     if (options.ignored or options.slips) and (ignored := ignored_names(options)):
         headers["Ignored-Parameters"] = ", ".join(ignored)
     if options.names_file:
-        headers["Content-Disposition"] = _named(options.filename, parsed.path, content.content_type, options.is_attachment)
+        headers["Content-Disposition"] = _named(
+            options.filename, parsed.path, content.content_type, options.is_attachment
+        )
     elif options.filename is not None or options.is_attachment:
         name = safe_name(options.filename or parsed.path, content.content_type)
-        headers["Content-Disposition"] = content_disposition(name, content.content_type, is_attachment=options.is_attachment)
+        headers["Content-Disposition"] = content_disposition(
+            name, content.content_type, is_attachment=options.is_attachment
+        )
     response = await picture_response(
         request,
         gateway,

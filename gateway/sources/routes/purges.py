@@ -24,7 +24,9 @@ class PurgeRequest(BaseModel):
 
     model_config = ConfigDict(extra="forbid")
 
-    url: str | None = Field(None, min_length=1, max_length=LONGEST_URL, description="any URL of the picture, in any dialect")
+    url: str | None = Field(
+        None, min_length=1, max_length=LONGEST_URL, description="any URL of the picture, in any dialect"
+    )
     key: str | None = Field(
         None, max_length=LONGEST_KEY, pattern=r"^[^\x00-\x1f]+$", description="the source's `key_prefix` and the path"
     )
@@ -39,13 +41,16 @@ class PurgeResource(BaseModel):
 
 def purges_router() -> APIRouter:
     router = APIRouter(tags=["Sources"], responses=DOCUMENTED)
-    router.add_api_route(PURGES, purge, methods=["POST"], response_model=PurgeResource, openapi_extra=describes_json(PurgeRequest))
+    router.add_api_route(
+        PURGES, purge, methods=["POST"], response_model=PurgeResource, openapi_extra=describes_json(PurgeRequest)
+    )
     return router
 
 
 async def purge(caller: Caller, gateway: InGateway, request: Request) -> Response:
     """Forget the pictures of a path in one of your sources, so that the next request asks the origin. Your work stays."""
-    body, settings = await json_body(request, PurgeRequest, MAX_BODY_BYTES), gateway.settings
+    body = await json_body(request, PurgeRequest, MAX_BODY_BYTES)
+    settings = gateway.settings
     if body.url and not body.key:
         try:
             targets = targets_of_file(caller, file_at(settings.url_parser, body.url, settings.base_url))
@@ -58,4 +63,6 @@ async def purge(caller: Caller, gateway: InGateway, request: Request) -> Respons
         raise InvalidParameter("url", 'give either this or `key`, as in {"key": "shop/shoes/red.jpg"}')
     async with gateway.limits.changes.slot(caller.subject):
         tags, had_image = await purge_path(gateway.ports, gateway.sources, settings.signing_keys, targets)
-    return json_response(PurgeResource(tags=tags, detail=None if had_image else NOTHING_STORED), {"Cache-Control": "no-store"})
+    return json_response(
+        PurgeResource(tags=tags, detail=None if had_image else NOTHING_STORED), {"Cache-Control": "no-store"}
+    )

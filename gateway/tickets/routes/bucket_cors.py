@@ -9,7 +9,8 @@ from common.errors import Unavailable, WrongConfiguration
 from common.observability.telemetry import log
 from common.ports.blob_store import BlobStore, Bucket
 
-FIRST_PAUSE_SECONDS, LONGEST_PAUSE_SECONDS = 1.0, 300.0
+FIRST_PAUSE_SECONDS = 1.0
+LONGEST_PAUSE_SECONDS = 300.0
 
 
 @asynccontextmanager
@@ -35,7 +36,9 @@ async def apply_bucket_cors(settings: Settings, blobs: BlobStore) -> None:
         except Unavailable as error:
             log.warning("CORS_ORIGINS not applied to the bucket yet", reason=error.reason, retry_seconds=pause)
         except WrongConfiguration as error:
-            log.warning("CORS_ORIGINS not applied to the bucket, so direct uploads from pages may fail", reason=error.detail)
+            log.warning(
+                "CORS_ORIGINS not applied to the bucket, so direct uploads from pages may fail", reason=error.detail
+            )
             return
         else:
             log.info("CORS_ORIGINS applied to the bucket", origins=origins)

@@ -57,7 +57,9 @@ class DirectUpload(BaseModel):
 
 def direct_uploads_router() -> APIRouter:
     router = APIRouter(tags=["Uploads"], responses=DOCUMENTED)
-    router.post(UPLOADS, status_code=201, response_model=DirectUpload, openapi_extra=describes_json(AnnouncedFile))(announce_upload)
+    router.post(UPLOADS, status_code=201, response_model=DirectUpload, openapi_extra=describes_json(AnnouncedFile))(
+        announce_upload
+    )
     router.post(f"{UPLOADS}/{{id}}/complete", status_code=202, response_model=ImageResource)(complete_upload)
     # This one needs no token.
     body = {"requestBody": {"required": True, "content": {_BYTES: {"schema": {"type": "string", "format": "binary"}}}}}
@@ -98,7 +100,9 @@ async def put_announced_file(secret: str, gateway: InGateway, request: Request) 
         async with body_in_time(request, gateway) as body:
             yield with_min_rate(body)
 
-    ticket = await store_announced_file(gateway.ports, gateway.limits, secret, open_body, request.headers.get("Content-Length"))
+    ticket = await store_announced_file(
+        gateway.ports, gateway.limits, secret, open_body, request.headers.get("Content-Length")
+    )
     # Object stores send an ETag, and some upload widgets wait for it.
     return Response(headers={"Cache-Control": "no-store", "ETag": f'"{ticket.sha256}"'})
 
@@ -108,5 +112,7 @@ async def complete_upload(
 ) -> Response:
     """Make an image of the file that was sent, with the checks and the promise of an upload. Repeat it to get the same image."""
     request_id = request.state.request_id
-    complete = partial(complete_direct_upload, gateway.ports, gateway.limits, gateway.uploads, caller, upload_id, key, request_id)
+    complete = partial(
+        complete_direct_upload, gateway.ports, gateway.limits, gateway.uploads, caller, upload_id, key, request_id
+    )
     return await accepted(request, gateway, caller, complete)

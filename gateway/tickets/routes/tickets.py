@@ -69,7 +69,10 @@ class IssuedTicket(BaseModel):
 
 
 def _public(model: type[BaseModel], **types: object) -> Any:
-    """Returns a model with only the public fields. `types` replace those of its fields."""
+    """Returns a model with only the public fields.
+
+    `types` replace those of its fields.
+    """
     public = _PUBLIC[model.__name__]
     fields: dict[str, Any] = {
         name: (types.get(name, field.annotation), ...) for name, field in model.model_fields.items() if name in public
@@ -79,7 +82,8 @@ def _public(model: type[BaseModel], **types: object) -> Any:
 
 _RESULT = _public(ImageResult) | None
 _RENDITION = _public(RenditionResource, result=_RESULT)
-_IMAGE = _public(ImageResource, result=_RESULT, renditions=dict[str, _RENDITION])  # type: ignore[valid-type]  # made at run time
+# made at run time
+_IMAGE = _public(ImageResource, result=_RESULT, renditions=dict[str, _RENDITION])  # type: ignore[valid-type]
 
 
 def tickets_router() -> APIRouter:
@@ -97,7 +101,8 @@ async def issue_ticket(caller: Caller, gateway: InGateway, request: Request) -> 
     """Get an address at which a browser can upload without a token. What arrives there belongs to you."""
     body = await read_json(request, TicketRequest) if has_body(request) else TicketRequest.model_validate({})
     options = replace(
-        body.checked(caller, gateway.settings), opt_ins=opt_ins_of(svg=body.svg, pdf=body.pdf, video=body.video, raw=body.raw)
+        body.checked(caller, gateway.settings),
+        opt_ins=opt_ins_of(svg=body.svg, pdf=body.pdf, video=body.video, raw=body.raw),
     )
     new = await create_ticket(
         gateway.ports,
@@ -121,7 +126,9 @@ async def upload_by_ticket(secret: str, gateway: InGateway, request: Request, ke
 
     request_id = request.state.request_id
     with confirmed_reads(enabled=False):  # an upload commits, also when it is repeated
-        ticket, image = await accept_by_ticket(gateway.ports, gateway.limits, gateway.uploads, secret, receive, key, request_id)
+        ticket, image = await accept_by_ticket(
+            gateway.ports, gateway.limits, gateway.uploads, secret, receive, key, request_id
+        )
         try:
             response = await _awaited_response(request, gateway, ticket, image)
         except (Unavailable, ImageNotFound):
@@ -147,7 +154,8 @@ async def _abridged(gateway: Gateway, ticket: Ticket, image_id: UUID) -> Image:
 async def _awaited_response(request: Request, gateway: Gateway, ticket: Ticket, image: Image) -> Response:
     applied: dict[str, str] = {}
     if gateway.limits.ticket_waits.is_free_for(own_account(ticket)):
-        holders, read = Principal(subject=holders_of(ticket.owner)), partial(_abridged, gateway, ticket, image.id)
+        holders = Principal(subject=holders_of(ticket.owner))
+        read = partial(_abridged, gateway, ticket, image.id)
         async with gateway.limits.ticket_waits.slot(own_account(ticket)):
             image, applied = await awaited(request, gateway, holders, image, read)
     if image.is_abridged:

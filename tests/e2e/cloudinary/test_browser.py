@@ -1,4 +1,7 @@
-"""A page of another origin uploads straight to the API. The service has no CORS_ORIGINS."""
+"""A page of another origin uploads straight to the API.
+
+The service has no CORS_ORIGINS.
+"""
 
 import time
 
@@ -44,7 +47,10 @@ def visitor(server, site, red, tmp_path):
 def test_unsigned_and_signed_uploads(visitor, server, folder):
     url = f"{server.url}/cloudinary/v1_1/demo/image/upload"
     signed = {"timestamp": int(time.time()), "public_id": folder}
-    signed |= {"signature": cloudinary.utils.api_sign_request(signed, ACCOUNT["api_secret"]), "api_key": ACCOUNT["api_key"]}
+    signed |= {
+        "signature": cloudinary.utils.api_sign_request(signed, ACCOUNT["api_secret"]),
+        "api_key": ACCOUNT["api_key"],
+    }
 
     for fields, prefix in (({"upload_preset": "visitors"}, "visitors/"), (signed, folder)):
         status, result = visitor.evaluate(POST, [url, fields])

@@ -1,4 +1,7 @@
-"""The guards keep the SDKs from their default hosts. A stub replaces the network, so a broken guard sends nothing."""
+"""The guards keep the SDKs from their default hosts.
+
+A stub replaces the network, so a broken guard sends nothing.
+"""
 
 import socket
 
@@ -63,7 +66,9 @@ def test_node_reaches_only_loopback(node_folder):
     (node_folder / "stub.cjs").write_text(STUB)
     (node_folder / "attempts.cjs").write_text(f"(async () => {{{ATTEMPTS}}})()")
 
-    output = run_in(node_folder, "node", "--require", "./stub.cjs", *GUARD, "attempts.cjs", CLOUDINARY_URL="cloudinary://1:2@demo")
+    output = run_in(
+        node_folder, "node", "--require", "./stub.cjs", *GUARD, "attempts.cjs", CLOUDINARY_URL="cloudinary://1:2@demo"
+    )
 
     refusals = ["api.cloudinary.com is not loopback"] * 4 + ["pictures.invalid is not loopback"] * 2
     assert output.splitlines() == [*refusals, "reached the network"]

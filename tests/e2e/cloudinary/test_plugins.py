@@ -18,7 +18,10 @@ pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.xdist_group("cl
 
 
 def record(name, **content):
-    """Strapi's record of a file. `size` is in kilobytes, and only chooses between one request and chunks."""
+    """Strapi's record of a file.
+
+    `size` is in kilobytes, and only chooses between one request and chunks.
+    """
     return {"hash": name, "ext": ".png", "size": 0.25} | content
 
 
@@ -51,7 +54,11 @@ def test_strapi_recognizes_a_file_that_is_too_large(node, red, folder):
 
 
 def test_multer(node, server, red, folder):
-    params = {"folder": folder, "allowed_formats": ["jpg", "png"], "transformation": [{"width": 60, "height": 60, "crop": "limit"}]}
+    params = {
+        "folder": folder,
+        "allowed_formats": ["jpg", "png"],
+        "transformation": [{"width": 60, "height": 60, "crop": "limit"}],
+    }
 
     file = node("multer", red, params)
 

@@ -30,10 +30,20 @@ def test_a_path_a_stream_a_data_uri_and_an_address(sdk, server, red, site):
     results = [upload(sdk, red), sdk.upload_stream(red), upload(sdk, data_uri), upload(sdk, f"{site}/red.png")]
 
     assert len({result["public_id"] for result in results}) == 4
-    expected = {"width": 120, "height": 80, "format": "png", "bytes": len(plain(RED)), "resource_type": "image", "type": "upload"}
+    expected = {
+        "width": 120,
+        "height": 80,
+        "format": "png",
+        "bytes": len(plain(RED)),
+        "resource_type": "image",
+        "type": "upload",
+    }
     for result in results:
         assert {name: result[name] for name in expected} == expected
-        assert result["secure_url"] == f"{server.url}/cloudinary/demo/image/upload/v{result['version']}/{result['public_id']}.png"
+        assert (
+            result["secure_url"]
+            == f"{server.url}/cloudinary/demo/image/upload/v{result['version']}/{result['public_id']}.png"
+        )
         assert shown(server, result["secure_url"]) == ("PNG", (120, 80), RED)
 
 
@@ -61,7 +71,10 @@ def test_overwriting(sdk, server, red, blue, folder):
 
 
 def test_tags_and_context_with_special_characters(sdk, red, folder):
-    """The SDKs escape `|` and `=` in a context. Version 1 signs `&` as it is, and the others as `%26`."""
+    """The SDKs escape `|` and `=` in a context.
+
+    Version 1 signs `&` as it is, and the others as `%26`.
+    """
     context = {"caption": "Tom & Jerry | 1+1=2", "Alt": "Käse 猫"}
 
     result = upload(sdk, red, tags=[f"R&D {folder}", "grün", "a=b|c"], context=context)
@@ -79,7 +92,10 @@ def test_transformation_format_and_eager(sdk, server, red):
 
     assert (result["width"], result["height"], result["format"]) == (40, 60, "jpg")
     assert shown(server, result["secure_url"]) == ("JPEG", (40, 60), RED)
-    assert [shown(server, each["secure_url"]) for each in result["eager"]] == [("JPEG", (20, 20), RED), ("WEBP", (30, 45), RED)]
+    assert [shown(server, each["secure_url"]) for each in result["eager"]] == [
+        ("JPEG", (20, 20), RED),
+        ("WEBP", (30, 45), RED),
+    ]
 
 
 def test_sha256(sdk, server, red):
@@ -131,7 +147,10 @@ def test_rename_and_destroy(sdk, server, red, folder):
     assert get(server, old["secure_url"]).status_code == 404
     assert refusal(sdk, "uploader.rename", f"{folder}/old", f"{folder}/other")[0] == 404
 
-    assert [sdk("uploader.destroy", f"{folder}/new", invalidate=True)["result"] for _ in range(2)] == ["ok", "not found"]
+    assert [sdk("uploader.destroy", f"{folder}/new", invalidate=True)["result"] for _ in range(2)] == [
+        "ok",
+        "not found",
+    ]
     assert get(server, new["secure_url"]).status_code == 404
     assert refusal(sdk, "api.resource", f"{folder}/new")[0] == 404
 
@@ -155,7 +174,10 @@ def test_listing_and_deleting_many(sdk, red, folder):
 
 
 def test_a_wrong_secret(sdk, red, tmp_path):
-    """With a large file, the SDK is still sending when the service knows. It must get the error, and no broken connection."""
+    """With a large file, the SDK is still sending when the service knows.
+
+    It must get the error, and no broken connection.
+    """
     (tmp_path / "large.png").write_bytes(Path(red).read_bytes() + bytes(5_000_000))
 
     for file in (red, str(tmp_path / "large.png")):
@@ -200,5 +222,9 @@ def test_a_source_that_is_not_public_needs_signed_urls(sdk, server, red, folder)
     assert shown(server, result["secure_url"]) == ("PNG", (120, 80), RED)
     for signed in (url(sign_url=True), url(sign_url=True, long_url_signature=True, version=result["version"])):
         assert shown(server, signed) == ("PNG", (60, 40), RED)
-    for refused in (url(), url(sign_url=True, api_secret=ACCOUNT["api_secret"]), url(sign_url=True).replace("w_60", "w_61")):
+    for refused in (
+        url(),
+        url(sign_url=True, api_secret=ACCOUNT["api_secret"]),
+        url(sign_url=True).replace("w_60", "w_61"),
+    ):
         assert get(server, refused).status_code in (401, 403)

@@ -1,4 +1,6 @@
-"""Tries the usual generators. That takes minutes, so only `scripts/clients` runs this file.
+"""Tries the usual generators.
+
+That takes minutes, so only `scripts/clients` runs this file.
 
 Each generator's program uploads cat.jpg, saves the result, and prints the image's id and status.
 """
@@ -19,7 +21,8 @@ pytestmark = pytest.mark.timeout(1200)
 
 HERE = Path(__file__).parent
 GENERATOR = "org.openapitools:openapi-generator-cli:7.27.0"
-TYPESCRIPT = ("typescript@5.9.3", "tsx@4.23.18", "@types/node@20.19.43", "axios@1.12.2")  # Orval 7 does not compile with axios 1.23
+# Orval 7 does not compile with axios 1.23
+TYPESCRIPT = ("typescript@5.9.3", "tsx@4.23.18", "@types/node@20.19.43", "axios@1.12.2")
 OF_NPM = {
     "hey-api": ("@hey-api/openapi-ts@0.95.0", "openapi-ts --input ./openapi.json --output client"),
     "orval": ("orval@7.13.2", "orval --input ./openapi.json --output client.ts"),
@@ -59,7 +62,8 @@ def test_a_client_uploads_waits_and_downloads(name, embedded_stack, tmp_path, re
         npm_install(tmp_path, package, *TYPESCRIPT)
         run_in(tmp_path, *command.split())
     else:
-        # Go's constants share a namespace. Naming them in the description would rename them in openapi-python-client too.
+        # Go's constants share a namespace. Naming them in the description would rename them in openapi-python-client
+        # too.
         options = f"-i openapi.json -g {name} -o client" + (" -p enumClassPrefix=true" if name == "go" else "")
         run_in(tmp_path, "java", "-jar", request.getfixturevalue("jar"), "generate", *options.split())
         if name.startswith("typescript"):
@@ -99,7 +103,9 @@ def test_bruno_uploads_reads_downloads_and_lists(embedded_stack, tmp_path):
     [upload] = json.loads(run(json.dumps({"image": ["cat.jpg"]}), "Upload a picture"))
     assert upload["status"] == 202, upload
     image = embedded_stack.final(embedded_stack.as_user(), upload["data"]["id"])
-    responses = json.loads(run(json.dumps({"id": image["id"]}), "Read its status", "Download the result", "List images"))
+    responses = json.loads(
+        run(json.dumps({"id": image["id"]}), "Read its status", "Download the result", "List images")
+    )
 
     assert (image["tags"], list(image["renditions"])) == ([], ["default"])
     assert [response["status"] for response in responses] == [200] * 3

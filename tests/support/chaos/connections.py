@@ -1,6 +1,7 @@
 """An HTTP transport for hundreds of clients at once.
 
-For each request, httpx's pool does work that grows with the square of its connections. That would slow a chaos run down.
+For each request, httpx's pool does work that grows with the square of its connections. That would slow a chaos run
+down.
 It also leaves connections open if a request is cancelled while the pool closes several.
 """
 
@@ -15,7 +16,10 @@ AT_ONCE = 400
 
 
 class Connections(httpx.AsyncBaseTransport):
-    """Gives each request a pool of one connection, which a later request uses again. Responses aren't streamed."""
+    """Gives each request a pool of one connection, which a later request uses again.
+
+    Responses aren't streamed.
+    """
 
     def __init__(self) -> None:
         self._idle: defaultdict[bytes, list[httpx.AsyncHTTPTransport]] = defaultdict(list)

@@ -1,4 +1,6 @@
-"""How each fault is done to a running system. Every function here is called at a fault's beginning and gives what ends it.
+"""How each fault is done to a running system.
+
+Every function here is called at a fault's beginning and gives what ends it.
 
 Ending a fault doesn't wait for programs to respond, because another fault may have stopped a service that they need.
 """
@@ -30,7 +32,14 @@ from tests.support.sockets import free_port
 End = Callable[[], None]
 Begin = Callable[[System, random.Random], End]
 
-GATEWAY_POINTS = ("blobs.put", "images.add", "queue.publish", "dispatch.mark_published", "images.mark_deleted", "images.remove")
+GATEWAY_POINTS = (
+    "blobs.put",
+    "images.add",
+    "queue.publish",
+    "dispatch.mark_published",
+    "images.mark_deleted",
+    "images.remove",
+)
 WORKER_POINTS = (
     "jobs.claim_batch",
     "blobs.read",
@@ -110,8 +119,14 @@ def kill_all_workers(system: System, dice: random.Random) -> End:
 
 
 def add_sick_worker(system: System, dice: random.Random) -> End:
-    """One more worker joins, whose password for the store is wrong. The fault's time counts from when it works."""
-    environment = system.workers[0].environment | {"MINIO_SECRET_KEY": "an old password", "WORKER_PORT": str(free_port())}
+    """One more worker joins, whose password for the store is wrong.
+
+    The fault's time counts from when it works.
+    """
+    environment = system.workers[0].environment | {
+        "MINIO_SECRET_KEY": "an old password",
+        "WORKER_PORT": str(free_port()),
+    }
     sick = Program("worker", environment, system.folder / "sick-worker.log")
     try:
         wait_until(sick.responds, "the sick worker to start", 90)
@@ -276,7 +291,10 @@ def end_sessions(system: System, dice: random.Random) -> End:
 
 
 def fail_over(system: System, dice: random.Random) -> End:
-    """Ends all sessions. Those that begin during the fault stay read-only, as if they had reached the old primary."""
+    """Ends all sessions.
+
+    Those that begin during the fault stay read-only, as if they had reached the old primary.
+    """
     altering = f"ALTER DATABASE {urlsplit(_url(system)).path[1:]}"
     elsewhere = system.servers.postgres.url
     asyncio.run(_execute_once(elsewhere, f"{altering} SET default_transaction_read_only = on"))

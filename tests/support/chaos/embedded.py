@@ -36,7 +36,10 @@ def picture(number: int) -> bytes:
 
 
 class Embedded:
-    """`accepted`: the ids of the images that got a 202. `objects`: counts the stored objects, if they aren't in the data folder."""
+    """`accepted`: the ids of the images that got a 202.
+
+    `objects`: counts the stored objects, if they aren't in the data folder.
+    """
 
     def __init__(self, stack: Stack, objects: Callable[[], int] | None = None) -> None:
         self.stack = stack
@@ -45,12 +48,14 @@ class Embedded:
         self._objects = objects or (lambda: sum(path.is_file() for path in (self.data / "blobs").rglob("*")))
         self._numbers = count()
         self._finals: dict[str, dict] = {}
-        self._first_position, self._received = "", []
+        self._first_position = ""
+        self._received = []
 
     def subscribe(self, url: str, received: list[Message]) -> None:
         """From now on, every event has to reach this webhook and the stream."""
         self.stack.http.post("/api/v1/webhooks", headers=self.stack.as_user(), json={"url": url}).raise_for_status()
-        self._first_position, self._received = self._events({})["next"], received
+        self._first_position = self._events({})["next"]
+        self._received = received
 
     def upload(self, processing: str = "") -> httpx.Response:
         number = next(self._numbers)
@@ -92,7 +97,8 @@ class Embedded:
         assert self._objects() == 2 * len(self.accepted)
 
     def _check_picture(self, image_id: str) -> None:
-        user, path = self.stack.as_user(), f"/api/v1/images/{image_id}"
+        user = self.stack.as_user()
+        path = f"/api/v1/images/{image_id}"
         image = self.stack.final(user, image_id)
         assert image["status"] == "completed", image
         number = int(image["filename"].removesuffix(".jpg"))
@@ -108,7 +114,9 @@ class Embedded:
         """Each image has ended once, and the stream has the order in which they did."""
         events = self._events({"after": self._first_position})["items"]
         in_order = sorted(self.accepted, key=lambda image_id: self._finals[image_id]["completed_at"])
-        assert [(event["type"], event["data"]["id"]) for event in events] == [("image.completed", each) for each in in_order]
+        assert [(event["type"], event["data"]["id"]) for event in events] == [
+            ("image.completed", each) for each in in_order
+        ]
 
         def delivered() -> set[str]:
             return {json.loads(message.body)["data"]["id"] for message in self._received}

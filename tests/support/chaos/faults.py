@@ -1,8 +1,9 @@
 """Everything that a chaos run does to a running system, as a table, and the random order it is done in.
 
-A fault begins, stays for its time and ends; ending it starts again what it has ended, and makes reachable what it has cut off. Two
-at most are there at a time, and never two of one part of the system, so that none ends another's. The same seed gives the same
-faults at the same times. What a run cannot do to itself is tested elsewhere in this folder: full disks, steps of the clock.
+A fault begins, stays for its time and ends; ending it starts again what it has ended, and makes reachable what it has
+cut off. Two at most are there at a time, and never two of one part of the system, so that none ends another's. The same
+seed gives the same faults at the same times. What a run cannot do to itself is tested elsewhere in this folder: full
+disks, steps of the clock.
 """
 
 import itertools
@@ -17,20 +18,28 @@ from tests.support.chaos.servers import Server
 
 # Between the beginnings of two faults, in seconds; sometimes two begin at nearly the same time.
 PAUSE = (6.0, 16.0)
-PAIRED, PAIR_PAUSE = 0.25, (0.2, 2.0)
+PAIRED = 0.25
+PAIR_PAUSE = (0.2, 2.0)
 FIRST_AT = 3.0
 # The kills during first requests have a schedule of their own, because even a short run should have each.
-FIRST_KILL_AT, KILL_PAUSE = 1.0, 17.0
+FIRST_KILL_AT = 1.0
+KILL_PAUSE = 17.0
 # At the end of a run none begins.
 CALM_SECONDS = 8.0
 
-ONCE, SHORT, LONG = (0.0, 0.0), (1.0, 4.0), (4.0, 8.0)
-SLOW_SECONDS, SLOW_BYTES = 0.25, 100_000.0
+ONCE = (0.0, 0.0)
+SHORT = (1.0, 4.0)
+LONG = (4.0, 8.0)
+SLOW_SECONDS = 0.25
+SLOW_BYTES = 100_000.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fault:
-    """`part` of the system is befallen, for `seconds` (from, to). `begin` → how it ends."""
+    """`part` of the system is befallen, for `seconds` (from, to).
+
+    `begin` → how it ends.
+    """
 
     name: str
     part: str
@@ -40,7 +49,10 @@ class Fault:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Planned:
-    """`at` and `seconds`: when it begins after the start, and how long it stays. `seed`: of what it leaves to chance."""
+    """`at` and `seconds`: when it begins after the start, and how long it stays.
+
+    `seed`: of what it leaves to chance.
+    """
 
     at: float
     seconds: float
@@ -148,7 +160,12 @@ FAULTS = [
 # In a cloud, the services are far, and often only some connections fail.
 DISTANCE_SECONDS = {"minio": 0.05, "postgres": 0.002, "rabbitmq": 0.002, "kafka": 0.002, "redis": 0.001}
 OF_A_CLOUD = [
-    Fault(name="PostgreSQL fails over, and the old primary is read-only", part="postgres", seconds=LONG, begin=deeds.fail_over),
+    Fault(
+        name="PostgreSQL fails over, and the old primary is read-only",
+        part="postgres",
+        seconds=LONG,
+        begin=deeds.fail_over,
+    ),
     Fault(name="MinIO stalls some calls", part="minio", seconds=LONG, begin=way("minio", _stalling)),
     *(
         Fault(name=f"old connections to {part} silent", part=part, seconds=ONCE, begin=way(part, Proxy.silence_old))
@@ -166,7 +183,9 @@ OF_REDIS_AS_BROKER = [
         ("Redis's answers lost", SHORT, responses_lost("redis")),
     ]
 ]
-SICK_WORKER = Fault(name="worker with a wrong password", part="sick worker", seconds=(12, 12), begin=deeds.add_sick_worker)
+SICK_WORKER = Fault(
+    name="worker with a wrong password", part="sick worker", seconds=(12, 12), begin=deeds.add_sick_worker
+)
 # One process is the gateway and the worker.
 OF_SERVE = [
     Fault(name=name, part=part, seconds=seconds, begin=begin)
@@ -174,7 +193,12 @@ OF_SERVE = [
         ("server killed", "gateway", SHORT, gateway(deeds.kill)),
         ("server told to stop under load", "gateway", SHORT, gateway(deeds.terminate)),
         ("server paused for longer than a lease", "gateway", LONG, gateway(deeds.pause)),
-        ("server kills itself in an upload or a deletion", "gateway", LONG, gateway(deeds.crash_at(deeds.GATEWAY_POINTS))),
+        (
+            "server kills itself in an upload or a deletion",
+            "gateway",
+            LONG,
+            gateway(deeds.crash_at(deeds.GATEWAY_POINTS)),
+        ),
         ("server kills itself in the middle of a job", "gateway", LONG, gateway(deeds.crash_at(deeds.WORKER_POINTS))),
         ("renders' child processes killed", "gateway", ONCE, deeds.kill_renderers),
         ("database locked by another program", "sqlite", LONG, deeds.lock_sqlite),
@@ -194,9 +218,12 @@ def faults_with(broker: str, *, only_broker: bool, cloud: bool) -> list[Fault]:
 
 
 def make_schedule(seed: int, seconds: float, faults: list[Fault], stretch: float = 1) -> Iterator[Planned]:
-    """Every kind once, in random order, and again from the beginning. `stretch`: multiplies the pauses.
+    """Every kind once, in random order, and again from the beginning.
 
-    The faults of a cloud come first, so that a run of two minutes has them all."""
+    `stretch`: multiplies the pauses.
+
+    The faults of a cloud come first, so that a run of two minutes has them all.
+    """
     dice = random.Random(f"faults {seed}")
     at = FIRST_AT
     deck: list[Fault] = []

@@ -28,7 +28,9 @@ class ForkedModule(forked.ForkedProcess):
         environment = os.environ | environment | {"PYTHONPATH": str(Path(__file__).parents[3])}
         self.log = log
         log.touch()
-        self._fork = forked._FORKS.Process(target=_run, args=(module, [*options, *arguments], environment, log), daemon=True)
+        self._fork = forked._FORKS.Process(
+            target=_run, args=(module, [*options, *arguments], environment, log), daemon=True
+        )
         self._fork.start()
 
 

@@ -30,8 +30,10 @@ class Span:
 
 
 class Injection:
-    """`active`: the fault that is there now, by the part that it befalls. `failed`: what could not be done. `ended_by_themselves`:
-    programs that nobody had ended."""
+    """`active`: the fault that is there now, by the part that it befalls.
+
+    `failed`: what could not be done. `ended_by_themselves`: programs that nobody had ended.
+    """
 
     def __init__(self, system: System) -> None:
         self.active: dict[str, str] = {}
@@ -45,8 +47,12 @@ class Injection:
         self._parts: dict[str, threading.Lock] = defaultdict(threading.Lock)
 
     def run(self, schedule: Iterable[Planned]) -> None:
-        """Runs until the last fault has ended. A fault waits for a free slot if earlier ones are still running."""
-        start, places = time.monotonic(), threading.Semaphore(AT_ONCE)
+        """Runs until the last fault has ended.
+
+        A fault waits for a free slot if earlier ones are still running.
+        """
+        start = time.monotonic()
+        places = threading.Semaphore(AT_ONCE)
         with ThreadPoolExecutor(AT_ONCE) as threads:
             for planned in schedule:
                 if self._stopped.wait(max(0.0, start + planned.at - time.monotonic())):
@@ -56,7 +62,9 @@ class Injection:
 
     def has_hindered_storing(self, moment: float) -> bool:
         """Whether a fault may have kept a gateway from storing a file that it had at this Unix time."""
-        return any(begin - STORING_SECONDS < moment < end for part in ("minio", "gateway") for begin, end in self._times[part])
+        return any(
+            begin - STORING_SECONDS < moment < end for part in ("minio", "gateway") for begin, end in self._times[part]
+        )
 
     def stop(self) -> None:
         """What is there ends now, and nothing more begins; `run` returns once that is so."""
@@ -78,7 +86,8 @@ class Injection:
 
     @contextmanager
     def _noted(self, planned: Planned) -> Iterator[None]:
-        begin, part = datetime.now(UTC), planned.fault.part
+        begin = datetime.now(UTC)
+        part = planned.fault.part
         self.active[part] = planned.fault.name
         self._times[part].append(times := [time.time(), math.inf])
         try:
@@ -96,7 +105,9 @@ class Injection:
                 continue
             try:
                 if not program.is_running():
-                    self.ended_by_themselves.append(f"{program.log.stem} ended by itself with exit code {program.wait()}")
+                    self.ended_by_themselves.append(
+                        f"{program.log.stem} ended by itself with exit code {program.wait()}"
+                    )
                     program.start_again()
             finally:
                 part.release()

@@ -62,7 +62,10 @@ class Inventory:
         self.with_ports(remove)
 
     def sweep(self) -> Findings:
-        """Everything that is superfluous now, at once; so nothing may be under way. Abandoned direct uploads end now."""
+        """Everything that is superfluous now, at once; so nothing may be under way.
+
+        Abandoned direct uploads end now.
+        """
         self._end_tickets()
 
         async def without_pause(seconds: float) -> bool:
@@ -81,7 +84,10 @@ class Inventory:
         asyncio.run(end_tickets())
 
     def messages(self) -> dict[str, int]:
-        """By queue, those that are in nobody's hands. (What rabbitmqctl says of them is seconds old.)"""
+        """By queue, those that are in nobody's hands.
+
+        (What rabbitmqctl says of them is seconds old.)
+        """
         depths = self.with_ports(lambda ports: ports.gauge.depths())
         return {f"images.{queue}": count for queue, count in depths.items()}
 
@@ -116,5 +122,7 @@ def _row(record: Mapping[str, Any]) -> Row:
         sha256=record["sha256"],
         key=record["key"],
         wanted_key=record["wanted_key"],
-        labels=frozenset([*json.loads(record["metadata_json"] or "{}"), *(name for name in ("tags", "focus") if record[name])]),
+        labels=frozenset(
+            [*json.loads(record["metadata_json"] or "{}"), *(name for name in ("tags", "focus") if record[name])]
+        ),
     )

@@ -1,13 +1,14 @@
 """What the clients of a chaos run were promised and have seen, and the judgement over it once all is healed.
 
-Every 202 is written to a file before anything is done with it. Nothing here talks to the service: `judge` is given its rows.
+Every 202 is written to a file before anything is done with it. Nothing here talks to the service: `judge` is given its
+rows.
 
 lost    an accepted image without a row, or that a reader was told does not exist
 stuck   not final, or still due, by the audit's deadline
 wrong   another end than the picture demands, other bytes, a state that is too old, two ends or two images of one upload
 
-The manual allows a status that is up to five seconds old, even of a deleted image. It also allows a failover to undo a deletion
-that readers have seen, if no DELETE has succeeded.
+The manual allows a status that is up to five seconds old, even of a deleted image. It also allows a failover to undo a
+deletion that readers have seen, if no DELETE has succeeded.
 """
 
 import json
@@ -41,9 +42,12 @@ class Failovers:
 
 @dataclass(slots=True, kw_only=True)
 class Accepted:
-    """One image, as its clients know it. `version` is the newest that any of them has seen. `first_seen`: when each version was, by
-    time.monotonic(). `further`: the processings of the further renditions that were accepted. `gone_at`: when a client learned
-    that it is deleted for good. `hidden_at`: when a reader first got a 404 for a deletion that a failover may still undo."""
+    """One image, as its clients know it.
+
+    `version` is the newest that any of them has seen. `first_seen`: when each version was, by time.monotonic().
+    `further`: the processings of the further renditions that were accepted. `gone_at`: when a client learned that it is
+    deleted for good. `hidden_at`: when a reader first got a 404 for a deletion that a failover may still undo.
+    """
 
     image_id: str
     filename: str
@@ -77,12 +81,18 @@ class Accepted:
 
     @property
     def known_to_all(self) -> int:
-        """The newest version that every reader has to see by now. A cache may be some seconds old."""
+        """The newest version that every reader has to see by now.
+
+        A cache may be some seconds old.
+        """
         now = time.monotonic()
         return max((version for version, at in self.first_seen.items() if now - at > CACHED_SECONDS), default=0)
 
     def see(self, status: str, version: int, known_to_all: int, *, was_gone: bool) -> None:
-        """Records a reader's response. The other arguments say what was known when the reader asked."""
+        """Records a reader's response.
+
+        The other arguments say what was known when the reader asked.
+        """
         self.see_something()
         if was_gone:
             self.wrong.append(f"seen as {status} after it was deleted")
@@ -92,7 +102,8 @@ class Accepted:
             self.wrong.append(f"two ends: {self.status}, then {status}")
         self.first_seen.setdefault(version, time.monotonic())
         if version >= self.version:
-            self.version, self.status = version, status
+            self.version = version
+            self.status = status
 
     def see_something(self) -> None:
         """A reader was told that the image exists."""
@@ -135,7 +146,9 @@ class Ledger:
             self.repeats += 1
             return known
         self._file.write(json.dumps({"at": datetime.now(UTC).isoformat(), "id": image_id, "file": filename}) + "\n")
-        entry = self.accepted[image_id] = Accepted(image_id=image_id, filename=filename, sample=sample, failovers=self.failovers)
+        entry = self.accepted[image_id] = Accepted(
+            image_id=image_id, filename=filename, sample=sample, failovers=self.failovers
+        )
         if not sample.is_accepted:
             entry.wrong.append(f"accepted, but demands to be {sample.demand}")
         return entry
@@ -174,8 +187,11 @@ class Row:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Judgement:
-    """Each of lost, stuck and wrong: what was found, by image id. `completed` and `failed` are of accepted images; `unpromised` are
-    those that were finished though their upload had no response. `duplicates`: files of which there is more than one image."""
+    """Each of lost, stuck and wrong: what was found, by image id.
+
+    `completed` and `failed` are of accepted images; `unpromised` are those that were finished though their upload had
+    no response. `duplicates`: files of which there is more than one image.
+    """
 
     accepted: int
     lost: Mapping[str, list[str]]
@@ -199,7 +215,9 @@ def judge(accepted: Collection[Accepted], rows: Mapping[str, Row], wrong_respons
         renditions = {steps: further.get((entry.image_id, steps)) for steps in entry.further} if row else {}
         missing = [f"its rendition {steps} is gone" for steps, found in renditions.items() if found is None]
         demanded = "completed" if entry.sample.result else "failed"
-        others = [found for found in renditions.values() if found and found.status in FINAL and found.status != demanded]
+        others = [
+            found for found in renditions.values() if found and found.status in FINAL and found.status != demanded
+        ]
         bad = [f"its rendition {found.processing} is {found.status}, {found.failure_code}" for found in others]
         for verdicts, reasons in ((lost, _lost(entry, row) + missing), (wrong, _wrong(entry, row) + bad)):
             if reasons:
@@ -229,8 +247,10 @@ def judge(accepted: Collection[Accepted], rows: Mapping[str, Row], wrong_respons
 
 
 def why_stuck(row: Row, *, is_promised: bool) -> str | None:
-    """None where nothing is left to be done. What nobody was promised has to end as well; but for uploads in doubt, whose
-    rows are marked as deleted for a while."""
+    """None where nothing is left to be done.
+
+    What nobody was promised has to end as well; but for uploads in doubt, whose rows are marked as deleted for a while.
+    """
     if row.deleted:
         return "deleted, and its remains are still there" if is_promised else None
     if row.status not in FINAL:
@@ -261,4 +281,8 @@ def _is_as_demanded(sample: Sample, row: Row) -> bool:
     if sample.result is None:
         return row.status == "failed" and row.failure_code in sample.codes
     expected = sample.result
-    return (row.status, row.result_sha256, row.result_size) == ("completed", expected.sha256, (expected.width, expected.height))
+    return (row.status, row.result_sha256, row.result_size) == (
+        "completed",
+        expected.sha256,
+        (expected.width, expected.height),
+    )

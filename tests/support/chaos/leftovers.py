@@ -21,14 +21,18 @@ class Leftovers:
         self._memory = self._resident()
 
     def count(self, rows: Mapping[str, Row]) -> dict[str, str]:
-        """Sweeps, too: nothing may be under way. → in words, by what it is."""
+        """Sweeps, too: nothing may be under way.
+
+        → in words, by what it is.
+        """
         system = self._system
         waiting = self._waiting()
         superfluous = self.superfluous(rows)
         system.inventory.sweep()
         failed = sum(row.status == "failed" and not row.deleted for row in rows.values())
         dead = system.inventory.messages()[DEAD_LETTERS]
-        connections, memory = self._connected(), self._resident()
+        connections = self._connected()
+        memory = self._resident()
         return {
             "objects without a row": f"{self.superfluous(rows)} after a sweep, {superfluous} before it",
             "messages": f"{waiting} of jobs; {dead} dead letters of {failed} failed images",
@@ -41,7 +45,9 @@ class Leftovers:
         # Rows that are marked as deleted have theirs for a while, too: of uploads in doubt, which nobody was promised.
         named = {row.result_key for row in rows.values()}
         deleted = {image_id for image_id, row in rows.items() if row.deleted}
-        results = [key for key in objects[Bucket.PROCESSED] if key not in named and key.partition("/")[0] not in deleted]
+        results = [
+            key for key in objects[Bucket.PROCESSED] if key not in named and key.partition("/")[0] not in deleted
+        ]
         results = [key for key in results if not (is_variant(key) and key.partition("/")[0] in rows)]
         return len(set(objects[Bucket.RAW]) - set(rows)) + len(results)
 

@@ -1,6 +1,7 @@
 """The clients of a chaos run: they upload, repeat, read, fetch and delete, and check every response against the promises.
 
-The same seed gives the same uploads at the same moments. What the clients then do depends on the responses, as with any client.
+The same seed gives the same uploads at the same moments. What the clients then do depends on the responses, as with any
+client.
 """
 
 import asyncio
@@ -21,15 +22,21 @@ from tests.support.chaos.ledger import FINAL, Accepted, Ledger
 from tests.support.chaos.samples import CORRUPT, GOOD, Sample, choose
 from tests.support.chaos.ways import SECOND, WAYS
 
-# Of uploads: with an idempotency key, sent twice at once, deleted some time later, watched by a second reader, with a second
-# rendition, and with one that is added when the first is final.
-KEYED, DOUBLED, DELETED, WATCHED, SEVERAL, ADDED = 0.4, 0.05, 0.06, 0.3, 0.2, 0.2
+# Of uploads: with an idempotency key, sent twice at once, deleted some time later, watched by a second reader, with a
+# second rendition, and with one that is added when the first is final.
+KEYED = 0.4
+DOUBLED = 0.05
+DELETED = 0.06
+WATCHED = 0.3
+SEVERAL = 0.2
+ADDED = 0.2
 LATER = "resize:50"
 PRIORITIES = {"high": 1, "normal": 3, "low": 1}
 UPLOADS_AT_ONCE = 64
 GIVES_UP_AFTER = 30  # tries of an upload with a key
 TIME_LIMIT_SECONDS = 12.0
-READS_AFTER_THE_END, SECONDS_BETWEEN = 2, 2.0
+READS_AFTER_THE_END = 2
+SECONDS_BETWEEN = 2.0
 # These statuses mean "try again later" and promise nothing.
 RETRY_LATER = (429, 503)
 REFUSALS = (413, 415, 422)
@@ -38,7 +45,10 @@ _VERSION = re.compile(r'W/"(\d+)')
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Order:
-    """One upload to be made, `at` so many seconds after the start, at one gateway first. `key`: its idempotency key."""
+    """One upload to be made, `at` so many seconds after the start, at one gateway first.
+
+    `key`: its idempotency key.
+    """
 
     number: int
     at: float
@@ -62,7 +72,8 @@ class Order:
 def make_orders(seed: int, rate: float, seconds: float, samples: dict[str, list[Sample]]) -> Iterator[Order]:
     """`rate` a second on average, at random moments."""
     dice = random.Random(f"orders {seed}")
-    at, number = dice.expovariate(rate), 0
+    at = dice.expovariate(rate)
+    number = 0
     while at < seconds:
         is_keyed = dice.random() < KEYED
         sample = choose(samples, dice)
@@ -81,11 +92,15 @@ def make_orders(seed: int, rate: float, seconds: float, samples: dict[str, list[
             adds_later=dice.random() < ADDED and may_have_more,
             way=dice.choices(list(WAYS), list(WAYS.values()))[0],
         )
-        at, number = at + dice.expovariate(rate), number + 1
+        at = at + dice.expovariate(rate)
+        number = number + 1
 
 
 class Load:
-    """`urls`: of the gateways, at any of which everything can be asked. `authorization` is kept fresh from outside."""
+    """`urls`: of the gateways, at any of which everything can be asked.
+
+    `authorization` is kept fresh from outside.
+    """
 
     def __init__(self, urls: list[str], ledger: Ledger, http: httpx.AsyncClient) -> None:
         self.authorization: dict[str, str] = {}
@@ -99,7 +114,10 @@ class Load:
         self._dice = random.Random(0)
 
     async def run(self, orders: Iterator[Order]) -> None:
-        """Runs until all uploads are sent and their clients are done. Cancelling it ends all clients."""
+        """Runs until all uploads are sent and their clients are done.
+
+        Cancelling it ends all clients.
+        """
         loop = asyncio.get_running_loop()
         start = loop.time()
         async with asyncio.TaskGroup() as clients:
@@ -128,7 +146,10 @@ class Load:
                     readers.create_task(self.delete_later(entry, order.delete_after))
 
     async def _upload(self, order: Order, twin: int) -> Accepted | None:
-        """→ the image, where it was accepted. Without a key a client whose upload failed cannot try again safely, and does not."""
+        """→ the image, where it was accepted.
+
+        Without a key a client whose upload failed cannot try again safely, and does not.
+        """
         for attempt in range(GIVES_UP_AFTER if order.key else 1):
             if attempt:
                 await asyncio.sleep(min(0.2 * attempt, 2.0))
@@ -165,8 +186,12 @@ class Load:
             await self.read(entry)
 
     async def read(self, entry: Accepted) -> bool:
-        """Asks once for its state. Returns whether a gateway responded."""
-        known, may_be_gone = (entry.known_to_all, entry.is_gone_for_all), entry.delete_sent
+        """Asks once for its state.
+
+        Returns whether a gateway responded.
+        """
+        known = (entry.known_to_all, entry.is_gone_for_all)
+        may_be_gone = entry.delete_sent
         # The whole resource or the status alone, waiting for the end or not.
         path = f"/api/v1/images/{entry.image_id}" + self._dice.choice(("", "/status", "/status"))
         response = await self._ask("GET", path, self._dice.choice(({}, {}, {}, {"Prefer": "wait=2"})))
@@ -185,7 +210,10 @@ class Load:
             await asyncio.sleep(0.5)
 
     async def fetch(self, entry: Accepted) -> None:
-        """Checks that the bytes equal those of an undisturbed render. Retries until a gateway responds."""
+        """Checks that the bytes equal those of an undisturbed render.
+
+        Retries until a gateway responds.
+        """
         while not entry.is_gone and not entry.lost:
             response = await self._ask("GET", f"/api/v1/images/{entry.image_id}/content", {})
             if response is None:
@@ -199,13 +227,18 @@ class Load:
             if response.status_code == 200:
                 found = hashlib.sha256(response.content).hexdigest()
                 if expected is None or found != expected.sha256:
-                    entry.wrong.append(f"other bytes than {entry.sample.name} demands: {len(response.content)}, {found}")
+                    entry.wrong.append(
+                        f"other bytes than {entry.sample.name} demands: {len(response.content)}, {found}"
+                    )
             elif response.status_code != 409 or entry.status == "completed":
                 self._complain("fetch", response, entry.image_id)
             return
 
     async def _add_later(self, entry: Accepted) -> None:
-        """Asks for one more rendition once the image is final. Retries until a gateway responds."""
+        """Asks for one more rendition once the image is final.
+
+        Retries until a gateway responds.
+        """
         await self._follow(entry)
         while not entry.is_gone and not entry.lost:
             path = f"/api/v1/images/{entry.image_id}/renditions/later"
@@ -223,7 +256,8 @@ class Load:
     async def delete_later(self, entry: Accepted, seconds: float) -> None:
         """Repeats the deletion until it is confirmed, and asks each gateway when its cache must know of it.
 
-        A DELETE gets its 404 only when the replica has the deletion too."""
+        A DELETE gets its 404 only when the replica has the deletion too.
+        """
         await asyncio.sleep(seconds)
         entry.delete_sent = True
         while not entry.is_gone:
@@ -240,7 +274,10 @@ class Load:
         await asyncio.gather(*(self._read_with_retries(entry) for _ in self._urls))
 
     async def _ask(self, method: str, path: str, headers: dict[str, str], json: object = None) -> httpx.Response | None:
-        """Asks the gateways in rotation. Returns None if there is no response now."""
+        """Asks the gateways in rotation.
+
+        Returns None if there is no response now.
+        """
         self._turn += 1
         self._ledger.reads += 1
         try:

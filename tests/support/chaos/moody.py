@@ -1,6 +1,7 @@
 """The real worker with a renderer that some pictures are too much for: `python -m tests.support.chaos.moody worker`.
 
-A picture that has `DEADLY` among its bytes kills the process that renders it, each time; one that has `SLOW` takes SLOW_SECONDS.
+A picture that has `DEADLY` among its bytes kills the process that renders it, each time; one that has `SLOW` takes
+SLOW_SECONDS.
 """
 
 import os
@@ -16,7 +17,9 @@ from worker import app
 from worker.imaging import rendering as imaging
 from worker.pool.files import Files
 
-DEADLY, SLOW, SLOW_SECONDS = b"kills its renderer", b"takes its time", 8.0
+DEADLY = b"kills its renderer"
+SLOW = b"takes its time"
+SLOW_SECONDS = 8.0
 PROGRAM = ["env", f"PYTHONPATH={Path(__file__).parents[3]}", sys.executable, "-m", __name__]
 
 

@@ -30,10 +30,13 @@ from tests.support.chaos.system import Program, System, wait_until_idle
 from tests.support.chaos.visitors import DRAIN_SECONDS, NEW_SOURCE
 
 # Nobody asks for the last one before the end, so it shows that the service still finds the original.
-FIRST_WIDTH, SECOND_WIDTH, LAST_WIDTH = 40, 60, 80
+FIRST_WIDTH = 40
+SECOND_WIDTH = 60
+LAST_WIDTH = 80
 # No other picture has it, so a proxy knows the result by its header.
 KILLING_WIDTH = 47
-PAGES_PER_SECOND, FILES_OF_A_PAGE = 0.3, 4
+PAGES_PER_SECOND = 0.3
+FILES_OF_A_PAGE = 4
 AT_ONCE = 8
 # Another fault may keep a page from loading. The kill then waits for one of the next pages.
 PAGES_SECONDS = 20
@@ -51,8 +54,11 @@ WRONG, MISSING, WITHOUT_OBJECT, HALF, WITHOUT_ROW = VERDICTS = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NewPictures:
-    """`responses`: by status. `in_time`: those of the `kills` that came while a picture was still to be sent or stored,
-    by their victim. `found`: what is amiss, for each of VERDICTS."""
+    """`responses`: by status.
+
+    `in_time`: those of the `kills` that came while a picture was still to be sent or stored, by their victim. `found`:
+    what is amiss, for each of VERDICTS.
+    """
 
     files: int
     responses: Counter[str]
@@ -63,7 +69,9 @@ class NewPictures:
 
 class Newcomers:
     def __init__(self, system: System, origin: Path, seed: int) -> None:
-        self._system, self._origin, self._seed = system, origin, seed
+        self._system = system
+        self._origin = origin
+        self._seed = seed
         self._numbers = itertools.count()
         self._widths: dict[int, set[int]] = {}
         self._responses: Counter[str] = Counter()
@@ -72,17 +80,26 @@ class Newcomers:
 
     async def run(self, seconds: float) -> None:
         """Opens pages of new files, each with a new size of the last page's first file."""
-        dice, began, at, earlier = random.Random(f"newcomers {self._seed}"), time.monotonic(), 0.0, []
+        dice = random.Random(f"newcomers {self._seed}")
+        began = time.monotonic()
+        at = 0.0
+        earlier = []
         async with new_client() as http, asyncio.TaskGroup() as group:
             while (at := at + dice.expovariate(PAGES_PER_SECOND)) < seconds:
                 await asyncio.sleep(began + at - time.monotonic())
                 page = self._new_page()
-                for number, width in [*((each, FIRST_WIDTH) for each in page), *((each, SECOND_WIDTH) for each in earlier[:1])]:
+                for number, width in [
+                    *((each, FIRST_WIDTH) for each in page),
+                    *((each, SECOND_WIDTH) for each in earlier[:1]),
+                ]:
                     group.create_task(self._visit(http, dice.choice(self._system.urls), number, width))
                 earlier = page
 
     def faults(self) -> list[Fault]:
-        """A gateway stores a variant behind its response. The others carry or render it while the visitor waits."""
+        """A gateway stores a variant behind its response.
+
+        The others carry or render it while the visitor waits.
+        """
         if not self._system.workers:
             return [self._unstored("server"), self._unsent("render processes", "gateway", deeds.kill_renderers)]
         return [
@@ -100,13 +117,19 @@ class Newcomers:
         return Fault(name=f"{victim} killed right after a first response", part="gateway", seconds=SHORT, begin=begin)
 
     def _unsent(self, victim: str, part: str, kill: Begin) -> Fault:
-        """Kills at the first picture of a page. It ends once the rest of that page, and another page, have their responses."""
+        """Kills at the first picture of a page.
+
+        It ends once the rest of that page, and another page, have their responses.
+        """
 
         async def open_pages(system: System, dice: random.Random) -> End:
             url, deadline = dice.choice(system.urls), time.monotonic() + PAGES_SECONDS
             async with new_client() as http:
                 while True:
-                    visits = [asyncio.create_task(self._visit(http, url, each, FIRST_WIDTH)) for each in self._new_page(AT_ONCE)]
+                    visits = [
+                        asyncio.create_task(self._visit(http, url, each, FIRST_WIDTH))
+                        for each in self._new_page(AT_ONCE)
+                    ]
                     done, waiting = await asyncio.wait(visits, return_when=asyncio.FIRST_COMPLETED)
                     is_in_time = bool(waiting) and done.pop().result() == "200"
                     if is_in_time or time.monotonic() > deadline:
@@ -124,15 +147,21 @@ class Newcomers:
         return Fault(name=f"{victim} killed during first requests", part=part, seconds=SHORT, begin=begin)
 
     def _kill_at_a_response(self, gateway: Program) -> bool:
-        """Returns whether a picture had been shown and not yet stored. A proxy makes that certain; with a folder, it is a race."""
-        store, deadline = self._system.proxies.get("minio"), time.monotonic() + PAGES_SECONDS
+        """Returns whether a picture had been shown and not yet stored.
+
+        A proxy makes that certain; with a folder, it is a race.
+        """
+        store = self._system.proxies.get("minio")
+        deadline = time.monotonic() + PAGES_SECONDS
         while time.monotonic() < deadline:
             # A crowd makes a race easier to win.
             page = self._new_page(1 if store else FILES_OF_A_PAGE)
             with store.withholding([b"IHDR" + KILLING_WIDTH.to_bytes(4)]) if store else nullcontext():
                 statuses = asyncio.run(self._open_page(gateway.url, page, gateway.kill))
                 if "200" in statuses:
-                    return self._is_unstored(number for number, status in zip(page, statuses, strict=True) if status == "200")
+                    return self._is_unstored(
+                        number for number, status in zip(page, statuses, strict=True) if status == "200"
+                    )
             time.sleep(0.5)
         gateway.kill()
         return False
@@ -145,7 +174,9 @@ class Newcomers:
     def _is_unstored(self, numbers: Iterable[int]) -> bool:
         """False if another fault has stopped the database or the store."""
         with suppress(OSError, Unavailable, asyncpg.PostgresError, asyncpg.InterfaceError):
-            stored = {key.partition("/")[0] for key in self._system.inventory.objects()[Bucket.PROCESSED] if is_variant(key)}
+            stored = {
+                key.partition("/")[0] for key in self._system.inventory.objects()[Bucket.PROCESSED] if is_variant(key)
+            }
             copies = {row.key for row in self._system.inventory.rows().values() if row.image_id in stored}
             return any(f"{NEW_SOURCE}/{number}.png" not in copies for number in numbers)
         return False
@@ -171,17 +202,25 @@ class Newcomers:
         self._responses[status] += 1
         if status == "200":
             at_picture()
-            if (found := identify(response.content)) != (PATHS, number, width) or not response.content.endswith(PNG_END):
+            if (found := identify(response.content)) != (PATHS, number, width) or not response.content.endswith(
+                PNG_END
+            ):
                 self._found[WRONG].append(f"{path} showed {found}, in {len(response.content)} bytes")
         elif status not in POSTPONED:
             self._found[WRONG].append(f"{path}: {status}: {response.text[:300]}")
         return status
 
     async def drain(self) -> None:
-        """After the last fault, audits the store, and then asks for every picture again. A request would repair the store."""
+        """After the last fault, audits the store, and then asks for every picture again.
+
+        A request would repair the store.
+        """
         await asyncio.to_thread(self._audit_when_quiet)
-        waiting = [(number, width) for number, widths in self._widths.items() for width in sorted(widths | {LAST_WIDTH})]
-        deadline, urls = time.monotonic() + DRAIN_SECONDS + len(waiting) / AT_ONCE, itertools.cycle(self._system.urls)
+        waiting = [
+            (number, width) for number, widths in self._widths.items() for width in sorted(widths | {LAST_WIDTH})
+        ]
+        deadline = time.monotonic() + DRAIN_SECONDS + len(waiting) / AT_ONCE
+        urls = itertools.cycle(self._system.urls)
 
         async def revisit() -> None:
             while waiting:
@@ -208,7 +247,10 @@ class Newcomers:
             self._found[verdict] += [case for case in cases if case not in self._found[verdict]]
 
     def judge(self, rows: Iterable[Row], objects_without_row: int) -> NewPictures:
-        """`rows`: those of both sources. Nothing may be under way."""
+        """`rows`: those of both sources.
+
+        Nothing may be under way.
+        """
         self._audit(rows)
         self._found[HALF] += half_variants(self._system)
         self._found[WITHOUT_ROW] = ["an object"] * objects_without_row

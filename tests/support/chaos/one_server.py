@@ -27,7 +27,10 @@ from worker.upkeep.measure_backlog import QUEUES
 
 
 class ServeInventory(Inventory):
-    """Reads the data folder while the server runs. Only the server can count the messages, which are in its memory."""
+    """Reads the data folder while the server runs.
+
+    Only the server can count the messages, which are in its memory.
+    """
 
     def __init__(self, system: System) -> None:
         super().__init__(system.settings)
@@ -38,7 +41,11 @@ class ServeInventory(Inventory):
 
         def depths() -> dict[str, int] | None:
             found = {queue: self._system.metric(server, "image_processor_queue_depth", queue=queue) for queue in QUEUES}
-            return None if any(map(math.isnan, found.values())) else {f"images.{queue}": int(found[queue]) for queue in found}
+            return (
+                None
+                if any(map(math.isnan, found.values()))
+                else {f"images.{queue}": int(found[queue]) for queue in found}
+            )
 
         return wait_until(depths, "the server to measure its queues")
 
@@ -74,8 +81,12 @@ class ServeSystem(System):
 
 @contextmanager
 def running_serve(folder: Path, servers: Servers, *, workers: int, **settings: str) -> Iterator[System]:
-    """Pictures go to a bucket if MinIO is among the servers. `workers`: render processes. `settings`: as in the environment."""
-    data, port = (folder / "data").absolute(), lasting_port(servers, set())
+    """Pictures go to a bucket if MinIO is among the servers.
+
+    `workers`: render processes. `settings`: as in the environment.
+    """
+    data = (folder / "data").absolute()
+    port = lasting_port(servers, set())
     own = {"DATA_DIR": str(data), "GATEWAY_PORT": str(port), "PUBLIC_URL": f"http://127.0.0.1:{port}"}
     short = {name: value for name, value in SHORT.items() if not name.startswith("JWKS_")}
     environment = short | own | {"WORKER_PROCESSES": str(workers), "MEASURE_INTERVAL_SECONDS": "1"} | settings
@@ -86,7 +97,9 @@ def running_serve(folder: Path, servers: Servers, *, workers: int, **settings: s
             environment |= {"STORAGE_TYPE": "s3", "MINIO_ENDPOINT": address, "MINIO_UPLOAD_ENDPOINT": address}
         server = Program("gateway", environment, folder / "serve.log", command="serve")
         stack.callback(server.kill)
-        wait_until(lambda: server.responds() or not server.is_running(), f"the server to respond; its log: {server.log}", 60)
+        wait_until(
+            lambda: server.responds() or not server.is_running(), f"the server to respond; its log: {server.log}", 60
+        )
         assert server.is_running(), server.log.read_text()
         with patch.dict(os.environ, environment):
             system = ServeSystem(folder, servers, proxies, environment, folder_settings(data))

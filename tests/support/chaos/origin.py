@@ -16,10 +16,16 @@ from PIL import Image
 
 from tests.support.pictures import raw_png
 
-PATHS, SIZE = 24, (120, 60)
-READABLE, DAMAGED, NO_PICTURE, DELETED = "new bytes", "damaged bytes", "no picture", "deleted"
+PATHS = 24
+SIZE = (120, 60)
+READABLE = "new bytes"
+DAMAGED = "damaged bytes"
+NO_PICTURE = "no picture"
+DELETED = "deleted"
 CHANGES = {READABLE: 14, DAMAGED: 3, NO_PICTURE: 1, DELETED: 2}
-BRIEF_404, HALF_FILE, FORBIDDEN = "brief 404s", "half files", "403s"
+BRIEF_404 = "brief 404s"
+HALF_FILE = "half files"
+FORBIDDEN = "403s"
 FAILURES = ("errors", "hangs", "cut bodies", "closed connections", BRIEF_404, HALF_FILE)
 # How long a gateway remembers that a path has no picture, with the run's `max_age`.
 REMEMBERED_SECONDS = 5
@@ -32,9 +38,12 @@ class Version(NamedTuple):
 
 
 class Origin(ThreadingHTTPServer):
-    """`versions`: of each path, by its number. `failure`: one of FAILURES, or None. `done`: the changes and failed responses.
+    """`versions`: of each path, by its number.
 
-    `lapses`: when a path last got a BRIEF_404, a HALF_FILE or a FORBIDDEN, by the path and that kind."""
+    `failure`: one of FAILURES, or None. `done`: the changes and failed responses.
+
+    `lapses`: when a path last got a BRIEF_404, a HALF_FILE or a FORBIDDEN, by the path and that kind.
+    """
 
     request_queue_size = 128
 
@@ -58,7 +67,8 @@ class Origin(ThreadingHTTPServer):
 
 class _Handler(BaseHTTPRequestHandler):
     def do_GET(self):
-        origin, failure = self.server, self.server.failure
+        origin = self.server
+        failure = self.server.failure
         path = int(self.path.strip("/").removesuffix(".png"))
         if failure:
             origin.done[failure] += 1
@@ -76,7 +86,8 @@ class _Handler(BaseHTTPRequestHandler):
     def _send(self, path, is_cut, is_half):
         """A half file is a whole response, and has the ETag of the whole file."""
         number = len(self.server.versions[path]) - 1
-        kind, tag = self.server.versions[path][number].kind, f'"{number}"'
+        kind = self.server.versions[path][number].kind
+        tag = f'"{number}"'
         if kind == DELETED:
             self.send_error((404, 410)[number % 2])
             return

@@ -1,7 +1,7 @@
 """A TCP proxy that does to connections what networks and dying services do: cut, freeze, delay, throttle, lose one direction.
 
-It runs in a thread with an event loop of its own, so that tests with and without one use it alike. Its methods return once what
-they ask for is in force.
+It runs in a thread with an event loop of its own, so that tests with and without one use it alike. Its methods return
+once what they ask for is in force.
 """
 
 import asyncio
@@ -24,9 +24,12 @@ UNAVAILABLE_RESPONSE = b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r
 
 
 class Proxy:
-    """A context manager: listens on a free port of loopback while it is open. `passed_bytes`: by direction.
+    """A context manager: listens on a free port of loopback while it is open.
 
-    `distance_seconds`: how much later each piece of a response arrives. It is no fault, so `heal` leaves it."""
+    `passed_bytes`: by direction.
+
+    `distance_seconds`: how much later each piece of a response arrives. It is no fault, so `heal` leaves it.
+    """
 
     def __init__(self, upstream_port: int, host: str = "127.0.0.1") -> None:
         self._upstream = (host, upstream_port)
@@ -54,7 +57,9 @@ class Proxy:
         self._call(self._open)
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None) -> None:
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
         self._call(self._close)
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join()
@@ -81,9 +86,12 @@ class Proxy:
         self._call(self._freeze)
 
     def silence_old(self) -> None:
-        """The open connections pass nothing any more, as if a NAT had forgotten them. New ones work. `heal` doesn't end this.
+        """The open connections pass nothing any more, as if a NAT had forgotten them.
 
-        The server sees such a connection end when its client closes it."""
+        New ones work. `heal` doesn't end this.
+
+        The server sees such a connection end when its client closes it.
+        """
         self._call(self._silence_old)
 
     def stall(self, share: float, seconds: float, seed: int = 0) -> None:
@@ -104,7 +112,10 @@ class Proxy:
         self._delay_seconds = seconds
 
     def hold(self, containing: bytes) -> None:
-        """Holds the next piece that contains these bytes until it is healed. Other connections go on."""
+        """Holds the next piece that contains these bytes until it is healed.
+
+        Other connections go on.
+        """
         self._released = asyncio.Event()
         self._to_hold = containing
 
@@ -112,7 +123,8 @@ class Proxy:
     def withholding(self, marks: Sequence[bytes]) -> Iterator[None]:
         """Holds each piece for the server that contains a mark, and resets its connection in the end, so it never arrives.
 
-        `heal` doesn't end this, so it can be there together with another fault."""
+        `heal` doesn't end this, so it can be there together with another fault.
+        """
         ended = asyncio.Event()
         self._loop.call_soon_threadsafe(self._withheld.__setitem__, ended, marks)
         try:
@@ -153,7 +165,9 @@ class Proxy:
 
     async def _heal(self) -> None:
         self._refuses = self._is_unavailable = False
-        self._lost, self._delay_seconds, self._bytes_per_second = None, 0.0, None
+        self._lost = None
+        self._delay_seconds = 0.0
+        self._bytes_per_second = None
         self._to_hold = self._stalls = None
         self._released.set()
         if self._passing is not None:
@@ -262,7 +276,10 @@ class Proxy:
 
 
 class KafkaProxy(Proxy):
-    """Kafka's responses tell clients its address. This puts the proxy's port there, so that they don't go around it."""
+    """Kafka's responses tell clients its address.
+
+    This puts the proxy's port there, so that they don't go around it.
+    """
 
     def _passed(self, chunk: bytes) -> bytes:
         host, port = self._upstream

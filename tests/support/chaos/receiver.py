@@ -48,7 +48,10 @@ async def receiving(system: System) -> AsyncIterator[Receiver]:
 
 @asynccontextmanager
 async def following(system: System) -> AsyncIterator[list[str]]:
-    """→ the ids of the events that a reader of the stream has got. When the stream ends, the reader goes on at another gateway."""
+    """→ the ids of the events that a reader of the stream has got.
+
+    When the stream ends, the reader goes on at another gateway.
+    """
     ids: list[str] = []
     async with httpx.AsyncClient(trust_env=False, timeout=httpx.Timeout(5, read=30)) as http:
         headers = await asyncio.to_thread(system.as_user)
@@ -59,9 +62,12 @@ async def following(system: System) -> AsyncIterator[list[str]]:
             for number in count():
                 with suppress(httpx.HTTPError):
                     headers = await asyncio.to_thread(system.as_user) | {"Last-Event-ID": ids[-1] if ids else beginning}
-                    async with http.stream("GET", f"{system.urls[number % len(system.urls)]}{EVENTS}", headers=headers) as response:
+                    async with http.stream(
+                        "GET", f"{system.urls[number % len(system.urls)]}{EVENTS}", headers=headers
+                    ) as response:
                         response.raise_for_status()
-                        event_id, has_data = "", False
+                        event_id = ""
+                        has_data = False
                         async for line in response.aiter_lines():
                             if line.startswith("id: "):
                                 event_id = line.removeprefix("id: ")
@@ -92,11 +98,16 @@ async def judge_followed(ids: Collection[str], receiver: Receiver) -> list[str]:
         await eventually(has_all, "the stream to tell everything", DELIVERED_SECONDS)
     wrong = [f"the stream didn't tell the event {event_id}" for event_id in expected - set(ids)]
     wrong += [f"only the stream told the event {event_id}" for event_id in set(ids) - expected]
-    return wrong + [f"the stream told the event {event_id} {times} times" for event_id, times in Counter(ids).items() if times > 1]
+    return wrong + [
+        f"the stream told the event {event_id} {times} times" for event_id, times in Counter(ids).items() if times > 1
+    ]
 
 
 def end_holds(system: System) -> None:
-    """Saves the minute for which a delivery is held if a fault has interrupted it. One that is held for longer stays so."""
+    """Saves the minute for which a delivery is held if a fault has interrupted it.
+
+    One that is held for longer stays so.
+    """
     asyncio.run(execute(system.settings.postgres_url.get_secret_value(), HOLDS_ENDED))
 
 
@@ -115,8 +126,12 @@ def judge_told(receiver: Receiver, accepted: Collection[Accepted], rows: Mapping
         about = event["data"].get("image_id") or event["data"]["id"]
         # An image has one end. Its later rendition has one too, as there is only one.
         ids[event["type"], about].add(message.id)
-    final = {(f"image.{row.status}", row.image_id) for row in rows.values() if row.upload_id is None and row.status in FINAL}
-    deleted = {("image.deleted", entry.image_id) for entry in accepted if entry.delete_sent and entry.image_id not in rows}
+    final = {
+        (f"image.{row.status}", row.image_id) for row in rows.values() if row.upload_id is None and row.status in FINAL
+    }
+    deleted = {
+        ("image.deleted", entry.image_id) for entry in accepted if entry.delete_sent and entry.image_id not in rows
+    }
     wrong = [f"no webhook told {event} of {image_id}" for event, image_id in (final | deleted) - ids.keys()]
     # Repeating a PUT whose response was lost retries a failed rendition.
     attempts = {("rendition.failed", entry.image_id): entry.later_asked for entry in accepted if entry.later_asked}

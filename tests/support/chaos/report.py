@@ -17,12 +17,16 @@ from tests.support.chaos.visitors import ByPath
 SHOWN = 20
 OBJECTS = "objects without a row"
 # A page's place for a report.
-BEGIN, END = "<!-- chaos: the table of a run, by scripts/chaos --report -->", "<!-- chaos: end -->"
+BEGIN = "<!-- chaos: the table of a run, by scripts/chaos --report -->"
+END = "<!-- chaos: end -->"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Times:
-    """From being accepted to being completed, in seconds. None where there were no images."""
+    """From being accepted to being completed, in seconds.
+
+    None where there were no images.
+    """
 
     images: int
     p50: float | None
@@ -99,7 +103,8 @@ class Report:
 
     def rows(self) -> list[tuple[str, str]]:
         """The table that both the terminal and `--report` show."""
-        found, new = self.judgement, self.new_pictures
+        found = self.judgement
+        new = self.new_pictures
         refused: Counter[str] = Counter()
         for reason, count in self.refused.items():
             refused[reason if reason.isdigit() else "no response"] += count
@@ -135,7 +140,10 @@ class Report:
         return [
             ("finished though their upload had no response", str(found.unpromised)),
             ("duplicates visible", str(len(found.duplicates))),
-            ("reads", f"{self.reads:,}; refused or without a response: {_counted(self.unanswered_reads.most_common())}"),
+            (
+                "reads",
+                f"{self.reads:,}; refused or without a response: {_counted(self.unanswered_reads.most_common())}",
+            ),
             ("told by webhook", self.webhooks),
             ("told by the stream", f"{self.followed:,} events"),
             ("longest from accepted to final", f"{self.longest_seconds:.1f} s"),
@@ -167,7 +175,9 @@ class Report:
         for line in self.problems():
             console.print(line, markup=False, highlight=False, soft_wrap=True)
         if self.problems():
-            console.print(f"The logs of all processes are in {self.logs}", markup=False, highlight=False, soft_wrap=True)
+            console.print(
+                f"The logs of all processes are in {self.logs}", markup=False, highlight=False, soft_wrap=True
+            )
 
     def markdown(self) -> str:
         versions = ", ".join(f"{name} {version}" for name, version in self.versions.items())
@@ -193,7 +203,9 @@ class Report:
         page.write_text(f"{before}{begin}\n{self.markdown()}{end}{after}" if end else self.markdown(), encoding="utf-8")
 
     def json(self) -> str:
-        return json.dumps(_plain(self) | {"accepted": self.accepted, "exit_code": self.exit_code}, indent=2, default=_plain)
+        return json.dumps(
+            _plain(self) | {"accepted": self.accepted, "exit_code": self.exit_code}, indent=2, default=_plain
+        )
 
 
 def _plain(value: Any) -> Any:

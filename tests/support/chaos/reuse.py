@@ -14,7 +14,10 @@ from tests.support.stack import PROGRAM
 
 
 def renew(system: System, *, with_worker: bool) -> None:
-    """Leaves one gateway, and one usual worker or none. All are ready, nothing is stored, and counters count from now."""
+    """Leaves one gateway, and one usual worker or none.
+
+    All are ready, nothing is stored, and counters count from now.
+    """
     for proxy in system.proxies.values():
         proxy.heal()
     for server in system.servers.all:
@@ -22,7 +25,9 @@ def renew(system: System, *, with_worker: bool) -> None:
             server.start()
     _keep_usual(system.gateways, 1)
     _keep_usual(system.workers, int(with_worker))
-    system.start(gateways=[(PROGRAM,)] * (1 - len(system.gateways)), workers=[(PROGRAM,)] * (with_worker - len(system.workers)))
+    system.start(
+        gateways=[(PROGRAM,)] * (1 - len(system.gateways)), workers=[(PROGRAM,)] * (with_worker - len(system.workers))
+    )
 
     programs = (*system.gateways, *system.workers)
     for program in programs:

@@ -19,7 +19,14 @@ import typer
 from rich.console import Console
 
 from common.observability.log_output import configure_logging
-from tests.support.chaos.faults import DISTANCE_SECONDS, faults_of_serve, faults_with, in_turn, make_schedule, sick_workers
+from tests.support.chaos.faults import (
+    DISTANCE_SECONDS,
+    faults_of_serve,
+    faults_with,
+    in_turn,
+    make_schedule,
+    sick_workers,
+)
 from tests.support.chaos.injection import Injection
 from tests.support.chaos.ledger import FINAL, Row, judge
 from tests.support.chaos.leftovers import Leftovers
@@ -27,7 +34,15 @@ from tests.support.chaos.load import Load, make_orders, open_load
 from tests.support.chaos.newcomers import Newcomers
 from tests.support.chaos.one_server import running_serve
 from tests.support.chaos.origin import Origin, running_origin
-from tests.support.chaos.receiver import end_holds, following, judge_followed, judge_told, receiving, summary, wait_until_delivered
+from tests.support.chaos.receiver import (
+    end_holds,
+    following,
+    judge_followed,
+    judge_told,
+    receiving,
+    summary,
+    wait_until_delivered,
+)
 from tests.support.chaos.report import Report, Times
 from tests.support.chaos.samples import RENDER_MEMORY_BYTES, make_samples
 from tests.support.chaos.servers import ROOT, Servers, running_servers
@@ -121,7 +136,9 @@ class Run:
             unanswered_reads=ledger.unanswered_reads,
             webhooks=summary(receiver),
             followed=len(followed),
-            longest_seconds=max((row.seconds for row in rows.values() if row.status in FINAL and not row.deleted), default=0),
+            longest_seconds=max(
+                (row.seconds for row in rows.values() if row.status in FINAL and not row.deleted), default=0
+            ),
             disturbed=disturbed,
             undisturbed=undisturbed,
             faults=self.injection.done,
@@ -147,14 +164,20 @@ class Run:
         orders = make_orders(self.options.seed, self.options.rate, self.options.seconds, self.samples)
         load.authorization = await asyncio.to_thread(self.system.as_user)
         watching = asyncio.create_task(self._watch(load))
-        serve, broker = self.options.serve, self.system.servers.broker
-        cloud, only_broker = self.options.cloud, self.options.only_broker
-        faults = faults_of_serve(serve, cloud=cloud) if serve else faults_with(broker, only_broker=only_broker, cloud=cloud)
+        serve = self.options.serve
+        broker = self.system.servers.broker
+        cloud = self.options.cloud
+        only_broker = self.options.only_broker
+        faults = (
+            faults_of_serve(serve, cloud=cloud) if serve else faults_with(broker, only_broker=only_broker, cloud=cloud)
+        )
         for name, proxy in self.system.proxies.items():
             proxy.distance_seconds = DISTANCE_SECONDS.get(name, 0) if cloud else 0
         # No other server takes over while this one starts, so it needs time between faults to accept anything.
         schedule = make_schedule(self.options.seed, self.options.seconds, faults, stretch=2 if serve else 1)
-        kills = in_turn(self.options.seed, self.options.seconds, [] if self.options.only_broker else self.newcomers.faults())
+        kills = in_turn(
+            self.options.seed, self.options.seconds, [] if self.options.only_broker else self.newcomers.faults()
+        )
         sick = [] if serve or only_broker else sick_workers(self.options.seconds)
         merged = heapq.merge(schedule, kills, sick, key=lambda planned: planned.at)
         injecting = asyncio.create_task(asyncio.to_thread(self.injection.run, merged))
@@ -231,7 +254,9 @@ class Run:
         """The bytes of every completed image, once more, after the last fault."""
         load.authorization = await asyncio.to_thread(self.system.as_user)
         accepted = self.system.ledger.accepted
-        waiting = [accepted[image_id] for image_id, row in rows.items() if image_id in accepted and row.status == "completed"]
+        waiting = [
+            accepted[image_id] for image_id, row in rows.items() if image_id in accepted and row.status == "completed"
+        ]
 
         async def fetch() -> None:
             while waiting:
@@ -242,7 +267,9 @@ class Run:
                 for _ in range(FETCHES_AT_ONCE):
                     group.create_task(fetch())
         except TimeoutError:
-            self.system.ledger.wrong_responses.append(f"{len(waiting)} results could not be fetched in {FETCHES_SECONDS:g} s")
+            self.system.ledger.wrong_responses.append(
+                f"{len(waiting)} results could not be fetched in {FETCHES_SECONDS:g} s"
+            )
 
     def _times(self, rows: Mapping[str, Row]) -> tuple[Times, Times]:
         """Returns without a fault near, with one."""
@@ -256,7 +283,10 @@ class Run:
 
 
 def chaos(options: Options, servers: Servers, folder: Path, console: Console) -> Report:
-    """Starts the programs, and makes the run. The folder gets the logs of all processes."""
+    """Starts the programs, and makes the run.
+
+    The folder gets the logs of all processes.
+    """
     memory = {"RENDER_MEMORY_BYTES": str(RENDER_MEMORY_BYTES)}
     new_files = folder.absolute() / "new-files"
     new_files.mkdir()
@@ -276,30 +306,38 @@ def chaos(options: Options, servers: Servers, folder: Path, console: Console) ->
 def main(
     context: typer.Context,
     minutes: Annotated[float, typer.Option(min=0.2, help="how long load and faults go on")] = 2,
-    seed: Annotated[int | None, typer.Option(help="of faults and pictures: the same for the same; default: by the clock")] = None,
+    seed: Annotated[
+        int | None, typer.Option(help="of faults and pictures: the same for the same; default: by the clock")
+    ] = None,
     rate: Annotated[float, typer.Option(min=0.1, help="uploads a second, on average")] = 6,
     workers: Annotated[int, typer.Option(min=1, help="workers; with --serve, render processes")] = 2,
     broker: Annotated[Literal["rabbitmq", "kafka", "redis"], typer.Option(help="no other is started")] = "rabbitmq",
     only_broker: Annotated[bool, typer.Option("--only-broker", help="no faults but the broker's")] = False,
     cloud: Annotated[bool, typer.Option(help="distant services, silent connections, stalls and a failover")] = True,
     serve: Annotated[
-        Literal["folder", "bucket"] | None, typer.Option(help="run `serve` instead of the full stack, with its pictures there")
+        Literal["folder", "bucket"] | None,
+        typer.Option(help="run `serve` instead of the full stack, with its pictures there"),
     ] = None,
     machines: Annotated[
-        int | None, typer.Option(min=3, max=3, help="instead, run clusters on so many machines, and lose each in turn; needs root")
+        int | None,
+        typer.Option(min=3, max=3, help="instead, run clusters on so many machines, and lose each in turn; needs root"),
     ] = None,
     report: Annotated[
         Path | None, typer.Option(metavar="FILE.md", help="write the outcome as markdown, into a page's place for it")
     ] = None,
-    logs: Annotated[Path | None, typer.Option(metavar="DIR", help="for all processes' logs; default: below chaos-results/")] = None,
+    logs: Annotated[
+        Path | None, typer.Option(metavar="DIR", help="for all processes' logs; default: below chaos-results/")
+    ] = None,
 ) -> None:
     """Random faults under a steady load of good and bad pictures, on real processes and services; then an audit of every promise.
 
-    Clients upload files, and visitors request pictures by path from an unreliable origin. Meanwhile, it kills and pauses programs,
-    adds a worker with a wrong password, locks the database, and cuts off or wipes services. Leases and timeouts are shortened.
+    Clients upload files, and visitors request pictures by path from an unreliable origin. Meanwhile, it kills and
+    pauses programs, adds a worker with a wrong password, locks the database, and cuts off or wipes services. Leases and
+    timeouts are shortened.
 
-    In the end, it heals all faults. An image is lost if the service no longer knows it, and stuck if it isn't final after 90 more
-    seconds. It is wrong if its result differs from an undisturbed render, or a response or event about it was false or missing.
+    In the end, it heals all faults. An image is lost if the service no longer knows it, and stuck if it isn't final
+    after 90 more seconds. It is wrong if its result differs from an undisturbed render, or a response or event about it
+    was false or missing.
 
     Exits with 1 if any accepted image was lost, stuck or wrong, or a picture by path was amiss.
     Ctrl-C ends it early, with the audit and the table. With --machines, it ends at once.
@@ -310,11 +348,15 @@ def main(
     configure_logging("error", "text")
     if serve and (only_broker or broker != "rabbitmq"):
         raise typer.BadParameter("`serve` has no broker", param_hint="--serve")
-    changed = {each.name for each in context.command.params if context.params.get(each.name, each.default) != each.default}
+    changed = {
+        each.name for each in context.command.params if context.params.get(each.name, each.default) != each.default
+    }
     if machines and changed - {"machines", "seed", "logs"}:
         raise typer.BadParameter("it goes only with --seed and --logs", param_hint="--machines")
     seed = int(time.time()) if seed is None else seed
-    options = Options(minutes=minutes, seed=seed, rate=rate, workers=workers, only_broker=only_broker, serve=serve, cloud=cloud)
+    options = Options(
+        minutes=minutes, seed=seed, rate=rate, workers=workers, only_broker=only_broker, serve=serve, cloud=cloud
+    )
     kind = "machines" if machines else serve or broker
     folder = logs or ROOT / "chaos-results" / f"{datetime.now(UTC):%Y%m%d-%H%M%S}-{kind}-seed-{options.seed}"
     folder.mkdir(parents=True)

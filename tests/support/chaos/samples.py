@@ -1,7 +1,7 @@
 """The pictures of a chaos run: good ones of several formats and sizes, bad ones, and what each demands of the service.
 
-The same seed gives the same pictures. What a good one becomes is rendered here, in this process, undisturbed: a result of the
-service is right when it is the same bytes.
+The same seed gives the same pictures. What a good one becomes is rendered here, in this process, undisturbed: a result
+of the service is right when it is the same bytes.
 """
 
 import hashlib
@@ -21,7 +21,11 @@ from common.formats import Limits
 from tests.support.pictures import photo, photo_jpeg, photo_png, raw_png
 from worker.imaging.rendering import render_file
 
-GOOD, LARGE, CORRUPT, GREEDY, REFUSED = "good", "large", "corrupt", "greedy", "refused"
+GOOD = "good"
+LARGE = "large"
+CORRUPT = "corrupt"
+GREEDY = "greedy"
+REFUSED = "refused"
 # How many uploads of a hundred are of each kind.
 SHARES = {GOOD: 79, LARGE: 4, CORRUPT: 8, GREEDY: 1, REFUSED: 8}
 CORRUPT_IMAGE = frozenset({FailureCode.CORRUPT_IMAGE.value})
@@ -33,7 +37,10 @@ RENDER_MEMORY_BYTES = 1 << 28
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sample:
-    """`result`: what it becomes. Without one, it fails with one of `codes`, or, where there are none, is refused as an upload."""
+    """`result`: what it becomes.
+
+    Without one, it fails with one of `codes`, or, where there are none, is refused as an upload.
+    """
 
     name: str
     kind: str
@@ -59,12 +66,19 @@ def make_samples(seed: int) -> dict[str, list[Sample]]:
     """Returns by kind."""
     dice = random.Random(seed)
     good = [*_good(dice)]
-    large = [("large jpeg", photo_jpeg(2400, 1600, dice.randrange(1000)), ""), ("large png", photo_png(1400, 1000), "resize:400")]
+    large = [
+        ("large jpeg", photo_jpeg(2400, 1600, dice.randrange(1000)), ""),
+        ("large png", photo_png(1400, 1000), "resize:400"),
+    ]
     return {
         GOOD: [rendered(name, GOOD, content, steps) for name, content, steps in good],
         LARGE: [rendered(name, LARGE, content, steps) for name, content, steps in large],
-        CORRUPT: [Sample(name=name, kind=CORRUPT, content=content, codes=CORRUPT_IMAGE) for name, content in _corrupt()],
-        GREEDY: [Sample(name="greedy png", kind=GREEDY, content=_greedy(), processing="rotate:90", codes=NO_MORE_ATTEMPTS)],
+        CORRUPT: [
+            Sample(name=name, kind=CORRUPT, content=content, codes=CORRUPT_IMAGE) for name, content in _corrupt()
+        ],
+        GREEDY: [
+            Sample(name="greedy png", kind=GREEDY, content=_greedy(), processing="rotate:90", codes=NO_MORE_ATTEMPTS)
+        ],
         REFUSED: [Sample(name=name, kind=REFUSED, content=content) for name, content in _refused(dice)],
     }
 
@@ -76,7 +90,8 @@ def choose(samples: dict[str, list[Sample]], dice: random.Random) -> Sample:
 
 def _good(dice: random.Random) -> list[tuple[str, bytes, str]]:
     def some(kind: str, **options: Any) -> bytes:
-        width, height = dice.randrange(120, 240), dice.randrange(80, 160)
+        width = dice.randrange(120, 240)
+        height = dice.randrange(80, 160)
         return _saved(photo(width, height, dice.randrange(1000)), kind, **options)
 
     frames = [photo(48, 36, seed) for seed in range(4)]
@@ -134,7 +149,8 @@ def _saved(picture: Image.Image, kind: str, **options: Any) -> bytes:
 
 def rendered(name: str, kind: str, content: bytes, steps: str) -> Sample:
     with tempfile.TemporaryDirectory() as folder:
-        source, target = Path(folder, "source"), Path(folder, "target")
+        source = Path(folder, "source")
+        target = Path(folder, "target")
         source.write_bytes(content)
         result = render_file(source, target, processing.parse(steps).canonical, Limits())
         result = replace(result, sha256=hashlib.sha256(target.read_bytes()).hexdigest())

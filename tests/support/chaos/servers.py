@@ -22,13 +22,24 @@ from tests.support.programs import services_path
 ROOT = Path(__file__).parents[3]
 NUMBERS = (1, 2, 3)
 # Of the usual set; those of another are higher by its number times this.
-USUAL_PORTS = {"postgres": 5432, "redis": 6379, "rabbitmq": 5672, "kafka": 9092, "minio": 9000, "console": 15672, "epmd": 4369}
+USUAL_PORTS = {
+    "postgres": 5432,
+    "redis": 6379,
+    "rabbitmq": 5672,
+    "kafka": 9092,
+    "minio": 9000,
+    "console": 15672,
+    "epmd": 4369,
+}
 SHIFT = 1000
 
 
 @dataclass(frozen=True)
 class Set:
-    """What `scripts/services` knows a set by. `state`: where it keeps data, logs and the numbers of its processes."""
+    """What `scripts/services` knows a set by.
+
+    `state`: where it keeps data, logs and the numbers of its processes.
+    """
 
     number: int
 
@@ -54,7 +65,10 @@ class Set:
 
 @dataclass(frozen=True)
 class Server:
-    """One of them. `url`: as the settings want it, of the database, virtual host or number that is there from the start."""
+    """One of them.
+
+    `url`: as the settings want it, of the database, virtual host or number that is there from the start.
+    """
 
     set: Set
     name: str
@@ -98,7 +112,10 @@ class Server:
         self._send(signal.SIGCONT)
 
     def wipe(self) -> None:
-        """Its data are gone. Only while it is down."""
+        """Its data are gone.
+
+        Only while it is down.
+        """
         assert not self.is_up, f"{self.name} is up"
         self.set.do("down", "--purge", self.name)
 
@@ -147,7 +164,10 @@ class RabbitMqServer(Server):
 
     def ctl(self, *arguments: str) -> str:
         """rabbitmqctl: what only somebody on the broker's own machine may do."""
-        environment = os.environ | {"HOME": str(self.set.state / "rabbitmq"), "ERL_EPMD_PORT": str(self.set.port("epmd"))}
+        environment = os.environ | {
+            "HOME": str(self.set.state / "rabbitmq"),
+            "ERL_EPMD_PORT": str(self.set.port("epmd")),
+        }
         environment["PATH"] = services_path()
         done = subprocess.run(
             ["rabbitmqctl", "-q", "-n", "image-processor@localhost", *arguments],
@@ -185,12 +205,16 @@ class Servers:
 
 @contextmanager
 def running_servers(broker: str = "rabbitmq", only: tuple[str, ...] | None = None) -> Iterator[Servers]:
-    """All up, with nothing in them but the tables; all stopped at the end, whatever happened to them. Their data and logs stay
-    until the next start. `only`: the names of the servers, if the whole stack isn't needed."""
+    """All up, with nothing in them but the tables; all stopped at the end, whatever happened to them.
+
+    Their data and logs stay until the next start. `only`: the names of the servers, if the whole stack isn't needed.
+    """
     with free_set() as taken:
         at = {name: f"127.0.0.1:{taken.port(name)}" for name in USUAL_PORTS}
         servers = Servers(
-            postgres=Server(taken, "postgres", f"postgresql://image_processor:image_processor@{at['postgres']}/image_processor"),
+            postgres=Server(
+                taken, "postgres", f"postgresql://image_processor:image_processor@{at['postgres']}/image_processor"
+            ),
             redis=Server(taken, "redis", f"redis://{at['redis']}/0"),
             rabbitmq=RabbitMqServer(taken, "rabbitmq", f"amqp://guest:guest@{at['rabbitmq']}/"),
             minio=Server(taken, "minio", at["minio"]),

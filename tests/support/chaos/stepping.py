@@ -1,7 +1,8 @@
 """A real program whose clock steps, by so many seconds at each SIGUSR2: `python -m tests.support.chaos.stepping -240 worker`.
 
-For it and all its libraries `time.time` and `datetime.now` tell the wrong time from then on, as after a correction by an operator.
-What measures durations does not notice, as the system's own monotonic clock would not. Its renderer is that of `moody.py`.
+For it and all its libraries `time.time` and `datetime.now` tell the wrong time from then on, as after a correction by
+an operator. What measures durations does not notice, as the system's own monotonic clock would not. Its renderer is
+that of `moody.py`.
 """
 
 import datetime
@@ -12,7 +13,9 @@ import time
 from pathlib import Path
 from typing import Self
 
-true_time, true_time_ns, true_datetime = time.time, time.time_ns, datetime.datetime
+true_time = time.time
+true_time_ns = time.time_ns
+true_datetime = datetime.datetime
 ahead_seconds = 0
 
 

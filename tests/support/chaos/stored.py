@@ -17,10 +17,14 @@ from tests.support.polling import wait_until
 
 
 def audit_objects(system: System, rows: Sequence[Row]) -> tuple[list[str], list[str]]:
-    """Returns the objects that are missing, and those with other bytes than their row says. For small pictures only.
+    """Returns the objects that are missing, and those with other bytes than their row says.
 
-    `rows` are those of copies. A copy's file is a cache entry until its owner has labelled it."""
-    missing, half = [], []
+    For small pictures only.
+
+    `rows` are those of copies. A copy's file is a cache entry until its owner has labelled it.
+    """
+    missing = []
+    half = []
 
     async def read(ports: Ports) -> None:
         for row in rows:
@@ -43,7 +47,10 @@ def is_variant(key: str) -> bool:
 
 
 def half_variants(system: System) -> list[str]:
-    """Returns the variants with other bytes than their trailer says. Only a power loss may leave one."""
+    """Returns the variants with other bytes than their trailer says.
+
+    Only a power loss may leave one.
+    """
 
     async def read(ports: Ports) -> list[str]:
         half = []
@@ -68,7 +75,10 @@ def _named_by(row: Row) -> Iterator[tuple[Bucket, str, str | None]]:
 
 
 def unfinished_files(system: System) -> list[str]:
-    """Returns the files that a folder's writers have begun and left. Call this first: opening the store removes them."""
+    """Returns the files that a folder's writers have begun and left.
+
+    Call this first: opening the store removes them.
+    """
     if "minio" in system.proxies:
         return []
     incoming = system.settings.data_dir / "blobs" / ".incoming"

@@ -1,7 +1,7 @@
 """Gateways and workers as real processes whose services are reached through proxies, so that each can be killed, paused or cut off.
 
-Leaving `running_system` ends every process it started. Its services are the caller's; in them it has a database and a virtual host
-of its own, and the whole of the cache and the object store.
+Leaving `running_system` ends every process it started. Its services are the caller's; in them it has a database and a
+virtual host of its own, and the whole of the cache and the object store.
 """
 
 import asyncio
@@ -52,14 +52,22 @@ NO_CERTIFICATES = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 
 
 class Program(Process):
-    """A gateway or a worker on a port of its own, on which it can be started again. Its log goes on in the same file.
+    """A gateway or a worker on a port of its own, on which it can be started again.
 
-    `command`: what starts it, if that isn't its kind. `is_usual`: it is the real program, with its system's settings."""
+    Its log goes on in the same file.
+
+    `command`: what starts it, if that isn't its kind. `is_usual`: it is the real program, with its system's settings.
+    """
 
     is_usual = False
 
     def __init__(
-        self, kind: str, environment: dict[str, str], log: Path, program: Sequence[str] = (PROGRAM,), command: str | None = None
+        self,
+        kind: str,
+        environment: dict[str, str],
+        log: Path,
+        program: Sequence[str] = (PROGRAM,),
+        command: str | None = None,
     ) -> None:
         self.kind = kind
         self.command = command or kind
@@ -82,13 +90,18 @@ class Program(Process):
         return sum(_resident_bytes(process) for process in (self.pid, *self.renderers()))
 
     def handles(self, number: signal.Signals) -> bool:
-        """Whether it has set its handler yet. Until then, the signal ends it."""
+        """Whether it has set its handler yet.
+
+        Until then, the signal ends it.
+        """
         status = Path(f"/proc/{self.pid}/status").read_text()
         return bool(int(status.partition("SigCgt:")[2].split()[0], 16) >> (number - 1) & 1)
 
     def responds(self) -> bool:
         try:
-            return httpx.get(f"{self.url}/health", timeout=2, trust_env=False, verify=NO_CERTIFICATES).status_code == 200
+            return (
+                httpx.get(f"{self.url}/health", timeout=2, trust_env=False, verify=NO_CERTIFICATES).status_code == 200
+            )
         except httpx.TransportError:
             return False
 
@@ -98,9 +111,12 @@ class ForkedProgram(Program, ForkedModule):
 
 
 class System:
-    """`proxies`: by service, `keycloak` too. `gateways` and `workers` stay the same ones when they are started again.
+    """`proxies`: by service, `keycloak` too.
 
-    `earlier_metrics`: what each program reported before this test, by process id. `forks`: later programs are forked."""
+    `gateways` and `workers` stay the same ones when they are started again.
+
+    `earlier_metrics`: what each program reported before this test, by process id. `forks`: later programs are forked.
+    """
 
     forks = False
 
@@ -133,8 +149,13 @@ class System:
         self.start(workers=[program], **settings)
         return self.workers[-1]
 
-    def start(self, gateways: Sequence[Sequence[str]] = (), workers: Sequence[Sequence[str]] = (), **settings: str) -> None:
-        """Starts all of these programs at once, and waits until each responds. `settings`: for these programs only."""
+    def start(
+        self, gateways: Sequence[Sequence[str]] = (), workers: Sequence[Sequence[str]] = (), **settings: str
+    ) -> None:
+        """Starts all of these programs at once, and waits until each responds.
+
+        `settings`: for these programs only.
+        """
         started = [self._begin("gateway", self.gateways, program, settings) for program in gateways]
         started += [self._begin("worker", self.workers, program, settings) for program in workers]
         for program in started:
@@ -160,7 +181,12 @@ class System:
         """A token of the real Keycloak, good for minutes to come."""
         now = time.monotonic()
         if username not in self._tokens or now - self._tokens[username][0] > TOKEN_SECONDS:
-            form = {"grant_type": "password", "client_id": "api-gateway-client", "username": username, "password": "password"}
+            form = {
+                "grant_type": "password",
+                "client_id": "api-gateway-client",
+                "username": username,
+                "password": "password",
+            }
             response = self.http.post(f"{self.settings.issuer}/protocol/openid-connect/token", data=form)
             assert response.status_code == 200, response.text
             self._tokens[username] = (now, response.json()["access_token"])
@@ -177,7 +203,9 @@ class System:
     def accept(self, sample: Sample, *, gateway: int = 0, key: str | None = None, **form: str) -> Accepted:
         """An upload that must be taken; `audit` will ask what became of it."""
         name = f"{len(self.ledger.accepted)}.jpg"
-        response = self.upload(sample.content, gateway=gateway, key=key, name=name, processing=sample.processing, **form)
+        response = self.upload(
+            sample.content, gateway=gateway, key=key, name=name, processing=sample.processing, **form
+        )
         assert response.status_code == 202, response.text
         return self.ledger.accept(response.json()["id"], name, sample)
 
@@ -185,7 +213,10 @@ class System:
         return self.http.get(self.gateways[gateway].url + path, headers=self.as_user() | headers)
 
     def metric(self, program: Program, name: str, **labels: str) -> float:
-        """The sum of the samples of that name which have these labels among theirs. A counter has only this test's share."""
+        """The sum of the samples of that name which have these labels among theirs.
+
+        A counter has only this test's share.
+        """
         earlier = self.earlier_metrics.get(program.pid, "") if name.endswith("_total") else ""
         return _sum_of(self.http.get(f"{program.url}/metrics").text, name, labels) - _sum_of(earlier, name, labels)
 
@@ -248,14 +279,22 @@ def wait_until_idle(system: System, seconds: float) -> dict[str, Row]:
 
 
 @contextmanager
-def running_system(folder: Path, servers: Servers, *, gateways: int = 1, workers: int = 1, **settings: str) -> Iterator[System]:
-    """`settings`: more of them, in capitals as in the environment. The usual Keycloak is asked for tokens."""
+def running_system(
+    folder: Path, servers: Servers, *, gateways: int = 1, workers: int = 1, **settings: str
+) -> Iterator[System]:
+    """`settings`: more of them, in capitals as in the environment.
+
+    The usual Keycloak is asked for tokens.
+    """
     usual = load()
     name = f"chaos_{uuid4().hex[:12]}"
     with ExitStack() as stack:
         keycloak = urlsplit(usual.keycloak_url)
         upstream = {server.name: server.port for server in servers.all} | {"keycloak": keycloak.port or 8080}
-        proxies = {each: stack.enter_context((KafkaProxy if each == "kafka" else Proxy)(port)) for each, port in upstream.items()}
+        proxies = {
+            each: stack.enter_context((KafkaProxy if each == "kafka" else Proxy)(port))
+            for each, port in upstream.items()
+        }
         addresses = {
             "postgres": ("postgres_url", servers.postgres.url.rpartition("/")[0] + f"/{name}"),
             "redis": ("redis_url", servers.redis.url),
@@ -263,12 +302,16 @@ def running_system(folder: Path, servers: Servers, *, gateways: int = 1, workers
             "kafka": ("kafka_brokers", servers.kafka.url),
             "minio": ("minio_endpoint", servers.minio.url),
         }
-        direct, environment = {"broker": servers.broker}, {"BROKER": servers.broker}
+        direct = {"broker": servers.broker}
+        environment = {"BROKER": servers.broker}
         for server in servers.all:
             variable, url = addresses[server.name]
             direct[variable] = url
             environment[variable.upper()] = url.replace(f":{server.port}", f":{proxies[server.name].port}")
-        environment |= {"KEYCLOAK_URL": f"http://127.0.0.1:{proxies['keycloak'].port}", "KEYCLOAK_PUBLIC_URL": usual.keycloak_url}
+        environment |= {
+            "KEYCLOAK_URL": f"http://127.0.0.1:{proxies['keycloak'].port}",
+            "KEYCLOAK_PUBLIC_URL": usual.keycloak_url,
+        }
         environment["MINIO_UPLOAD_ENDPOINT"] = environment["MINIO_ENDPOINT"]
         system = System(folder, servers, proxies, SHORT | environment | settings, load(**direct))
         stack.callback(system.close)
@@ -301,14 +344,20 @@ def lasting_port(servers: Servers, taken: set[int]) -> int:
 
 def children_of(process: int) -> list[int]:
     try:
-        return [int(child) for task in Path(f"/proc/{process}/task").iterdir() for child in (task / "children").read_text().split()]
+        return [
+            int(child)
+            for task in Path(f"/proc/{process}/task").iterdir()
+            for child in (task / "children").read_text().split()
+        ]
     except OSError:
         return []
 
 
 def _resident_bytes(process: int) -> int:
     try:
-        line = next(line for line in Path(f"/proc/{process}/status").read_text().splitlines() if line.startswith("VmRSS"))
+        line = next(
+            line for line in Path(f"/proc/{process}/status").read_text().splitlines() if line.startswith("VmRSS")
+        )
     except (OSError, StopIteration):
         return 0
     return int(line.split()[1]) * 1024

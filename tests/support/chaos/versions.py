@@ -57,7 +57,9 @@ async def _postgres(url: str) -> str:
 
 def _minio(server: Server) -> str:
     """Its folder is named by its version; the program itself, built from source, doesn't know it."""
-    return str(Path(f"/proc/{server.pid}/exe").readlink()).rpartition("/minio-")[2].split("/")[0].removeprefix("server-")
+    return (
+        str(Path(f"/proc/{server.pid}/exe").readlink()).rpartition("/minio-")[2].split("/")[0].removeprefix("server-")
+    )
 
 
 def _keycloak(url: str) -> str:

@@ -32,13 +32,17 @@ from tests.support.chaos.origin import (
 )
 
 # An account of the realm that sends none of the run's uploads.
-OWNER, OWNERS_NAME = "5f1e0a52-7d0c-4a55-9a0e-3b1f6c2d0002", "other"
+OWNER = "5f1e0a52-7d0c-4a55-9a0e-3b1f6c2d0002"
+OWNERS_NAME = "other"
 NEW_SOURCE = "new"
 # More than MAX_RENDITIONS, so that variants are evicted. An upload of the run has three renditions at most.
-WIDTHS, MAX_RENDITIONS = (20, 30, 40, 50, 60), 3
+WIDTHS = (20, 30, 40, 50, 60)
+MAX_RENDITIONS = 3
 MAX_AGE_SECONDS = 1
-VISITS_PER_SECOND, CHANGES_PER_SECOND = 4, 0.8
-WELL_SECONDS, FAILING_SECONDS = (3, 7), (2, 4)
+VISITS_PER_SECOND = 4
+CHANGES_PER_SECOND = 0.8
+WELL_SECONDS = (3, 7)
+FAILING_SECONDS = (2, 4)
 DRAIN_SECONDS = 90
 # For so long, a response of the origin may still decide what a gateway responds.
 AFTERMATH_SECONDS = REMEMBERED_SECONDS + TIME_LIMIT_SECONDS
@@ -54,14 +58,20 @@ WRONG, UNAVAILABLE, OUTDATED, DOUBLED, LEFT, LOST = VERDICTS = (
 
 def source_settings(origin: Origin, new_files: Path) -> dict[str, str]:
     both = {"public": True, "owner": OWNER, "new_per_minute": 100_000}
-    sources = {"chaos": both | {"origin": origin.url, "max_age": MAX_AGE_SECONDS}, NEW_SOURCE: both | {"origin": str(new_files)}}
+    sources = {
+        "chaos": both | {"origin": origin.url, "max_age": MAX_AGE_SECONDS},
+        NEW_SOURCE: both | {"origin": str(new_files)},
+    }
     return {"SOURCES": json.dumps(sources), "MAX_RENDITIONS": str(MAX_RENDITIONS), "IMPORT_SECONDS": "2"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ByPath:
-    """`responses`: by status. `origin`: its changes and failed responses. `found`: what is amiss, for each of VERDICTS.
-    `labels`: how many changes of copies the service has accepted."""
+    """`responses`: by status.
+
+    `origin`: its changes and failed responses. `found`: what is amiss, for each of VERDICTS.
+    `labels`: how many changes of copies the service has accepted.
+    """
 
     responses: Counter[str]
     origin: Counter[str]
@@ -77,7 +87,9 @@ class Visitors:
         # When each path's newest copy was made, as a Unix time.
         self._copied_at: dict[int, float] = {}
         self._labeller = Labeller(urls, as_owner, seed)
-        self._urls, self._origin, self._seed = urls, origin, seed
+        self._urls = urls
+        self._origin = origin
+        self._seed = seed
         self._responses: Counter[str] = Counter()
         self._found: dict[str, list[str]] = {verdict: [] for verdict in VERDICTS}
         # The newest version that somebody has seen, by path.
@@ -85,15 +97,23 @@ class Visitors:
         self._shown_at: dict[int, float] = {}
 
     async def run(self, seconds: float) -> None:
-        """Visits, labels, changes and failures, for so long. The same seed gives the same ones.
+        """Visits, labels, changes and failures, for so long.
 
-        It waits for the last visits, so that they are judged too."""
-        dice, began, at = random.Random(f"visitors {self._seed}"), time.monotonic(), 0.0
+        The same seed gives the same ones.
+
+        It waits for the last visits, so that they are judged too.
+        """
+        dice = random.Random(f"visitors {self._seed}")
+        began = time.monotonic()
+        at = 0.0
         async with new_client() as http, asyncio.TaskGroup() as group:
-            failing, labelling = group.create_task(self._fail()), group.create_task(self._labeller.run(http))
+            failing = group.create_task(self._fail())
+            labelling = group.create_task(self._labeller.run(http))
             while (at := at + dice.expovariate(VISITS_PER_SECOND)) < seconds:
                 await asyncio.sleep(began + at - time.monotonic())
-                group.create_task(self._visit(http, dice.choice(self._urls), dice.randrange(PATHS), dice.choice(WIDTHS)))
+                group.create_task(
+                    self._visit(http, dice.choice(self._urls), dice.randrange(PATHS), dice.choice(WIDTHS))
+                )
                 if dice.random() < CHANGES_PER_SECOND / VISITS_PER_SECOND:
                     self._origin.change(dice, seconds - at)
             failing.cancel()
@@ -112,35 +132,58 @@ class Visitors:
             self._origin.failure = None
 
     async def drain(self) -> None:
-        """After the last fault, waits until each gateway shows the origin's state. Then only the origin fails, so nothing excuses
-        an error."""
+        """After the last fault, waits until each gateway shows the origin's state.
+
+        Then only the origin fails, so nothing excuses an error.
+        """
         places = [(url, path) for url in self._urls for path in range(PATHS)]
         async with new_client() as http:
             ends = await asyncio.gather(*(self._wait_until_current(http, *place) for place in places))
             self._origin.failure = "hangs"
             await asyncio.sleep(MAX_AGE_SECONDS)
             shown = [place for place, status in zip(places, ends, strict=True) if status == "200"]
-            for (_, path), (status, _) in zip(shown, await asyncio.gather(*(self._visit(http, *p) for p in shown)), strict=True):
+            for (_, path), (status, _) in zip(
+                shown, await asyncio.gather(*(self._visit(http, *p) for p in shown)), strict=True
+            ):
                 if _is_postponed(status):
-                    self._found[UNAVAILABLE].append(f"{path}.png: {status} while the origin hangs, and all else is well")
+                    self._found[UNAVAILABLE].append(
+                        f"{path}.png: {status} while the origin hangs, and all else is well"
+                    )
             self._origin.failure = None
 
     async def _wait_until_current(self, http: httpx.AsyncClient, url: str, path: int) -> str:
-        """Returns the last status. For a file that can't be read, an earlier copy or a refusal is right."""
-        versions, deadline = self._origin.versions[path], time.monotonic() + DRAIN_SECONDS
-        kind, current = versions[-1].kind, len(versions) - 1
+        """Returns the last status.
+
+        For a file that can't be read, an earlier copy or a refusal is right.
+        """
+        versions = self._origin.versions[path]
+        deadline = time.monotonic() + DRAIN_SECONDS
+        kind = versions[-1].kind
+        current = len(versions) - 1
         while True:
             status, version = await self._visit(http, url, path)
-            if version == current if kind == READABLE else status == "404" if kind == DELETED else status in ("200", "415", "422"):
+            if (
+                version == current
+                if kind == READABLE
+                else status == "404"
+                if kind == DELETED
+                else status in ("200", "415", "422")
+            ):
                 return status
             if time.monotonic() > deadline:
-                self._found[OUTDATED].append(f"{path}.png: {status}, version {version}; the origin has version {current}, {kind}")
+                self._found[OUTDATED].append(
+                    f"{path}.png: {status}, version {version}; the origin has version {current}, {kind}"
+                )
                 return status
             await asyncio.sleep(0.5)
 
-    async def _visit(self, http: httpx.AsyncClient, url: str, path: int, width: int = WIDTHS[0]) -> tuple[str, int | None]:
+    async def _visit(
+        self, http: httpx.AsyncClient, url: str, path: int, width: int = WIDTHS[0]
+    ) -> tuple[str, int | None]:
         """Returns the status, and the version that was shown."""
-        shown, shown_at, began = self._shown.get(path), self._shown_at.get(path, 0.0), time.monotonic()
+        shown = self._shown.get(path)
+        shown_at = self._shown_at.get(path, 0.0)
+        began = time.monotonic()
         try:
             response = await http.get(f"{url}/s/chaos/{path}.png?w={width}")
         except httpx.TransportError:
@@ -161,7 +204,9 @@ class Visitors:
             shown = None
         if not _is_postponed(status) and (verdict := self._judge_error(path, status, shown, began)):
             kinds = ", ".join(version.kind for version in self._origin.versions[path])
-            self._found[verdict].append(f"{path}.png: {status} after version {shown} of [{kinds}]: {response.text[:300]}")
+            self._found[verdict].append(
+                f"{path}.png: {status} after version {shown} of [{kinds}]: {response.text[:300]}"
+            )
         return status, None
 
     def _judge_picture(self, path: int, width: int, content: bytes) -> int | None:
@@ -205,12 +250,18 @@ class Visitors:
         self._found[DOUBLED] = [f"{key}: {', '.join(ids)}" for key, ids in images.items() if len(ids) > 1]
         self._found[LEFT] = [
             *(f"{image_id}: an image without a key" for image_id in keyless),
-            *(f"{row.image_id}: a size of no path's image" for row in live if row.upload_id and row.upload_id not in known),
+            *(
+                f"{row.image_id}: a size of no path's image"
+                for row in live
+                if row.upload_id and row.upload_id not in known
+            ),
             *(f"{row.image_id}: {why}" for row in live if (why := why_stuck(row, is_promised=False))),
             *(f"{row.image_id}: deleted, and never due" for row in rows.values() if row.deleted and row.is_settled),
         ]
         self._found[LOST] = self._labeller.lost(live)
-        return ByPath(responses=self._responses, origin=self._origin.done, found=self._found, labels=self._labeller.accepted)
+        return ByPath(
+            responses=self._responses, origin=self._origin.done, found=self._found, labels=self._labeller.accepted
+        )
 
 
 def _is_postponed(status: str) -> bool:

@@ -1,4 +1,7 @@
-"""The ways in which the clients of a chaos run send a picture. Each returns the last response that it got."""
+"""The ways in which the clients of a chaos run send a picture.
+
+Each returns the last response that it got.
+"""
 
 import httpx
 
@@ -24,7 +27,9 @@ async def by_ticket(http, gateway, authorization, order):
 
 async def directly(http, gateway, authorization, order):
     content = order.sample.content
-    announced = await _credentials(http, gateway + UPLOADS, authorization, order, announcement(content, filename=order.filename))
+    announced = await _credentials(
+        http, gateway + UPLOADS, authorization, order, announcement(content, filename=order.filename)
+    )
     if not announced.is_success:
         return announced
     upload = announced.json()

@@ -18,17 +18,25 @@ from tests.support.node import node_path, run_in
 HERE = Path(__file__).parent
 EXAMPLE = HERE.parents[2] / "examples/cloudinary"
 # multer-storage-cloudinary wants version 1 of the SDK.
-PACKAGES = ("cloudinary-1@npm:cloudinary@1.41.3", "multer-storage-cloudinary@4.0.0", "@strapi/provider-upload-cloudinary@5.52.3")
+PACKAGES = (
+    "cloudinary-1@npm:cloudinary@1.41.3",
+    "multer-storage-cloudinary@4.0.0",
+    "@strapi/provider-upload-cloudinary@5.52.3",
+)
 GUARD = ("--require", str(HERE / "loopback.cjs"))
 STATUSES = {"BadRequest": 400, "AuthorizationRequired": 401, "NotFound": 404}
 
 
 class Refused(Exception):
-    """The error that a client gave its application. Python's SDK tells the status by the exception's class."""
+    """The error that a client gave its application.
+
+    Python's SDK tells the status by the exception's class.
+    """
 
     def __init__(self, message, name=None, status=None):
         super().__init__(message)
-        self.name, self.status = name, status
+        self.name = name
+        self.status = status
 
 
 class PythonSdk:
@@ -49,7 +57,8 @@ class PythonSdk:
 
 class NodeSdk:
     def __init__(self, node, package):
-        self._node, self._package = node, package
+        self._node = node
+        self._package = package
 
     def __call__(self, path, *arguments, **options):
         return self._node("sdk", self._package, path, [*arguments, options])
@@ -66,13 +75,24 @@ def install(folder):
     for file in (EXAMPLE / "package.json", EXAMPLE / "app.js", HERE / "calls.cjs"):
         shutil.copy(file, folder)
     run_in(
-        folder, "npm", "install", "--legacy-peer-deps", "--ignore-scripts", "--prefer-offline", "--no-audit", "--no-fund", *PACKAGES
+        folder,
+        "npm",
+        "install",
+        "--legacy-peer-deps",
+        "--ignore-scripts",
+        "--prefer-offline",
+        "--no-audit",
+        "--no-fund",
+        *PACKAGES,
     )
 
 
 @contextmanager
 def running_node(folder, variable):
-    """Yields a function that makes one of the calls in calls.cjs. `variable` is CLOUDINARY_URL."""
+    """Yields a function that makes one of the calls in calls.cjs.
+
+    `variable` is CLOUDINARY_URL.
+    """
     environment = os.environ | {"PATH": node_path(), "CLOUDINARY_URL": variable}
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "encoding": "utf-8"}
     with subprocess.Popen(

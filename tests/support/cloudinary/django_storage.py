@@ -1,4 +1,7 @@
-"""A program that uses django-cloudinary-storage as a Django project does. Its argument is a picture's path."""
+"""A program that uses django-cloudinary-storage as a Django project does.
+
+Its argument is a picture's path.
+"""
 
 import sys
 from pathlib import Path

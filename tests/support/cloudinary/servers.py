@@ -12,7 +12,8 @@ ACCOUNT = {"cloud_name": "demo", "api_key": "123456789012345", "api_secret": "Kq
 # Of a source that isn't public.
 VAULT = {"cloud_name": "vault", "api_key": "543210987654321", "api_secret": "Zp6_eW1uG9-oXk4RbC8nVt3MfQy"}
 MAX_BYTES = 6 * 2**20
-RED, BLUE = (220, 30, 30), (30, 30, 220)
+RED = (220, 30, 30)
+BLUE = (30, 30, 220)
 
 
 def _account_url(account):
@@ -46,7 +47,10 @@ def variable(stack):
 
 
 def get(stack, url):
-    """Requests one of the service's URLs. Those that an SDK builds are https, so this stands in for the proxy that ends TLS."""
+    """Requests one of the service's URLs.
+
+    Those that an SDK builds are https, so this stands in for the proxy that ends TLS.
+    """
     url = url.replace("https://", "http://", 1)
     assert url.startswith(f"{stack.url}/cloudinary/")
     return stack.http.get(url)
@@ -57,10 +61,15 @@ def plain(colour, size=(120, 80)):
 
 
 def shown(stack, url):
-    """The format, the size and the colour of the picture at the URL. A lossy format's RED and BLUE count as exact."""
+    """The format, the size and the colour of the picture at the URL.
+
+    A lossy format's RED and BLUE count as exact.
+    """
     response = get(stack, url)
     assert response.status_code == 200, response.text
     picture = Image.open(io.BytesIO(response.content))
     pixel = picture.convert("RGB").getpixel((picture.width // 2, picture.height // 2))
-    near = [colour for colour in (RED, BLUE) if all(abs(one - other) < 8 for one, other in zip(pixel, colour, strict=True))]
+    near = [
+        colour for colour in (RED, BLUE) if all(abs(one - other) < 8 for one, other in zip(pixel, colour, strict=True))
+    ]
     return picture.format, picture.size, near[0] if near else pixel

@@ -24,7 +24,10 @@ URL = "http://balancer:3000"
 
 
 class Balancer(Connections):
-    """Sends each request to a gateway that is ready, or to any if none is. It repeats no request."""
+    """Sends each request to a gateway that is ready, or to any if none is.
+
+    It repeats no request.
+    """
 
     def __init__(self, machines: list[Machine]) -> None:
         super().__init__()
@@ -33,7 +36,9 @@ class Balancer(Connections):
     async def watch(self, machine: Machine, http: httpx.AsyncClient) -> None:
         while True:
             try:
-                self._is_ready[machine] = (await http.get(f"http://{machine.ip}:3000/health/ready", timeout=4)).is_success
+                self._is_ready[machine] = (
+                    await http.get(f"http://{machine.ip}:3000/health/ready", timeout=4)
+                ).is_success
             except httpx.TransportError:
                 self._is_ready[machine] = False
             await asyncio.sleep(2)
@@ -46,7 +51,10 @@ class Balancer(Connections):
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """`failure` is empty if the response had the finished result. The times are those of time.time(), as in the logs."""
+    """`failure` is empty if the response had the finished result.
+
+    The times are those of time.time(), as in the logs.
+    """
 
     kind: str
     began: float
@@ -57,8 +65,14 @@ class Attempt:
 class Pulse:
     """Begins an upload and a visit every second, each of a new picture, and waits for their results."""
 
-    def __init__(self, http: httpx.AsyncClient, authorization: dict[str, str], ledger: Ledger, site: Path, log: Path) -> None:
-        self._http, self._authorization, self._ledger, self._site, self._log = http, authorization, ledger, site, log
+    def __init__(
+        self, http: httpx.AsyncClient, authorization: dict[str, str], ledger: Ledger, site: Path, log: Path
+    ) -> None:
+        self._http = http
+        self._authorization = authorization
+        self._ledger = ledger
+        self._site = site
+        self._log = log
         self.attempts: list[Attempt] = []
 
     async def run(self) -> None:
@@ -69,7 +83,9 @@ class Pulse:
 
     def longest_pause(self, kind: str, start: float, end: float) -> tuple[float, float]:
         """Returns the start and the end of the longest time without a result."""
-        results = [each.ended for each in self.attempts if each.kind == kind and not each.failure and start < each.ended < end]
+        results = [
+            each.ended for each in self.attempts if each.kind == kind and not each.failure and start < each.ended < end
+        ]
         return max(itertools.pairwise([start, *results, end]), key=lambda pair: pair[1] - pair[0])
 
     async def check_steady(self) -> None:

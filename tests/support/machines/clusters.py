@@ -1,4 +1,6 @@
-"""The services, with a node on each machine. docs/operations/machines.md shows their configuration, so change both together.
+"""The services, with a node on each machine.
+
+docs/operations/machines.md shows their configuration, so change both together.
 
 `start` starts a machine's node. `write` writes through the given machines, without the product's code, or raises.
 `check_whole` raises unless the cluster could lose any machine now.
@@ -26,7 +28,8 @@ NOT_AS_ROOT = ("unshare", "--user", "--map-user=65534", "--map-group=65534")
 
 class Cluster:
     def __init__(self, machines: list[Machine], http: httpx.AsyncClient) -> None:
-        self.machines, self.http = machines, http
+        self.machines = machines
+        self.http = http
 
     def hosts(self, port: int) -> str:
         return ",".join(f"{each.name}:{port}" for each in self.machines)
@@ -40,7 +43,8 @@ class PostgreSQL(Cluster):
         return f"postgresql://app:{PASSWORD}@{hosts}/postgres"
 
     def start(self, machine: Machine) -> None:
-        peers, clients = f"http://{machine.ip}:2380", f"http://{machine.ip}:2379"
+        peers = f"http://{machine.ip}:2380"
+        clients = f"http://{machine.ip}:2379"
         machine.start(
             "etcd",
             "etcd",
@@ -52,14 +56,23 @@ class PostgreSQL(Cluster):
             ETCD_ADVERTISE_CLIENT_URLS=clients,
             ETCD_PRE_VOTE="true",
         )
-        failover = {"ttl": 20, "loop_wait": 2, "retry_timeout": 9, "synchronous_mode": "quorum", "synchronous_mode_strict": True}
+        failover = {
+            "ttl": 20,
+            "loop_wait": 2,
+            "retry_timeout": 9,
+            "synchronous_mode": "quorum",
+            "synchronous_mode_strict": True,
+        }
         configuration = {
             "scope": "images",
             "name": machine.name,
             "etcd3": {"hosts": self.hosts(2379)},
             "restapi": {"listen": f"{machine.ip}:8008", "connect_address": f"{machine.ip}:8008"},
             "watchdog": {"mode": "off"},  # it would be the real machine's
-            "bootstrap": {"dcs": failover | {"postgresql": {"use_pg_rewind": True}}, "initdb": [{"encoding": "UTF8"}, "no-sync"]},
+            "bootstrap": {
+                "dcs": failover | {"postgresql": {"use_pg_rewind": True}},
+                "initdb": [{"encoding": "UTF8"}, "no-sync"],
+            },
             "postgresql": {
                 "listen": f"{machine.ip}:5432",
                 "connect_address": f"{machine.ip}:5432",
@@ -138,7 +151,10 @@ class RabbitMQ(Cluster):
         return {"RABBITMQ_URL": f"amqp://app:{PASSWORD}@{self.hosts(5672)}/"}
 
     def start(self, machine: Machine) -> None:
-        lines = [f"cluster_formation.classic_config.nodes.{n} = rabbit@{each.name}" for n, each in enumerate(self.machines, 1)]
+        lines = [
+            f"cluster_formation.classic_config.nodes.{n} = rabbit@{each.name}"
+            for n, each in enumerate(self.machines, 1)
+        ]
         lines += ["cluster_partition_handling = pause_minority", "default_user = app", f"default_pass = {PASSWORD}", ""]
         (machine.folder / "rabbitmq.conf").write_text("\n".join(lines))
         (machine.folder / "plugins").write_text("[].")
@@ -169,7 +185,9 @@ class RabbitMQ(Cluster):
             async with await aio_pika.connect(host=machine.ip, login="app", password=PASSWORD) as connection:
                 # A new queue gets members only on the nodes that have joined.
                 if machine is self.machines[-1]:
-                    await (await connection.channel()).declare_queue("probe", durable=True, arguments={"x-queue-type": "quorum"})
+                    await (await connection.channel()).declare_queue(
+                        "probe", durable=True, arguments={"x-queue-type": "quorum"}
+                    )
 
 
 class MinIO(Cluster):
@@ -181,7 +199,9 @@ class MinIO(Cluster):
         # MINIO_CI_CD allows folders as drives.
         options = {"MINIO_CI_CD": "on", "MINIO_UPDATE": "off", "MINIO_BROWSER": "off"}
         options["MINIO_CONN_USER_TIMEOUT"] = "4s"  # without it, reads wait for a silent node for a minute or more
-        machine.start("minio", "minio", "server", *drives, MINIO_ROOT_USER="app", MINIO_ROOT_PASSWORD=PASSWORD, **options)
+        machine.start(
+            "minio", "minio", "server", *drives, MINIO_ROOT_USER="app", MINIO_ROOT_PASSWORD=PASSWORD, **options
+        )
 
     async def _ask(self, machine: Machine, method: str, path: str, body: bytes = b"") -> httpx.Response:
         request = AWSRequest(method, f"http://{machine.ip}:9000/{path}", data=body)
@@ -201,11 +221,14 @@ class MinIO(Cluster):
 
     async def heal(self) -> None:
         """Gives a machine its share of the objects that it has missed, as `mc admin heal --recursive` does."""
-        first, path = self.machines[0], "minio/admin/v3/heal/"
+        first = self.machines[0]
+        path = "minio/admin/v3/heal/"
         begun = (
             await self._ask(first, "POST", f"{path}?forceStart=true", b'{"recursive": true, "scanMode": 1}')
         ).raise_for_status()
         query = httpx.QueryParams(clientToken=begun.json()["clientToken"])
-        while (state := (await self._ask(first, "POST", f"{path}?{query}")).raise_for_status().json())["Summary"] != "finished":
+        while (state := (await self._ask(first, "POST", f"{path}?{query}")).raise_for_status().json())[
+            "Summary"
+        ] != "finished":
             assert state["Summary"] != "stopped", state
             await asyncio.sleep(0.5)

@@ -23,10 +23,17 @@ def launch(count: int, seed: int, logs: Path) -> int:
     if installed.returncode:
         return installed.returncode
     with tempfile.TemporaryDirectory(prefix="machines-") as data:
-        environment = {"PATH": installed.stdout.strip(), "TMPDIR": data, "LANG": "C.UTF-8", "AWS_EC2_METADATA_DISABLED": "true"}
+        environment = {
+            "PATH": installed.stdout.strip(),
+            "TMPDIR": data,
+            "LANG": "C.UTF-8",
+            "AWS_EC2_METADATA_DISABLED": "true",
+        }
         environment["RESOLV_MULTI"] = "on"  # a name in /etc/hosts may have several addresses
         run = [sys.executable, "-um", "tests.support.machines.run", str(count), str(seed), data, logs.absolute()]
-        with subprocess.Popen(["setpriv", "--pdeathsig=KILL", *APART, *run], env=environment, start_new_session=True) as apart:
+        with subprocess.Popen(
+            ["setpriv", "--pdeathsig=KILL", *APART, *run], env=environment, start_new_session=True
+        ) as apart:
             try:
                 return apart.wait(MAX_SECONDS)
             except (KeyboardInterrupt, subprocess.TimeoutExpired):

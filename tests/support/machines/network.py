@@ -1,4 +1,7 @@
-"""Machines that can lose their power or their network. Each is a network namespace, and none has a route to the outside."""
+"""Machines that can lose their power or their network.
+
+Each is a network namespace, and none has a route to the outside.
+"""
 
 import asyncio
 import os
@@ -10,7 +13,19 @@ from pathlib import Path
 from tests.support.chaos.servers import ROOT
 
 # Every process inside ends with `unshare`. The shell is the first process there, and collects the orphans.
-APART = ("unshare", "--net", "--mount", "--ipc", "--pid", "--mount-proc", "--kill-child", "sh", "-c", '"$@"; exit', "sh")
+APART = (
+    "unshare",
+    "--net",
+    "--mount",
+    "--ipc",
+    "--pid",
+    "--mount-proc",
+    "--kill-child",
+    "sh",
+    "-c",
+    '"$@"; exit',
+    "sh",
+)
 STORE = "store"
 """A name with the addresses of all machines."""
 UNUSED_MAC = "02:00:00:00:00:ff"
@@ -21,10 +36,15 @@ def ip(words: str) -> str:
 
 
 class Machine:
-    """Neighbours are permanent, so a lost machine is silent, as behind a router. Otherwise ARP would soon report it."""
+    """Neighbours are permanent, so a lost machine is silent, as behind a router.
+
+    Otherwise ARP would soon report it.
+    """
 
     def __init__(self, number: int, data: Path, logs: Path) -> None:
-        self.name, self.ip, self.mac = f"m{number}", f"198.51.100.{10 + number}", f"02:00:00:00:00:1{number}"
+        self.name = f"m{number}"
+        self.ip = f"198.51.100.{10 + number}"
+        self.mac = f"02:00:00:00:00:1{number}"
         self.folder = data / self.name
         self.folder.mkdir()
         self.others: list[Machine] = []
@@ -53,7 +73,10 @@ class Machine:
         ip(f"netns delete {self.name}")
 
     def cut_off(self) -> None:
-        """Drops all packets between it and the other machines. Clients still reach it."""
+        """Drops all packets between it and the other machines.
+
+        Clients still reach it.
+        """
         for other in self.others:
             self._send(other, to=UNUSED_MAC)
             other._send(self, to=UNUSED_MAC)
@@ -77,8 +100,12 @@ class Machine:
         assert process.returncode == 0, f"{command} failed on {self.name}: {(output + errors).decode()}"
         return output.decode().strip()
 
-    def _spawn(self, command: tuple[str, ...], environment: dict[str, str], **streams: object) -> subprocess.Popen[bytes]:
-        usual = {name: os.environ[name] for name in ("PATH", "AWS_EC2_METADATA_DISABLED", "RESOLV_MULTI", "LANG", "TMPDIR")}
+    def _spawn(
+        self, command: tuple[str, ...], environment: dict[str, str], **streams: object
+    ) -> subprocess.Popen[bytes]:
+        usual = {
+            name: os.environ[name] for name in ("PATH", "AWS_EC2_METADATA_DISABLED", "RESOLV_MULTI", "LANG", "TMPDIR")
+        }
         return subprocess.Popen(
             ["nsenter", f"--net=/run/netns/{self.name}", *command],
             env=usual | {"HOME": str(self.folder), "PYTHONPATH": str(ROOT)} | environment,
@@ -90,7 +117,10 @@ class Machine:
 
 
 def make_machines(count: int, data: Path, logs: Path) -> list[Machine]:
-    """Returns machines that are switched on, and run nothing yet. The caller is on their network too."""
+    """Returns machines that are switched on, and run nothing yet.
+
+    The caller is on their network too.
+    """
     if os.getppid() != 1 or ip("-brief address show up"):
         raise SystemExit(
             "This changes the network and /etc/hosts, so it needs namespaces of its own. Use scripts/chaos --machines 3."
@@ -98,7 +128,11 @@ def make_machines(count: int, data: Path, logs: Path) -> list[Machine]:
     machines = [Machine(number, data, logs) for number in range(1, count + 1)]
     names = "".join(f"{each.ip} {each.name}\n{each.ip} {STORE}\n" for each in machines)
     (data / "hosts").write_text(f"127.0.0.1 localhost {os.uname().nodename}\n{names}")
-    for words in (("--bind", data / "hosts", "/etc/hosts"), ("-t", "tmpfs", "run", "/run"), ("-t", "tmpfs", "shm", "/dev/shm")):
+    for words in (
+        ("--bind", data / "hosts", "/etc/hosts"),
+        ("-t", "tmpfs", "run", "/run"),
+        ("-t", "tmpfs", "shm", "/dev/shm"),
+    ):
         subprocess.run(["mount", "--no-mtab", *words], check=True)
     ip("link set lo up")
     ip("link add name lan address 02:00:00:00:00:10 up type bridge")

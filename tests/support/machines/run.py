@@ -1,4 +1,7 @@
-"""Loses each machine in turn under a light load, and then audits every accepted image. `launch` starts this module."""
+"""Loses each machine in turn under a light load, and then audits every accepted image.
+
+`launch` starts this module.
+"""
 
 import asyncio
 import json
@@ -34,7 +37,9 @@ def say(line: str) -> None:
     sys.stdout.write(f"{time.strftime('%H:%M:%S', time.gmtime())} {line}\n")
 
 
-async def until(check: Callable[[], Awaitable[object]], what: str, seconds: float = 180, each_seconds: float = 10) -> float:
+async def until(
+    check: Callable[[], Awaitable[object]], what: str, seconds: float = 180, each_seconds: float = 10
+) -> float:
     """Repeats `check` until it raises nothing, and returns that time."""
     deadline = time.monotonic() + seconds
     while True:
@@ -49,11 +54,15 @@ async def until(check: Callable[[], Awaitable[object]], what: str, seconds: floa
 
 class Run:
     def __init__(self, machines: list[Machine], http: httpx.AsyncClient, ledger: Ledger, site: Path) -> None:
-        self.machines, self.http, self.ledger = machines, http, ledger
+        self.machines = machines
+        self.http = http
+        self.ledger = ledger
         self.clusters = {kind.__name__: kind(machines, http) for kind in (PostgreSQL, Redis, MinIO, RabbitMQ)}
         self.postgres = self.clusters["PostgreSQL"]
         # Timeouts and leases keep their defaults, so that the pauses are those that an operator gets.
-        self.settings = {name: value for cluster in self.clusters.values() for name, value in cluster.settings().items()} | {
+        self.settings = {
+            name: value for cluster in self.clusters.values() for name, value in cluster.settings().items()
+        } | {
             "API_KEYS_ONLY": "true",
             "LINK_KEYS": secrets.token_hex(32),
             "RATE_LIMIT": "1000000/minute",
@@ -93,7 +102,9 @@ class Run:
             for kind, port in PORTS.items():
                 assert machine.programs[kind].poll() is None, f"the {kind} of {machine.name} has ended"
                 ready = await self.http.get(f"http://{machine.ip}:{port}/health/ready")
-                assert ready.raise_for_status().json()["status"] != "degraded", f"{kind} of {machine.name}: {ready.text}"
+                assert ready.raise_for_status().json()["status"] != "degraded", (
+                    f"{kind} of {machine.name}: {ready.text}"
+                )
 
     async def disturb(self, pulse: Pulse) -> None:
         await until(pulse.check_steady, "the first results", 60)
@@ -115,10 +126,14 @@ class Run:
         with self.ledger.failovers.one() if "PostgreSQL" in led else nullcontext():
             await asyncio.to_thread(fault)
             writes = [
-                until(partial(each.write, machine.others), f"{name} to fail over", 120, 3) for name, each in self.clusters.items()
+                until(partial(each.write, machine.others), f"{name} to fail over", 120, 3)
+                for name, each in self.clusters.items()
             ]
             working = dict(zip(self.clusters, await asyncio.gather(*writes), strict=True))
-        say("  The services worked again after: " + ", ".join(f"{name} {at - began:.0f} s" for name, at in working.items()))
+        say(
+            "  The services worked again after: "
+            + ", ".join(f"{name} {at - began:.0f} s" for name, at in working.items())
+        )
         await asyncio.sleep(AIM_SECONDS)
         await until(pulse.check_steady, f"results without {machine.name}", 90)
         # Results need neither the broker nor Redis, so a slow failover of those excuses nothing.
@@ -138,7 +153,9 @@ class Run:
         await self._wait_for_services()
         await until(self._check_programs, "the gateways and workers")
         ended = await until(pulse.check_steady, "results on all machines", 90)
-        pause = max(end - start for start, end in (pulse.longest_pause(kind, began, ended) for kind in ("upload", "visit")))
+        pause = max(
+            end - start for start, end in (pulse.longest_pause(kind, began, ended) for kind in ("upload", "visit"))
+        )
         say(f"  Its return took {ended - began:.0f} s, with at most {pause:.0f} s without a result.")
 
     async def audit(self, load: Load) -> Judgement:
@@ -163,11 +180,13 @@ class Run:
 async def main(count: int, seed: int, data: Path, logs: Path) -> Judgement:
     machines = make_machines(count, data, logs)
     (site := data / "site").mkdir()
-    balancer, samples = Balancer(machines), make_samples(seed)
+    balancer = Balancer(machines)
+    samples = make_samples(seed)
     orders = make_orders(seed, ORDERS_PER_SECOND, MAX_SECONDS, samples | dict.fromkeys((LARGE, GREEDY), samples[GOOD]))
     async with new_client() as direct, httpx.AsyncClient(transport=balancer, timeout=TIME_LIMIT_SECONDS) as balanced:
         with closing(Ledger(logs / "accepted.jsonl")) as ledger:
-            run, load = Run(machines, direct, ledger, site), Load([URL], ledger, balanced)
+            run = Run(machines, direct, ledger, site)
+            load = Load([URL], ledger, balanced)
             load.authorization = {"Authorization": f"Bearer {await run.start()}"}
             pulse = Pulse(balanced, load.authorization, ledger, site, logs / "attempts.jsonl")
             async with asyncio.TaskGroup() as group:

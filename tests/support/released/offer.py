@@ -22,11 +22,21 @@ from common.wiring import open_dev_issuer, open_ports
 from gateway.app import create_app
 
 ROOT = Path(cli.main.__file__).parents[1]
-TYPED_PATHS = ("scripts/*", "docker-compose*.yml", "Dockerfile*", "k8s/*.yaml", "accounts/*", "keycloak/*", "rabbitmq/*")
+TYPED_PATHS = (
+    "scripts/*",
+    "docker-compose*.yml",
+    "Dockerfile*",
+    "k8s/*.yaml",
+    "accounts/*",
+    "keycloak/*",
+    "rabbitmq/*",
+)
 
 
 def commands(command, name):
-    facts = [flag for each in command.params if each.param_type_name == "option" for flag in each.opts + each.secondary_opts]
+    facts = [
+        flag for each in command.params if each.param_type_name == "option" for flag in each.opts + each.secondary_opts
+    ]
     facts += [f"${each.envvar}" for each in command.params if each.envvar]
     arguments = [each for each in command.params if each.param_type_name == "argument"]
     facts += [f"argument {place}{'...' * (each.nargs < 0)}" for place, each in enumerate(arguments)]
@@ -110,7 +120,10 @@ def description(document):
             name = f"openapi {method.upper()} {path}"
             parameters = [f"{each['in']} {each['name']}" for each in operation.get("parameters", ())]
             logins = [f"login {scheme}" for each in operation.get("security", ()) for scheme in each]
-            yield name, [f"id {operation['operationId']}", *parameters, *logins, *contents(operation.get("requestBody", {}))]
+            yield (
+                name,
+                [f"id {operation['operationId']}", *parameters, *logins, *contents(operation.get("requestBody", {}))],
+            )
             for status, response in operation["responses"].items():
                 yield f"{name} {status}", [*response.get("headers", ()), *contents(response)]
 
@@ -130,11 +143,19 @@ async def offer(data):
         *routes(app),
         *description(app.openapi()),
         *commands(typer.main.get_command(cli.main.app), "image-processor"),
-        *((f"setting {name}", [] if field.is_required() else ["optional"]) for name, field in type(settings).model_fields.items()),
+        *(
+            (f"setting {name}", [] if field.is_required() else ["optional"])
+            for name, field in type(settings).model_fields.items()
+        ),
         *metrics(),
         *client(),
         *plugins(),
-        *((f"path {path.relative_to(ROOT)}", []) for pattern in TYPED_PATHS for path in ROOT.glob(pattern) if path.is_file()),
+        *(
+            (f"path {path.relative_to(ROOT)}", [])
+            for pattern in TYPED_PATHS
+            for path in ROOT.glob(pattern)
+            if path.is_file()
+        ),
     ]
 
 
@@ -142,5 +163,7 @@ if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as folder:
         found = {subject: sorted(set(facts)) for subject, facts in asyncio.run(offer(Path(folder)))}
     sys.stdout.write(
-        "{\n" + ",\n".join(f"{json.dumps(subject)}: {json.dumps(found[subject])}" for subject in sorted(found)) + "\n}\n"
+        "{\n"
+        + ",\n".join(f"{json.dumps(subject)}: {json.dumps(found[subject])}" for subject in sorted(found))
+        + "\n}\n"
     )

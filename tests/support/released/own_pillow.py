@@ -27,7 +27,10 @@ DEBIAN_PACKAGES = "libjpeg-dev zlib1g-dev libwebp-dev libtiff-dev liblcms2-dev"
 
 
 def pillow_of(commit):
-    """Returns a folder for the import path, with the commit's Pillow and AVIF plugin. It is kept for later runs."""
+    """Returns a folder for the import path, with the commit's Pillow and AVIF plugin.
+
+    It is kept for later runs.
+    """
     pillow = _read(commit, "requirements/pillow.txt")
     compiler = None
     if _reads_files_with_pillow_simd(commit):
@@ -35,7 +38,10 @@ def pillow_of(commit):
         if compiler:
             pillow = _read(commit, "requirements/pillow-simd.txt")
         else:
-            print(f"{commit} runs on stock Pillow. pillow-simd needs x86-64, a C compiler and {DEBIAN_PACKAGES}.", file=sys.stderr)
+            print(
+                f"{commit} runs on stock Pillow. pillow-simd needs x86-64, a C compiler and {DEBIAN_PACKAGES}.",
+                file=sys.stderr,
+            )
     lock = pillow + _entry("pillow-avif-plugin", _read(commit, "requirements/runtime.txt"))
     recipe = f"{lock} {compiler} {sysconfig.get_config_var('SOABI')}"
     folder = HOME / hashlib.sha256(recipe.encode()).hexdigest()[:16]
@@ -67,7 +73,9 @@ def _simd_compiler():
     if (sys.platform, platform.machine()) != ("linux", "x86_64") or not shutil.which("cc"):
         return None
     source = "".join(f"#include <{header}>\n" for header in ("Python.h", "stdio.h", *CODEC_HEADERS))
-    probe = subprocess.run(["cc", "-E", "-I", sysconfig.get_path("include"), "-"], input=source, capture_output=True, text=True)
+    probe = subprocess.run(
+        ["cc", "-E", "-I", sysconfig.get_path("include"), "-"], input=source, capture_output=True, text=True
+    )
     if probe.returncode:
         return None
     has_avx2 = "avx2" in Path("/proc/cpuinfo").read_text().split()
@@ -85,8 +93,20 @@ def _install(lock, compiler, folder):
         (scratch / "lock.txt").write_text(lock)
         (scratch / "packages").mkdir()
         # uv's cache may hold a build with other flags.
-        command = [sys.executable, "-m", "uv", "pip", "install", "--quiet", "--no-cache", "--no-deps", "--require-hashes"]
-        subprocess.run([*command, *options, "--target", "packages", "-r", "lock.txt"], cwd=scratch, env=environment, check=True)
+        command = [
+            sys.executable,
+            "-m",
+            "uv",
+            "pip",
+            "install",
+            "--quiet",
+            "--no-cache",
+            "--no-deps",
+            "--require-hashes",
+        ]
+        subprocess.run(
+            [*command, *options, "--target", "packages", "-r", "lock.txt"], cwd=scratch, env=environment, check=True
+        )
         (scratch / "packages").rename(folder)
 
 

@@ -1,8 +1,9 @@
 """Records what a release offers and the data that it writes: `python -m tests.support.released.record COMMIT`.
 
-It runs that commit's code with its own Pillow and today's other libraries, and needs the services of `scripts/services up`.
-Put libraries that only the release needs on PYTHONPATH: uuid6 for 0aa06b8, pi-heif for 0d4b020, py-svg-hush for 998a3b2e,
-unicode-segmentation-rs for 501dec95.
+It runs that commit's code with its own Pillow and today's other libraries, and needs the services of
+`scripts/services up`.
+Put libraries that only the release needs on PYTHONPATH: uuid6 for 0aa06b8, pi-heif for 0d4b020, py-svg-hush for
+998a3b2e, unicode-segmentation-rs for 501dec95.
 """
 
 import hashlib
@@ -51,10 +52,16 @@ def response_of(stack, user, path):
     if not response.is_success:
         return response.status_code
     if response.headers["content-type"].startswith("image/"):
-        return [response.headers["content-type"], response.headers["etag"], hashlib.sha256(response.content).hexdigest()]
+        return [
+            response.headers["content-type"],
+            response.headers["etag"],
+            hashlib.sha256(response.content).hexdigest(),
+        ]
 
     def lasting(fields):
-        return {name: urlsplit(value).path if name == "url" else value for name, value in fields if name != "download_url"}
+        return {
+            name: urlsplit(value).path if name == "url" else value for name, value in fields if name != "download_url"
+        }
 
     return response.json(object_pairs_hook=lasting)
 
@@ -79,8 +86,11 @@ def install(commit, folder):
 def use_links_and_webhooks(stack, user, image_id):
     """Returns the paths that show what was stored."""
     hook = stack.http.post("/api/v1/webhooks", headers=user, json={"url": f"{stack.url}/hook"}).json()["id"]
-    image, waiting = f"/api/v1/images/{image_id}", user | {"Prefer": "wait=30"}
-    thumb = stack.http.put(f"{image}/renditions/thumb", headers=waiting, json={"processing": "resize:16x16:fill|format:webp"})
+    image = f"/api/v1/images/{image_id}"
+    waiting = user | {"Prefer": "wait=30"}
+    thumb = stack.http.put(
+        f"{image}/renditions/thumb", headers=waiting, json={"processing": "resize:16x16:fill|format:webp"}
+    )
     link = stack.http.post(f"{image}/links", headers=user, json={"processing": "resize:24|format:png"})
     stack.http.patch(f"/api/v1/webhooks/{hook}", headers=user, json={"enabled": False}).raise_for_status()
     links = [urlsplit(url).path for url in (thumb.json()["result"]["url"], link.json()["url"])]
@@ -95,13 +105,23 @@ def use_labels_and_tickets(stack, user):
     ticket = urlsplit(stack.http.post("/api/v1/tickets", headers=user, json=options).json()["url"]).path
     sent = stack.http.post(ticket, files={"file": PHOTO}, headers={"Prefer": "wait=30"}).json()["id"]
     steps = f"resize:40x40:fill:auto|watermark:{mark}|format:auto"
-    link = urlsplit(stack.http.post(f"/api/v1/images/{sent}/links", headers=user, json={"processing": steps}).json()["url"]).path
-    lists = ["/api/v1/tags", "/api/v1/images?tag=käse", "/api/v1/images?tag=visitor", "/api/v1/images?key=shop/käse.jpg"]
+    link = urlsplit(
+        stack.http.post(f"/api/v1/images/{sent}/links", headers=user, json={"processing": steps}).json()["url"]
+    ).path
+    lists = [
+        "/api/v1/tags",
+        "/api/v1/images?tag=käse",
+        "/api/v1/images?tag=visitor",
+        "/api/v1/images?key=shop/käse.jpg",
+    ]
     return [link, *lists, f"/api/v1/images/{mark}/original"], ticket
 
 
 def upload_to_key(stack, user, key, width, **form):
-    """Returns the id of the completed image. Each width is another file."""
+    """Returns the id of the completed image.
+
+    Each width is another file.
+    """
     sent = stack.upload(user, photo_jpeg(width, 64), key=key, processing="resize:32", **form).json()["id"]
     assert stack.final(user, sent)["status"] == "completed"
     return sent
@@ -117,12 +137,20 @@ def use_folders_and_replacements(stack, user):
     upload_to_key(stack, user, "drafts/next.jpg", 104)
     folders = [f"/api/v1/folders?key_prefix={prefix}" for prefix in ("", "küche/")]
     lists = [f"/api/v1/images?{query}" for query in ("key_prefix=küche/", f"key={key}", "tag=wok")]
-    return [*folders, *lists, *(f"/api/v1/images/{each}{part}" for each in (old, new) for part in ("", "/content", "/original"))]
+    return [
+        *folders,
+        *lists,
+        *(f"/api/v1/images/{each}{part}" for each in (old, new) for part in ("", "/content", "/original")),
+    ]
 
 
 def use_source(stack):
-    """Returns the paths that show a copy and its sizes. The origin ends empty, so it counts as unavailable and the copy stays."""
-    file, sizes = stack.folder / "origin/pets/cat.jpg", [f"/s/photos/pets/cat.jpg?{query}" for query in ("w=40", "w=20&fm=webp")]
+    """Returns the paths that show a copy and its sizes.
+
+    The origin ends empty, so it counts as unavailable and the copy stays.
+    """
+    file = stack.folder / "origin/pets/cat.jpg"
+    sizes = [f"/s/photos/pets/cat.jpg?{query}" for query in ("w=40", "w=20&fm=webp")]
     file.parent.mkdir()
     file.write_bytes(photo_jpeg(112, 64))
     for size in sizes:
@@ -132,11 +160,16 @@ def use_source(stack):
 
 
 def use_svg_and_trash(stack, user):
-    """Returns the paths that show an SVG and its rendition. The trash is left empty, because it empties itself as time passes."""
+    """Returns the paths that show an SVG and its rendition.
+
+    The trash is left empty, because it empties itself as time passes.
+    """
     logo = stack.upload(user, LOGO, processing="format:svg").json()["id"]
     assert stack.final(user, logo)["status"] == "completed"
     image = f"/api/v1/images/{logo}"
-    small = stack.http.put(f"{image}/renditions/small", headers=user | {"Prefer": "wait=30"}, json={"processing": "resize:16"})
+    small = stack.http.put(
+        f"{image}/renditions/small", headers=user | {"Prefer": "wait=30"}, json={"processing": "resize:16"}
+    )
     for change in ({"key": "logo.svg"}, {"trashed": True}, {"trashed": False}):
         stack.http.patch(image, headers=user, json=change).raise_for_status()
     link = stack.http.post(f"{image}/links", headers=user, json={"processing": "resize:16"})
@@ -160,7 +193,8 @@ def use_remake(stack, user):
 
 
 def use_quota(stack):
-    account, admin = f"/api/v1/accounts/{stack.account()}", stack.as_user("admin-user")
+    account = f"/api/v1/accounts/{stack.account()}"
+    admin = stack.as_user("admin-user")
     return stack.http.patch(account, headers=admin, json={"max_stored_bytes": QUOTA_BYTES}).json()["max_stored_bytes"]
 
 
@@ -173,7 +207,10 @@ def use_export(stack, user):
 def use(stack, offer):
     """Leaves a completed, a failed, a deleted and an unfinished image, and `kill -9`s the service."""
     user = stack.as_user()
-    ids = [stack.upload(user, content, "Käse 猫.jpg", processing="resize:48").json()["id"] for content in (PHOTO, DAMAGED, PHOTO)]
+    ids = [
+        stack.upload(user, content, "Käse 猫.jpg", processing="resize:48").json()["id"]
+        for content in (PHOTO, DAMAGED, PHOTO)
+    ]
     assert [stack.final(user, each)["status"] for each in ids] == ["completed", "failed", "completed"]
     stack.http.delete(f"/api/v1/images/{ids[2]}", headers=user).raise_for_status()
     paths = use_links_and_webhooks(stack, user, ids[0]) if "/links" in offer else []
@@ -244,12 +281,16 @@ def record_distributed(folder, program, offer):
 
 
 def packed(member):
-    member.uid, member.gid, member.uname, member.gname = 0, 0, "", ""
+    member.uid = 0
+    member.gid = 0
+    member.uname = ""
+    member.gname = ""
     return None if member.name.endswith(".log") else member
 
 
 def record(commit, folder):
-    python, target = install(commit, folder), RECORDS / commit
+    python = install(commit, folder)
+    target = RECORDS / commit
     target.mkdir(exist_ok=True)
     (target / "offer.json").write_bytes(subprocess.check_output([python, OFFER], cwd=folder))
     for example in ("config.example.yaml", ".env.example"):

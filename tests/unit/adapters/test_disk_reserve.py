@@ -44,7 +44,8 @@ WRITES = {
 
 @pytest.mark.parametrize("kind", WRITES)
 async def test_write_stops_before_it_takes_the_reserve(disk, tmp_path, kind):
-    store, (reserve, write) = store_in(tmp_path), WRITES[kind]
+    store = store_in(tmp_path)
+    (reserve, write) = WRITES[kind]
     await store.put(Bucket.RAW, "sent", FILE, "")
 
     disk.free = reserve + len(FILE) - 1
@@ -58,13 +59,15 @@ async def test_write_stops_before_it_takes_the_reserve(disk, tmp_path, kind):
 
 
 async def test_concurrent_uploads_share_the_room(disk, tmp_path):
-    store, disk.free = store_in(tmp_path), FOR_UPLOADS + 2 * len(FILE)
+    store = store_in(tmp_path)
+    disk.free = FOR_UPLOADS + 2 * len(FILE)
     outcomes = await asyncio.gather(*(store.put(Bucket.RAW, key, FILE, "") for key in "abc"), return_exceptions=True)
     assert [isinstance(outcome, Full) for outcome in outcomes] == [False, False, True]
 
 
 async def test_with_a_bucket_only_the_rows_need_room(disk, tmp_path):
-    store, disk.free = store_in(tmp_path, is_on_disk=False), FOR_UPLOADS
+    store = store_in(tmp_path, is_on_disk=False)
+    disk.free = FOR_UPLOADS
     await store.put(Bucket.RAW, "first", FILE, "")
     disk.free -= 1
     with pytest.raises(Full):

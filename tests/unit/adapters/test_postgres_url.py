@@ -20,13 +20,18 @@ def test_the_systems_cas_come_with_a_check_of_the_name(mode, tmp_path, monkeypat
 
     read = read_url(f"{SERVER}?sslrootcert=system{mode}", tmp_path / "not-this.pem")
 
-    assert (read.dsn, read.tls.verify_mode, read.tls.check_hostname) == (f"{SERVER}?sslmode=verify-full", ssl.CERT_REQUIRED, True)
+    assert (read.dsn, read.tls.verify_mode, read.tls.check_hostname) == (
+        f"{SERVER}?sslmode=verify-full",
+        ssl.CERT_REQUIRED,
+        True,
+    )
     assert "of the system" in str(read.tls.get_ca_certs())
     assert read_url(f"{SERVER}?sslrootcert=system&sslcert=/c.pem{mode}", None).dsn.endswith("/system.pem")
 
 
 @pytest.mark.parametrize(
-    "query", ["channel_binding=require", "gssencmode=require&sslmode=prefer", "ssl=true", "ssl=require", "sslmode=no-verify"]
+    "query",
+    ["channel_binding=require", "gssencmode=require&sslmode=prefer", "ssl=true", "ssl=require", "sslmode=no-verify"],
 )
 def test_a_url_that_asks_for_protection_never_connects_in_plain_text(query):
     assert read_url(f"{SERVER}?{query}", None).dsn == f"{SERVER}?sslmode=require"
@@ -46,7 +51,8 @@ def test_the_url_may_decide_on_prepared_statements(query, prepares):
 
 
 def test_the_server_gets_its_own_parameters_unchanged_and_no_others():
-    chance, accepted = random.Random(1), 0
+    chance = random.Random(1)
+    accepted = 0
     names = [*TCP_OPTIONS, *WITHOUT_EFFECT, "connect_timeout", "keepalives", "channel_binding", "pgbouncer"]
     for _ in range(500):
         kept = {"application_name": "".join(chance.choices("a &=+%?#/é", k=6))}

@@ -1,4 +1,7 @@
-"""RabbitMQ says NOT_FOUND both for what is missing and for what it can't reach at the moment. Only the first stops a worker."""
+"""RabbitMQ says NOT_FOUND both for what is missing and for what it can't reach at the moment.
+
+Only the first stops a worker.
+"""
 
 from unittest.mock import MagicMock
 
@@ -17,10 +20,14 @@ SLOW = f"failed to perform operation on {QUEUE} due to timeout"
 MISSING = f"no {QUEUE}"
 
 
-@pytest.mark.parametrize(("reply", "passive"), [(UNREACHABLE, False), (UNREACHABLE, True), (SLOW, True), (MISSING, False)])
+@pytest.mark.parametrize(
+    ("reply", "passive"), [(UNREACHABLE, False), (UNREACHABLE, True), (SLOW, True), (MISSING, False)]
+)
 async def test_a_queue_that_may_come_back_is_an_outage(reply, passive):
     connection = MagicMock()
-    connection.channel().__aenter__.return_value.declare_queue.side_effect = ChannelNotFoundEntity(f"NOT_FOUND - {reply}")
+    connection.channel().__aenter__.return_value.declare_queue.side_effect = ChannelNotFoundEntity(
+        f"NOT_FOUND - {reply}"
+    )
 
     with pytest.raises(Unavailable) as caught, translated():
         await declare(connection, passive=passive)

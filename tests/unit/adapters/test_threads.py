@@ -7,7 +7,9 @@ from common.adapters.threads import run_to_end
 
 
 async def test_a_cancelled_caller_waits_for_the_end_of_its_thread() -> None:
-    begun, may_end, ended = threading.Event(), threading.Event(), threading.Event()
+    begun = threading.Event()
+    may_end = threading.Event()
+    ended = threading.Event()
 
     def work() -> None:
         begun.set()
@@ -27,7 +29,8 @@ async def test_a_cancelled_caller_waits_for_the_end_of_its_thread() -> None:
 
 
 async def test_a_cancelled_caller_is_cancelled_whatever_its_thread_raises() -> None:
-    begun, may_end = threading.Event(), threading.Event()
+    begun = threading.Event()
+    may_end = threading.Event()
 
     def fail() -> None:
         begun.set()

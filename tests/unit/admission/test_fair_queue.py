@@ -1,4 +1,7 @@
-"""Who goes next, with and without losses. A request's first letter is its account."""
+"""Who goes next, with and without losses.
+
+A request's first letter is its account.
+"""
 
 import asyncio
 

@@ -25,7 +25,8 @@ async def queued(limit, accounts, order):
 
 @in_virtual_time
 async def test_a_full_queue_refuses_its_account_and_has_room_for_another():
-    limit, order = Limit("jobs", Shares(1, 10)), []
+    limit = Limit("jobs", Shares(1, 10))
+    order = []
     async with limit.slot("alice"):
         tasks = await queued(limit, ["alice"] * 10 + ["bob"], order)
     [refusal] = filter(None, await asyncio.gather(*tasks, return_exceptions=True))
@@ -50,7 +51,8 @@ async def test_a_wait_ends_at_the_deadline_and_names_nobody_else_to_the_client()
 @pytest.mark.parametrize("seed", range(10))
 @in_virtual_time
 async def test_cancellations_at_any_moment_lose_no_slot(seed):
-    dice, limit = random.Random(seed), Limit("jobs", Shares(3, 1000))
+    dice = random.Random(seed)
+    limit = Limit("jobs", Shares(3, 1000))
     tasks = await queued(limit, dice.choices("abc", k=100), [])
     while unfinished := [task for task in tasks if not task.done()]:
         dice.choice(unfinished[:8]).cancel()
@@ -66,7 +68,9 @@ async def test_cancellations_at_any_moment_lose_no_slot(seed):
 async def test_no_slot_is_lost(seed, monkeypatch):
     """All times are multiples of one step, so that grants, deadlines and cancellations coincide."""
     monkeypatch.setattr("gateway.admission.limit.DEADLINE_SECONDS", 2)
-    dice, limit, tasks = random.Random(seed), Limit("uploads", Shares(8, 10), Losses(), WorkBound(3)), []
+    dice = random.Random(seed)
+    limit = Limit("uploads", Shares(8, 10), Losses(), WorkBound(3))
+    tasks = []
 
     async def use(account, idle_seconds, seconds, was_admitted=False):
         with suppress(Unavailable):
@@ -77,7 +81,9 @@ async def test_no_slot_is_lost(seed, monkeypatch):
                     await asyncio.sleep(seconds)
 
     for _ in range(600):
-        tasks.append(asyncio.create_task(use(dice.choice("aaabc"), *dice.choices([0, 0.25, 1], k=2), dice.random() < 0.1)))
+        tasks.append(
+            asyncio.create_task(use(dice.choice("aaabc"), *dice.choices([0, 0.25, 1], k=2), dice.random() < 0.1))
+        )
         dice.choice([asyncio.Task.cancel, limit.renew, limit.note_departure, id])(dice.choice(tasks[-20:]))
         await asyncio.sleep(dice.choice([0, 0, 0, 0.25]))
         assert limit.running <= 8
@@ -105,7 +111,9 @@ async def test_a_crowd_is_bounded_also_if_it_shared_an_admitted_fetch():
     await crowd
 
 
-@pytest.mark.parametrize(("estimates", "admitted"), [([0.25] * 20, 8), ([3] * 5, 2), ([3, 0.1, 0.1], 3), ([3, 3, 3, 0.1], 2)])
+@pytest.mark.parametrize(
+    ("estimates", "admitted"), [([0.25] * 20, 8), ([3] * 5, 2), ([3, 0.1, 0.1], 3), ([3, 3, 3, 0.1], 2)]
+)
 @in_virtual_time
 async def test_two_seconds_of_work_get_in_at_once_but_pass_nobody(estimates, admitted):
     limit = Limit("pictures", Shares(100, 100), Losses(), WorkBound(2))

@@ -23,7 +23,9 @@ async def test_no_connection_of_a_pool_is_starved(connections, seconds):
 async def test_visitors_who_leave_starve_no_pool(connections, seconds, load, timeout_seconds):
     service = Service(seconds=seconds)
 
-    waits, visits = await asyncio.gather(service.pool(connections, 90), service.arrivals(load, 90, timeout_seconds=timeout_seconds))
+    waits, visits = await asyncio.gather(
+        service.pool(connections, 90), service.arrivals(load, 90, timeout_seconds=timeout_seconds)
+    )
 
     assert None in await asyncio.gather(*visits)
     assert all(waits)
@@ -71,7 +73,9 @@ async def test_a_pages_fetches_from_a_slow_origin_overlap():
 @in_virtual_time
 async def test_most_pages_are_whole(load, whole):
     """In the order of arrival, 97 and 84 of these are."""
-    service, dice, pages = Service(), random.Random(1), []
+    service = Service()
+    dice = random.Random(1)
+    pages = []
     for _ in range(100):
         await asyncio.sleep(dice.expovariate(load * service.capacity / 24))
         pages.append(asyncio.create_task(service.page()))
@@ -94,7 +98,8 @@ async def test_stalled_origins_take_nothing_from_another_source(stalled):
 @pytest.mark.slow
 @in_virtual_time
 async def test_missing_files_take_nothing_from_their_sources_pictures():
-    service, missing = Service(origins={"shop": 0.1}), []
+    service = Service(origins={"shop": 0.1})
+    missing = []
     visits = asyncio.create_task(service.arrivals(0.7, 30))
     while not visits.done():
         missing.append(asyncio.create_task(service.visit(picture=Unavailable("origin", "no such file"))))

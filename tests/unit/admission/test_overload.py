@@ -1,4 +1,7 @@
-"""More visitors than simulated workers can serve. They arrive at random, and most leave after ten seconds."""
+"""More visitors than simulated workers can serve.
+
+They arrive at random, and most leave after ten seconds.
+"""
 
 import asyncio
 
@@ -32,7 +35,8 @@ OVERLOADS = {
 @pytest.mark.parametrize(("load", "options", "clients", "max_wait"), OVERLOADS.values(), ids=OVERLOADS)
 @in_virtual_time
 async def test_a_steady_overload_keeps_its_goodput(load, options, clients, max_wait):
-    service, began = Service(**options), now()
+    service = Service(**options)
+    began = now()
 
     await asyncio.gather(*await service.arrivals(load, 80, **clients))
 
@@ -44,7 +48,8 @@ async def test_a_steady_overload_keeps_its_goodput(load, options, clients, max_w
 @pytest.mark.slow
 @in_virtual_time
 async def test_accounts_with_rare_losses_keep_their_goodput():
-    service, began = Service(), now()
+    service = Service()
+    began = now()
 
     await asyncio.gather(*await service.arrivals(2, 150, accounts(20), disconnects=False))
 
@@ -54,7 +59,8 @@ async def test_accounts_with_rare_losses_keep_their_goodput():
 @pytest.mark.parametrize("fetch_seconds", [0.05, 1])
 @in_virtual_time
 async def test_few_originals_are_fetched_for_requests_that_are_shed(fetch_seconds):
-    service, began = Service(origins={"shop": fetch_seconds}), now()
+    service = Service(origins={"shop": fetch_seconds})
+    began = now()
 
     await asyncio.gather(*await service.arrivals(4, 60))
 
@@ -98,7 +104,9 @@ async def test_a_client_who_leaves_during_the_render_is_a_loss():
     service = Service(seconds=1)
     service.dice.uniform = lambda *_: 1
 
-    await asyncio.gather(*(service.visit(picture=each, timeout_seconds=1.5 if each == "c" else 10) for each in "abcdefgh"))
+    await asyncio.gather(
+        *(service.visit(picture=each, timeout_seconds=1.5 if each == "c" else 10) for each in "abcdefgh")
+    )
 
     assert service.made[:5] == list("abcdh")
 

@@ -75,7 +75,9 @@ async def test_another_users_image_looks_nonexistent(world):
     assert slug(await ask(world, BOB)) == (404, "not-found")
 
 
-@pytest.mark.parametrize("body", [{"ids": []}, {"ids": None}, {"ids": [str(uuid7())], "name": "a"}, {"folder": "a"}, {"tag": [""]}])
+@pytest.mark.parametrize(
+    "body", [{"ids": []}, {"ids": None}, {"ids": [str(uuid7())], "name": "a"}, {"folder": "a"}, {"tag": [""]}]
+)
 async def test_an_unclear_selection_is_refused(world, body):
     assert slug(await ask(world, **body)) == (422, "validation")
 
@@ -98,7 +100,9 @@ async def test_one_account_cannot_fill_the_handover(world, monkeypatch):
 
 
 async def guest_key(world, secret):
-    key = ApiKey(name="guest", secret_hash=hash_of(secret), account="alice", role=Role.READER, created_at=datetime.now(UTC))
+    key = ApiKey(
+        name="guest", secret_hash=hash_of(secret), account="alice", role=Role.READER, created_at=datetime.now(UTC)
+    )
     await world.ports.api_keys.add_api_key(key)
     world.tokens.principals[secret] = key.principal()
     return {"Authorization": f"Bearer {secret}"}
@@ -110,7 +114,8 @@ async def trash(world, image_id):
 
 async def test_the_url_is_checked_when_it_is_read(world):
     image_id = await world.uploaded()
-    readers, owners = await url_of(world, await guest_key(world, "first")), await url_of(world)
+    readers = await url_of(world, await guest_key(world, "first"))
+    owners = await url_of(world)
     assert (await world.http.get(readers)).status_code == 200
 
     await world.ports.api_keys.remove_api_key("guest")
@@ -124,7 +129,8 @@ async def test_the_url_is_checked_when_it_is_read(world):
 
 
 async def test_an_image_that_was_trashed_since_is_not_delivered(world):
-    before, since = await world.uploaded(), await world.uploaded()
+    before = await world.uploaded()
+    since = await world.uploaded()
     await trash(world, before)
     urls = [await url_of(world), await url_of(world, ids=[str(before), str(since)])]
     assert [(await world.http.get(url)).status_code for url in urls] == [200, 200]
@@ -142,7 +148,12 @@ async def test_replaced_versions_are_left_out_unless_they_are_asked_for(world):
     row.job = replace(row.job, upload=replace(row.job.upload, former_key="a.jpg"))
     await world.uploaded(name="new.jpg", tag="red", content=PICTURE + b"2")
 
-    for filters, count in (({"tag": ["red"]}, 1), ({}, 1), ({"earlier": True}, 2), ({"sha256": row.job.upload.sha256}, 1)):
+    for filters, count in (
+        ({"tag": ["red"]}, 1),
+        ({}, 1),
+        ({"earlier": True}, 2),
+        ({"sha256": row.job.upload.sha256}, 1),
+    ):
         assert (await ask(world, **filters)).json()["count"] == count
     await trash(world, old)
     assert (await ask(world, trashed=True)).json()["count"] == 1
@@ -157,8 +168,12 @@ async def test_an_unavailable_handover_is_not_an_expired_address(world):
 
 
 async def served(world, url, on_body):
-    """Returns the messages of a response. The client leaves once `on_body` returns True."""
-    sent, left = [], asyncio.Event()
+    """Returns the messages of a response.
+
+    The client leaves once `on_body` returns True.
+    """
+    sent = []
+    left = asyncio.Event()
 
     async def receive():
         await left.wait()
@@ -210,7 +225,9 @@ async def test_parts_are_read_ahead_but_only_eight_for_a_stalled_client(world, c
     files = [PICTURE + random.Random(number).randbytes(extra_bytes) for number in range(count)]
     for file in files:
         await world.uploaded(content=file)
-    requests, open_object, while_stalled = Overlaps(asyncio.sleep), world.blobs.open, []
+    requests = Overlaps(asyncio.sleep)
+    open_object = world.blobs.open
+    while_stalled = []
 
     @asynccontextmanager
     async def open_far_away(*arguments):
@@ -232,16 +249,25 @@ async def test_parts_are_read_ahead_but_only_eight_for_a_stalled_client(world, c
 
 
 def read_as_a_stream(content):
-    """Returns the files without reading the directory, as Java's ZipInputStream does. Only deflated data show where they end."""
+    """Returns the files without reading the directory, as Java's ZipInputStream does.
+
+    Only deflated data show where they end.
+    """
     files = {}
     while content.startswith(b"PK\x03\x04"):
         method, name_bytes, extra_bytes = struct.unpack_from("<8xH16xHH", content)
         assert method == zipfile.ZIP_DEFLATED
-        start, inflater = 30 + name_bytes + extra_bytes, zlib.decompressobj(-15)
+        start = 30 + name_bytes + extra_bytes
+        inflater = zlib.decompressobj(-15)
         file = files[content[30 : 30 + name_bytes].decode()] = inflater.decompress(content[start:])
         deflated_bytes = len(content) - start - len(inflater.unused_data)
         layout = "<4sLQQ" if deflated_bytes >= zip_stream.ZIP64_FROM else "<4sLLL"
-        assert struct.unpack_from(layout, inflater.unused_data) == (b"PK\x07\x08", zlib.crc32(file), deflated_bytes, len(file))
+        assert struct.unpack_from(layout, inflater.unused_data) == (
+            b"PK\x07\x08",
+            zlib.crc32(file),
+            deflated_bytes,
+            len(file),
+        )
         content = inflater.unused_data[struct.calcsize(layout) :]
     return files
 
@@ -268,7 +294,8 @@ async def test_the_size_is_known_beforehand_and_a_stream_can_be_read(monkeypatch
 
 async def test_a_download_whose_conditions_were_evicted_has_expired(world, monkeypatch):
     await world.uploaded(key="shop/1.jpg")
-    url, read = (await ask(world, key_prefix="shop/")).json()["url"], world.ports.selections.read
+    url = (await ask(world, key_prefix="shop/")).json()["url"]
+    read = world.ports.selections.read
 
     async def without_conditions(key):
         return None if key.endswith(":conditions") else await read(key)

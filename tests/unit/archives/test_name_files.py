@@ -28,13 +28,23 @@ def test_a_name_is_the_tiles_made_safe(folder, filename, expected):
 
 def test_names_differ_also_on_a_disk_that_ignores_case():
     names = ArchiveNames()
-    given = [("", "a.jpg"), ("", "A.JPG"), ("", "a (2).jpg"), ("a.jpg/", "b"), ("é/", "b"), ("E\u0301/", "b"), ("é/", "c")]
+    given = [
+        ("", "a.jpg"),
+        ("", "A.JPG"),
+        ("", "a (2).jpg"),
+        ("a.jpg/", "b"),
+        ("é/", "b"),
+        ("E\u0301/", "b"),
+        ("é/", "c"),
+    ]
     expected = ["a.jpg", "A (2).JPG", "a (2) (2).jpg", "a.jpg (3)/b.jpg", "é/b.jpg", "É (2)/b.jpg", "é/c.jpg"]
     assert [names.add(folder, name, JPEG) for folder, name in given] == expected
 
 
 def test_any_names_are_safe_and_unique():
-    chance, names, seen = random.Random(1), ArchiveNames(), set()
+    chance = random.Random(1)
+    names = ArchiveNames()
+    seen = set()
     pieces = [*"/\\.: aAß\u202e\x7f", "..", "SS", "con", ".jpg", " (2)", "ü" * 130, "x/" * 20]
     for _ in range(1000):
         folder, filename = ("".join(chance.choices(pieces, k=chance.randrange(7))) for _ in range(2))

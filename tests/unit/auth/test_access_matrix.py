@@ -67,7 +67,9 @@ class Recorded:
     """A port, and which of its methods were asked for."""
 
     def __init__(self, name: str, port: object, calls: list[str]) -> None:
-        self._name, self._port, self._calls = name, port, calls
+        self._name = name
+        self._port = port
+        self._calls = calls
 
     def __getattr__(self, method: str) -> Any:
         self._calls.append(f"{self._name}.{method}")
@@ -111,7 +113,11 @@ def without_names(response: httpx.Response, image_id: UUID) -> tuple[int, dict[s
     """Returns the whole response except the ids of the request and the image."""
     request_id = response.headers["X-Request-ID"]
     headers = {name: value for name, value in response.headers.items() if name not in ("x-request-id", "date")}
-    return response.status_code, headers, response.content.decode("latin-1").replace(request_id, "").replace(str(image_id), "")
+    return (
+        response.status_code,
+        headers,
+        response.content.decode("latin-1").replace(request_id, "").replace(str(image_id), ""),
+    )
 
 
 def address(path: str, image_id: object) -> str:
@@ -128,8 +134,11 @@ def test_every_route_is_either_in_the_matrix_or_open_by_name(tmp_path: Path, wor
     issuer = DevIssuer("http://localhost:3000", "ImageProcessor", "api-gateway-client", tmp_path / "issuer.pem")
     app = create_app(world.settings, world.ports, issuer)
 
-    # Cloudinary's API wants a cloud's secret in place of a token. tests/unit/cloudinary_api tries each of its routes without one.
-    routes = [route for route in iter_route_contexts(app.router.routes) if not (route.path or "").startswith(API_PREFIX)]
+    # Cloudinary's API wants a cloud's secret in place of a token. tests/unit/cloudinary_api tries each of its routes
+    # without one.
+    routes = [
+        route for route in iter_route_contexts(app.router.routes) if not (route.path or "").startswith(API_PREFIX)
+    ]
 
     paths = [((route.path or "").replace(":path}", "}"), route) for route in routes]
     assert {path for path, _ in paths} == OPEN | {path for _, path in guarded()}
@@ -167,10 +176,13 @@ async def test_another_users_image_looks_nonexistent(world: World, calls: list[s
 
     # What is asked for beside the image matters most where there are bytes to be had.
     headers_of = HEADERS if state == "completed" else [{}, CONDITIONS]
-    for operation, (headers, query) in product(of_an_image(), [*((headers, {}) for headers in headers_of), (CONDITIONS, BOGUS)]):
+    for operation, (headers, query) in product(
+        of_an_image(), [*((headers, {}) for headers in headers_of), (CONDITIONS, BOGUS)]
+    ):
         # when Bob asks for it, and for nothing
         calls.clear()
-        their_response, work = await asked(operation, theirs, headers, query), list(calls)
+        their_response = await asked(operation, theirs, headers, query)
+        work = list(calls)
         missing_response = await asked(operation, uuid7(), headers, query)
 
         # then he cannot tell them apart
@@ -184,7 +196,8 @@ async def test_another_users_image_looks_nonexistent(world: World, calls: list[s
 
 
 async def test_an_unsupported_method_gets_the_same_response_for_every_id(world: World) -> None:
-    theirs, nothing = await world.completed(), uuid7()
+    theirs = await world.completed()
+    nothing = uuid7()
     paths = {path for _, path in of_an_image()}
     others = [(method, path) for method, path in product(METHODS, paths) if (method, path) not in of_an_image()]
     assert {path for _, path in others} == paths
@@ -201,18 +214,23 @@ async def test_an_unsupported_method_gets_the_same_response_for_every_id(world: 
 async def test_the_admin_gets_the_same_response_as_the_owner(world: World) -> None:
     image_id = await world.completed()
 
-    async def asked(method: str, path: str, who: Mapping[str, str], headers: Mapping[str, str]) -> tuple[int, dict[str, str], str]:
+    async def asked(
+        method: str, path: str, who: Mapping[str, str], headers: Mapping[str, str]
+    ) -> tuple[int, dict[str, str], str]:
         # What is deleted has to be another one each time.
         its_id = await world.completed() if method == "DELETE" else image_id
         if method == "DELETE" and "{name}" in path:  # the upload's own rendition can't be deleted
             path = path.replace("{name}", "later")
             await world.http.put(address(path, its_id), headers=ALICE, **BODIES["PUT"])
-        response = await world.http.request(method, address(path, its_id), headers={**who, **headers}, **BODIES.get(method, {}))
+        response = await world.http.request(
+            method, address(path, its_id), headers={**who, **headers}, **BODIES.get(method, {})
+        )
         return without_names(response, its_id)
 
     for method, path in of_an_image():
         for headers in ({}, CONDITIONS):
-            owners, admins = await asked(method, path, ALICE, headers), await asked(method, path, ADMIN, headers)
+            owners = await asked(method, path, ALICE, headers)
+            admins = await asked(method, path, ADMIN, headers)
             assert owners == admins, (method, path, headers)
             assert owners[0] in (200, 201, 204) or (headers and owners[0] != 404), (method, path, headers)
 
@@ -226,7 +244,8 @@ async def test_the_admin_gets_the_bytes(world: World) -> None:
 
 
 async def test_a_deleted_image_looks_nonexistent_to_its_owner(world: World) -> None:
-    gone, nothing = await world.completed(), uuid7()
+    gone = await world.completed()
+    nothing = uuid7()
     assert (await world.http.delete(f"/api/v1/images/{gone}", headers=ALICE)).status_code == 200
 
     for (method, path), who in product(of_an_image(), (ALICE, ADMIN, BOB)):
@@ -238,13 +257,29 @@ async def test_a_deleted_image_looks_nonexistent_to_its_owner(world: World) -> N
         assert responses[0][0] == 404, (method, path, who)
 
 
-FORMS_OF_AN_ID = ("{}", "{}/", "{}%20", "%20{}", "{{{}}}", "urn:uuid:{}", "../images/{}", "%2e%2e/{}", "{}%00", "{},{}", "{}?id={}")
+FORMS_OF_AN_ID = (
+    "{}",
+    "{}/",
+    "{}%20",
+    "%20{}",
+    "{{{}}}",
+    "urn:uuid:{}",
+    "../images/{}",
+    "%2e%2e/{}",
+    "{}%00",
+    "{},{}",
+    "{}?id={}",
+)
 
 
 async def test_no_way_of_writing_an_id_opens_anothers_image(world: World) -> None:
     theirs = await world.completed()
     before = world.images.rows[theirs].job
-    written = [form.format(theirs, theirs) for form in FORMS_OF_AN_ID] + [str(theirs).upper(), theirs.hex, str(theirs.int)]
+    written = [form.format(theirs, theirs) for form in FORMS_OF_AN_ID] + [
+        str(theirs).upper(),
+        theirs.hex,
+        str(theirs.int),
+    ]
 
     for (method, path), image_id in product(of_an_image(), written):
         response = await world.http.request(method, address(path, image_id), headers=BOB)
@@ -268,4 +303,7 @@ async def test_lists_are_of_ones_own_and_the_admins_of_all() -> None:
         assert await listed(ADMIN, owner="alice", status="completed") == [theirs]
         # whether or not somebody else is anybody
         for owner in ("alice", "nobody"):
-            assert slug(await world.http.get("/api/v1/images", headers=BOB, params={"owner": owner})) == (403, "forbidden")
+            assert slug(await world.http.get("/api/v1/images", headers=BOB, params={"owner": owner})) == (
+                403,
+                "forbidden",
+            )

@@ -57,7 +57,12 @@ async def key(world, name="backend", account="alice", role=Role.USER, lifetime=N
 async def test_a_new_key_works_at_once_for_its_account_and_role():
     async with with_keys() as world:
         image_id = await world.completed()
-        for account, role, status in [("alice", "user", 200), ("alice", "reader", 200), ("bob", "user", 404), ("x", "admin", 200)]:
+        for account, role, status in [
+            ("alice", "user", 200),
+            ("alice", "reader", 200),
+            ("bob", "user", 404),
+            ("x", "admin", 200),
+        ]:
             headers = await key(world, account + role, account, Role(role))
 
             usage = (await world.http.get(USAGE, headers=headers)).json()
@@ -69,14 +74,21 @@ async def test_a_new_key_works_at_once_for_its_account_and_role():
 @in_virtual_time
 async def test_a_reader_gets_403_from_every_route_that_is_not_for_readers():
     async with with_keys() as world:
-        image_id, reader = await world.completed(), await key(world, role=Role.READER)
-        before, served = world.images.rows[image_id].job, set()
+        image_id = await world.completed()
+        reader = await key(world, role=Role.READER)
+        before = world.images.rows[image_id].job
+        served = set()
         for route in iter_route_contexts(world.app.router.routes):
-            if route.path.replace(":path}", "}") in OPEN or route.path.startswith(API_PREFIX):  # that API takes no token
+            # that API takes no token
+            if route.path.replace(":path}", "}") in OPEN or route.path.startswith(API_PREFIX):
                 continue
-            path = re.sub(r"{\w+}", str(uuid7()), route.path.replace("{id}", str(image_id)).replace("{name}", "default"))
+            path = re.sub(
+                r"{\w+}", str(uuid7()), route.path.replace("{id}", str(image_id)).replace("{name}", "default")
+            )
             for method in route.methods:
-                response = await world.http.request(method, path, headers=reader | {"Accept": "application/json, */*;q=0.5"})
+                response = await world.http.request(
+                    method, path, headers=reader | {"Accept": "application/json, */*;q=0.5"}
+                )
                 is_allowed = method in ("GET", "HEAD") and route.path in FOR_READERS
                 # A reader may ask for a ZIP, but this request has no body.
                 refusal = 415 if route.path == "/api/v1/archives" else 403
@@ -99,7 +111,14 @@ async def test_a_token_with_a_realm_role_named_reader_may_still_delete():
 async def test_a_wrong_key_gets_the_401_of_a_wrong_token():
     async with with_keys() as world:
         right = (await key(world))["Authorization"].split()[1]
-        for wrong in ("token", new_secret(), "ipk_", right + "0", right[:-1], world.ports.api_keys.keys["backend"].secret_hash):
+        for wrong in (
+            "token",
+            new_secret(),
+            "ipk_",
+            right + "0",
+            right[:-1],
+            world.ports.api_keys.keys["backend"].secret_hash,
+        ):
             response = await world.http.get(USAGE, headers=bearer(wrong))
 
             assert slug(response) == (401, "unauthorized")
@@ -109,7 +128,8 @@ async def test_a_wrong_key_gets_the_401_of_a_wrong_token():
 @in_virtual_time
 async def test_many_requests_cause_few_queries():
     store = FakeApiKeyStore()
-    verifier, right = ApiKeyVerifier(store, None), await add_api_key(store, "a", "a", Role.USER)
+    verifier = ApiKeyVerifier(store, None)
+    right = await add_api_key(store, "a", "a", Role.USER)
     requests = []
     for _ in range(200):
         requests += [asyncio.create_task(verifier.verify(secret)) for secret in (right, new_secret())]

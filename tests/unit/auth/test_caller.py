@@ -1,4 +1,7 @@
-"""When a token is judged, by what keys, and in whose name. Which ones are good: tests/integration/test_jwt_table.py."""
+"""When a token is judged, by what keys, and in whose name.
+
+Which ones are good: tests/integration/test_jwt_table.py.
+"""
 
 from collections.abc import AsyncIterator
 from dataclasses import replace
@@ -19,7 +22,9 @@ async def test_the_body_of_a_request_without_a_token_is_not_read(world: World) -
         raise AssertionError("the body was read")
         yield b""
 
-    response = await world.http.post("/upload", headers={"Content-Type": "multipart/form-data; boundary=x"}, content=body())
+    response = await world.http.post(
+        "/upload", headers={"Content-Type": "multipart/form-data; boundary=x"}, content=body()
+    )
 
     assert response.status_code == 401
 
@@ -60,6 +65,10 @@ async def test_a_realm_that_becomes_unavailable(world: World) -> None:
 @pytest.mark.parametrize(("realm", "named"), [("Pictures", "Pictures"), ('Bilder "groß"\r\n\\', "Bilder ?gro?????")])
 async def test_the_challenge_names_the_realm_of_the_settings(realm: str, named: str) -> None:
     async with running(keycloak_realm=realm) as world:
-        responses = [await world.http.get("/status/seven", headers=headers) for headers in ({}, {"Authorization": "Bearer x"})]
+        responses = [
+            await world.http.get("/status/seven", headers=headers) for headers in ({}, {"Authorization": "Bearer x"})
+        ]
 
-    assert [response.headers["WWW-Authenticate"].partition(",")[0] for response in responses] == [f'Bearer realm="{named}"'] * 2
+    assert [response.headers["WWW-Authenticate"].partition(",")[0] for response in responses] == [
+        f'Bearer realm="{named}"'
+    ] * 2

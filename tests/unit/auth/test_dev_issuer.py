@@ -90,7 +90,9 @@ async def test_discovery_names_what_is_there(client: httpx.AsyncClient) -> None:
     assert set(key) == {"kid", "kty", "use", "alg", "n", "e"}, "it has no private part"
 
 
-async def test_a_password_buys_a_token_response_like_keycloaks(client: httpx.AsyncClient, verifier: KeycloakTokenVerifier) -> None:
+async def test_a_password_buys_a_token_response_like_keycloaks(
+    client: httpx.AsyncClient, verifier: KeycloakTokenVerifier
+) -> None:
     response = await client.post(TOKEN, data=password_form(username="admin-user"))
 
     assert response.status_code == 200
@@ -140,7 +142,9 @@ async def test_a_refresh_token_buys_new_tokens_until_it_expires(
 async def test_no_other_token_passes_for_a_refresh_token(client: httpx.AsyncClient) -> None:
     token = (await client.post(TOKEN, data=password_form())).json()["access_token"]
 
-    response = await client.post(TOKEN, data={"grant_type": "refresh_token", "client_id": CLIENT, "refresh_token": token})
+    response = await client.post(
+        TOKEN, data={"grant_type": "refresh_token", "client_id": CLIENT, "refresh_token": token}
+    )
 
     assert (response.status_code, response.json()["error"]) == (400, "invalid_grant")
 
@@ -154,7 +158,11 @@ async def test_no_other_token_passes_for_a_refresh_token(client: httpx.AsyncClie
         (password_form(client_id="my-backend", client_secret="secret"), 400, "unauthorized_client"),
         (password_form(client_id="another"), 401, "invalid_client"),
         (password_form(client_id=""), 401, "invalid_client"),
-        ({"grant_type": "client_credentials", "client_id": "my-backend", "client_secret": "wrong"}, 401, "invalid_client"),
+        (
+            {"grant_type": "client_credentials", "client_id": "my-backend", "client_secret": "wrong"},
+            401,
+            "invalid_client",
+        ),
         (password_form(username="nobody"), 401, "invalid_grant"),
         (password_form(password="Password"), 401, "invalid_grant"),
         ({"grant_type": "password", "client_id": CLIENT}, 401, "invalid_grant"),
@@ -254,7 +262,9 @@ async def test_a_backend_is_a_user_of_its_own_with_its_secret_in_the_form_or_the
 
 @pytest.mark.parametrize("method", ["GET", "POST"])
 async def test_an_unknown_client_gets_no_login_page_and_no_code(client, method):
-    response = await client.request(method, AUTH, params={"client_id": "another", "redirect_uri": CALLBACK}, data=password_form())
+    response = await client.request(
+        method, AUTH, params={"client_id": "another", "redirect_uri": CALLBACK}, data=password_form()
+    )
 
     assert (response.status_code, response.json()["error"]) == (400, "invalid_client")
 

@@ -61,7 +61,9 @@ async def others_to_run() -> None:
 
 
 def fetches(result: str) -> float:
-    samples = [sample for metric in JWKS_FETCHES.collect() for sample in metric.samples if sample.name.endswith("_total")]
+    samples = [
+        sample for metric in JWKS_FETCHES.collect() for sample in metric.samples if sample.name.endswith("_total")
+    ]
     return sum(sample.value for sample in samples if sample.labels == {"result": result})
 
 
@@ -105,7 +107,9 @@ async def test_a_rotated_key_is_found_by_one_fetch_and_the_old_one_is_gone(
     assert realm.call_count == 2
 
 
-async def test_a_flood_of_unknown_kids_costs_one_fetch_a_cooldown(remote: RemoteJwks, realm: respx.Route, clock: FakeClock) -> None:
+async def test_a_flood_of_unknown_kids_costs_one_fetch_a_cooldown(
+    remote: RemoteJwks, realm: respx.Route, clock: FakeClock
+) -> None:
     realm.respond(content=OLD)
     await remote.find("old")
 
@@ -192,7 +196,8 @@ class Dripping(httpx.AsyncByteStream):
 
 BAD_RESPONSES: dict[str, dict[str, Any]] = {
     "refused": {"side_effect": httpx.ConnectError("refused")},
-    "cut off at once": {"side_effect": AttributeError("'NoneType' object has no attribute 'getpeername'")},  # as anyio does
+    # as anyio does
+    "cut off at once": {"side_effect": AttributeError("'NoneType' object has no attribute 'getpeername'")},
     "cut off": {"side_effect": httpx.RemoteProtocolError("cut")},
     "timed out": {"side_effect": httpx.ReadTimeout("slow")},
     "no answer": {"side_effect": HeldResponse()},
@@ -212,7 +217,9 @@ BAD_RESPONSES: dict[str, dict[str, Any]] = {
     "no keys": {"return_value": httpx.Response(200, json={"keys": []})},
     "keys an object": {"return_value": httpx.Response(200, json={"keys": {"new": rsa_jwk(RSA_KEY, "new")}})},
     "keys of wrong types": {"return_value": httpx.Response(200, content=jwks(None, 7, "new", [], {}))},
-    "keys without kty": {"return_value": httpx.Response(200, content=jwks({"kid": "new", "use": "sig", "n": "AQAB", "e": "AQAB"}))},
+    "keys without kty": {
+        "return_value": httpx.Response(200, content=jwks({"kid": "new", "use": "sig", "n": "AQAB", "e": "AQAB"}))
+    },
     "no usable keys": {"return_value": httpx.Response(200, content=jwks(rsa_jwk(RSA_KEY, "new", use="enc")))},
     "nested too deep": {"return_value": httpx.Response(200, content=b"[" * 100_000)},
 }
@@ -275,7 +282,9 @@ async def test_stale_keys_serve_for_days_while_the_realm_is_unavailable(
 
 
 @in_virtual_time
-async def test_without_any_keys_the_first_token_after_an_outage_is_accepted(remote: RemoteJwks, realm: respx.Route) -> None:
+async def test_without_any_keys_the_first_token_after_an_outage_is_accepted(
+    remote: RemoteJwks, realm: respx.Route
+) -> None:
     realm.mock(side_effect=httpx.ConnectError("refused"))
     with pytest.raises(Unavailable):
         await remote.check()
@@ -302,7 +311,9 @@ async def test_without_any_keys_a_flood_costs_two_fetches_a_second(remote: Remot
     assert (realm.call_count, now() - started) == (5, pytest.approx(2))
 
 
-async def test_a_check_notices_an_outage_and_delays_no_new_key(remote: RemoteJwks, realm: respx.Route, clock: FakeClock) -> None:
+async def test_a_check_notices_an_outage_and_delays_no_new_key(
+    remote: RemoteJwks, realm: respx.Route, clock: FakeClock
+) -> None:
     realm.respond(content=OLD)
     await remote.check()
     realm.mock(side_effect=httpx.ConnectError("refused"))

@@ -14,7 +14,19 @@ from common.adapters.keycloak import KeycloakTokenVerifier, tokens
 from common.adapters.keycloak.key_set import read_jwks
 from common.domain.principal import Principal
 from common.errors import Unauthorized
-from tests.support.minting import CLIENT, ISSUER, NOW, OTHER_RSA_KEY, RSA_KEY, SUBJECT, ec_jwk, jwks, rsa_jwk, signed, with_claims
+from tests.support.minting import (
+    CLIENT,
+    ISSUER,
+    NOW,
+    OTHER_RSA_KEY,
+    RSA_KEY,
+    SUBJECT,
+    ec_jwk,
+    jwks,
+    rsa_jwk,
+    signed,
+    with_claims,
+)
 
 TOKEN = with_claims()
 
@@ -110,7 +122,9 @@ ROTATIONS = {
 
 
 @pytest.mark.parametrize(("key", "reason"), ROTATIONS.values(), ids=ROTATIONS.keys())
-async def test_it_is_refused_with_the_fetch_that_changes_its_key(realm: Realm, key: dict[str, str], reason: str) -> None:
+async def test_it_is_refused_with_the_fetch_that_changes_its_key(
+    realm: Realm, key: dict[str, str], reason: str
+) -> None:
     verifier = realm.verifier()
     await verifier.verify(TOKEN)
 
@@ -176,7 +190,8 @@ async def test_only_so_many_are_known_and_the_one_unused_for_longest_is_forgotte
 
 
 async def test_a_very_long_token_is_not_kept(realm: Realm) -> None:
-    verifier, token = realm.verifier(), with_claims(filler="a" * 15_000)
+    verifier = realm.verifier()
+    token = with_claims(filler="a" * 15_000)
 
     for _ in range(2):
         await verifier.verify(token)
@@ -238,7 +253,8 @@ def test_a_known_token_is_judged_like_a_new_one(steps: list[str | float | list[d
 
 @pytest.mark.parametrize("part", [0, 1], ids=["header", "claims"])
 async def test_a_forged_token_takes_little_memory(realm: Realm, part: int) -> None:
-    verifier, parts = realm.verifier(), TOKEN.split(".")
+    verifier = realm.verifier()
+    parts = TOKEN.split(".")
     await verifier.verify(TOKEN)
     parts[part] = base64url_encode(b'{"a":[' + b"[[[[]]]]," * 1200 + b"1]}").decode()
 

@@ -77,7 +77,8 @@ async def test_a_name_is_written_again_after_a_failure_a_day_or_a_change(ports):
 
 
 async def test_names_are_written_in_the_background(ports):
-    recorder, written = NameRecorder(ports), asyncio.Event()
+    recorder = NameRecorder(ports)
+    written = asyncio.Event()
     ports.names.remember_name.side_effect = lambda *_: written.set()
     async with recorder.writing(), asyncio.timeout(30):
         recorder.note(ANN)
@@ -93,4 +94,6 @@ async def test_the_setting_stops_names_and_hashes(ports):
     await record_image_action(ports, COMMAND, Action.IMAGE_MOVE, image(key="a"), image(key="b"))
 
     ports.names.remember_name.assert_not_awaited()
-    assert [(each.filename_hash, each.key_hash, each.old_key_hash) for each in ports.audit.entries] == [(None, None, None)]
+    assert [(each.filename_hash, each.key_hash, each.old_key_hash) for each in ports.audit.entries] == [
+        (None, None, None)
+    ]

@@ -38,7 +38,8 @@ async def test_the_claim_names_the_account(claim, claims, account):
 
 
 @pytest.mark.parametrize(
-    "value", ["", "*", "source:shop", "x" * 256, "café", "a\nb", 7, [], {}, ["*"], {"*": {}}, [["shop"]], {"id": "shop"}]
+    "value",
+    ["", "*", "source:shop", "x" * 256, "café", "a\nb", 7, [], {}, ["*"], {"*": {}}, [["shop"]], {"id": "shop"}],
 )
 async def test_a_bad_claim_is_refused(value):
     with pytest.raises(Unauthorized, match="owner claim"):

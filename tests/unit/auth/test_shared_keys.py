@@ -22,13 +22,16 @@ from tests.support.virtual_time import in_virtual_time, now
 
 ISSUER = "http://localhost/issuer"
 URL = f"{ISSUER}/keys"
-OLD, NEW = jwks(rsa_jwk(RSA_KEY, "old")), jwks(rsa_jwk(OTHER_RSA_KEY, "new"))
+OLD = jwks(rsa_jwk(RSA_KEY, "old"))
+NEW = jwks(rsa_jwk(OTHER_RSA_KEY, "new"))
 
 
 class Gateways(AsyncExitStack):
     def __init__(self, router, ca_file):
         super().__init__()
-        self.store, self.router, self.ca_file = FakeIssuerKeyStore(), router, ca_file
+        self.store = FakeIssuerKeyStore()
+        self.router = router
+        self.ca_file = ca_file
 
     def new(self, kind=RemoteJwks, url=URL):
         keys = kind(url, 300, 10, 5, now, self.ca_file, self.store)
@@ -128,7 +131,9 @@ async def test_a_database_outage_delays_no_token_that_could_be_verified(gateways
         assert now() - started < 3
 
 
-@pytest.mark.parametrize(("document", "hours"), [(OLD.decode(), 25), ("{", 0), ("[]", 0), ("[" * 60_000, 0)], ids=range(4))
+@pytest.mark.parametrize(
+    ("document", "hours"), [(OLD.decode(), 25), ("{", 0), ("[]", 0), ("[" * 60_000, 0)], ids=range(4)
+)
 @in_virtual_time
 async def test_old_or_damaged_rows_are_ignored(gateways, document, hours):
     await gateways.store.save(URL, document, lambda: timedelta(hours=hours))
@@ -160,7 +165,9 @@ async def test_a_key_set_that_is_too_large_removes_the_earlier_one(gateways):
 
 @in_virtual_time
 async def test_another_issuer_s_name_and_addresses_are_shared_too(gateways):
-    gateways.router.get(ISSUER + DISCOVERY).respond(json={"issuer": f"{ISSUER}/", "jwks_uri": URL, "token_endpoint": f"{ISSUER}/t"})
+    gateways.router.get(ISSUER + DISCOVERY).respond(
+        json={"issuer": f"{ISSUER}/", "jwks_uri": URL, "token_endpoint": f"{ISSUER}/t"}
+    )
     async with gateways:
         first = await gateways.fetching(jwks(rsa_jwk(RSA_KEY, "k=")), DiscoveredJwks, ISSUER)
         keys = gateways.during_outage(DiscoveredJwks, ISSUER)

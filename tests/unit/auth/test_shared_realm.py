@@ -47,12 +47,19 @@ def having(*roles, **more):
 
 async def test_only_the_named_roles_count():
     async with gateway(**SHARED) as world:
-        for roles, role in [(["images", "admin"], "user"), (["images", "Images-Admin"], "user"), (["images-admin"], "admin")]:
+        for roles, role in [
+            (["images", "admin"], "user"),
+            (["images", "Images-Admin"], "user"),
+            (["images-admin"], "admin"),
+        ]:
             assert (await world.http.get(USAGE, headers=having(*roles))).json()["role"] == role
         refused = await world.http.get(USAGE, headers=having("admin"))
 
     assert slug(refused) == (403, "forbidden")
-    assert 'error="insufficient_scope", error_description="The token lacks the role images.' in refused.headers["WWW-Authenticate"]
+    assert (
+        'error="insufficient_scope", error_description="The token lacks the role images.'
+        in refused.headers["WWW-Authenticate"]
+    )
 
 
 def test_standalone_ignores_both_settings(monkeypatch, tmp_path):
@@ -67,7 +74,11 @@ def test_standalone_ignores_both_settings(monkeypatch, tmp_path):
 @pytest.mark.parametrize(
     ("path", "given", "is_admin"),
     [
-        ("access.images.example.com.roles", {"access": {"images": {}, "images.example.com": {"roles": ["admin"]}}}, True),
+        (
+            "access.images.example.com.roles",
+            {"access": {"images": {}, "images.example.com": {"roles": ["admin"]}}},
+            True,
+        ),
         ("https://example.com/app.my.roles", {"https://example.com/app": {"my.roles": ["admin"]}}, True),
         ("a.b.roles", {"a": {"b": {"roles": []}}, "a.b": {"roles": ["admin"]}}, False),
         ("realm_access.roles", {"realm_access": MISSING, "realm_access.roles": ["admin"]}, False),
@@ -94,10 +105,13 @@ def key_on(curve, algorithm):
     return {"kty": "EC", "x": number(point.x), "y": number(point.y)}, sign
 
 
-@pytest.mark.parametrize(("curve", "algorithm"), [("P-384", "ES384"), ("P-521", "ES512"), ("Ed25519", "EdDSA"), ("Ed448", "EdDSA")])
+@pytest.mark.parametrize(
+    ("curve", "algorithm"), [("P-384", "ES384"), ("P-521", "ES512"), ("Ed25519", "EdDSA"), ("Ed448", "EdDSA")]
+)
 async def test_each_curve_has_one_algorithm(curve, algorithm):
     public, sign = key_on(curve, algorithm)
-    keys, head = read_jwks(jwks(public | {"crv": curve, "kid": "k"})), header(alg=algorithm, kid="k")
+    keys = read_jwks(jwks(public | {"crv": curve, "kid": "k"}))
+    head = header(alg=algorithm, kid="k")
     verifier = KeycloakTokenVerifier(ISSUER, CLIENT, FixedKeys(keys), lambda: NOW)
 
     assert list(keys["k"]) == [algorithm]
@@ -117,7 +131,13 @@ async def test_the_log_has_the_reason_and_nothing_of_the_token():
     headers = having("secret-role", sub=MISSING)
     async with gateway(**SHARED) as world:
         with capture_logs() as logs:
-            responses = [await world.http.get(USAGE, headers=each) for each in (headers, having("secret-role"), having("images"))]
+            responses = [
+                await world.http.get(USAGE, headers=each) for each in (headers, having("secret-role"), having("images"))
+            ]
 
-    assert [line.get("reason") for line in logs if line["event"] == "request"] == [NO_SUBJECT, responses[1].json()["detail"], None]
+    assert [line.get("reason") for line in logs if line["event"] == "request"] == [
+        NO_SUBJECT,
+        responses[1].json()["detail"],
+        None,
+    ]
     assert not any(part in str(logs) for part in ["secret-role", *headers["Authorization"].split()[1].split(".")])

@@ -1,10 +1,21 @@
 import pytest
 
-from bench.autoscale.verdict import Outcome, Record, Sample, catches_up, does_not_grow, keeps_up, loses_nothing, stays_level
+from bench.autoscale.verdict import (
+    Outcome,
+    Record,
+    Sample,
+    catches_up,
+    does_not_grow,
+    keeps_up,
+    loses_nothing,
+    stays_level,
+)
 
 
 def record(replicas_by_minute, *outcomes, jobs=0, stopped_in_render=0):
-    samples = [Sample(60 * minute, None, replicas, replicas, jobs, 0) for minute, replicas in enumerate(replicas_by_minute)]
+    samples = [
+        Sample(60 * minute, None, replicas, replicas, jobs, 0) for minute, replicas in enumerate(replicas_by_minute)
+    ]
     return Record(samples, [Outcome(*each) for each in outcomes], stopped_in_render)
 
 

@@ -27,7 +27,8 @@ ROW = Row(
     created_at=datetime.now(UTC),
     updated_at=datetime.now(UTC),
 )
-SEEN, STILL_THERE = "seen as failed after it was deleted", "answered 404, and its row is there"
+SEEN = "seen as failed after it was deleted"
+STILL_THERE = "answered 404, and its row is there"
 
 
 def status(code, version=2):
@@ -35,12 +36,17 @@ def status(code, version=2):
 
 
 class Client:
-    """The clients of one image. The test chooses their responses and the time."""
+    """The clients of one image.
+
+    The test chooses their responses and the time.
+    """
 
     def __init__(self, ledger):
-        self.now, self.ledger = 0, ledger
+        self.now = 0
+        self.ledger = ledger
         self.entry = ledger.accept(ROW.image_id, ROW.filename, SAMPLE)
-        self.responses, self.cached_until = [], {}
+        self.responses = []
+        self.cached_until = {}
         self.http = httpx.AsyncClient(transport=httpx.MockTransport(self.respond))
         self.load = Load(["http://localhost:1", "http://localhost:2"], ledger, self.http)
 
@@ -74,7 +80,9 @@ async def client(tmp_path, monkeypatch):
     with closing(Ledger(tmp_path / "accepted.jsonl")) as ledger:
         client = Client(ledger)
         monkeypatch.setattr("tests.support.chaos.ledger.time", SimpleNamespace(monotonic=lambda: client.now))
-        monkeypatch.setattr("tests.support.chaos.load.asyncio", SimpleNamespace(sleep=client.sleep, gather=asyncio.gather))
+        monkeypatch.setattr(
+            "tests.support.chaos.load.asyncio", SimpleNamespace(sleep=client.sleep, gather=asyncio.gather)
+        )
         async with client.http:
             yield client
 
@@ -110,7 +118,8 @@ async def test_older_version_may_be_seen_for_five_seconds(client):
 
 
 @pytest.mark.parametrize(
-    ("failover", "wrong"), [("before", [SEEN, STILL_THERE]), ("during", []), ("after", []), ("never", [SEEN, STILL_THERE])]
+    ("failover", "wrong"),
+    [("before", [SEEN, STILL_THERE]), ("during", []), ("after", []), ("never", [SEEN, STILL_THERE])],
 )
 async def test_only_a_failover_may_undo_an_unconfirmed_deletion(client, failover, wrong):
     client.entry.delete_sent = True

@@ -17,7 +17,9 @@ USUAL = Figures(sent=96, failures=0, median_seconds=5, slowest_seconds=6, pages=
         ({}, {"top_seconds": 6}, ["top 8"]),
         ({}, {"median_seconds": 10, "slowest_seconds": 12}, ["median", "slowest"]),
         pytest.param({"median_seconds": 1, "slowest_seconds": 19}, {}, [], id="the base starves some"),
-        pytest.param({"failures": 50, "top_seconds": 0, "median_seconds": 0, "slowest_seconds": 1}, {}, [], id="the base refuses"),
+        pytest.param(
+            {"failures": 50, "top_seconds": 0, "median_seconds": 0, "slowest_seconds": 1}, {}, [], id="the base refuses"
+        ),
     ],
 )
 def test_only_a_clear_loss_is_worse(base, candidate, worse):

@@ -25,7 +25,10 @@ POLICY = RenditionPolicy(limits=Limits(), render_seconds=30, max_renditions=3, m
 
 
 async def added(world: World, steps: str = "resize:7", **chosen: Any) -> Totals | None:
-    found = [progress async for progress in add_to_all(world.ports, "thumb", parse(steps), POLICY, selection.Selection(**chosen))]
+    found = [
+        progress
+        async for progress in add_to_all(world.ports, "thumb", parse(steps), POLICY, selection.Selection(**chosen))
+    ]
     return found[-1] if found else None
 
 
@@ -35,7 +38,8 @@ async def test_every_image_gets_it_once(tmp_path: Path, monkeypatch: pytest.Monk
     images = [await world.image_in(status) for status in ImageStatus]
     await delete_image(world.ports, ALICE, images.pop().id)
 
-    first, again = await added(world), await added(world)
+    first = await added(world)
+    again = await added(world)
 
     assert first is not None
     assert again is not None
@@ -90,7 +94,9 @@ async def _stored(url: str) -> None:
         await store.add(image(), timedelta(hours=1))
 
 
-def test_the_command_says_what_it_did(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_command_says_what_it_did(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
     url = sqlite_database(tmp_path)
     asyncio.run(_stored(url))
 

@@ -21,12 +21,15 @@ def audit(tmp_path):
     data = DataFolder(tmp_path / "data")
     data.run(lambda _, ports: ports.audit.add_entries([OLD, NEW]))
     data.run(lambda _, ports: ports.names.remember_name("alice", "=Al\x1b"))
-    return lambda *options: CliRunner().invoke(app, ["audit", "--data", str(data.path), *options], catch_exceptions=False)
+    return lambda *options: CliRunner().invoke(
+        app, ["audit", "--data", str(data.path), *options], catch_exceptions=False
+    )
 
 
 def test_a_terminal_gets_no_control_characters(audit):
     with patch("cli.audit.sys", **{"stdout.isatty.return_value": True}):
-        table, line = audit().stdout, audit("--json", "--account", "team").stdout.strip()
+        table = audit().stdout
+        line = audit("--json", "--account", "team").stdout.strip()
 
     assert table.splitlines()[2].split() == ["2026-01-01", "00:00:00Z", "user:[red]�[2J��", "image.delete", "team", "-"]
     assert table.count("alice (=Al�)") == 2

@@ -16,7 +16,9 @@ def run(tmp_path):
     folder = DataFolder(tmp_path / "data")
     for tag in ("early", "late", "late", "last"):
         folder.run(lambda _, ports, tag=tag: added(ports.images, owner="my shop", tags=(tag,)))
-    return lambda line, typed=None: CliRunner().invoke(app, [*shlex.split(line), "--data", str(folder.path)], input=typed)
+    return lambda line, typed=None: CliRunner().invoke(
+        app, [*shlex.split(line), "--data", str(folder.path)], input=typed
+    )
 
 
 def test_the_printed_command_undoes_only_its_own_batch(run, monkeypatch):

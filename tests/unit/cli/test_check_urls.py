@@ -42,8 +42,14 @@ def check(tmp_path):
     [
         ("/a%20b.jpg?w=1", CAT),
         ('  "https://me:secret@IMG.example.com:443/a%20b.jpg?w=1#top",', HOSTED),
-        ('192.0.2.1 - - [02/Jan/2026:03:04:05 +0000] "GET /a\\x20b.jpg?w=1 HTTP/1.1" 200 9 "http://a/b.png" "GET /c"', CAT),
-        ('192.0.2.1 - - [02/Jan/2026:03:04:05 +0000] "GET /a%20b.jpg?w=1 HTTP/2.0" 404 9', CAT._replace(has_failed=True)),
+        (
+            '192.0.2.1 - - [02/Jan/2026:03:04:05 +0000] "GET /a\\x20b.jpg?w=1 HTTP/1.1" 200 9 "http://a/b.png" "GET /c"',
+            CAT,
+        ),
+        (
+            '192.0.2.1 - - [02/Jan/2026:03:04:05 +0000] "GET /a%20b.jpg?w=1 HTTP/2.0" 404 9',
+            CAT._replace(has_failed=True),
+        ),
         ('192.0.2.1 - - [02/Jan/2026:03:04:05 +0000] "POST /a.jpg HTTP/1.1" 200 9', None),
         ("2026-01-02 03:04:05 tornado.access:INFO 200 GET /a%20b.jpg?w=1 (192.0.2.1) 3.1ms", CAT),
         ('{"request": "GET /a%20b.jpg?w=1 HTTP/1.1", "status": 502}', CAT._replace(has_failed=True)),
@@ -103,7 +109,11 @@ def test_dialect_is_recognised(target, dialect):
 
 def test_descriptions_can_be_served(check):
     address = "http://127.0.0.1:41200/wide.jpg"
-    urls = [f"/info/unsafe/d:1/exif:1/plain/{address}", f"/imgproxy/info/{'aB' * 21}c/plain/{address}", f"/unsafe/meta/{address}"]
+    urls = [
+        f"/info/unsafe/d:1/exif:1/plain/{address}",
+        f"/imgproxy/info/{'aB' * 21}c/plain/{address}",
+        f"/unsafe/meta/{address}",
+    ]
     _, report, _ = check([*urls, "/a.jpg?fm=json", f"/info/_/do:1/plain/{address}"])
 
     assert report.startswith("4 of 5 picture URLs can be served")
@@ -113,7 +123,11 @@ def test_descriptions_can_be_served(check):
 
 def test_cloudinarys_urls_name_their_settings(check):
     root = "https://res.cloudinary.com/demo/image/"
-    urls = [f"{root}upload/t_card/r_9/a.jpg", f"{root}upload/s--AAAAAAAA--/e_blur/a.jpg", f"{root}fetch/https://example.com/a.jpg"]
+    urls = [
+        f"{root}upload/t_card/r_9/a.jpg",
+        f"{root}upload/s--AAAAAAAA--/e_blur/a.jpg",
+        f"{root}fetch/https://example.com/a.jpg",
+    ]
     urls.append("https://img.example.com/image/upload/pg_2/a.jpg")
     shop = {"public": True, "cloudinary_url": "cloudinary://key:secret@demo"}
     alone, other, with_cloud = (
@@ -121,11 +135,19 @@ def test_cloudinarys_urls_name_their_settings(check):
     )
 
     assert alone.startswith("3 of 4 picture URLs can be served")
-    for text in ("t_card: add card to PRESETS", "add corners to the source's `unsigned`", "res.cloudinary.com/ → your host"):
+    for text in (
+        "t_card: add card to PRESETS",
+        "add corners to the source's `unsigned`",
+        "res.cloudinary.com/ → your host",
+    ):
         assert text in alone
     assert "no source has the cloud demo: set a source's `cloudinary_url`" in other
     assert with_cloud.startswith("1 of 4 picture URLs can be served")
-    for text in ("wasn't made with the secret", "addresses at https://example.com/", "/ → /cloudinary/demo/ in your proxy"):
+    for text in (
+        "wasn't made with the secret",
+        "addresses at https://example.com/",
+        "/ → /cloudinary/demo/ in your proxy",
+    ):
         assert text in with_cloud
 
 
@@ -194,7 +216,11 @@ def test_everything_is_judged_with_sources_and_keys(check):
         (THUMBOR, SOURCES, "THUMBOR_SECURITY_KEY isn't set"),
         (IMGPROXY, SOURCES, "IMGPROXY_KEY isn't set"),
         ("/unsafe/9x9/127.0.0.1:41200/a.jpg", SOURCES, "isn't public"),
-        ("/unsafe/9x9/https://me:pw@example.com/a.jpg", SOURCES, "at https://example.com/: make it a source's `origin`"),
+        (
+            "/unsafe/9x9/https://me:pw@example.com/a.jpg",
+            SOURCES,
+            "at https://example.com/: make it a source's `origin`",
+        ),
         ("/unsafe/9x9/2026/a.jpg", SOURCES, 'set `aliases: [""]`'),
         ("/unsafe/trim/gs://photos/a.jpg", SOURCES, "add it to `aliases`"),
         ("/unsafe/trim/127.0.0.1:41200/a.jpg", SOURCES, "set its `public`"),
@@ -221,7 +247,9 @@ def test_obstacle_is_named(check, url, settings, obstacle):
 
 
 def test_presets_are_used(check):
-    assert check(["/insecure/pr:thumb/plain/a.jpg"], settings={"IMGPROXY_PRESETS": "thumb=w:9"}).stdout.startswith("1 of 1 ")
+    assert check(["/insecure/pr:thumb/plain/a.jpg"], settings={"IMGPROXY_PRESETS": "thumb=w:9"}).stdout.startswith(
+        "1 of 1 "
+    )
 
 
 def test_dialect_can_be_named(check):
@@ -233,13 +261,18 @@ def test_prefix_of_a_proxy_is_named(check):
 
 
 def test_prefix_that_is_set_needs_no_proxy(check):
-    ended = check([f"/media{IMGPROXY}"], settings=KEYS | SOURCES | {"IMGPROXY_PATH_PREFIX": "/media", "KEEP_COPYRIGHT": "true"})
+    ended = check(
+        [f"/media{IMGPROXY}"], settings=KEYS | SOURCES | {"IMGPROXY_PATH_PREFIX": "/media", "KEEP_COPYRIGHT": "true"}
+    )
 
     assert ended.stdout == "1 of 1 picture URL can be served (100 %).\n  imgproxy: 1 of 1\n"
 
 
 def test_host_that_is_not_set_is_named(check):
-    assert "img.example.com as THUMBOR_HOST" in check([f"https://img.example.com{THUMBOR}"], settings=KEYS | SOURCES).stdout
+    assert (
+        "img.example.com as THUMBOR_HOST"
+        in check([f"https://img.example.com{THUMBOR}"], settings=KEYS | SOURCES).stdout
+    )
 
 
 def test_parameter_that_unsigned_turns_on_is_named(check):
@@ -249,7 +282,9 @@ def test_parameter_that_unsigned_turns_on_is_named(check):
 
 
 def test_text_from_the_log_cannot_command_the_terminal(check):
-    ended = check(["/unsafe/filters:%1B[2J()/\x1b]0;a\x07\u202e/b.jpg", json.dumps({"url": "/a.jpg?txt=\ud800\x9b\n1"})])
+    ended = check(
+        ["/unsafe/filters:%1B[2J()/\x1b]0;a\x07\u202e/b.jpg", json.dumps({"url": "/a.jpg?txt=\ud800\x9b\n1"})]
+    )
 
     assert ended.stdout.startswith("0 of 2 ")
     assert ended.stdout.replace("\n", "").isprintable()
@@ -308,7 +343,9 @@ def test_damaged_lines_are_all_counted(check):
     chance = random.Random(1)
     pieces = [*'/:?&=%"\t {}[],@é\0', "%ff", "unsafe/", "plain/", "/s/", "/s/shop/", "null", "9" * 5000]
     lines = []
-    for line in chance.choices([IMGPROXY, THUMBOR, IMGIX, CLOUDFRONT, json.dumps({"uri": IMGIX, "status": 200})], k=1000):
+    for line in chance.choices(
+        [IMGPROXY, THUMBOR, IMGIX, CLOUDFRONT, json.dumps({"uri": IMGIX, "status": 200})], k=1000
+    ):
         at = chance.randrange(len(line))
         lines.append(line[:at] + chance.choice(pieces) + line[at + chance.randrange(9) :])
     report = command.UrlReport()

@@ -61,7 +61,9 @@ async def test_a_clock_that_differs_by_more_than_tokens_bear(
         ({"status_code": 404, "json": {"error": "Realm does not exist"}}, "404 Not Found"),
     ],
 )
-async def test_responses_that_keycloak_would_not_give(keycloak: respx.MockRouter, answer: dict[str, Any], words: str) -> None:
+async def test_responses_that_keycloak_would_not_give(
+    keycloak: respx.MockRouter, answer: dict[str, Any], words: str
+) -> None:
     keycloak.get(DISCOVERY).respond(**answer)
 
     finding = await examine_issuer(SETTINGS)
@@ -86,10 +88,14 @@ async def test_keycloak_is_unavailable(keycloak: respx.MockRouter) -> None:
         (httpx.ConnectError("refused"), Grade.WARNING),
     ],
 )
-async def test_a_write_to_the_public_store(keycloak: respx.MockRouter, answer: httpx.Response | Exception, level: Grade) -> None:
+async def test_a_write_to_the_public_store(
+    keycloak: respx.MockRouter, answer: httpx.Response | Exception, level: Grade
+) -> None:
     keycloak.put(host="files.example.com", scheme="https").mock(side_effect=[answer])
 
-    found = await examine_public_store(SETTINGS.model_copy(update={"minio_public_endpoint": "https://files.example.com"}))
+    found = await examine_public_store(
+        SETTINGS.model_copy(update={"minio_public_endpoint": "https://files.example.com"})
+    )
 
     assert found.level is level
 

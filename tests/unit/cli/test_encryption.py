@@ -28,7 +28,10 @@ def settings(**changed: Any) -> Settings:
     "changed",
     [
         {},
-        {"redis_url": "rediss+sentinel://:p@a:26379,[fd00::2]:26379/main", "rabbitmq_url": "amqps://u:p@a:5671,[fd00::2]:5671/"},
+        {
+            "redis_url": "rediss+sentinel://:p@a:26379,[fd00::2]:26379/main",
+            "rabbitmq_url": "amqps://u:p@a:5671,[fd00::2]:5671/",
+        },
         {"postgres_url": "postgresql://u:p@a:5432,[fd00::2]:5432/d?sslmode=verify-full"},
         {
             "postgres_url": "postgresql://u:p@localhost:5433/d",
@@ -61,7 +64,9 @@ async def test_tls_that_is_verified_and_this_machine_are_safe(changed: dict[str,
         ({"keycloak_url": "http://keys.internal"}, "KEYCLOAK_URL"),
     ],
 )
-async def test_unencrypted_connections_are_named_and_a_warning_in_production(changed: dict[str, Any], said: str) -> None:
+async def test_unencrypted_connections_are_named_and_a_warning_in_production(
+    changed: dict[str, Any], said: str
+) -> None:
     found = await examine_encryption(settings(**changed))
     in_development = await examine_encryption(settings(**changed, environment="development"))
 

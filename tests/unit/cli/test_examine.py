@@ -35,7 +35,16 @@ async def test_where_all_is_well_nothing_is_advised_and_nothing_left(world: Worl
 
     assert {finding.level for finding in found.values()} == {Grade.OK}
     assert not any(finding.advice for finding in found.values())
-    assert set(found) == {"database", "clock", "object store", "pictures", "queue", "cache", "identity provider", "backlog"}
+    assert set(found) == {
+        "database",
+        "clock",
+        "object store",
+        "pictures",
+        "queue",
+        "cache",
+        "identity provider",
+        "backlog",
+    }
     assert world.blobs.objects == {}
     assert not world.images.rows
 
@@ -161,7 +170,10 @@ async def test_messages_of_failed_images_are_a_warning(world: World) -> None:
 
     queue = (await found_in(world))["queue"]
 
-    assert (queue.level, queue.detail.split(" (")[0]) == (Grade.WARNING, "images.dead holds 1 messages of failed images")
+    assert (queue.level, queue.detail.split(" (")[0]) == (
+        Grade.WARNING,
+        "images.dead holds 1 messages of failed images",
+    )
     assert "image-processor failed list" in queue.advice
 
 

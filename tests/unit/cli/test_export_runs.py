@@ -27,23 +27,38 @@ def checksum(content):
 
 
 class Library:
-    """Stands in for the client. An image's tag identifies it in an import."""
+    """Stands in for the client.
+
+    An image's tag identifies it in an import.
+    """
 
     def __init__(self, out):
-        self.out, self.stored, self.numbers = out, {}, itertools.count()
-        self.while_listing, self.rendition = lambda: None, None
+        self.out = out
+        self.stored = {}
+        self.numbers = itertools.count()
+        self.while_listing = lambda: None
+        self.rendition = None
 
     def add(self, key, content=b"cat", tag=None):
         self.stored = {name: each for name, each in self.stored.items() if not key or each["key"] != key}
         name = f"id{next(self.numbers):04}"
-        self.stored[name] = {"id": name, "key": key, "content": content, "tags": [tag or name], "filename": "c.png", "owner": "me"}
+        self.stored[name] = {
+            "id": name,
+            "key": key,
+            "content": content,
+            "tags": [tag or name],
+            "filename": "c.png",
+            "owner": "me",
+        }
         return self.stored[name]
 
     async def get(self, image_id):
         if image_id not in self.stored:
             raise Refused(
                 httpx.Response(
-                    404, json={"type": "urn:image-processor:problem:not-found"}, request=httpx.Request("GET", "http://localhost")
+                    404,
+                    json={"type": "urn:image-processor:problem:not-found"},
+                    request=httpx.Request("GET", "http://localhost"),
                 )
             )
         file = {"sha256": checksum(self.stored[image_id]["content"]), "content_type": "image/png"}
@@ -52,7 +67,9 @@ class Library:
     async def images(self, tags, key_prefix, **_):
         last = ""
         while last := min((name for name in self.stored if name > last), default=""):
-            if set(tags) <= set(self.stored[last]["tags"]) and (self.stored[last]["key"] or "").startswith(key_prefix or ""):
+            if set(tags) <= set(self.stored[last]["tags"]) and (self.stored[last]["key"] or "").startswith(
+                key_prefix or ""
+            ):
                 yield await self.get(last)
             self.while_listing()
 
@@ -66,8 +83,13 @@ class Library:
         return {}
 
     async def export(self, writes=1000, tags=(), key_prefix=None):
-        """Returns whether all went well. After so many `writes`, nothing more is stored, as if the process had been killed."""
-        put, done, tally = FolderDestination.put, itertools.count(), Tally("copied")
+        """Returns whether all went well.
+
+        After so many `writes`, nothing more is stored, as if the process had been killed.
+        """
+        put = FolderDestination.put
+        done = itertools.count()
+        tally = Tally("copied")
 
         async def limited(*arguments):
             if next(done) >= writes:
@@ -78,7 +100,9 @@ class Library:
             patch.setattr(FolderDestination, "put", limited)
             patch.setattr("os.fsync", lambda _: None)
             try:
-                await _export(self, str(self.out), "", Selection("me", tags, key_prefix, self.rendition), catalog, tally)
+                await _export(
+                    self, str(self.out), "", Selection("me", tags, key_prefix, self.rendition), catalog, tally
+                )
             except* OSError:
                 assert next(done) > writes
                 tally.counts["failed"] += 1
@@ -102,8 +126,10 @@ def library(tmp_path):
 
 
 def change(library, chance):
-    key, content = chance.choice(["a.png", "b.png", "c.png", "d/e.png", None]), bytes([chance.randrange(5)])
-    image, action = chance.choice(list(library.stored.values())), chance.choice(["add", "move", "delete", "remake"])
+    key = chance.choice(["a.png", "b.png", "c.png", "d/e.png", None])
+    content = bytes([chance.randrange(5)])
+    image = chance.choice(list(library.stored.values()))
+    action = chance.choice(["add", "move", "delete", "remake"])
     if action == "delete" and len(library.stored) > 1:
         del library.stored[image["id"]]
     elif action == "move" and key:
@@ -119,16 +145,19 @@ def change(library, chance):
 
 @pytest.mark.parametrize("seed", range(3))
 async def test_stopped_runs_lose_nothing_and_finished_runs_are_exact(library, seed):
-    chance, library.rendition = random.Random(seed), None if seed % 3 else "web"
+    chance = random.Random(seed)
+    library.rendition = None if seed % 3 else "web"
     library.add("a.png")
     assert await library.export()
-    finished, since = set(library.stored), library.state()
+    finished = set(library.stored)
+    since = library.state()
     for _ in range(25):
         for _ in range(chance.randrange(4)):
             change(library, chance)
         since |= library.state()
         if await library.export(writes=chance.randrange(11)):
-            finished, since = set(library.stored), library.state()
+            finished = set(library.stored)
+            since = library.state()
             assert all((library.out / key).read_bytes() == content for _, key, content in since if key)
         restored = await library.restored()
         for name in finished & set(library.stored):
@@ -161,7 +190,8 @@ async def test_an_image_that_moves_during_the_listing_is_exported(library):
             image["key"] = "b"
             library.add("a", b"dog")
 
-    image, library.while_listing = library.add("a"), move
+    image = library.add("a")
+    library.while_listing = move
     assert await library.export()
     assert set(await library.restored()) == library.state()
 
@@ -184,13 +214,19 @@ FILTERS = pytest.mark.parametrize("filters", [{"key_prefix": "public/"}, {"tags"
 
 
 def make_private(library, image):
-    image.update(key=image["key"] and "secret/a.png", tags=["secret"], filename="secret.png", metadata={"name": "secret"})
+    image.update(
+        key=image["key"] and "secret/a.png", tags=["secret"], filename="secret.png", metadata={"name": "secret"}
+    )
     if library.rendition:
         image["content"] = b"secret"
 
 
 def leaks(library):
-    return [file for file in library.out.rglob("*") if "secret" in file.name or (file.is_file() and b"secret" in file.read_bytes())]
+    return [
+        file
+        for file in library.out.rglob("*")
+        if "secret" in file.name or (file.is_file() and b"secret" in file.read_bytes())
+    ]
 
 
 @FILTERS
@@ -225,7 +261,8 @@ async def test_an_image_that_leaves_the_selection_during_the_listing_is_left_out
             make_private(library, image)
             library.add("public/a.png", b"dog", "public")
 
-    image, library.while_listing = library.add("public/a.png", tag="public"), move
+    image = library.add("public/a.png", tag="public")
+    library.while_listing = move
     assert await library.export(**filters)
     assert await library.restored() == [("public", "public/a.png", b"dog")]
 
@@ -242,7 +279,9 @@ async def test_a_twin_without_a_key_keeps_its_old_line_outside_the_selection(lib
 @pytest.mark.parametrize("fate", ["removed", "edited", "outside"])
 async def test_only_the_exported_file_of_an_unselected_image_moves_aside(tmp_path, fate):
     library = Library(tmp_path.resolve() / "out")
-    image, file, manifest = library.add("a", tag="public"), library.out / "a", library.out / MANIFEST
+    image = library.add("a", tag="public")
+    file = library.out / "a"
+    manifest = library.out / MANIFEST
     await library.export()
     file.rename(tmp_path / "a")
     if fate == "edited":
@@ -262,7 +301,10 @@ async def test_a_file_that_gives_way_keeps_its_labels(library):
         library.add("a", name.encode(), name)
         await library.export()
     lines = map(json.loads, (library.out / EARLIER).read_text().splitlines())
-    assert [(line["tags"], (library.out / line["path"]).read_bytes()) for line in lines] == [(["cat"], b"cat"), (["dog"], b"dog")]
+    assert [(line["tags"], (library.out / line["path"]).read_bytes()) for line in lines] == [
+        (["cat"], b"cat"),
+        (["dog"], b"dog"),
+    ]
     assert await library.restored() == [("owl", "a", b"owl")]
 
 

@@ -67,7 +67,8 @@ def test_a_row_names_the_image_of_a_further_rendition():
 
 
 def test_renditions_are_not_counted_as_images():
-    one, other = failed_image().id, failed_image().id
+    one = failed_image().id
+    other = failed_image().id
 
     assert tally([one, one, other], "failed ") == "3 failed renditions of 2 images"
     assert tally([one, other]) == "2 images"

@@ -29,7 +29,9 @@ def test_every_command_has_one_line_in_a_section_and_the_first_steps_come_first(
 
 @pytest.mark.slow
 def test_no_help_shows_python_types_or_doubled_brackets():
-    assert [path for path in paths(get_command(app)) if re.search(r"<\w+|\[\[|[{}]|\.\.\.\]?\.\.\.", help_of(*path))] == []
+    assert [
+        path for path in paths(get_command(app)) if re.search(r"<\w+|\[\[|[{}]|\.\.\.\]?\.\.\.", help_of(*path))
+    ] == []
 
 
 @pytest.mark.parametrize("width", [80, 100])

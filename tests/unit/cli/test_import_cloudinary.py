@@ -19,8 +19,18 @@ FILES = "http://127.0.0.1:1/demo/image/upload/v17"
 
 def asset(public_id="chairs/red", **fields):
     url = f"{FILES}/{public_id}.jpg"
-    usual = {"resource_type": "image", "type": "upload", "access_mode": "public", "access_control": None, "status": "active"}
-    return {"public_id": public_id, "format": "jpg", "version": 17, "url": url + "?plain", "secure_url": url} | usual | fields
+    usual = {
+        "resource_type": "image",
+        "type": "upload",
+        "access_mode": "public",
+        "access_control": None,
+        "status": "active",
+    }
+    return (
+        {"public_id": public_id, "format": "jpg", "version": 17, "url": url + "?plain", "secure_url": url}
+        | usual
+        | fields
+    )
 
 
 def pages(assets):
@@ -90,7 +100,9 @@ def test_null_is_left_out_and_other_values_are_written_as_in_json(read, form):
     ],
 )
 def test_only_public_pictures_are_taken(read, form, fields, reason):
-    public = asset(moderation_status="approved", moderation=[{"status": "approved"}], access_control=[], placeholder=False)
+    public = asset(
+        moderation_status="approved", moderation=[{"status": "approved"}], access_control=[], placeholder=False
+    )
 
     skipped, taken = read(form([asset(**fields), public]))
 
@@ -110,7 +122,9 @@ def test_an_asset_without_a_needed_field_fails(read, form, name):
 
 @every_form
 def test_too_many_labels_cost_no_picture(read, form):
-    [entry] = read(form([asset(tags=["x" * 65, "a", "A", "b", "c"], context={"alt": "Red", "story": "x" * 5000})]), max_tags=2)
+    [entry] = read(
+        form([asset(tags=["x" * 65, "a", "A", "b", "c"], context={"alt": "Red", "story": "x" * 5000})]), max_tags=2
+    )
 
     assert (entry.error, entry.tags, entry.metadata) == ("", ("a", "b"), {"alt": "Red"})
     assert "the tag 'c', the context 'story'" in entry.warning
@@ -158,7 +172,9 @@ def test_any_labels_give_a_picture_that_the_service_takes(read, form):
 
     def value(depth=0):
         text = "".join(chance.choices("aÖ'\"\\[]{},: \n", k=chance.choice([0, 1, 5, 70])))
-        others = [None, 1.5, True, text] if depth else [text, [value(1), "\ud800"], {text: value(1), "\ud800": "\ud800"}]
+        others = (
+            [None, 1.5, True, text] if depth else [text, [value(1), "\ud800"], {text: value(1), "\ud800": "\ud800"}]
+        )
         return chance.choice(others)
 
     entries = read(form([asset(str(number), tags=value(), context=value()) for number in range(300)]))

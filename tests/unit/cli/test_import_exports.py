@@ -9,7 +9,8 @@ from cli.importing.columns import ListOptions
 from cli.importing.url_lists import read_list
 from cli.messages import WrongUsage
 
-CDN, UPLOADS = "https://cdn.example/s/files/1", "https://shop.example/wp-content/uploads"
+CDN = "https://cdn.example/s/files/1"
+UPLOADS = "https://shop.example/wp-content/uploads"
 SHOPIFY = (
     "Handle,Title,Body (HTML),Tags,Variant SKU,Image Src,Image Position,Image Alt Text,Variant Image",
     "URL handle,Title,Description,Tags,SKU,Product image URL,Image position,Image alt text,Variant image URL",
@@ -38,7 +39,8 @@ def test_shopify(read, header):
         ["mug", "", "", "", "M-4", "", "", "", ""],
         ["cap", "Cap", "", "", "C-1", front, "1", "", ""],
     ]
-    mug, tags = {"handle": "mug", "title": "Mug"}, ("red", "a|b")
+    mug = {"handle": "mug", "title": "Mug"}
+    tags = ("red", "a|b")
 
     assert [(entry.key, entry.address, entry.tags, entry.metadata) for entry in read(header, rows)] == [
         ("mug/front.jpg", front, tags, mug | {"position": "1", "alt": "Front"}),
@@ -52,11 +54,15 @@ def test_shopify(read, header):
 def test_a_handle_is_one_product_however_its_accents_are_written(read):
     rows = [["\u00f6l", "red", f"{CDN}/a.jpg"], ["o\u0308l", "", f"{CDN}/b.jpg"]]
 
-    assert [(each.key, each.tags) for each in read("Handle,Tags,Image Src", rows)] == [(f"öl/{n}.jpg", ("red",)) for n in "ab"]
+    assert [(each.key, each.tags) for each in read("Handle,Tags,Image Src", rows)] == [
+        (f"öl/{n}.jpg", ("red",)) for n in "ab"
+    ]
 
 
 def test_woocommerce(read):
-    old, new, other = f"{UPLOADS}/2020/01/a.jpg", f"{UPLOADS}/2021/02/a.jpg", "https://cdn.example/w_1,h_2/b.jpg"
+    old = f"{UPLOADS}/2020/01/a.jpg"
+    new = f"{UPLOADS}/2021/02/a.jpg"
+    other = "https://cdn.example/w_1,h_2/b.jpg"
     rows = [
         ["7", "variable", "mug", "'-20% mug", "1", "long " * 2000, r"red, 0\,5 l", f"{old}, {new}", "", ""],
         ["8", "variation", "mug-red", "Red mug", "1", "", "", new, "mug", ""],
@@ -85,8 +91,11 @@ def test_a_woocommerce_export_with_few_columns_has_the_same_keys(read):
 
 
 def test_keys_are_distinct_and_the_same_in_any_order(read):
-    urls = [f"{CDN}/{name}" for name in ("a.jpg", "1/b.jpg", "2/b.jpg", "c?id=1", "c?id=2", "d" * 600, "d" * 601, "%1b")]
-    chance, results = random.Random(1), []
+    urls = [
+        f"{CDN}/{name}" for name in ("a.jpg", "1/b.jpg", "2/b.jpg", "c?id=1", "c?id=2", "d" * 600, "d" * 601, "%1b")
+    ]
+    chance = random.Random(1)
+    results = []
     for _ in range(10):
         chance.shuffle(urls)
         rows = [["mug", ", ".join(urls[:3])], *(["mug", url] for url in urls[3:]), ["cap", urls[0]]]
@@ -101,7 +110,9 @@ def test_usual_names_count_only_without_a_column_named_url(read):
     row = ["mug", f"{CDN}/a.jpg", f"{CDN}/b.jpg"]
 
     assert [entry.key for entry in read("sku,image_url,Image 2", [row])] == ["mug/a.jpg", "mug/b.jpg"]
-    assert [(entry.key, entry.metadata) for entry in read("sku,image,url", [row])] == [(row[2], {"sku": "mug", "image": row[1]})]
+    assert [(entry.key, entry.metadata) for entry in read("sku,image,url", [row])] == [
+        (row[2], {"sku": "mug", "image": row[1]})
+    ]
     assert [entry.key for entry in read("sku,image,url", [row], key_column="sku")] == ["mug"]
 
 

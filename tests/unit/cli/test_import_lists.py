@@ -15,7 +15,8 @@ from cli.importing.report import FileOutcome, ImportReport
 from cli.importing.url_lists import read_list
 from cli.messages import WrongUsage
 
-A, B = "https://shop.example/w_1,h_2/%C3%96l.jpg", "https://shop.example/b.png?v=1;2"
+A = "https://shop.example/w_1,h_2/%C3%96l.jpg"
+B = "https://shop.example/b.png?v=1;2"
 
 
 @pytest.fixture
@@ -29,11 +30,18 @@ def read(tmp_path):
 
 @pytest.mark.slow
 def test_a_table_means_the_same_however_it_is_saved(read):
-    pick, alt = random.Random(1).choice, 'Öl; 5", rund\nzwei'
+    pick = random.Random(1).choice
+    alt = 'Öl; 5", rund\nzwei'
     for _ in range(200):
         header = [pick([str.upper, str.title, " {} ".format])(name) for name in ("url", "key", "tags", "höhe")]
         title = pick([[], [["URLs", "", "", ""], []], [["Export, May; from https://shop.example"]], [["sep=;"]]])
-        rows = [*title, header, [A, "007", pick(["a, b c", "a;b\xa0c;"]), alt], pick([[], [""] * 4, header]), [B, "", "", ""]]
+        rows = [
+            *title,
+            header,
+            [A, "007", pick(["a, b c", "a;b\xa0c;"]), alt],
+            pick([[], [""] * 4, header]),
+            [B, "", "", ""],
+        ]
         text, order, margin = io.StringIO(), pick([1, -1]), pick([[], [""]])
         form = {
             "delimiter": pick(",;\t|"),
@@ -42,9 +50,13 @@ def test_a_table_means_the_same_however_it_is_saved(read):
         }
         csv.writer(text, **form).writerows(margin + row[::order] + margin for row in rows)
 
-        entries = read(text.getvalue().encode(pick(["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"])))
+        entries = read(
+            text.getvalue().encode(pick(["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"]))
+        )
 
-        assert entries == [Entry("007", A, "Öl.jpg", ("a", "b c"), {"höhe": alt}), Entry(B, B, "b.png")], text.getvalue()
+        assert entries == [Entry("007", A, "Öl.jpg", ("a", "b c"), {"höhe": alt}), Entry(B, B, "b.png")], (
+            text.getvalue()
+        )
 
 
 @pytest.mark.parametrize("top", ["", "# May\n", "May\nURL\n"])
@@ -62,7 +74,13 @@ def test_a_key_from_a_url_is_short_and_has_no_password(read):
 def test_bad_rows_name_their_line(read):
     errors = [entry.error for entry in read(f"url,key\n{B},a\n\n{B}3,a\n{A},b\ncat.jpg,c\n{B},a")]
 
-    assert [error[:18] for error in errors] == ["", "line 4 has the key", "line 5 has more ce", "line 6: the url mu", ""]
+    assert [error[:18] for error in errors] == [
+        "",
+        "line 4 has the key",
+        "line 5 has more ce",
+        "line 6: the url mu",
+        "",
+    ]
 
 
 @pytest.mark.parametrize(
@@ -82,12 +100,16 @@ def test_an_invalid_list_is_refused_with_the_cause(read, content, cause):
         read(content)
 
 
-@pytest.mark.parametrize("form", ["{}, {}", "{},{}", "{}|{}", "{} ;\n{},", "{} {}", "['{}', '{}']", '["{}","{}"]', "{{{},{}}}"])
+@pytest.mark.parametrize(
+    "form", ["{}, {}", "{},{}", "{}|{}", "{} ;\n{},", "{} {}", "['{}', '{}']", '["{}","{}"]', "{{{},{}}}"]
+)
 def test_each_url_of_a_cell_is_a_picture(read, form):
     urls = ["https://shop.example/a.jpg?v=1", "https://shop.example/b.jpg?v=1"]
     cell = form.format(*urls).replace('"', '""')
 
-    assert [(each.key, each.address, each.tags) for each in read(f'url,tags\n"{cell}",a')] == [(url, url, ("a",)) for url in urls]
+    assert [(each.key, each.address, each.tags) for each in read(f'url,tags\n"{cell}",a')] == [
+        (url, url, ("a",)) for url in urls
+    ]
     assert [each.key for each in read(f'url,key\n"{cell}",mug')] == ["mug/a.jpg", "mug/b.jpg"]
 
 
@@ -95,7 +117,9 @@ def test_a_url_may_contain_urls(read):
     urls = [f"https://cdn.example/w_1,h_2/{A}", f"https://cdn.example/?layers={A},{B}", "https://shop.example/a, b.jpg"]
 
     assert [(each.address, each.error) for each in read("\n".join(["url", *urls]))] == [(url, "") for url in urls]
-    assert [(each.address, bool(each.warning)) for each in read(f"url\n{', '.join(urls)}")] == [(u, "layers" in u) for u in urls]
+    assert [(each.address, bool(each.warning)) for each in read(f"url\n{', '.join(urls)}")] == [
+        (u, "layers" in u) for u in urls
+    ]
 
 
 def test_only_a_row_without_any_picture_is_skipped(read):
@@ -120,7 +144,13 @@ def test_tags_may_be_a_list_in_brackets(read):
         "[u'a', u'b c']",
     ):
         assert entry(cell).tags == ("a", "b c"), cell
-    for cell, tags in {"[]": (), "{}": (), '["men\'s, 5"]': ("men's, 5",), "[a]": ("[a]",), "[a], [b]": ("[a]", "[b]")}.items():
+    for cell, tags in {
+        "[]": (),
+        "{}": (),
+        '["men\'s, 5"]': ("men's, 5",),
+        "[a]": ("[a]",),
+        "[a], [b]": ("[a]", "[b]"),
+    }.items():
         assert (entry(cell).tags, entry(cell).error) == (tags, ""), cell
     for cell in ("['a', 'b", '[{"name": "a"}]', '{"a": 1}', '["\\ud800"]'):
         assert "line 2: write the tags" in entry(cell).error, cell
@@ -162,7 +192,8 @@ def test_another_encoding_can_be_named(read):
 
 @pytest.mark.parametrize("delimiter", ",;\t")
 def test_no_cell_of_the_report_becomes_a_formula(delimiter):
-    file, chance = io.StringIO(newline=""), random.Random(1)
+    file = io.StringIO(newline="")
+    chance = random.Random(1)
     report = ImportReport(file, 0)
     for _ in range(2000):
         key, error = ("".join(chance.choices('=+-@a ,;"\t\r\n', k=6)) for _ in range(2))

@@ -21,7 +21,9 @@ def gateway_alone(monkeypatch):
         monkeypatch.delenv(name, raising=False)
 
 
-@pytest.mark.parametrize(("command", "key"), [("accounts list", "an admin's API key"), ("purge /s/a/b.jpg", "an API key")])
+@pytest.mark.parametrize(
+    ("command", "key"), [("accounts list", "an admin's API key"), ("purge /s/a/b.jpg", "an API key")]
+)
 def test_a_command_without_a_login_asks_for_a_key(command, key):
     ended = run_command(*command.split(), "--url", URL)
 
@@ -30,7 +32,9 @@ def test_a_command_without_a_login_asks_for_a_key(command, key):
     assert "8080" not in ended.stderr
 
 
-@pytest.mark.parametrize(("options", "port"), [(f"--url {URL} --user alice", "8080"), ("--url http://localhost:3001", "3001")])
+@pytest.mark.parametrize(
+    ("options", "port"), [(f"--url {URL} --user alice", "8080"), ("--url http://localhost:3001", "3001")]
+)
 def test_other_failures_name_the_address(options, port):
     ended = run_command("accounts", "list", *options.split())
 

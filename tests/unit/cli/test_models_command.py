@@ -1,4 +1,7 @@
-"""`image-processor models install`, with a local file. tests/integration/test_models_download.py has the download."""
+"""`image-processor models install`, with a local file.
+
+tests/integration/test_models_download.py has the download.
+"""
 
 import pytest
 
@@ -18,7 +21,10 @@ def folder(tmp_path, monkeypatch):
 def test_installs_from_a_wheel_once_and_mends_a_damaged_file(folder, tmp_path, capsys):
     wheel = wheel_with(tmp_path, CONTENTS)
     face_models.install(wheel)
-    assert {each.name: each.read_bytes() for each in folder.iterdir()} == {"LICENSE": b"licence", "face.tflite": b"weights"}
+    assert {each.name: each.read_bytes() for each in folder.iterdir()} == {
+        "LICENSE": b"licence",
+        "face.tflite": b"weights",
+    }
     assert {each.stat().st_mode & 0o777 for each in folder.iterdir()} == {0o644}
 
     face_models.install(tmp_path / "not read")
@@ -38,7 +44,9 @@ def test_installs_from_another_machines_folder_without_a_temporary_one(folder, t
     assert are_installed(folder)
 
 
-@pytest.mark.parametrize(("weights", "message"), [(b"WEIGHTS", "wrong hash"), (b"weights+", "wrong hash"), (None, "can't be read")])
+@pytest.mark.parametrize(
+    ("weights", "message"), [(b"WEIGHTS", "wrong hash"), (b"weights+", "wrong hash"), (None, "can't be read")]
+)
 def test_wrong_wheel_installs_nothing(folder, tmp_path, weights, message):
     licence, model = CONTENTS
     with pytest.raises(RequestFailed, match=message):

@@ -1,4 +1,7 @@
-"""Platforms name a port in PORT. The programs keep their own, and warn if it is another."""
+"""Platforms name a port in PORT.
+
+The programs keep their own, and warn if it is another.
+"""
 
 import asyncio
 from unittest.mock import Mock
@@ -12,7 +15,9 @@ from common.runtime.http_server import warn_of_platform_port
 from worker.app import run_worker
 
 
-@pytest.mark.parametrize("value", ["3000", " 03000 ", "", "0", "-1", "65536", "²", "tcp://a:80", "9" * 5000], ids=lambda v: v[:10])
+@pytest.mark.parametrize(
+    "value", ["3000", " 03000 ", "", "0", "-1", "65536", "²", "tcp://a:80", "9" * 5000], ids=lambda v: v[:10]
+)
 def test_the_same_port_or_junk_is_not_mentioned(monkeypatch, value):
     monkeypatch.setenv("PORT", value)
     with capture_logs() as lines:
@@ -25,7 +30,8 @@ def test_each_program_keeps_its_port_and_names_its_setting(monkeypatch, tmp_path
     monkeypatch.setenv("PORT", "8080")
     for name in ("gateway.configure_logging", "gateway.signal", "gateway.allow_open_files", "serve.configure_logging"):
         monkeypatch.setattr(f"cli.{name}", Mock())
-    listen, run = Mock(side_effect=InterruptedError), Mock()
+    listen = Mock(side_effect=InterruptedError)
+    run = Mock()
     monkeypatch.setattr("cli.gateway.listen", listen)
     monkeypatch.setattr("worker.app.listen", listen)
     monkeypatch.setattr("cli.serve.run", run)

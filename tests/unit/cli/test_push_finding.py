@@ -29,10 +29,17 @@ def places(given: list[Path], out: Path) -> list[str]:
 
 def test_a_folder_keeps_its_shape_and_a_file_its_name(tmp_path: Path) -> None:
     write(
-        tmp_path / "photos/b/Öl und\nWasser.jpg", tmp_path / "photos/a.jpg", tmp_path / "photos/.hidden/c.jpg", tmp_path / "x/d.jpg"
+        tmp_path / "photos/b/Öl und\nWasser.jpg",
+        tmp_path / "photos/a.jpg",
+        tmp_path / "photos/.hidden/c.jpg",
+        tmp_path / "x/d.jpg",
     )
 
-    assert places([tmp_path / "photos", tmp_path / "x/d.jpg"], tmp_path / "out") == ["a.jpg", "b/Öl und\nWasser.jpg", "d.jpg"]
+    assert places([tmp_path / "photos", tmp_path / "x/d.jpg"], tmp_path / "out") == [
+        "a.jpg",
+        "b/Öl und\nWasser.jpg",
+        "d.jpg",
+    ]
 
 
 def test_several_folders_keep_their_names(tmp_path: Path) -> None:
@@ -76,15 +83,20 @@ def test_svg_is_a_picture_also_after_a_long_comment(tmp_path: Path) -> None:
 
 
 async def test_pdfs_are_sent_only_on_request(tmp_path, capsys):
-    found, named = tmp_path / "in/found.pdf", tmp_path / "named.pdf"
+    found = tmp_path / "in/found.pdf"
+    named = tmp_path / "named.pdf"
     found.parent.mkdir()
     for file in (found, named):
         file.write_bytes(b"%PDF-1.7")
 
     async def sent(opt_ins):
-        client, report = AsyncMock(**{"upload.side_effect": OSError("unreadable")}), PushReport()
+        client = AsyncMock(**{"upload.side_effect": OSError("unreadable")})
+        report = PushReport()
         await push(
-            client, PushOptions([found.parent, named], tmp_path / "out", {"default": ""}, opt_ins=opt_ins), report, asyncio.Event()
+            client,
+            PushOptions([found.parent, named], tmp_path / "out", {"default": ""}, opt_ins=opt_ins),
+            report,
+            asyncio.Event(),
         )
         report.summarize()
         return {call.args[0] for call in client.upload.call_args_list}
@@ -96,7 +108,9 @@ async def test_pdfs_are_sent_only_on_request(tmp_path, capsys):
     assert await sent(opt_ins={"pdf"}) == {found, named}
 
 
-@pytest.mark.parametrize("name", ["#snapshot", "@Recently-Snapshot", "@Recycle", "~snapshot", "System Volume Information"])
+@pytest.mark.parametrize(
+    "name", ["#snapshot", "@Recently-Snapshot", "@Recycle", "~snapshot", "System Volume Information"]
+)
 def test_snapshots_and_deleted_files_are_found_only_if_named_alone(tmp_path, name):
     write(tmp_path / "2025/beach.jpg", tmp_path / name / "old.jpg")
 
@@ -163,7 +177,8 @@ async def test_an_export_keeps_the_files_that_a_folder_leaves_out(tmp_path):
 )
 async def test_an_empty_file_fails_if_it_is_named_like_a_picture(tmp_path, capsys, name, opt_ins, fails):
     (tmp_path / name).touch()
-    client, report = AsyncMock(**{"upload.side_effect": OSError("unreadable")}), PushReport()
+    client = AsyncMock(**{"upload.side_effect": OSError("unreadable")})
+    report = PushReport()
     options = PushOptions([tmp_path], tmp_path / "out", {"default": ""}, opt_ins=opt_ins_of() | set(opt_ins))
 
     await push(client, options, report, asyncio.Event())

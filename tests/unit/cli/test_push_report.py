@@ -15,7 +15,8 @@ def test_it_says_when_there_was_no_picture(capsys: pytest.CaptureFixture[str]) -
 
 
 def test_small_sizes_are_not_rounded_to_zero(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    report, picture = PushReport(), tmp_path / "cat.jpg"
+    report = PushReport()
+    picture = tmp_path / "cat.jpg"
     picture.write_bytes(bytes(1024))
 
     for _ in range(2):

@@ -76,7 +76,9 @@ def test_verify_names_a_lost_original(run):
     assert "from a backup" in run("verify --repair", 1)
 
 
-@pytest.mark.parametrize("command", ["verify", "renditions add a resize:7", "renditions update a resize:7", "renditions remove a"])
+@pytest.mark.parametrize(
+    "command", ["verify", "renditions add a resize:7", "renditions update a resize:7", "renditions remove a"]
+)
 def test_an_empty_selection_gets_a_warning_with_its_filters(run, command):
     assert "no such images. Check --owner bbo, --tag red." in run(f"{command} --owner bbo --tag red")
 

@@ -58,7 +58,8 @@ async def test_a_retried_image_has_all_its_attempts_again_and_completes(world: W
 
 
 async def test_an_image_that_is_not_failed_is_left_alone(world: World) -> None:
-    completed, retried = await world.image_in(ImageStatus.COMPLETED), await failed(world)
+    completed = await world.image_in(ImageStatus.COMPLETED)
+    retried = await failed(world)
     await retry_failed(world.ports, retried.id)
     before = [row.job for row in world.images.rows.values()]
 

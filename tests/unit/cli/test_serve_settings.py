@@ -20,7 +20,10 @@ URL = "https://img.example.com"
 
 @pytest.fixture
 def start(monkeypatch, tmp_path):
-    """Returns the settings with which the server would run. The variables hold for this start only."""
+    """Returns the settings with which the server would run.
+
+    The variables hold for this start only.
+    """
     monkeypatch.chdir(tmp_path)
     started = []
     monkeypatch.delenv("POSTGRES_URL", raising=False)
@@ -73,7 +76,11 @@ def test_folder_remembers_its_bucket_but_not_the_keys(start, tmp_path, monkeypat
         start(STORAGE_TYPE="local")
     monkeypatch.setenv("S3_RAW_BUCKET", "target")
     command = folder_settings(tmp_path / "data")
-    assert (command.storage_type, command.minio_endpoint, command.s3_locations) == ("s3", "127.0.0.1:1", first.s3_locations)
+    assert (command.storage_type, command.minio_endpoint, command.s3_locations) == (
+        "s3",
+        "127.0.0.1:1",
+        first.s3_locations,
+    )
 
 
 def test_folder_with_pictures_refuses_a_bucket(start, tmp_path):
@@ -115,7 +122,13 @@ def test_tokens_need_a_named_issuer(start):
 
 @pytest.mark.parametrize(
     ("name", "value"),
-    [("BROKER", "redis"), ("KEYCLOAK_REALM", "x"), ("STORAGE_PATH", "/x"), ("S3_BUCKET_NAME", "mine"), ("MINIO_ENDPOINT", "a:1")],
+    [
+        ("BROKER", "redis"),
+        ("KEYCLOAK_REALM", "x"),
+        ("STORAGE_PATH", "/x"),
+        ("S3_BUCKET_NAME", "mine"),
+        ("MINIO_ENDPOINT", "a:1"),
+    ],
 )
 def test_setting_without_effect_is_named(start, monkeypatch, name, value):
     warnings = []
@@ -126,7 +139,9 @@ def test_setting_without_effect_is_named(start, monkeypatch, name, value):
 
 def test_copy_aside_has_what_is_still_in_the_write_ahead_log(tmp_path):
     with closing(sqlite3.connect(tmp_path / "images.db")) as database:
-        database.executescript("PRAGMA journal_mode = WAL; CREATE TABLE alembic_version AS SELECT '0026' AS version_num")
+        database.executescript(
+            "PRAGMA journal_mode = WAL; CREATE TABLE alembic_version AS SELECT '0026' AS version_num"
+        )
         copy = copy_aside(tmp_path / "images.db", "0026")
     assert (copy.name, revision_of(copy)) == ("images-0026.db", "0026")
 

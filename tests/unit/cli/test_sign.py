@@ -36,7 +36,9 @@ def read(url, prefix=""):
 
 
 @pytest.mark.parametrize("origin", ["", "http://localhost:4000"])
-@pytest.mark.parametrize("rest", ["a.jpg", "a.jpg?w=400&blur=20", "a%20b+c.jpg?steps=crop%3A9x9+1+1%7Cflip&utm_source=x"])
+@pytest.mark.parametrize(
+    "rest", ["a.jpg", "a.jpg?w=400&blur=20", "a%20b+c.jpg?steps=crop%3A9x9+1+1%7Cflip&utm_source=x"]
+)
 def test_url_gets_a_signature_and_stays_as_it_is(origin, rest):
     given = f"{origin}/s/photos/{rest}"
 
@@ -79,7 +81,8 @@ def test_settings_give_the_key_the_hosts_and_the_public_path(monkeypatch):
     monkeypatch.setenv("PUBLIC_URL", "https://example.com/pictures")
     monkeypatch.setenv("SOURCES", json.dumps({"photos": {"owner": "user", "host": "img.example.com"}}))
 
-    on_host, below_path = sign("https://img.example.com/a.jpg?blur=9"), run("https://example.com/pictures/s/photos/a.jpg")
+    on_host = sign("https://img.example.com/a.jpg?blur=9")
+    below_path = run("https://example.com/pictures/s/photos/a.jpg")
 
     assert read(on_host, "/s/photos").is_signed
     assert read(below_path.stdout.strip().removeprefix("https://example.com/pictures")).is_signed
@@ -100,7 +103,10 @@ def test_links_are_permanent_expiring_or_private():
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        *(([url], "a source's URL") for url in (ID, "", "a.jpg", "/i/a/b/flip", "http://[", "ftp://a/s/b/c", "/s/a b/c", "/s//c")),
+        *(
+            ([url], "a source's URL")
+            for url in (ID, "", "a.jpg", "/i/a/b/flip", "http://[", "ftp://a/s/b/c", "/s/a b/c", "/s//c")
+        ),
         (["/s/photos/a.jpg", "flip"], "a source's URL"),
         *(([f"/s/photos{rest}"], "a picture's path") for rest in ("", "/?w=9", "/../a.jpg", "/\udcff.jpg")),
         (["/s/photos/a.jpg?bg=#fff"], "%23"),

@@ -81,7 +81,11 @@ def test_the_quickstart_shows_the_sample_photo_unless_the_settings_have_its_sour
 
 @pytest.mark.parametrize(
     ("more", "is_gray", "only_stores"),
-    [({}, True, False), ({"default_processing": "resize:900"}, False, False), ({"default_processing": "none"}, False, True)],
+    [
+        ({}, True, False),
+        ({"default_processing": "resize:900"}, False, False),
+        ({"default_processing": "none"}, False, True),
+    ],
 )
 def test_the_start_message_says_what_the_default_result_is(more, is_gray, only_stores):
     message = start_message(embedded_settings(4000, **more))

@@ -55,7 +55,11 @@ def test_status_says_in_what_workers_differ(tmp_path):
 
     summary, *lines = run_command("status", "--data", str(tmp_path)).stdout.splitlines()
     assert summary == "Keeping up; the workers differ in fonts, the extra jxl"
-    assert sorted(line for line in lines if " has " in line) == ["  has fonts (3)", "  has fonts (4)", "  has the extra jxl"]
+    assert sorted(line for line in lines if " has " in line) == [
+        "  has fonts (3)",
+        "  has fonts (4)",
+        "  has the extra jxl",
+    ]
 
 
 def test_workers_on_one_host_have_different_names(tmp_path):
@@ -66,7 +70,9 @@ def test_workers_on_one_host_have_different_names(tmp_path):
 
     asyncio.run(fill())
 
-    names = {word for word in run_command("status", "--data", str(tmp_path)).stdout.split() if word.startswith("worker-1")}
+    names = {
+        word for word in run_command("status", "--data", str(tmp_path)).stdout.split() if word.startswith("worker-1")
+    }
     assert len(names) == 5
     assert "worker-1:42" in names
 

@@ -49,9 +49,12 @@ def problem(status: int, slug: str, **headers: str) -> httpx.Response:
 
 
 class Server:
-    """Sends the responses that a test has named for a method and path, and repeats the last one. Issues tokens by itself.
+    """Sends the responses that a test has named for a method and path, and repeats the last one.
 
-    `slept`: the pauses that the client made, which take no time here."""
+    Issues tokens by itself.
+
+    `slept`: the pauses that the client made, which take no time here.
+    """
 
     def __init__(self) -> None:
         self.responses: dict[tuple[str, str], list[Scripted]] = {}
@@ -70,7 +73,9 @@ class Server:
             return httpx.Response(200, json={"components": {"securitySchemes": {"realm": {"flows": flows}}}})
         if path == "/token":
             self.logins.append(dict(httpx.QueryParams(request.content.decode())))
-            return httpx.Response(200, json={"access_token": f"token-{len(self.logins)}", "expires_in": self.token_seconds})
+            return httpx.Response(
+                200, json={"access_token": f"token-{len(self.logins)}", "expires_in": self.token_seconds}
+            )
         request.read()
         self.requests.append(request)
         left = self.responses[request.method, path]
@@ -136,7 +141,13 @@ async def test_an_upload_without_a_response_is_repeated_whole_with_its_key(
 
     # when
     with path.open("rb") as file:
-        picture = {str: str(path), Path: path, "open": file, bytes: b"the picture", Unseekable: Unseekable(b"the picture")}[source]
+        picture = {
+            str: str(path),
+            Path: path,
+            "open": file,
+            bytes: b"the picture",
+            Unseekable: Unseekable(b"the picture"),
+        }[source]
         image = await client.upload(picture, renditions={"thumb": "resize:200", "large": "resize:900"}, priority="low")
 
     # then
@@ -171,7 +182,9 @@ async def test_a_name_that_is_no_text_can_be_sent(client: Either, server: Server
     assert 'filename="\N{REPLACEMENT CHARACTER}%0A.jpg"'.encode() in server.requests[0].content
 
 
-@pytest.mark.parametrize(("status", "headers", "pause"), [(429, {"Retry-After": "5"}, 10), (503, {}, 0.2), (502, {}, 0.2)])
+@pytest.mark.parametrize(
+    ("status", "headers", "pause"), [(429, {"Retry-After": "5"}, 10), (503, {}, 0.2), (502, {}, 0.2)]
+)
 async def test_a_busy_service_is_asked_again_when_it_says(
     client: Either, server: Server, status: int, headers: dict[str, str], pause: float
 ) -> None:
@@ -185,17 +198,22 @@ async def test_a_busy_service_is_asked_again_when_it_says(
 async def test_refused_clients_return_at_different_times_but_never_early(connect, server, asked, max_seconds, longest):
     client = connect(max_seconds=max_seconds)
     for _ in range(40):
-        server.on("GET", IMAGE, problem(503, "unavailable", **{"Retry-After": str(asked)}), httpx.Response(200, json={}))
+        server.on(
+            "GET", IMAGE, problem(503, "unavailable", **{"Retry-After": str(asked)}), httpx.Response(200, json={})
+        )
         await client.get(ID)
 
     assert asked <= min(server.slept) < max(server.slept) - 0.3
     assert max(server.slept) <= longest
 
 
-async def test_it_gives_up_after_so_many_attempts_or_so_much_time(connect: Callable[..., Either], server: Server) -> None:
+async def test_it_gives_up_after_so_many_attempts_or_so_much_time(
+    connect: Callable[..., Either], server: Server
+) -> None:
     server.on("GET", IMAGE, httpx.ConnectError("refused"))
     with pytest.raises(
-        Unreachable, match=r"^http://service/ does not respond \(refused\)\. Check the address, and that the service is running\.$"
+        Unreachable,
+        match=r"^http://service/ does not respond \(refused\)\. Check the address, and that the service is running\.$",
     ):
         await connect(max_attempts=3).get(ID)
     assert len(server.requests) == 3
@@ -218,7 +236,9 @@ async def test_a_permanent_error_is_not_retried(client: Either, server: Server) 
     assert len(server.requests) == 1
 
 
-async def test_many_requests_share_a_token_until_it_ends(client: Either, server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_many_requests_share_a_token_until_it_ends(
+    client: Either, server: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
     server.on("GET", IMAGE, httpx.Response(200, json={}))
     now = time.time()
     for seconds, token in ((0, "token-1"), (269, "token-1"), (271, "token-2")):
@@ -336,7 +356,8 @@ async def test_a_file_is_replaced_by_a_whole_picture_or_not_at_all(
     assert [(path, path.read_bytes()) for path in tmp_path.iterdir()] == [(target, b"old")]
 
     # when only the first one does
-    half, whole = cut_after(b"half, and more"), httpx.Response(200, content=b"whole")
+    half = cut_after(b"half, and more")
+    whole = httpx.Response(200, content=b"whole")
     server.on("GET", f"{IMAGE}/renditions/thumb", half, whole)
     assert await client.save(ID, str(target), "thumb") == target
     assert [(path, path.read_bytes()) for path in tmp_path.iterdir()] == [(target, b"whole")]
@@ -365,7 +386,10 @@ async def test_a_purge_is_of_a_url_or_of_a_key(client: Either, server: Server) -
     server.on("POST", "/api/v1/purges", httpx.Response(200, json={"tags": ["k-1"]}))
 
     assert await client.purge("/s/shop/a.jpg") == await client.purge(key="shop/a.jpg") == ["k-1"]
-    assert [json.loads(request.content) for request in server.requests] == [{"url": "/s/shop/a.jpg"}, {"key": "shop/a.jpg"}]
+    assert [json.loads(request.content) for request in server.requests] == [
+        {"url": "/s/shop/a.jpg"},
+        {"key": "shop/a.jpg"},
+    ]
 
 
 async def test_retrying_all_follows_the_cursor(client: Either, server: Server) -> None:
@@ -373,7 +397,10 @@ async def test_retrying_all_follows_the_cursor(client: Either, server: Server) -
     server.on("POST", "/api/v1/retries", *(httpx.Response(202, json=page) for page in pages))
 
     assert await client.retry_all("time-limit") == 1005
-    assert [json.loads(each.content) for each in server.requests] == [{"code": "time-limit"}, {"code": "time-limit", "cursor": "c"}]
+    assert [json.loads(each.content) for each in server.requests] == [
+        {"code": "time-limit"},
+        {"code": "time-limit", "cursor": "c"},
+    ]
 
 
 def test_the_audit_trail_gets_only_the_given_filters(server: Server) -> None:
@@ -396,7 +423,10 @@ async def test_an_archive_is_of_ids_or_of_filters(client: Either, server: Server
     server.on("POST", "/api/v1/archives", httpx.Response(201, json={"count": 1}))
 
     assert await client.create_archive([ID]) == await client.create_archive(tags=["a"], earlier=False) == {"count": 1}
-    assert [json.loads(request.content) for request in server.requests] == [{"ids": [ID]}, {"tag": ["a"], "earlier": False}]
+    assert [json.loads(request.content) for request in server.requests] == [
+        {"ids": [ID]},
+        {"tag": ["a"], "earlier": False},
+    ]
 
 
 def sent(*ids: str) -> bytes:
@@ -425,7 +455,9 @@ async def test_events_come_once_each_over_several_connections(client: Either, se
     # then
     assert [event["id"] for event in events] == ["1", "2", "3", "4"]
     assert [request.headers.get("Last-Event-ID") for request in server.requests] == [None, "0", "2", "3", "4"]
-    assert [request.url.params.get("types") for request in server.requests] == ["image.completed,image.invalidated"] * 4 + [None]
+    assert [request.url.params.get("types") for request in server.requests] == [
+        "image.completed,image.invalidated"
+    ] * 4 + [None]
     assert expired.value.slug == "events-expired"
 
 
@@ -441,8 +473,10 @@ async def test_another_server_is_recognized(connect: Callable[..., Either]) -> N
 
 
 async def test_a_remake_is_requested_once_and_awaited_to_its_end(client: Either, server: Server) -> None:
-    path, old = f"{IMAGE}/renditions/thumb", {"status": "completed", "error": None, "remaking": True}
-    pending, ended = httpx.Response(200, json=old), old | {"remaking": False}
+    path = f"{IMAGE}/renditions/thumb"
+    old = {"status": "completed", "error": None, "remaking": True}
+    pending = httpx.Response(200, json=old)
+    ended = old | {"remaking": False}
     server.on("PUT", path, httpx.Response(202, json=old))
     server.on("GET", path, pending, pending, httpx.Response(200, json=ended))
 
@@ -489,7 +523,9 @@ def test_the_types_have_the_fields_of_the_service(ours: Any, theirs: Any) -> Non
     assert set(ours.__annotations__) == {*theirs.model_fields, *theirs.model_computed_fields}
 
 
-@pytest.mark.parametrize(("lost", "error"), [(httpx.ReadTimeout("late"), Unreachable), (lambda: httpx.Response(504), Refused)])
+@pytest.mark.parametrize(
+    ("lost", "error"), [(httpx.ReadTimeout("late"), Unreachable), (lambda: httpx.Response(504), Refused)]
+)
 async def test_a_webhook_is_not_created_twice(client, server, lost, error):
     responses = [httpx.ConnectError("refused"), problem(503, "unavailable"), lost, httpx.Response(201, json={})]
     server.on("POST", "/api/v1/webhooks", *responses)
@@ -531,7 +567,8 @@ async def test_private_is_sent_only_if_it_is_wanted(client, server):
 
 
 def test_the_signer_makes_private_links_with_a_fixed_expiry():
-    signer, end = LinkSigner(URL, "ab" * 16), datetime(2030, 1, 1, tzinfo=UTC)
+    signer = LinkSigner(URL, "ab" * 16)
+    end = datetime(2030, 1, 1, tzinfo=UTC)
     expected = URL + link_path(b"\xab" * 16, UUID(ID), "resize:9", end, private=True)
 
     assert signer.link(ID, "resize:9", expires_at=end, private=True) == expected
@@ -553,16 +590,24 @@ def test_the_signer_refuses_a_wrong_expiry(options, message):
 
 
 def test_a_fill_without_a_position_gets_the_images_focus():
-    signer, image = LinkSigner(URL, "ab" * 16), {"id": ID, "focus": [0.3, 1.0]}
+    signer = LinkSigner(URL, "ab" * 16)
+    image = {"id": ID, "focus": [0.3, 1.0]}
     changed = {
         "resize:4x4:fill": "resize:4x4:fill:0.3x1",
         "grayscale/ Resize:4×4:FILL:down|flip": "grayscale|Resize:4×4:FILL:0.3x1:down|flip",
         "resize:9|resize:8x4:fill|resize:4x4:fill": "resize:9|resize:8x4:fill:0.3x1|resize:4x4:fill",
     }
     moving = ("crop:9x9+0+0", "trim", "rotate:90", "flip", "mirror", "pad:9x9", "margin:1", "resize:9x9:fill:top")
-    kept = ["resize:4x4", "resize:4x4:fill:center", "resize:4x4:fill:auto:down", *(f"{step}|resize:4x4:fill" for step in moving)]
+    kept = [
+        "resize:4x4",
+        "resize:4x4:fill:center",
+        "resize:4x4:fill:auto:down",
+        *(f"{step}|resize:4x4:fill" for step in moving),
+    ]
 
     for given, signed in (changed | {steps: steps for steps in kept}).items():
         assert signer.link(image, given) == signer.link(ID, signed)
-    assert signer.srcset(image, [4], ratio=1, down=True) == signer.srcset(ID, [4], ratio=1, position=(0.3, 1), down=True)
+    assert signer.srcset(image, [4], ratio=1, down=True) == signer.srcset(
+        ID, [4], ratio=1, position=(0.3, 1), down=True
+    )
     assert signer.link(image | {"focus": None}, "resize:4x4:fill") == signer.link(ID, "resize:4x4:fill")

@@ -21,7 +21,14 @@ def request(parameters):
 
 @pytest.mark.parametrize(
     "parameters",
-    [{"mark": "a.png"}, {"M": 0}, {"mark64": "YS5wbmc"}, {"steps": " Text : a"}, {"steps": "greyscale"}, {"steps": "format:auto"}],
+    [
+        {"mark": "a.png"},
+        {"M": 0},
+        {"mark64": "YS5wbmc"},
+        {"steps": " Text : a"},
+        {"steps": "greyscale"},
+        {"steps": "format:auto"},
+    ],
 )
 def test_reported_parameters_are_refused(parameters):
     assert needing_signature(parameters)
@@ -29,7 +36,9 @@ def test_reported_parameters_are_refused(parameters):
         request(parameters)
 
 
-@pytest.mark.parametrize("parameters", [{"blur": 9, "txt": "a"}, {"mark": "", "mark_scale": 9}, {"steps": None}, {"steps": ""}])
+@pytest.mark.parametrize(
+    "parameters", [{"blur": 9, "txt": "a"}, {"mark": "", "mark_scale": 9}, {"steps": None}, {"steps": ""}]
+)
 def test_parameters_that_a_source_may_allow_are_not_reported(parameters):
     assert needing_signature(parameters) is None
     assert not request(parameters).is_signed

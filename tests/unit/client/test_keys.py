@@ -9,7 +9,8 @@ from common.config.settings import Settings
 from image_processor_client import ApiKey, AsyncClient, Client, ClientCredentials, ImageProcessorError, Password
 from tests.support.clients import either
 
-URL, KEY = "http://service", "ipk_given"
+URL = "http://service"
+KEY = "ipk_given"
 
 
 @pytest.fixture(autouse=True)
@@ -18,13 +19,17 @@ def variable(monkeypatch):
 
 
 @pytest.mark.parametrize("kind", [Client, AsyncClient])
-@pytest.mark.parametrize(("login", "sent"), [(ApiKey(KEY), KEY), (KEY, KEY), (None, "ipk_variable"), (lambda: "token", "token")])
+@pytest.mark.parametrize(
+    ("login", "sent"), [(ApiKey(KEY), KEY), (KEY, KEY), (None, "ipk_variable"), (lambda: "token", "token")]
+)
 async def test_the_service_gets_the_key_and_the_object_store_does_not(kind, login, sent):
     seen = set()
 
     def respond(request):
         seen.add((request.url.host, request.headers.get("Authorization")))
-        return httpx.Response(200, json={"id": "1", "upload": {"method": "PUT", "url": "http://store/1", "headers": {}}})
+        return httpx.Response(
+            200, json={"id": "1", "upload": {"method": "PUT", "url": "http://store/1", "headers": {}}}
+        )
 
     await either(kind, URL, login, httpx.MockTransport(respond)).upload_direct(b"a picture")
 

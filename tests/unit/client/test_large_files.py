@@ -1,4 +1,7 @@
-"""Which way the Python client's `upload` chooses. Here, the usual limit of a form is 100 bytes."""
+"""Which way the Python client's `upload` chooses.
+
+Here, the usual limit of a form is 100 bytes.
+"""
 
 import hashlib
 import io
@@ -11,15 +14,23 @@ import pytest
 from image_processor_client import AsyncClient, Client, Refused, Unreachable
 from tests.support.clients import either
 
-FORM, DIRECT = ["images"], ["uploads", "file", "complete"]
+FORM = ["images"]
+DIRECT = ["uploads", "file", "complete"]
 
 
 class Service(httpx.BaseTransport, httpx.AsyncBaseTransport):
-    """Has the gateway's limits, and reads a body as a connection does. `faults`: what the next requests to a route get."""
+    """Has the gateway's limits, and reads a body as a connection does.
+
+    `faults`: what the next requests to a route get.
+    """
 
     def __init__(self):
-        self.form_bytes, self.file_bytes, self.file_url = 100, 500, "http://public/t/secret/file"
-        self.requests, self.faults, self.received = [], {}, []
+        self.form_bytes = 100
+        self.file_bytes = 500
+        self.file_url = "http://public/t/secret/file"
+        self.requests = []
+        self.faults = {}
+        self.received = []
         self.is_old = False
 
     @property
@@ -39,7 +50,8 @@ class Service(httpx.BaseTransport, httpx.AsyncBaseTransport):
 
     def _respond(self, request, chunks, digest=None):
         self.requests.append(request)
-        route, digest = self.asked[-1], digest or hashlib.sha256()
+        route = self.asked[-1]
+        digest = digest or hashlib.sha256()
         if route == "file":
             for chunk in chunks:
                 digest.update(chunk)
@@ -57,7 +69,11 @@ class Service(httpx.BaseTransport, httpx.AsyncBaseTransport):
     def _too_large(self, send_to):
         if send_to is None:
             return too_large("Send a smaller one.")
-        return too_large(f"Send it another way (POST {send_to}).") if self.is_old else too_large("Any words.", send_to=send_to)
+        return (
+            too_large(f"Send it another way (POST {send_to}).")
+            if self.is_old
+            else too_large("Any words.", send_to=send_to)
+        )
 
 
 def too_large(detail, **more):
@@ -97,7 +113,9 @@ def client(request, service):
 )
 @pytest.mark.parametrize("is_old", [False, True], ids=["send_to", "0.12"])
 async def test_a_file_takes_a_way_that_has_room(client, service, form_bytes, file_bytes, sizes, asked, is_old):
-    service.form_bytes, service.file_bytes, service.is_old = form_bytes, file_bytes, is_old
+    service.form_bytes = form_bytes
+    service.file_bytes = file_bytes
+    service.is_old = is_old
 
     for size in sizes:
         await client.upload(bytes(size))
@@ -124,7 +142,8 @@ async def test_a_proxys_limit_is_passed_by_a_direct_upload(client, service):
 
 
 async def test_a_store_that_is_unreachable_leaves_the_form(client, service):
-    service.file_url, service.form_bytes = "http://store/file", 200
+    service.file_url = "http://store/file"
+    service.form_bytes = 200
     service.faults["file"] = [httpx.ConnectError("refused")] * 4
 
     await client.upload(bytes(200))
@@ -136,7 +155,8 @@ async def test_a_store_that_is_unreachable_leaves_the_form(client, service):
 
 @pytest.mark.parametrize("source", [str, io.FileIO, Pipe])
 async def test_a_large_file_is_repeated_whole_in_little_memory(client, service, tmp_path, source):
-    content, path = bytes(range(256)) * 16_000, tmp_path / "cat.jpg"
+    content = bytes(range(256)) * 16_000
+    path = tmp_path / "cat.jpg"
     path.write_bytes(content)
     service.file_bytes, picture = len(content), source(path)
     await client.upload(bytes(101))  # loads what the first upload needs
@@ -154,6 +174,14 @@ async def test_a_large_file_is_repeated_whole_in_little_memory(client, service, 
     announcement, _, put, *completions = service.requests[-5:]
     assert peak_bytes < len(content) / 4
     assert service.received[-2:] == [(hashlib.sha256(content).hexdigest(), len(content))] * 2
-    assert [json.loads(announcement.content)[name] for name in ("filename", "replace", "tags")] == ["cat.jpg", True, ["a", "b"]]
-    assert (put.url.host, put.headers.get("Authorization"), put.headers.get("Transfer-Encoding")) == ("inner", None, None)
+    assert [json.loads(announcement.content)[name] for name in ("filename", "replace", "tags")] == [
+        "cat.jpg",
+        True,
+        ["a", "b"],
+    ]
+    assert (put.url.host, put.headers.get("Authorization"), put.headers.get("Transfer-Encoding")) == (
+        "inner",
+        None,
+        None,
+    )
     assert [request.headers["Idempotency-Key"] for request in completions] == ["mine", "mine"]

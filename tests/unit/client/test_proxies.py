@@ -10,7 +10,8 @@ from cli.messages import RequestFailed
 from common.config.settings import Settings
 from image_processor_client import ApiKey, AsyncClient, Client, Password, Refused, Unreachable
 
-URL, KEY = "http://localhost/pictures", ApiKey("ipk_secret")
+URL = "http://localhost/pictures"
+KEY = ApiKey("ipk_secret")
 PAGE = "<html>\r\n<h1>Hello</h1>\r\n</html>"
 
 
@@ -25,7 +26,11 @@ def client_of(respond, login=KEY, **options) -> Client:
         (403, {"html": PAGE}, "A proxy or another server"),
         (403, {"text": "no\r\n\x1bentry"}, '"no entry"'),
         (403, {"json": {"type": "about:blank", "detail": "Blocked"}}, '"Blocked"'),
-        (403, {"text": "<Error><Code>AccessDenied</Code><Message>Expired</Message></Error>"}, '"AccessDenied: Expired"'),
+        (
+            403,
+            {"text": "<Error><Code>AccessDenied</Code><Message>Expired</Message></Error>"},
+            '"AccessDenied: Expired"',
+        ),
         (302, {"headers": {"Location": "/login?state=secret"}}, "redirected to http://localhost/login. "),
         (308, {"headers": {"Location": "https://localhost/t/secret/file"}}, "https://localhost/t/.../file"),
     ],
@@ -42,7 +47,8 @@ def test_a_web_page_is_no_success(tmp_path):
     def page(_):
         return httpx.Response(200, html=PAGE)
 
-    client, user = client_of(page), client_of(page, Password("a", "b", token_url=URL))
+    client = client_of(page)
+    user = client_of(page, Password("a", "b", token_url=URL))
     others = [lambda: client.delete("a"), lambda: client.save("a", tmp_path / "a"), lambda: next(client.events("1"))]
     for call in (client.usage, user.token, *others):
         with pytest.raises(Unreachable, match="a web page"):
@@ -70,7 +76,11 @@ def test_the_key_does_not_follow_a_redirect_to_another_host():
 
     def respond(request):
         keys.append(request.headers.get("Authorization"))
-        return httpx.Response(200, html=PAGE) if keys[1:] else httpx.Response(307, headers={"Location": "http://127.0.0.1/in"})
+        return (
+            httpx.Response(200, html=PAGE)
+            if keys[1:]
+            else httpx.Response(307, headers={"Location": "http://127.0.0.1/in"})
+        )
 
     with pytest.raises(Unreachable, match=r"127\.0\.0\.1/in"):
         client_of(respond, follow_redirects=True).usage()
@@ -79,7 +89,9 @@ def test_the_key_does_not_follow_a_redirect_to_another_host():
 
 @pytest.mark.parametrize(("status", "login"), [(200, KEY), (301, KEY), (301, Password("a", "b"))])
 async def test_a_command_does_not_blame_the_login(monkeypatch, status, login):
-    transport = httpx.MockTransport(lambda _: httpx.Response(status, html=PAGE, headers={"Location": "https://localhost/"}))
+    transport = httpx.MockTransport(
+        lambda _: httpx.Response(status, html=PAGE, headers={"Location": "https://localhost/"})
+    )
     monkeypatch.setattr(
         api_client, "connect", lambda *_, **__: AsyncClient(URL, login, http=httpx.AsyncClient(transport=transport))
     )

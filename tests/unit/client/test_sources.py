@@ -13,7 +13,8 @@ from common.domain.source import decoded_path
 from common.formats import Format
 from image_processor_client import SourceUrls
 
-ADDRESS, KEY = "http://localhost:3000/s/photos", "646576656c6f706d656e74206b657921"
+ADDRESS = "http://localhost:3000/s/photos"
+KEY = "646576656c6f706d656e74206b657921"
 
 
 @pytest.mark.parametrize("path", ["a b/#1?.jpg", "100%+%20.jpg", "Zoë/猫,it's(1)*!.jpg"])
@@ -33,7 +34,10 @@ def test_the_signature_covers_what_is_sent(path, parameters):
         ({"lossless": True, "cs": "origin"}, {"quality:lossless", "gamut:p3"}),
         ({"invert": True, "sepia": 80, "hue": 90}, {"recolor:invert", "recolor:sepia:80", "recolor:hue:90"}),
         ({"duotone": "400060,ffd0a0", "duotone_alpha": 80}, {"recolor:duotone:400060:ffd0a0:80"}),
-        ({"steps": "recolor:gamma:2.2|gamut:p3|quality:lossless"}, {"recolor:gamma:2.2", "gamut:p3", "quality:lossless"}),
+        (
+            {"steps": "recolor:gamma:2.2|gamut:p3|quality:lossless"},
+            {"recolor:gamma:2.2", "gamut:p3", "quality:lossless"},
+        ),
     ],
 )
 def test_the_service_reads_colours_and_lossless_in_a_srcset(parameters, steps):

@@ -25,7 +25,10 @@ def test_one_of_several_signatures_is_enough() -> None:
     ours = headers()
     theirs = headers(secret="whsec_b3RoZXI=")["Webhook-Signature"]
 
-    assert verify_webhook(BODY, ours | {"Webhook-Signature": f"{theirs} {ours['Webhook-Signature']}"}, SECRET)["id"] == "e1"
+    assert (
+        verify_webhook(BODY, ours | {"Webhook-Signature": f"{theirs} {ours['Webhook-Signature']}"}, SECRET)["id"]
+        == "e1"
+    )
 
 
 @pytest.mark.parametrize(

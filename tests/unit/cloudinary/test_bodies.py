@@ -53,14 +53,21 @@ def test_data_uri_decodes_the_same_wherever_a_slice_ends(monkeypatch):
     for _ in range(500):
         monkeypatch.setattr(data_uri, "SLICE_BYTES", dice.randint(7, 40))
         content = dice.randbytes(dice.randint(0, 200))
-        text = dice.choice(spellings)("data:;base64," + dice.choice([base64.b64encode, base64.encodebytes])(content).decode())
+        text = dice.choice(spellings)(
+            "data:;base64," + dice.choice([base64.b64encode, base64.encodebytes])(content).decode()
+        )
         assert b"".join(data_uri.decoded(f"ab{text}cd".encode(), range(2, 2 + len(text)))) == content, text
 
 
 async def test_lists_and_other_values_are_signed_as_the_sdks_do():
     async with cloud() as shop:
         fields = signed({"tags": "a,b", "overwrite": "true"})
-        as_json = fields | {"tags": ["a", "b"], "overwrite": True, "timestamp": int(fields["timestamp"]), "folder": None}
+        as_json = fields | {
+            "tags": ["a", "b"],
+            "overwrite": True,
+            "timestamp": int(fields["timestamp"]),
+            "folder": None,
+        }
         assert (await shop.http.post(UPLOAD, json=as_json | {"file": uri(RED)})).json()["tags"] == ["a", "b"]
         fields["tags[]"] = fields.pop("tags").split(",")
         assert (await shop.post(fields, params={"api_key": fields["api_key"]})).json()["tags"] == ["a", "b"]
@@ -84,7 +91,12 @@ async def test_a_field_is_read_as_its_part_declares(tags):
 
 @pytest.mark.parametrize("content", [RED, LARGE], ids=["in memory", "on disk"])
 async def test_a_data_uri_may_be_quoted_printable(content):
-    file = (None, binascii.b2a_qp(uri(content).encode()), "text/plain", {"Content-Transfer-Encoding": "quoted-printable"})
+    file = (
+        None,
+        binascii.b2a_qp(uri(content).encode()),
+        "text/plain",
+        {"Content-Transfer-Encoding": "quoted-printable"},
+    )
     async with cloud({"max_file_bytes": len(content), "max_upload_bytes": 1}) as shop:
         response = await shop.http.post(UPLOAD, data=signed({}), files={"file": file})
         assert list(shop.world.blobs.objects.values()) == [content], response.text
@@ -114,9 +126,15 @@ MULTIPART, JSON = ({"Content-Type": each} for each in ("multipart/form-data; bou
         ({"content": '{"tags": "\\ud800"}', "headers": JSON}, "UTF-8"),
         ({"content": "[" * 50_000, "headers": JSON}, "JSON object"),
         ({"json": {"context": {"a": "b"}}}, "must be a text"),
-        ({"content": "--b\r\nContent-Disposition: form-data; name=file\r\n\r\nabc", "headers": MULTIPART}, "well-formed"),
+        (
+            {"content": "--b\r\nContent-Disposition: form-data; name=file\r\n\r\nabc", "headers": MULTIPART},
+            "well-formed",
+        ),
         ({"data": VISITOR, "files": {"file": RED}, "headers": {"Content-Range": "bytes 0-9/20"}}, "chunk_size=100000"),
-        ({"data": VISITOR, "files": {"file": RED}, "headers": {"Content-Range": "bytes 0-9/100001"}}, "File size too large"),
+        (
+            {"data": VISITOR, "files": {"file": RED}, "headers": {"Content-Range": "bytes 0-9/100001"}},
+            "File size too large",
+        ),
         ({"data": VISITOR, "files": {"file": RED}, "headers": {"Content-Range": "bytes 10-19/20"}}, "chunk_size"),
     ],
 )
@@ -130,7 +148,10 @@ async def test_bad_body(body, says):
 @pytest.mark.slow
 async def test_damaged_bodies_in_any_chunks_get_a_result_or_a_400():
     dice = random.Random(2)
-    bodies = [{"data": VISITOR, "files": {"file": RED}}, *({kind: VISITOR | {"file": uri(RED)}} for kind in ("json", "data"))]
+    bodies = [
+        {"data": VISITOR, "files": {"file": RED}},
+        *({kind: VISITOR | {"file": uri(RED)}} for kind in ("json", "data")),
+    ]
 
     async def in_chunks(content):
         while content:

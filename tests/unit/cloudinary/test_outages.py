@@ -46,7 +46,8 @@ async def test_failed_call(name, after):
             failing = Failing(shop.world.ports, call, after=after)
             shop.world.app.state.gateway = Gateway(shop.world.settings, failing.ports)
 
-            with patch.object(upload_picture, "OVERWRITE_SECONDS", 0.1):  # no dispatcher makes up for a lost message here
+            # no dispatcher makes up for a lost message here
+            with patch.object(upload_picture, "OVERWRITE_SECONDS", 0.1):
                 status = (await request(shop)).status_code
 
             assert status in (200, 500), failing.at

@@ -62,7 +62,10 @@ async def test_api_reaches_no_image_outside_its_source():
         for key in ("shop/inner/a", "other/a", "shop/own"):
             await shop.world.uploaded(key=key, processing="none")
         await shop.world.http.post(
-            "/api/v1/images", headers={"Authorization": "Bearer bob-token"}, files={"image": RED}, data={"key": "shop/bobs"}
+            "/api/v1/images",
+            headers={"Authorization": "Bearer bob-token"},
+            files={"image": RED},
+            data={"key": "shop/bobs"},
         )
         assert await listed(shop) == (["own"], None)
         for public_id in ("inner/a", "../other/a", "bobs", "a\0", "a" * 600):
@@ -86,8 +89,12 @@ async def test_rename():
         blue = await shop.upload(BLUE, public_id="b")
         assert (await shop.colour(A), await shop.colour(B)) == ("red", "blue")
         assert "already exists" in refusal(await shop.call("rename", from_public_id="a", to_public_id="b"))[1]
-        assert "private" in refusal(await shop.call("rename", from_public_id="a", to_public_id="c", to_type="private"))[1]
-        assert (await shop.call("rename", from_public_id="a", to_public_id="a", overwrite="1")).json()["public_id"] == "a"
+        assert (
+            "private" in refusal(await shop.call("rename", from_public_id="a", to_public_id="c", to_type="private"))[1]
+        )
+        assert (await shop.call("rename", from_public_id="a", to_public_id="a", overwrite="1")).json()[
+            "public_id"
+        ] == "a"
 
         moved = (await shop.call("rename", from_public_id="a", to_public_id="b", overwrite="1")).json()
 
@@ -102,7 +109,11 @@ async def test_rename():
     ("first", "second", "left"),
     [
         (("destroy", {"public_id": "a"}), ("a", "b"), {"b": "red"}),
-        (("rename", {"from_public_id": "a", "to_public_id": "b", "overwrite": "1"}), ("b", "c"), {"b": "red", "c": "blue"}),
+        (
+            ("rename", {"from_public_id": "a", "to_public_id": "b", "overwrite": "1"}),
+            ("b", "c"),
+            {"b": "red", "c": "blue"},
+        ),
         (("rename", {"from_public_id": "a", "to_public_id": "c", "overwrite": "1"}), ("b", "c"), {"c": "red"}),
     ],
 )
@@ -110,7 +121,8 @@ async def test_call_leaves_a_picture_that_is_renamed_after_it_was_found(first, s
     async with cloud() as shop:
         await shop.upload(public_id="a")
         await shop.upload(BLUE, public_id="b")
-        images, renamed = shop.world.ports.images, []
+        images = shop.world.ports.images
+        renamed = []
 
         def after_a_rename(write):
             async def racing(*arguments):
@@ -121,7 +133,9 @@ async def test_call_leaves_a_picture_that_is_renamed_after_it_was_found(first, s
 
             return racing
 
-        with patch.multiple(images, change=after_a_rename(images.change), mark_deleted=after_a_rename(images.mark_deleted)):
+        with patch.multiple(
+            images, change=after_a_rename(images.change), mark_deleted=after_a_rename(images.mark_deleted)
+        ):
             assert (await shop.call(first[0], **first[1])).status_code == 200
         public_ids = (await listed(shop))[0]
         assert {each: await shop.colour(f"/cloudinary/demo/{each}.png") for each in public_ids} == left
@@ -137,7 +151,13 @@ async def test_resources():
         assert await listed(shop, direction="asc", **{"public_ids[]": ["g/3,4", "missing"]}) == (["g/3,4"], None)
         assert (await listed(shop, direction="asc", max_results=9999))[0][0] == "f/1"
         assert (await shop.http.get(f"{RESOURCES}/f/5", auth=LOGIN)).json()["secure_url"] == uploaded["secure_url"]
-        for query in ({"max_results": "0"}, {"max_results": "²"}, {"next_cursor": "x"}, {"start_at": "2020"}, {"prefix": "\0"}):
+        for query in (
+            {"max_results": "0"},
+            {"max_results": "²"},
+            {"next_cursor": "x"},
+            {"start_at": "2020"},
+            {"prefix": "\0"},
+        ):
             assert refusal(await shop.http.get(RESOURCES, params=query, auth=LOGIN))[0] == 400
 
 
@@ -145,7 +165,13 @@ async def test_delete_resources_takes_only_whole_pictures_by_id():
     async with cloud() as shop:
         await shop.upload(public_id="a,b")
         ids = {"public_ids": ["a,b", "c"]}
-        for body in (ids | {"keep_original": True}, ids | {"transformations": "w_1"}, {"prefix": "a"}, {"all": True}, {}):
+        for body in (
+            ids | {"keep_original": True},
+            ids | {"transformations": "w_1"},
+            {"prefix": "a"},
+            {"all": True},
+            {},
+        ):
             assert refusal(await shop.http.request("DELETE", RESOURCES, json=body, auth=LOGIN))[0] == 400
         assert refusal(await shop.http.request("DELETE", RESOURCES, json=ids))[0] == 401
 

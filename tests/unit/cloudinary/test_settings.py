@@ -27,7 +27,11 @@ def test_url_may_be_pasted_as_the_application_has_it(url):
 
 
 def test_presets():
-    presets = {"a": None, "b": {"Folder": "/x/y/", "max-bytes": "2MB", "uploads_per_minute": "5"}, "c": {"unsigned": False}}
+    presets = {
+        "a": None,
+        "b": {"Folder": "/x/y/", "max-bytes": "2MB", "uploads_per_minute": "5"},
+        "c": {"unsigned": False},
+    }
     assert list(source(cloudinary_url=URL, upload_presets=presets).cloud.presets.values()) == [
         UploadPreset(name="a", folder="a", max_bytes=1 << 30, uploads_per_minute=60),
         UploadPreset(name="b", folder="x/y", max_bytes=2 << 20, uploads_per_minute=5),
@@ -41,14 +45,26 @@ def test_presets():
     [
         ({"cloudinary_url": "cloudinary://hunter2@demo"}, "cloudinary_url: must be cloudinary://API_KEY"),
         ({"cloudinary_url": "cloudinary://<your_api_key>:<your_api_secret>@demo"}, "with the values"),
-        *(({"cloudinary_url": f"cloudinary://1:{mask}@demo"}, "is masked") for mask in ("*" * 27, "ab****yz", "•" * 10, "%2A" * 9)),
+        *(
+            ({"cloudinary_url": f"cloudinary://1:{mask}@demo"}, "is masked")
+            for mask in ("*" * 27, "ab****yz", "•" * 10, "%2A" * 9)
+        ),
         ({"cloudinary_url": "cloudinary://1:hunter2@v1_1"}, "can't be v1_1"),
         ({"cloudinary_url": URL, "origin": "http://127.0.0.1:9/"}, "image-processor import"),
         ({"upload_presets": ["a"]}, "only for a source with cloudinary_url"),
         ({"cloudinary_url": URL, "upload_presets": ["a/b"]}, "a name may have"),
-        ({"cloudinary_url": URL, "upload_presets": {"a": {"folder": "/"}}}, "a: folder: unsigned uploads need a folder"),
-        ({"cloudinary_url": URL, "upload_presets": {"a": {"folder": "../x"}}}, "a: folder: must be the name of a folder"),
-        ({"cloudinary_url": URL, "upload_presets": {"a": {"moderation": "manual"}}}, "the fields of a preset are folder"),
+        (
+            {"cloudinary_url": URL, "upload_presets": {"a": {"folder": "/"}}},
+            "a: folder: unsigned uploads need a folder",
+        ),
+        (
+            {"cloudinary_url": URL, "upload_presets": {"a": {"folder": "../x"}}},
+            "a: folder: must be the name of a folder",
+        ),
+        (
+            {"cloudinary_url": URL, "upload_presets": {"a": {"moderation": "manual"}}},
+            "the fields of a preset are folder",
+        ),
     ],
 )
 def test_wrong_fields(fields, says):

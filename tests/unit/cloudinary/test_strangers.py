@@ -87,7 +87,10 @@ async def test_signature_of_an_upload_destroys_nothing(more):
         result = await shop.upload(public_id="a")
         assert refusal(await shop.call("destroy", public_id="a", **more))[0] == 401
         as_request = {"public_id": "a", "version": result["version"], "signature": result["signature"], "api_key": KEY}
-        assert refusal(await shop.http.post(f"{API}/image/destroy", data=as_request | {"timestamp": int(time.time())}))[0] == 401
+        assert (
+            refusal(await shop.http.post(f"{API}/image/destroy", data=as_request | {"timestamp": int(time.time())}))[0]
+            == 401
+        )
         assert len(await shop.images()) == 1
 
 
@@ -98,7 +101,10 @@ async def test_secret_opens_only_its_own_cloud():
         for headers in ({}, {"Authorization": "Basic ü".encode()}, {"Authorization": "Bearer alice-token"}):
             assert refusal(await shop.http.get(f"{API}/resources/image", headers=headers))[0] == 401
         assert refusal(await shop.http.get("/cloudinary/v1_1/other/ping", auth=LOGIN))[0] == 401
-        assert refusal(await shop.http.post("/cloudinary/v1_1/other/upload", data=signed({}), files={"file": RED}))[0] == 401
+        assert (
+            refusal(await shop.http.post("/cloudinary/v1_1/other/upload", data=signed({}), files={"file": RED}))[0]
+            == 401
+        )
         assert (await shop.http.get("/api/v1/images", auth=LOGIN)).status_code == 401
         assert (await shop.http.get("/api/v1/images", headers={"Authorization": f"Bearer {SECRET}"})).status_code == 401
 
@@ -106,11 +112,17 @@ async def test_secret_opens_only_its_own_cloud():
 async def test_no_route_works_without_the_secret():
     async with cloud() as shop:
         await shop.upload(public_id="a", tags="a")
-        wrong = signed({"public_id": "a", "from_public_id": "a", "to_public_id": "b", "public_ids": "a"}, secret="wrong")
-        routes = [route for route in shop.world.app.routes if route.path.startswith(API_PREFIX) and "{rest" not in route.path]
+        wrong = signed(
+            {"public_id": "a", "from_public_id": "a", "to_public_id": "b", "public_ids": "a"}, secret="wrong"
+        )
+        routes = [
+            route for route in shop.world.app.routes if route.path.startswith(API_PREFIX) and "{rest" not in route.path
+        ]
         for route in routes:
             path = re.sub(r"\{\w+:path\}", "a", route.path).format(cloud="demo")
-            assert refusal(await shop.http.request(*route.methods, path, params=wrong, auth=(KEY, "wrong")))[0] == 401, path
+            assert (
+                refusal(await shop.http.request(*route.methods, path, params=wrong, auth=(KEY, "wrong")))[0] == 401
+            ), path
         assert len(routes) > 10
 
 
@@ -125,7 +137,9 @@ async def test_secure_url_works_when_strangers_have_spent_the_sources_budget():
         shop.world.ports.budgets._values["shop"] = WindowRateLimiter(1, 86_400)
         await shop.upload(photo_jpeg(60, 40), public_id="a")
         for path, status in (("w_10/a", 200), ("w_11/a", 429), ("q_50/a", 429), ("a.avif", 429), ("f_auto/a", 429)):
-            assert (await shop.http.get(f"/cloudinary/demo/{path}", headers={"Accept": "image/avif"})).status_code == status
+            assert (
+                await shop.http.get(f"/cloudinary/demo/{path}", headers={"Accept": "image/avif"})
+            ).status_code == status
         for content in (RED, photo_jpeg(60, 40), SVG, coloured_pdf("red")):
             assert (await shop.http.get((await shop.upload(content))["secure_url"])).status_code == 200
 
@@ -156,7 +170,10 @@ async def test_unsigned_upload_gets_a_random_id_in_the_presets_folder():
 @pytest.mark.parametrize("content", [SVG, coloured_pdf("red")], ids=["svg", "pdf"])
 async def test_unsigned_upload_takes_no_document(content):
     async with cloud(pdf=True) as shop:
-        assert refusal(await shop.post(VISITOR, content)) == (400, "An unsigned upload takes no SVG or PDF. Send a PNG or JPEG.")
+        assert refusal(await shop.post(VISITOR, content)) == (
+            400,
+            "An unsigned upload takes no SVG or PDF. Send a PNG or JPEG.",
+        )
 
 
 async def test_preset_is_full_at_max_bytes_also_for_concurrent_uploads():
@@ -178,8 +195,11 @@ async def test_preset_is_full_at_max_bytes_also_for_concurrent_uploads():
 
 async def test_preset_has_a_rate_of_which_one_address_gets_half():
     async with cloud({"gateway_proxies": "127.0.0.1"}, upload_presets={"visitors": {"uploads_per_minute": 4}}) as shop:
-        shop.world.ports.budgets._values["shop/visitors"] = WindowRateLimiter(4, 86_400)  # a minute may end within the test
-        statuses = [(await shop.post(VISITOR, headers={"X-Forwarded-For": f"192.0.2.{last}"})).status_code for last in "1112234"]
+        # a minute may end within the test
+        shop.world.ports.budgets._values["shop/visitors"] = WindowRateLimiter(4, 86_400)
+        statuses = [
+            (await shop.post(VISITOR, headers={"X-Forwarded-For": f"192.0.2.{last}"})).status_code for last in "1112234"
+        ]
         assert statuses == [200, 200, 420, 200, 200, 420, 420]
         await shop.upload()
 
@@ -187,7 +207,11 @@ async def test_preset_has_a_rate_of_which_one_address_gets_half():
 async def test_only_stored_uploads_of_strangers_count_against_the_owners_rate():
     async with cloud({"gateway_proxies": "127.0.0.1"}, ports={"limiter": WindowRateLimiter(2, 86_400)}) as shop:
         first, second = ({"X-Forwarded-For": f"192.0.2.{last}"} for last in "12")
-        assert [(await shop.post(signed({}, secret="wrong"), headers=first)).status_code for _ in range(3)] == [401, 401, 420]
+        assert [(await shop.post(signed({}, secret="wrong"), headers=first)).status_code for _ in range(3)] == [
+            401,
+            401,
+            420,
+        ]
         assert (await shop.post(VISITOR, headers=second)).status_code == 200
         assert [(await shop.post(signed({}))).status_code for _ in range(2)] == [200, 420]
 
@@ -197,7 +221,8 @@ async def test_request_takes_the_owners_slot_only_once_it_is_proven(signs_first,
     parts = [(name, (None, value)) for name, value in signed({}).items()]
     file = [("file", ("a.png", RED))]
     form = httpx.Request("POST", "http://gateway", files=parts + file if signs_first else file + parts)
-    body, held = form.read(), {}
+    body = form.read()
+    held = {}
 
     async def slowly():
         yield body[: body.index(RED) + 20]

@@ -38,13 +38,17 @@ def uploads_counted():
 async def test_upload_is_an_image_without_renditions_that_its_url_shows():
     async with cloud() as shop:
         before = uploads_counted()
-        result = await shop.upload(public_id="red shoe", folder="/shoes/", tags="Sale, new", context=r"alt=A \| B \= C|x=1=2")
+        result = await shop.upload(
+            public_id="red shoe", folder="/shoes/", tags="Sale, new", context=r"alt=A \| B \= C|x=1=2"
+        )
 
         (image,) = await shop.images()
         assert (image["key"], image["tags"], image["renditions"]) == ("shop/shoes/red shoe", ["sale", "new"], {})
         assert image["metadata"] == result["context"]["custom"] == {"alt": "A | B = C", "x": "1=2"}
         assert uploads_counted() == before + 1
-        facts = [result[name] for name in ("public_id", "width", "height", "format", "bytes", "original_filename", "type")]
+        facts = [
+            result[name] for name in ("public_id", "width", "height", "format", "bytes", "original_filename", "type")
+        ]
         assert facts == ["shoes/red shoe", 60, 40, "png", len(RED), "red", "upload"]
         path = f"/cloudinary/demo/image/upload/v{result['version']}/shoes/red%20shoe.png"
         assert result["secure_url"] == f"http://localhost:3000{path}"
@@ -180,7 +184,11 @@ async def test_overwrite_with_the_same_bytes_changes_the_labels():
     async with cloud() as shop:
         first = await shop.upload(public_id="a", tags="old", context="a=1")
         second = await shop.upload(public_id="a", tags="new", context="b=2")
-        assert (second["asset_id"], second["tags"], second["context"]) == (first["asset_id"], ["new"], {"custom": {"b": "2"}})
+        assert (second["asset_id"], second["tags"], second["context"]) == (
+            first["asset_id"],
+            ["new"],
+            {"custom": {"b": "2"}},
+        )
 
 
 @pytest.mark.usefixtures("same_second")
@@ -196,7 +204,10 @@ async def test_no_undo_brings_back_an_overwrite_that_is_cancelled_while_its_requ
         await eventually(cancel, "the overwrite's job")
 
         assert refusal(await overwriting)[0] == 400
-        assert await retry_page(shop.world.ports, JobSelection(state="failed", code=FailureCode.CANCELLED), None) == (0, None)
+        assert await retry_page(shop.world.ports, JobSelection(state="failed", code=FailureCode.CANCELLED), None) == (
+            0,
+            None,
+        )
         assert (len(await shop.images()), await shop.colour(first["secure_url"])) == (1, "red")
 
 
@@ -251,7 +262,11 @@ async def test_eager(is_async):
         for eager, expected in zip(result["eager"], [("webp", 100, 100), ("png", 20, 30)], strict=True):
             assert ("bytes" in eager) is not is_async
             picture = await shop.shown(eager["secure_url"])
-            assert (eager["format"], eager["width"], eager["height"]) == (picture.format.lower(), *picture.size) == expected
+            assert (
+                (eager["format"], eager["width"], eager["height"])
+                == (picture.format.lower(), *picture.size)
+                == expected
+            )
 
 
 async def test_url_of_a_private_source_is_signed():
@@ -329,7 +344,9 @@ async def test_quota_and_rate_are_the_owners():
 async def test_host_serves_the_api_and_is_in_its_urls():
     async with cloud({"cloudinary_host": "img.localhost", "public_url": "https://api.localhost"}) as shop:
         host = {"Host": "img.localhost"}
-        response = await shop.http.post("/v1_1/demo/upload", data=signed({"public_id": "a"}), files={"file": RED}, headers=host)
+        response = await shop.http.post(
+            "/v1_1/demo/upload", data=signed({"public_id": "a"}), files={"file": RED}, headers=host
+        )
         base, _, path = response.json()["secure_url"].partition("/demo/")
         assert base == "https://img.localhost"
         assert (await shop.http.get(f"/demo/{path}", headers=host)).status_code == 200

@@ -51,7 +51,8 @@ def test_a_wrong_setting_is_named(given, variable):
 
 @pytest.mark.slow
 def test_any_address_is_refused_or_reads_the_same_again():
-    dice, accepted = random.Random(1), 0
+    dice = random.Random(1)
+    accepted = 0
     for _ in range(30):
         text = "".join(dice.choices(["a", "b.c", "9", ":", ":92", "[::1]", "://", ",", " ", "²"], k=dice.randint(1, 4)))
         try:
@@ -72,6 +73,8 @@ def test_only_rabbitmq_needs_its_settings_in_production(broker):
 
 @pytest.mark.parametrize("has_tls", [False, True])
 async def test_doctor_looks_for_tls_to_the_chosen_broker_alone(has_tls):
-    found = await examine_encryption(load(broker="kafka", kafka_brokers="kafka", kafka_tls=has_tls, rabbitmq_url="amqp://rabbitmq"))
+    found = await examine_encryption(
+        load(broker="kafka", kafka_brokers="kafka", kafka_tls=has_tls, rabbitmq_url="amqp://rabbitmq")
+    )
     assert ("KAFKA_BROKERS" in found.detail) != has_tls
     assert "RABBITMQ_URL" not in found.detail

@@ -7,7 +7,8 @@ import pytest
 from common.config.worker import WorkerSettings
 from common.runtime import cgroups
 
-V1, V2 = "4:memory:/docker/a\n2:cpu,cpuacct:/docker/a\n0::/\n", "0::/\n"
+V1 = "4:memory:/docker/a\n2:cpu,cpuacct:/docker/a\n0::/\n"
+V2 = "0::/\n"
 PERIOD = {"cpu/cpu.cfs_period_us": 100000}
 
 

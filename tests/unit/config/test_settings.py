@@ -16,7 +16,9 @@ from tests.support.settings import ROOT
 from tests.support.settings import empty_folder as empty_folder
 
 
-def test_environment_comes_before_dotenv_before_yaml_before_defaults(empty_folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_environment_comes_before_dotenv_before_yaml_before_defaults(
+    empty_folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     (empty_folder / "config.yaml").write_text("gateway_port: 1001\nworker_port: 1001\nmax_attempts: 7\n")
     (empty_folder / ".env").write_text("GATEWAY_PORT=1002\nWORKER_PORT=1002\n")
     monkeypatch.setenv("GATEWAY_PORT", "1003")
@@ -148,7 +150,9 @@ def test_a_secret_given_twice_is_refused(empty_folder: Path, monkeypatch: pytest
         load()
 
 
-@pytest.mark.parametrize("default", ["postgres_url", "rabbitmq_url", "minio_access_key", "minio_secret_key", "link_keys"])
+@pytest.mark.parametrize(
+    "default", ["postgres_url", "rabbitmq_url", "minio_access_key", "minio_secret_key", "link_keys"]
+)
 def test_production_refuses_each_development_password(default: str) -> None:
     safe = {
         "postgres_url": "postgresql://app:long@db/app",
@@ -230,7 +234,9 @@ def test_the_examples_load(empty_folder: Path) -> None:
 
 
 def test_the_examples_are_the_defaults(empty_folder: Path) -> None:
-    (empty_folder / ".env").write_text(re.sub(r"^# (?=[A-Z0-9_]+=)", "", (ROOT / ".env.example").read_text(), flags=re.MULTILINE))
+    (empty_folder / ".env").write_text(
+        re.sub(r"^# (?=[A-Z0-9_]+=)", "", (ROOT / ".env.example").read_text(), flags=re.MULTILINE)
+    )
 
     assert load() == Settings(_env_file=None)
 

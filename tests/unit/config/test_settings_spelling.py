@@ -40,7 +40,11 @@ NOTATIONS = [
     ("webhook_hosts", ["a,B,", '["a","b"]', "[a, b]", "['a', 'b']"], ["a", "b"]),
     ("link_keys", [f"{KEY}, {KEY}", f"[{KEY}, {KEY}]"], SecretStr(f"{KEY},{KEY}")),
     ("minio_secret_key", ["0123"], SecretStr("0123")),
-    ("presets", ["a=resize:9|flip, b=flip", '{"a": "resize:9|flip", "b": "flip"}'], {"a": "resize:9|flip", "b": "flip"}),
+    (
+        "presets",
+        ["a=resize:9|flip, b=flip", '{"a": "resize:9|flip", "b": "flip"}'],
+        {"a": "resize:9|flip", "b": "flip"},
+    ),
     ("data_dir", ["~/pics", "$HOME/pics"], Path.home() / "pics"),
 ]
 
@@ -76,7 +80,8 @@ def test_files_from_windows(file, line, encoding):
 
 
 @pytest.mark.parametrize(
-    ("name", "text"), [("retention_days", "6m"), ("lease_seconds", "1,500"), ("max_frames", "1.5"), ("max_frames", "1.000")]
+    ("name", "text"),
+    [("retention_days", "6m"), ("lease_seconds", "1,500"), ("max_frames", "1.5"), ("max_frames", "1.000")],
 )
 def test_an_ambiguous_value_is_refused(name, text):
     with pytest.raises(WrongConfiguration, match=name.upper()):
@@ -94,7 +99,9 @@ def test_a_misspelt_variable_is_named_once_with_the_nearest_and_without_its_valu
 def test_the_variables_of_compose_are_no_misspellings(warned):
     files = [*ROOT.glob("docker-compose*.yml"), ROOT / "compose/postgres-18.yml"]
     names = {name for file in files for name in re.findall(r"\$\{([A-Z0-9_]+)", file.read_text())}
-    others = [name for name in names if not {name.lower(), name.lower().removesuffix("_file")} & set(Settings.model_fields)]
+    others = [
+        name for name in names if not {name.lower(), name.lower().removesuffix("_file")} & set(Settings.model_fields)
+    ]
     Path(".env").write_text("".join(f"{name}=1\n" for name in others))
 
     load()
@@ -112,7 +119,10 @@ def test_a_setting_that_another_one_turns_off_is_named(warned):
 def test_sizes_and_times_are_read_back_as_they_were_written():
     dice = random.Random(1)
     for _ in range(500):
-        count, minutes, power, gap = dice.randrange(5000), dice.randrange(60), dice.randrange(4), dice.choice(["", " "])
+        count = dice.randrange(5000)
+        minutes = dice.randrange(60)
+        power = dice.randrange(4)
+        gap = dice.choice(["", " "])
         unit = dice.choice([str.lower, str.upper])("kmgt"[power] + dice.choice(["", "b", "ib"]))
 
         assert understood("a_bytes", int, f"{count}{gap}{unit}") == count << 10 * (power + 1)
@@ -121,7 +131,8 @@ def test_sizes_and_times_are_read_back_as_they_were_written():
 
 @pytest.mark.slow
 def test_any_text_is_a_value_or_one_line_of_error():
-    dice, lines = random.Random(2), set()
+    dice = random.Random(2)
+    lines = set()
     for name in Settings.model_fields:
         try:
             load(**{name: "".join(dice.choices([*"19.,e-[]{}\"'=:/~* m", "inf", "null"], k=dice.randrange(1, 6)))})

@@ -25,7 +25,9 @@ def test_several_hosts_are_accepted_and_stay_secret(name, url):
     assert "hidden" not in repr(settings)
 
 
-@pytest.mark.parametrize(("second", "said"), [("u:hidden/x@b", "malformed host"), ("guest:guest@b", "development password")])
+@pytest.mark.parametrize(
+    ("second", "said"), [("u:hidden/x@b", "malformed host"), ("guest:guest@b", "development password")]
+)
 def test_every_url_of_rabbitmq_is_checked(second, said):
     own = dict.fromkeys(("minio_access_key", "minio_secret_key", "link_keys"), "0a" * 32) | {"postgres_url": "u:p@a/d"}
 
@@ -51,7 +53,9 @@ def test_a_space_may_follow_the_comma_between_hosts_of_postgresql():
 
 
 def test_a_sentinel_url_keeps_its_two_logins_apart():
-    url = read_url("REDIS_URL", "redis+sentinel://u:p%2F@@a, [::1]:2/my%20set/3?sentinel_username=s&sentinel_password=a+b%26=")
+    url = read_url(
+        "REDIS_URL", "redis+sentinel://u:p%2F@@a, [::1]:2/my%20set/3?sentinel_username=s&sentinel_password=a+b%26="
+    )
 
     assert (url.hosts, url.primary_name) == ([("a", 26379), ("::1", 2)], "my set")
     assert url.options == {"username": "u", "password": "p/@", "db": 3}

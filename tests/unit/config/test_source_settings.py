@@ -49,7 +49,11 @@ def test_sources_come_from_every_place(file, text, monkeypatch):
     ("field", "spellings", "meant"),
     [
         ("origin", [WEB, "HTTPS://Example.COM/media", f' "{WEB}" ', "https://user:p%40ss@example.com/media//"], WEB),
-        ("origin", ["https://example.com/my media", "https://example.com/my%20media/"], "https://example.com/my%20media/"),
+        (
+            "origin",
+            ["https://example.com/my media", "https://example.com/my%20media/"],
+            "https://example.com/my%20media/",
+        ),
         ("origin", ["localhost:8000"], "http://localhost:8000/"),
         ("origin", ["S3://old/a b"], "s3://old/a b/"),
         ("origin", ["/srv/my photos", "file:///srv/my%20photos/", "/srv/x/../my photos/"], "/srv/my photos/"),
@@ -89,7 +93,10 @@ def test_times_and_folders_follow_the_rules_of_other_settings():
         ({"origin": "https://b/?token=hunter2"}, "origin: must be the address of a folder"),
         ({"origin": "s3://a:hunter2@bucket/"}, "origin: must be s3://BUCKET/"),
         ({"origin": "s3://raw-images/2026"}, "origin: this service keeps its own files there"),
-        ({"origin": "https://img.example.com", "host": "img.example.com"}, "origin: img.example.com is a host of this service"),
+        (
+            {"origin": "https://img.example.com", "host": "img.example.com"},
+            "origin: img.example.com is a host of this service",
+        ),
         ({"origin": WEB, "region": "eu-west-1"}, "region: is only for an origin that begins with s3://"),
         ({"origin": "s3://old", "secret_key": "hunter2"}, "access_key and secret_key: set both"),
         ({"origin": "s3://old", "endpoint": "https://a:hunter2@b"}, "endpoint: must be HOST:PORT"),
@@ -114,17 +121,37 @@ def test_a_wrong_field_is_named_with_its_source(fields, said):
         ({"sources": "https://a:hunter2@b/?c=d"}, "SOURCES: a name may have"),
         ({"sources": {"my shop": WEB}}, "unlike 'my shop'"),
         ({"sources": {"origin": WEB, "public": "true"}}, "SOURCES: put these fields under the source's name"),
-        ({"sources": {"a": {"host": "x.test"}, "b": {"host": "X.test"}}}, "b: host: x.test already serves the source a"),
-        ({"sources": {"a": {"host": "x.test"}}, "thumbor_host": "x.test"}, "a: host: x.test already serves thumbor's URLs"),
-        ({"imgproxy_host": "x.test", "public_url": "https://X.test:8443"}, "IMGPROXY_HOST: x.test already serves the API"),
         (
-            {"sources": {"a": {"origin": WEB, "owner": "o", "key_prefix": ""}, "b": {"origin": "s3://old", "owner": "o"}}},
+            {"sources": {"a": {"host": "x.test"}, "b": {"host": "X.test"}}},
+            "b: host: x.test already serves the source a",
+        ),
+        (
+            {"sources": {"a": {"host": "x.test"}}, "thumbor_host": "x.test"},
+            "a: host: x.test already serves thumbor's URLs",
+        ),
+        (
+            {"imgproxy_host": "x.test", "public_url": "https://X.test:8443"},
+            "IMGPROXY_HOST: x.test already serves the API",
+        ),
+        (
+            {
+                "sources": {
+                    "a": {"origin": WEB, "owner": "o", "key_prefix": ""},
+                    "b": {"origin": "s3://old", "owner": "o"},
+                }
+            },
             "b: key_prefix: overlaps with that of a",
         ),
         ({"sources": "a=data", "mode": "embedded"}, "a: origin: this service keeps its own files there"),
-        ({"sources": "a=data/blobs/raw-images", "storage_type": "local"}, "a: origin: this service keeps its own files there"),
+        (
+            {"sources": "a=data/blobs/raw-images", "storage_type": "local"},
+            "a: origin: this service keeps its own files there",
+        ),
         ({"imgproxy_key": "hunter2", "imgproxy_salt": "0a"}, "IMGPROXY_KEY: must be hex"),
-        ({"imgproxy_key": "0a,0b", "imgproxy_salt": "0a"}, "IMGPROXY_SALT: give one for each of IMGPROXY_KEY: 2, not 1"),
+        (
+            {"imgproxy_key": "0a,0b", "imgproxy_salt": "0a"},
+            "IMGPROXY_SALT: give one for each of IMGPROXY_KEY: 2, not 1",
+        ),
         ({"imgproxy_presets": "thumb=rs:wrong"}, "IMGPROXY_PRESETS: "),
     ],
 )
@@ -134,7 +161,8 @@ def test_wrong_settings_are_named(values, said):
 
 @pytest.mark.slow
 def test_any_text_in_a_field_is_a_value_or_one_line_of_error():
-    dice, lines = random.Random(3), set()
+    dice = random.Random(3)
+    lines = set()
     parts = [*"19.,-[]{}\"'=:/~@%?\n\0é ", "\ud800", "http://", "s3://", "file://", "..", "inf"]
     for name in [*SourceFields.model_fields, *["origin"] * 40]:
         try:
@@ -166,12 +194,23 @@ def test_only_the_embedded_mode_takes_a_users_name_as_owner(owner, user, tmp_pat
     [
         ({}, "minio:9000", "here", "ours", True),
         ({"endpoint": "alias:9000"}, "alias:9000", "us-east-1", "ours", True),
-        ({"endpoint": "other:9000", "access_key": "a", "secret_key": "b", "region": "r"}, "other:9000", "r", "a", False),
+        (
+            {"endpoint": "other:9000", "access_key": "a", "secret_key": "b", "region": "r"},
+            "other:9000",
+            "r",
+            "a",
+            False,
+        ),
         ({"endpoint": "s3.eu-west-1.amazonaws.com"}, "https://s3.eu-west-1.amazonaws.com", "eu-west-1", None, False),
     ],
 )
 def test_a_bucket_is_in_the_object_store_unless_its_source_says_otherwise(fields, endpoint, region, key, hidden):
-    own = {"minio_endpoint": "minio:9000", "minio_region": "here", "minio_access_key": "ours", "s3_bucket_name": "pictures"}
+    own = {
+        "minio_endpoint": "minio:9000",
+        "minio_region": "here",
+        "minio_access_key": "ours",
+        "s3_bucket_name": "pictures",
+    }
     settings = load(storage_type="local", sources={"shop": {"origin": "s3://pictures", **fields}}, **own)
 
     store = store_of(settings.sources["shop"], settings)
@@ -189,7 +228,8 @@ def test_the_variables_of_imgproxy_and_thumbor_are_read_as_they_write_them(warne
     )
     Path("config.yaml").write_text("imgproxy_ttl: 60\nimgproxy_workers: 2\n")
 
-    imgproxy, thumbor = load().imgproxy, load().thumbor
+    imgproxy = load().imgproxy
+    thumbor = load().thumbor
 
     assert (imgproxy.keys, imgproxy.signature_size) == (((b"key", b"salt"), (b"\x0a", b"\x0b")), 8)
     assert (imgproxy.presets, imgproxy.base_url) == (("thumb=rs:fill:20:20/q:50", "sharp=sh:0.7"), "s3://old/")
@@ -201,7 +241,14 @@ def test_the_variables_of_imgproxy_and_thumbor_are_read_as_they_write_them(warne
 
 
 @pytest.mark.parametrize(("presets", "options", "frames"), [("", "", 5), ("", "/maf:1", 1), ("default=maf:1", "", 1)])
-def test_imgproxys_max_animation_frames_applies_before_presets_and_options(presets, options, frames, monkeypatch, warned):  # noqa: F811 - a fixture
+# a fixture
+def test_imgproxys_max_animation_frames_applies_before_presets_and_options(
+    presets,
+    options,
+    frames,
+    monkeypatch,
+    warned,  # noqa: F811
+):
     monkeypatch.setenv("IMGPROXY_MAX_ANIMATION_FRAMES", "300")
     monkeypatch.setenv("IMGPROXY_PRESETS", presets)
 
@@ -210,7 +257,8 @@ def test_imgproxys_max_animation_frames_applies_before_presets_and_options(prese
     assert (made.output_frames(Format.GIF, 5), warned) == (frames, [])
 
 
-# imgproxy 4's settings that change a picture, or decide which one is sent. docs.imgproxy.net/configuration/options lists them.
+# imgproxy 4's settings that change a picture, or decide which one is sent. docs.imgproxy.net/configuration/options
+# lists them.
 CHANGE_PICTURES = """
 ALWAYS_RASTERIZE_SVG ARGUMENTS_SEPARATOR AUTO_ROTATE AVIF_SPEED AVIF_SUBSAMPLE BASE64_URL_INCLUDES_FILENAME COLOR_PROFILES_DIR
 AUTOQUALITY_ALLOWED_ERROR AUTOQUALITY_FORMAT_MAX AUTOQUALITY_FORMAT_MIN AUTOQUALITY_MAX AUTOQUALITY_MAX_RESOLUTION
@@ -228,7 +276,8 @@ WEBP_EFFORT WEBP_PRESET WEBP_SMART_SUBSAMPLE
 """
 
 
-def test_each_setting_of_imgproxy_that_would_change_pictures_gets_a_warning(monkeypatch, warned):  # noqa: F811 - a fixture
+# a fixture
+def test_each_setting_of_imgproxy_that_would_change_pictures_gets_a_warning(monkeypatch, warned):  # noqa: F811
     names = {f"IMGPROXY_{name}" for name in CHANGE_PICTURES.split()}
     for name in names:
         monkeypatch.setenv(name, "1")

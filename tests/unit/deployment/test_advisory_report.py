@@ -1,4 +1,7 @@
-"""What scripts/upstream makes of pip-audit's report. The reports here are made up, and so is every id with the year 2099."""
+"""What scripts/upstream makes of pip-audit's report.
+
+The reports here are made up, and so is every id with the year 2099.
+"""
 
 import json
 import runpy

@@ -1,4 +1,7 @@
-"""What the Compose files must say for the stack to start anywhere. tests/compose shows the effects with an engine."""
+"""What the Compose files must say for the stack to start anywhere.
+
+tests/compose shows the effects with an engine.
+"""
 
 import re
 
@@ -21,7 +24,9 @@ def test_no_health_check_starts_erlang_java_or_python(file):
 
 def reads_any_file(service):
     """Whether its own command runs as root, with the right to read other users' files."""
-    is_root = service.get("user") == "0" or ("user" not in service and re.match("postgres:|rabbitmq:", service["image"]))
+    is_root = service.get("user") == "0" or (
+        "user" not in service and re.match("postgres:|rabbitmq:", service["image"])
+    )
     has_right = "cap_drop" not in service or "DAC_OVERRIDE" in service.get("cap_add", [])
     return is_root and has_right and "entrypoint" in service
 
@@ -43,7 +48,9 @@ def test_selinux_confines_every_server_and_no_file_is_relabelled():
         "secrets",
         "minio-setup",
     ]
-    assert not [file for file in FILES if re.search(r"[:,][zZ]\b|selinux:", re.sub("#.*", "", (ROOT / file).read_text()))]
+    assert not [
+        file for file in FILES if re.search(r"[:,][zZ]\b|selinux:", re.sub("#.*", "", (ROOT / file).read_text()))
+    ]
 
 
 def test_docker_makes_no_folder_in_place_of_a_missing_certificate():

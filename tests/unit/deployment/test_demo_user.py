@@ -42,7 +42,9 @@ def set_up(monkeypatch, capsys):
     def run(second=None, user=None, gateway_url="", arguments=()):
         keycloak = FakeKeycloak([{"username": "administrator"}, *([user] if user else [])])
         monkeypatch.setattr(program, "Keycloak", lambda *_: keycloak)
-        monkeypatch.setattr("sys.stdin", io.StringIO(f"of-the-stack\n{json.dumps([container(), second or container()])}\n"))
+        monkeypatch.setattr(
+            "sys.stdin", io.StringIO(f"of-the-stack\n{json.dumps([container(), second or container()])}\n")
+        )
         for name, value in {"KEYCLOAK_ADMIN": "admin", "KEYCLOAK_REALM": "", "GATEWAY_PUBLIC_URL": gateway_url}.items():
             monkeypatch.setenv(name, value)
         assert program.main(list(arguments)) == 0

@@ -35,7 +35,12 @@ def test_the_gateway_has_one_allocator_so_that_its_memory_limit_holds() -> None:
 
 
 def test_only_what_pip_installed_reaches_the_images() -> None:
-    """COPY keeps the checkout's modes, which the programs' user may not be allowed to read. pip sets its own."""
+    """COPY keeps the checkout's modes, which the programs' user may not be allowed to read.
+
+    pip sets its own.
+    """
     for name, stage in (("Dockerfile.api", "build"), ("Dockerfile.worker", "with-jxl")):
         last_stage = (ROOT / name).read_text().rpartition("\nFROM ")[2].splitlines()
-        assert [line for line in last_stage if line.startswith(("COPY", "ADD"))] == [f"COPY --from={stage} /opt/venv /opt/venv"]
+        assert [line for line in last_stage if line.startswith(("COPY", "ADD"))] == [
+            f"COPY --from={stage} /opt/venv /opt/venv"
+        ]

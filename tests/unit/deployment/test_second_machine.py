@@ -1,4 +1,7 @@
-"""What `scripts/share` refuses, and how `scripts/join` confines its workers. tests/compose runs both."""
+"""What `scripts/share` refuses, and how `scripts/join` confines its workers.
+
+tests/compose runs both.
+"""
 
 import pytest
 
@@ -14,7 +17,8 @@ def test_addresses_of_private_networks_are_accepted(address, capsys):
     assert f'\nSHARED_ADDRESS="{address}"\n' in capsys.readouterr().out
 
 
-@pytest.mark.parametrize("address", ["0.0.0.0", "::", "203.0.113.7", "100.128.0.1", "172.32.0.1", "127.0.0.1", "first"])  # noqa: S104 - refused
+# refused
+@pytest.mark.parametrize("address", ["0.0.0.0", "::", "203.0.113.7", "100.128.0.1", "172.32.0.1", "127.0.0.1", "first"])  # noqa: S104
 def test_other_addresses_are_refused(address):
     with pytest.raises(SystemExit, match="WireGuard or Tailscale"):
         workers_env.write(address)

@@ -57,7 +57,9 @@ def status(code):
     return lambda: HTTPError("http://localhost:1", code, "", None, io.BytesIO())
 
 
-@pytest.mark.parametrize("failure", [status(502), status(503), ConnectionResetError, lambda: URLError(ConnectionResetError())])
+@pytest.mark.parametrize(
+    "failure", [status(502), status(503), ConnectionResetError, lambda: URLError(ConnectionResetError())]
+)
 def test_the_login_waits_for_a_start_and_says_so_once(monkeypatch, capsys, failure):
     keycloak, pauses = starting_keycloak(monkeypatch, failure, 590)
 

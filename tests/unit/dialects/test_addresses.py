@@ -58,10 +58,13 @@ def test_address_outside_the_origins(address):
 
 @pytest.mark.slow
 def test_no_address_gives_a_path_that_leaves_its_source():
-    pieces, chance = ["/", "..", ".", "%2e", "%2f", "%5c", "\\", "a", "%", "?", "\0", "%c3", ":", "local://"], random.Random(1)
+    pieces = ["/", "..", ".", "%2e", "%2f", "%5c", "\\", "a", "%", "?", "\0", "%c3", ":", "local://"]
+    chance = random.Random(1)
     found = 0
     for _ in range(3000):
-        address = chance.choice(["", ORIGINS["web"], "local://"]) + "".join(chance.choices(pieces, k=chance.randrange(6)))
+        address = chance.choice(["", ORIGINS["web"], "local://"]) + "".join(
+            chance.choices(pieces, k=chance.randrange(6))
+        )
         try:
             path = locate(SOURCES, address).path
         except ImageNotFound:
@@ -107,8 +110,12 @@ def test_unsigned_query_is_only_a_version(parser):
         parser.parse("/imgproxy/insecure/plain/s3://pictures/old/a.jpg%3F3sL4k", "")
 
 
-@pytest.mark.parametrize("root", ["/s/web/", f"/imgproxy/insecure/plain/{ORIGINS['web']}", "/thumbor/unsafe/cdn.example.com/"])
-@pytest.mark.parametrize("folder", ["top%20secret/", "top+secret/", "/Top%20Secret%2F", "top%20secret./", "drafts/", "%64rafts//"])
+@pytest.mark.parametrize(
+    "root", ["/s/web/", f"/imgproxy/insecure/plain/{ORIGINS['web']}", "/thumbor/unsafe/cdn.example.com/"]
+)
+@pytest.mark.parametrize(
+    "folder", ["top%20secret/", "top+secret/", "/Top%20Secret%2F", "top%20secret./", "drafts/", "%64rafts//"]
+)
 def test_public_source_never_shows_a_private_one(parser, root, folder):
     assert parser.parse(f"{root}drafts-2/a.jpg", "").path == "drafts-2/a.jpg"
     with pytest.raises((ImageNotFound, InvalidLink)):
@@ -118,7 +125,10 @@ def test_public_source_never_shows_a_private_one(parser, root, folder):
 @pytest.mark.parametrize(
     ("host", "proxy"),
     [("example.com", "http://127.0.0.1:9")]
-    + [(host, None) for host in ("a.example.org", "localhost:80", "127.1", "[::1]", "10.0.0.7", "minio", "web.shop.svc")],
+    + [
+        (host, None)
+        for host in ("a.example.org", "localhost:80", "127.1", "[::1]", "10.0.0.7", "minio", "web.shop.svc")
+    ],
 )
 def test_proxy_is_only_for_outside_hosts(host, proxy, monkeypatch):
     monkeypatch.setenv("http_proxy", "127.0.0.1:9")

@@ -15,7 +15,8 @@ from common.errors import InvalidLink
 from common.formats import Format
 from tests.support.processings import final_size, random_steps
 
-SMALL, LARGE = Original(Format.PNG, (300, 200)), Original(Format.PNG, (3000, 2000))
+SMALL = Original(Format.PNG, (300, 200))
+LARGE = Original(Format.PNG, (3000, 2000))
 WIDTHS = (320, 640, 1280)
 NOTHING = "effort:normal"
 
@@ -29,7 +30,9 @@ def unsigned(query, original, widths=()):
 
 
 def test_refusal_names_all_that_needs_a_signature():
-    check_unsigned(wanting("crop:9x9+0+0|resize:5x5:fill:auto|pad:9x9|margin:1|frame:1|background:000000|format:png|quality:9"))
+    check_unsigned(
+        wanting("crop:9x9+0+0|resize:5x5:fill:auto|pad:9x9|margin:1|frame:1|background:000000|format:png|quality:9")
+    )
     check_unsigned(wanting("blur:1", is_preset=True))
 
     with pytest.raises(InvalidLink, match="signature: blur, flip, max-bytes, effort"):
@@ -67,7 +70,9 @@ def test_request_gets_its_shape_at_the_largest_size(query, expected):
 
 def test_margins_shrink_with_the_picture():
     assert bounded(parse("margin:10"), SMALL, ()).steps[-1] == parse("margin:10").steps[0]
-    assert canonical(bounded(parse("resize:600|margin:20:0:0:40"), SMALL, ()), SMALL) == parse("pad:320x210:bottom-right")
+    assert canonical(bounded(parse("resize:600|margin:20:0:0:40"), SMALL, ()), SMALL) == parse(
+        "pad:320x210:bottom-right"
+    )
     assert canonical(bounded(parse("resize:3000|pad:3200x2200"), SMALL, ()), SMALL) == parse("pad:320x220")
     assert canonical(bounded(parse("margin:0:8700:8800:0"), SMALL, ()), SMALL) == parse("pad:300x300:top")
     assert canonical(bounded(parse("margin:0:2850"), SMALL, ()), SMALL) == parse("resize:30|pad:600x20")
@@ -109,12 +114,18 @@ def is_within_bounds(processing, size, slack=0):
 
 @pytest.mark.slow
 def test_any_request_is_bounded_and_an_allowed_one_is_unchanged():
-    random, unchanged = Random(3), 0
+    random = Random(3)
+    unchanged = 0
     for _ in range(500):
-        size = random.choice((1, 40, 900, 3000)) + random.randrange(50), random.choice((1, 40, 900, 3000)) + random.randrange(50)
-        original, asked = replace(SMALL, size=size), parse(random_steps(random, size, random.choice((50, 2000, 16_000))))
+        size = (
+            random.choice((1, 40, 900, 3000)) + random.randrange(50),
+            random.choice((1, 40, 900, 3000)) + random.randrange(50),
+        )
+        original = replace(SMALL, size=size)
+        asked = parse(random_steps(random, size, random.choice((50, 2000, 16_000))))
 
-        free, listed = bounded(asked, original, ()), bounded(asked, original, WIDTHS)
+        free = bounded(asked, original, ())
+        listed = bounded(asked, original, WIDTHS)
 
         assert is_within_bounds(free, size, slack=2), (size, asked.canonical)
         assert is_within_bounds(listed, size, slack=2), (size, asked.canonical)

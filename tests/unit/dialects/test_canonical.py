@@ -13,7 +13,9 @@ from common.formats import Format
 from tests.support.processings import final_size, random_steps
 from worker.imaging.steps.drawing import carried_out
 
-PHOTO, LOGO, FILM = Original(Format.JPEG, (300, 200)), Original(Format.PNG, (300, 200)), Original(Format.GIF, (300, 200), 5)
+PHOTO = Original(Format.JPEG, (300, 200))
+LOGO = Original(Format.PNG, (300, 200))
+FILM = Original(Format.GIF, (300, 200), 5)
 NOTHING = "effort:normal"
 OTHERS = ("flip", "mirror", "rotate:90", "rotate:180", "rotate:270", "brightness:0", "contrast:0", "corners:0")
 

@@ -18,7 +18,14 @@ from common.domain.cloudinary import Cloud
 from common.domain.processing import parse
 from common.domain.size_limits import check_size
 from common.domain.steps import Text
-from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing, SignatureNeeded, UnsupportedOptions
+from common.errors import (
+    ImageNotFound,
+    InvalidLink,
+    InvalidParameter,
+    InvalidProcessing,
+    SignatureNeeded,
+    UnsupportedOptions,
+)
 from common.formats import Format
 from tests.support.previews import ask
 from tests.support.rendering import LIMITS
@@ -76,13 +83,21 @@ def steps(path, original=PHOTO, **fields):
             "été 2026/né (1)!~'+,&?#",
             "1",
         ),
-        ("image/upload/s--0KgCME0o--/v1/%C3%A9t%C3%A9%202026/n%C3%A9%20(1)!~'%2B%2C%26%3F%23.jpg", "été 2026/né (1)!~'+,&?#", "1"),
+        (
+            "image/upload/s--0KgCME0o--/v1/%C3%A9t%C3%A9%202026/n%C3%A9%20(1)!~'%2B%2C%26%3F%23.jpg",
+            "été 2026/né (1)!~'+,&?#",
+            "1",
+        ),
         ("iu/s--1GTxIuXj--/c_scale,w_9/v1/a/b.jpg", "a/b", "1"),
         ("s--1GTxIuXj--/c_scale,w_9/v1/a/b.jpg", "a/b", "1"),
         ("images/s--6ayMNdN3--/v1/a/b/red-shoes.webp", "a/b", "1"),
         ("image/upload/s--VpjgxBJe--/v1/w_100/a", "w_100/a", "1"),
         ("image/upload/s--CK2p0T8C--/sample.jpg.jpg", "sample.jpg", ""),
-        ("image/upload/s--qml1tuV2--/l_text:Open%20Sans_20_bold:H%C3%A9llo%252C%2050%25%20a%252Fb%3F/sample", "sample", ""),
+        (
+            "image/upload/s--qml1tuV2--/l_text:Open%20Sans_20_bold:H%C3%A9llo%252C%2050%25%20a%252Fb%3F/sample",
+            "sample",
+            "",
+        ),
         ("image/fetch/s--LKiSDMsP--/c_scale,f_png,w_9/https://example.com/media/a%2520b.jpg%3Fv%3D2", "a b.jpg", "v=2"),
     ],
 )
@@ -99,7 +114,10 @@ def test_signed_urls_of_the_sdks(path, public_id, version):
     [
         # Ruby decodes until nothing changes.
         ("l_text:Arial_9:Hi, you,o_50/a b.jpg", "l_text:Arial_9:Hi%252C%20you,o_50/a%20b.jpg"),
-        ("co_red,l_text:Arial_9:1,000 at 50% off,/a b.jpg", "co_red,l_text:Arial_9:1%252C000%20at%2050%25%20off%252C/a%20b.jpg"),
+        (
+            "co_red,l_text:Arial_9:1,000 at 50% off,/a b.jpg",
+            "co_red,l_text:Arial_9:1%252C000%20at%2050%25%20off%252C/a%20b.jpg",
+        ),
         # Go encodes the public id after it has signed.
         ("l_text:Arial_9:Hi%252F%20you/a b.jpg", "l_text:Arial_9:Hi%252F%20you/a%20b.jpg"),
     ],
@@ -148,7 +166,24 @@ def test_public_id(path, public_id):
 
 def test_delivery_path_leads_back_to_any_public_id():
     rng = random.Random(1)
-    pieces = ["w_100", "v12", "a.jpg", ".pdf", "s--AAAAAAAA--", " ", "é", "%2F", "%", "?", "#", "+", ",", ":", "a/b", "https:"]
+    pieces = [
+        "w_100",
+        "v12",
+        "a.jpg",
+        ".pdf",
+        "s--AAAAAAAA--",
+        " ",
+        "é",
+        "%2F",
+        "%",
+        "?",
+        "#",
+        "+",
+        ",",
+        ":",
+        "a/b",
+        "https:",
+    ]
     for _ in range(300):
         public_id = "/".join("".join(rng.choices(pieces, k=rng.randint(1, 2))) for _ in range(rng.randint(1, 3)))
         is_signed = rng.random() < 0.5
@@ -209,20 +244,35 @@ def test_steps(transformation, expected):
 
 
 def test_text():
-    path = signed("l_text:Open%20Sans_40_bold_center:A%252C%20b%252Fc,co_red,w_500,c_fit/o_50/fl_layer_apply,g_south,y_30/a")
-    expected = ['"A, b/c"', "size=40", "color=ff000080", "at=bottom", "pad=30", "width=500", "align=center", "weight=bold"]
+    path = signed(
+        "l_text:Open%20Sans_40_bold_center:A%252C%20b%252Fc,co_red,w_500,c_fit/o_50/fl_layer_apply,g_south,y_30/a"
+    )
+    expected = [
+        '"A, b/c"',
+        "size=40",
+        "color=ff000080",
+        "at=bottom",
+        "pad=30",
+        "width=500",
+        "align=center",
+        "weight=bold",
+    ]
 
     assert parse(steps(path)) == parse(f'text:{":".join(expected)}:font="Open Sans"')
 
 
 def test_output():
-    svg, pdf = Original(Format.SVG, (200, 100)), Original(Format.PDF, (600, 800))
+    svg = Original(Format.SVG, (200, 100))
+    pdf = Original(Format.PDF, (600, 800))
 
     assert [steps(f"a.{ending}") for ending in ("png", "heic")] == ["format:png", ""]
     assert [steps(name, svg) for name in ("a.svg", "w_50/a", "a.jpg")] == ["format:svg", "format:svg", "format:jpeg"]
     assert steps("pg_3/a.jpg", pdf) == "page:3|format:jpeg"
     assert read("f_auto/a.jpg").options.auto_formats == {Format.AVIF, Format.WEBP}
-    assert (read("fl_attachment:cat/a").options.filename, read("fl_attachment/a").options.is_attachment) == ("cat", True)
+    assert (read("fl_attachment:cat/a").options.filename, read("fl_attachment/a").options.is_attachment) == (
+        "cat",
+        True,
+    )
     assert [read(path).options.as_stored for path in ("a_ignore/a", signed("a_ignore/a"))] == [False, True]
 
 
@@ -236,7 +286,11 @@ def test_output():
         ("w_iw_div_2/a", InvalidParameter, "expressions aren't supported"),
         ("a_45/a", InvalidParameter, "right angle"),
         ("t_other/a", InvalidParameter, "add it to PRESETS"),
-        ("bo_1px_solid_red,w_9/e_shadow/o_50/u_b/if_w_gt_9/$x_1/a", UnsupportedOptions, r"bo, e_shadow, o, u, if, \$x:"),
+        (
+            "bo_1px_solid_red,w_9/e_shadow/o_50/u_b/if_w_gt_9/$x_1/a",
+            UnsupportedOptions,
+            r"bo, e_shadow, o, u, if, \$x:",
+        ),
         ("l_fetch:aHR0cA/a", UnsupportedOptions, "l_fetch"),
         ("c_crop,g_face/a", UnsupportedOptions, "without a size"),
         ("e_trim/c_crop,w_9,h_9/a", UnsupportedOptions, "e_trim before"),
@@ -298,7 +352,9 @@ def test_default_watermark_cannot_be_dodged():
     assert steps("c_pad,w_600,h_600/a", defaults=MARKED) == f"resize:600|{mark}|pad:600x600"
     assert steps(signed("w_600/https://example.com/marked/a.jpg", "fetch")) == f"resize:600|{mark}"
     for crop, bottom in ("c_crop,w_600,h_580", 90), ("c_fill,w_600,h_300,g_north", 5):
-        assert steps(f"c_pad,w_600,h_600/{crop}/a", defaults=MARKED).split("|")[-1].startswith(f"mark:end+5:end+{bottom}:")
+        assert (
+            steps(f"c_pad,w_600,h_600/{crop}/a", defaults=MARKED).split("|")[-1].startswith(f"mark:end+5:end+{bottom}:")
+        )
 
 
 @pytest.mark.parametrize("public", [True, False])
@@ -365,13 +421,18 @@ def test_any_url_is_refused_or_gives_steps_that_workers_can_parse():
         "t": ["large"],
         "o": ["0", "100"],
     }
-    odd, served = ["", "%FF", "%00", "1e-99", "-1", ":", "nan", "1:0", "9" * 40], 0
+    odd = ["", "%FF", "%00", "1e-99", "-1", ":", "nan", "1:0", "9" * 40]
+    served = 0
     for _ in range(1500):
         chain = [
-            ",".join(f"{name}_{rng.choice(odd if rng.random() < 0.03 else values[name])}" for name in rng.sample([*values], count))
+            ",".join(
+                f"{name}_{rng.choice(odd if rng.random() < 0.03 else values[name])}"
+                for name in rng.sample([*values], count)
+            )
             for count in rng.choices(range(1, 5), k=rng.randint(1, 4))
         ]
-        rest, is_signed = "/".join([*chain, "a"]), rng.random() < 0.5
+        rest = "/".join([*chain, "a"])
+        is_signed = rng.random() < 0.5
         original = Original(rng.choice([Format.JPEG, Format.SVG]), rng.choice([(1200, 800), (1, 1), (3, 2000)]))
         try:
             request = read(signed(rest) if is_signed else rest, unsigned=("text", "trim", "rotate", "flip", "corners"))

@@ -1,4 +1,7 @@
-"""What the dialects make of `recolor`, `quality:lossless` and `gamut:p3`. Cloudinary's are in test_cloudinary_urls.py."""
+"""What the dialects make of `recolor`, `quality:lossless` and `gamut:p3`.
+
+Cloudinary's are in test_cloudinary_urls.py.
+"""
 
 from urllib.parse import urlencode
 
@@ -59,7 +62,10 @@ def test_recolor_is_ignored_without_a_signature_unless_named(url, expected):
     ("url", "ignored"),
     [
         ("/s/p/a.png?sepia=0&hue=360&gam=0&invert=false&monochrome=0f00&duotone=red,blue&duotone-alpha=0", ()),
-        ("/s/p/a.png?sepia=much&hue=red&invert=2&duotone=red&mono=nil", ("sepia", "hue", "invert", "duotone", "monochrome")),
+        (
+            "/s/p/a.png?sepia=much&hue=red&invert=2&duotone=red&mono=nil",
+            ("sepia", "hue", "invert", "duotone", "monochrome"),
+        ),
         (by_imgproxy("mc:1/mc:0/dt:0:f00:00f/scp:1"), ()),
         (by_imgproxy("mc:much/dt:1:red:blue"), ("monochrome", "duotone")),
     ],
@@ -69,7 +75,8 @@ def test_neutral_or_unreadable_value_gets_the_plain_picture(url, ignored):
 
 
 def test_signature_or_defaults_need_no_permission():
-    query, expected = "sepia=5&lossless=1&cs=origin&fm=webp", "recolor:sepia:5|gamut:p3|format:webp|quality:lossless"
+    query = "sepia=5&lossless=1&cs=origin&fm=webp"
+    expected = "recolor:sepia:5|gamut:p3|format:webp|quality:lossless"
 
     assert steps(signed("/a.png", query)) == steps("/s/p/a.png", defaults=query) == expected
     assert steps("/s/p/a.png?cs=srgb", defaults="cs=origin") == NOTHING
@@ -112,7 +119,9 @@ def test_preset_keeps_its_gamut_and_lossless_unless_overridden(query, quality):
     assert options.processing(PNG) == parse(f"gamut:p3|format:webp|quality:{quality}")
 
 
-@pytest.mark.parametrize("url", ["/s/p/a.png?cs=origin", by_imgproxy("scp:0"), by_imgproxy("strip_color_profile:false")])
+@pytest.mark.parametrize(
+    "url", ["/s/p/a.png?cs=origin", by_imgproxy("scp:0"), by_imgproxy("strip_color_profile:false")]
+)
 def test_gamut_needs_no_signature(url):
     assert (steps(url), parsed(url).options.ignored) == ("gamut:p3", ())
 

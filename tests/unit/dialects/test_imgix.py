@@ -36,8 +36,14 @@ def steps(query, original=PICTURE):
     [
         ("", NOTHING),
         ("ixlib=js-3.8.0&utm_source=a&v=2&market=us&id64=%25&&=&dpr=2", NOTHING),
-        ("w=0&h=&blur=0&rot=0&sharp=0&bri=0&con=-0&sat=0&px=1&corner-radius=0&bg=0fff&mark=&face-blur=0&frame=0", NOTHING),
-        ("w=undefined&h=NaN&q=auto&dpr=null&fm=auto&fit=default&crop=true&flip=0&rect=0,0,0,0&pad=0&trim=0&max-w=9", NOTHING),
+        (
+            "w=0&h=&blur=0&rot=0&sharp=0&bri=0&con=-0&sat=0&px=1&corner-radius=0&bg=0fff&mark=&face-blur=0&frame=0",
+            NOTHING,
+        ),
+        (
+            "w=undefined&h=NaN&q=auto&dpr=null&fm=auto&fit=default&crop=true&flip=0&rect=0,0,0,0&pad=0&trim=0&max-w=9",
+            NOTHING,
+        ),
         ("w=50&h=50&fit=fit&crop=1&w=undefined", "resize:50"),
         ("w=50&h=50&fit=crop&crop=face", "resize:50x50:fill:auto"),
         ("h=100&fit=crop&max-w=200", "resize:150"),
@@ -94,7 +100,10 @@ def steps(query, original=PICTURE):
         ("rot=90&w=150", "resize:100x150:fill|rotate:270"),
         ("rot=270&rot-type=pivot&w=100", "resize:150|rotate:90"),
         ("rot=-90&rot-type=pivot&w=90&h=90&fit=fill", "resize:90|rotate:90|pad:90x90"),
-        ("px=8&blur=20&sharp=30&sat=5&con=-10&bri=20", "brightness:20|contrast:-10|saturation:5|sharpen:1.5|blur:4|pixelate:8"),
+        (
+            "px=8&blur=20&sharp=30&sat=5&con=-10&bri=20",
+            "brightness:20|contrast:-10|saturation:5|sharpen:1.5|blur:4|pixelate:8",
+        ),
         ("sat=-100&blur=2000", "grayscale|blur:100"),
         ("mask=corners&mask-bg=red", "corners:40|background:ff0000"),
         ("w=100&dpr=2&mask=corners&corner-radius=5,10,0,999", "resize:200|corners:10:20:0:66"),
@@ -114,7 +123,8 @@ def test_parameters_become_steps(query, expected):
 
 
 @pytest.mark.parametrize(
-    ("query", "position"), [("", ":0.4x0.5"), ("crop=center", ""), ("crop=right", ":right"), ("rect=0,0,200,50", ":0.6x0.5")]
+    ("query", "position"),
+    [("", ":0.4x0.5"), ("crop=center", ""), ("crop=right", ":right"), ("rect=0,0,200,50", ":0.6x0.5")],
 )
 def test_crop_without_a_position_keeps_the_focus(query, position):
     original = Original(Format.PNG, (300, 200), focus=(Decimal("0.4"), Decimal("0.9")))
@@ -124,7 +134,12 @@ def test_crop_without_a_position_keeps_the_focus(query, position):
 
 @pytest.mark.parametrize(
     ("query", "picks"),
-    [("auto=format", True), ("auto=format&auto=compress", True), ("steps=format:auto", True), ("auto=format&fm=png", False)],
+    [
+        ("auto=format", True),
+        ("auto=format&auto=compress", True),
+        ("steps=format:auto", True),
+        ("auto=format&fm=png", False),
+    ],
 )
 def test_format_is_picked_unless_one_is_named(query, picks):
     assert wanted(query).auto_formats == ({Format.AVIF, Format.WEBP} if picks else set())
@@ -133,13 +148,27 @@ def test_format_is_picked_unless_one_is_named(query, picks):
 def test_download_and_expiry():
     asked = wanted("dl=caf%C3%A9+1.jpg&expires=1893456000")
 
-    assert (asked.filename, asked.is_attachment, asked.expires_at) == ("café 1.jpg", True, datetime(2030, 1, 1, tzinfo=UTC))
+    assert (asked.filename, asked.is_attachment, asked.expires_at) == (
+        "café 1.jpg",
+        True,
+        datetime(2030, 1, 1, tzinfo=UTC),
+    )
     assert (wanted("dl").filename, wanted("dl").is_attachment, wanted("w=9").is_attachment) == (None, True, False)
 
 
 def test_only_output_may_come_with_a_preset():
     assert wanted("preset=thumb&fm=png&q=9&auto=format&dl=a&ixlib=js&blur=0&fit=max").rights.is_preset
-    for more in ("w=9", "rect=0,0,9,9", "rot=180", "flip=h", "blur=1", "bg=red", "frame=1", "corner-radius=2", "steps=flip"):
+    for more in (
+        "w=9",
+        "rect=0,0,9,9",
+        "rot=180",
+        "flip=h",
+        "blur=1",
+        "bg=red",
+        "frame=1",
+        "corner-radius=2",
+        "steps=flip",
+    ):
         assert not wanted(f"preset=thumb&{more}").rights.is_preset, more
     assert not wanted("q=9").rights.is_preset
     assert (wanted("steps=resize:9").rights.signed_only, wanted("w=9").rights.signed_only) == (("steps",), ())
@@ -147,7 +176,9 @@ def test_only_output_may_come_with_a_preset():
 
 def test_all_that_would_draw_or_hide_is_refused():
     with pytest.raises(UnsupportedOptions) as refused:
-        wanted("w=9&MARK-TILE64=Z3JpZA&blend=0&t%78tshad=9&bm=a&blend-color=f00&mask=ellipse&lp-blur=9&border=1,red&fm=mp4&frame=2")
+        wanted(
+            "w=9&MARK-TILE64=Z3JpZA&blend=0&t%78tshad=9&bm=a&blend-color=f00&mask=ellipse&lp-blur=9&border=1,red&fm=mp4&frame=2"
+        )
 
     assert ", ".join(refused.value.names) == (
         "mark-tile, blend, txtshad, bm, blend-color, mask, lp-blur, border, fm=mp4, frame other than 1"
@@ -185,9 +216,24 @@ def test_lengths_and_counts_are_bounded():
 def test_any_query_is_refused_or_gives_steps_that_a_worker_reads():
     names = "w h w h dpr ar fit crop fp-x fp-z rect rot bg blur sharp bri sat px corner-radius q fm dl expires steps w64".split()  # noqa: SIM905 (shorter)
     numbers = ("0", "1", "2", "90", ".5", "0.0000001", "1e-99", "333.3", "99999", "999999999999")
-    others = ("", "-1", "nan", "1e999", "%ff", "%00", "\udc80", "1:9999", "9,9,9,9", "0.9,0.9,0.001,full", "focalpoint", "=", ",")
+    others = (
+        "",
+        "-1",
+        "nan",
+        "1e999",
+        "%ff",
+        "%00",
+        "\udc80",
+        "1:9999",
+        "9,9,9,9",
+        "0.9,0.9,0.001,full",
+        "focalpoint",
+        "=",
+        ",",
+    )
     bases = ("", "preset=thumb", "rot-type=pivot&rot=90", "rot=270", "crop=focalpoint&fp-z=99", "mask=corners")
-    random, accepted = Random(5), 0
+    random = Random(5)
+    accepted = 0
     for _ in range(3000):
         pairs = [f"{name}={random.choice(numbers * 3 + others)}" for name in random.sample(names, random.randint(1, 3))]
         fit = random.choice(("clip", "max", "crop", "min", "scale", "fill", "fillmax"))
@@ -197,7 +243,8 @@ def test_any_query_is_refused_or_gives_steps_that_a_worker_reads():
             asked = wanted(query).processing(original)
         except InvalidParameter:
             continue
-        accepted, spelt = accepted + 1, canonical(asked, original)
+        accepted = accepted + 1
+        spelt = canonical(asked, original)
         if max(final_size(spelt, original.size)) <= 16_384:
             assert parse(spelt.canonical) == spelt, query
         if {step.name for step in asked.steps} <= {"resize", "crop", "pad"}:
@@ -207,7 +254,8 @@ def test_any_query_is_refused_or_gives_steps_that_a_worker_reads():
 
 
 def test_signature_is_that_of_imgix():
-    signature, signed = "c7b86f666a832434dd38577e38cf86d1", "/users/1.png?w=400&h=300"
+    signature = "c7b86f666a832434dd38577e38cf86d1"
+    signed = "/users/1.png?w=400&h=300"
 
     assert imgix.is_signed("FOO123bar", signature, signed)
     assert not imgix.is_signed("FOO123bar", signature, signed + "0")

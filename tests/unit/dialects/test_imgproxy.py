@@ -23,7 +23,8 @@ DATA = Path(__file__).parents[2] / "data/dialects"
 WIDE = Original(Format.PNG, (300, 200))
 PLAIN = Config()
 KEYED = Config(keys=((b"old", b"pepper"), (b"key", b"salt")))
-SIGNATURE, VECTOR = "yNZ_4mMWV9m-ZTsZehnTUuRQCfFL93D5m_ZURuhVRRA", "/rs:fit:100/aHR0cDovLzEyNy4wLjAuMTo0MTIwMC93aWRlLmpwZw"
+SIGNATURE = "yNZ_4mMWV9m-ZTsZehnTUuRQCfFL93D5m_ZURuhVRRA"
+VECTOR = "/rs:fit:100/aHR0cDovLzEyNy4wLjAuMTo0MTIwMC93aWRlLmpwZw"
 PRESETS = Config(
     presets=("default=q:70", "thumb=rs:fill:50:50/bl:2", "# a comment", "", " loop = pr:thumb:loop/f:jpg", "mark=wm:1")
 )
@@ -76,7 +77,8 @@ def test_short_signatures():
 
 
 def test_a_path_that_a_proxy_has_changed_keeps_its_signature_and_meaning():
-    signed, sent = "/w:100/plain/https://example.com/a.png", "/w%3A100/plain/https:/example.com/a.png"
+    signed = "/w:100/plain/https://example.com/a.png"
+    sent = "/w%3A100/plain/https:/example.com/a.png"
     signature = base64.urlsafe_b64encode(hmac.digest(b"key", b"salt" + signed.encode(), "sha256")).decode().rstrip("=")
 
     assert is_signed(KEYED, signature, sent)
@@ -88,7 +90,12 @@ def test_a_path_that_a_proxy_has_changed_keeps_its_signature_and_meaning():
     ("path", "base_url", "address", "kind"),
     [
         (VECTOR, "", "http://127.0.0.1:41200/wide.jpg", None),
-        ("/f:png/aHR0cDovLzEy/Ny4wLjAuMTo0MTIw/MC93aWRlLmpwZw==.webp", "", "http://127.0.0.1:41200/wide.jpg", Format.WEBP),
+        (
+            "/f:png/aHR0cDovLzEy/Ny4wLjAuMTo0MTIw/MC93aWRlLmpwZw==.webp",
+            "",
+            "http://127.0.0.1:41200/wide.jpg",
+            Format.WEBP,
+        ),
         ("/plain/http://a:81/b.png@jpg", "", "http://a:81/b.png", Format.JPEG),
         ("/plain/http%3A%2F%2Fa%2Fb%402x.png%3Fv=1@", "", "http://a/b@2x.png?v=1", None),
         ("/plain/http://a/K%C3%B6ln%201+2%2520.png", "", "http://a/K%C3%B6ln%201+2%20.png", None),
@@ -181,7 +188,8 @@ def test_presets_apply_in_order_after_the_default():
 
 
 def test_only_a_pure_preset_escapes_the_bounds_of_unsigned_urls():
-    pure, changed = wanted("pr:thumb/cb:1/f:webp", PRESETS), wanted("pr:thumb/dpr:2/rot:90", PRESETS)
+    pure = wanted("pr:thumb/cb:1/f:webp", PRESETS)
+    changed = wanted("pr:thumb/dpr:2/rot:90", PRESETS)
 
     assert (pure.rights.is_preset, pure.rights.signed_only) == (True, ())
     assert (changed.rights.is_preset, changed.rights.signed_only) == (False, ("rotate", "blur"))
@@ -202,7 +210,11 @@ def test_presets_cannot_multiply_without_end():
 def test_expiry_and_download():
     asked = wanted("exp:1700000000/fn:K%C3%B6ln%0A/att:1")
 
-    assert (asked.expires_at, asked.filename, asked.is_attachment) == (datetime.fromtimestamp(1700000000, UTC), "Köln", True)
+    assert (asked.expires_at, asked.filename, asked.is_attachment) == (
+        datetime.fromtimestamp(1700000000, UTC),
+        "Köln",
+        True,
+    )
     assert wanted("fn:S8O2bG4:1").filename == "Köln"
     assert wanted("exp:0").expires_at is None
     assert wanted(f"exp:{2**62}").expires_at.year == 9999
@@ -256,7 +268,8 @@ def test_colours_and_trims_become_steps(options, expected):
     ],
 )
 def test_all_arguments_of_trim_count(tmp_path, options, border, size):
-    picture, file = Image.new("RGBA", (100, 60), border), BytesIO()
+    picture = Image.new("RGBA", (100, 60), border)
+    file = BytesIO()
     picture.paste("red", (10, 25, 60, 55))
     picture.save(file, "PNG")
     assert image(tmp_path, file.getvalue(), steps(options, Original(Format.PNG, picture.size))).size == size
@@ -279,7 +292,10 @@ def test_all_arguments_of_trim_count(tmp_path, options, border, size):
         ("/q:101/plain/a", "quality"),
         ("/pr:nothing/plain/a", "preset"),
         ("/plain/a@exe", "format"),
-        *((path, "address") for path in ("", "/w:1", "/w:1/plain/", "/w:1/a", "/ab$d", "/plain/a@2x.png", "/plain/a@b@png")),
+        *(
+            (path, "address")
+            for path in ("", "/w:1", "/w:1/plain/", "/w:1/a", "/ab$d", "/plain/a@2x.png", "/plain/a@b@png")
+        ),
         ("/w:1" * 201 + "/plain/a", "options"),
         ("/plain/" + "a" * 9000, "path"),
     ],
@@ -295,7 +311,23 @@ def test_a_refusal_names_what_is_wrong(path, field):
 def test_any_path_gives_steps_that_fit_or_a_clear_refusal():
     chance = random.Random(1)
     numbers = ("0", "1", "1", "2", "7", "90", "270", "5000", "0.5", "0.000001", "999999999", "9" * 18, "-3", "")
-    words = ("fill", "fill-down", "force", "auto", "sm", "fp", "soea", "png", "fff", "loop", "1e308", "é\ud800", "%", "\0", "|")
+    words = (
+        "fill",
+        "fill-down",
+        "force",
+        "auto",
+        "sm",
+        "fp",
+        "soea",
+        "png",
+        "fff",
+        "loop",
+        "1e308",
+        "é\ud800",
+        "%",
+        "\0",
+        "|",
+    )
     starts = [
         *option_names.SUPPORTED,
         *("rs:fill", "rs:fill-down", "rs:force", "rs:auto", "g:fp", "g:soea", "ex:1:no") * 5,
@@ -309,7 +341,9 @@ def test_any_path_gives_steps_that_fit_or_a_clear_refusal():
             for _ in range(chance.randint(1, 4))
         )
         path = f"/{'/'.join(options)}/{chance.choice(('plain/a', 'YQ') * 50 + words)}"
-        original = Original(chance.choice([*Format]), tuple(chance.choices((1, 2, 33, 300, 9000), k=2)), chance.choice((1, 3)))
+        original = Original(
+            chance.choice([*Format]), tuple(chance.choices((1, 2, 33, 300, 9000), k=2)), chance.choice((1, 3))
+        )
         assert not is_signed(KEYED, SIGNATURE, path)
         try:
             found = parse(path, PRESETS).processing(original)
@@ -345,7 +379,10 @@ def test_presets_alone_need_no_setting_if_they_have_one_meaning():
     assert steps("thumb:soft", WIDE, config) == "resize:50|blur:2"
     assert steps("blur", WIDE, config) == "blur:9"
     assert steps("blur:3", WIDE, config) == "blur:3"
-    assert (wanted("thumb", config).rights.is_preset, wanted("thumb", config).rights.passes_presets_only) == (True, True)
+    assert (wanted("thumb", config).rights.is_preset, wanted("thumb", config).rights.passes_presets_only) == (
+        True,
+        True,
+    )
     assert {parse(path, config).address for path in ("/thumb/YS5wbmc.jpg", "/YS5w/bmc", "/plain/a.png")} == {"a.png"}
 
 

@@ -1,4 +1,7 @@
-"""The options of imgproxy's paid edition. The examples and the encrypted address are those of its documentation."""
+"""The options of imgproxy's paid edition.
+
+The examples and the encrypted address are those of its documentation.
+"""
 
 import hmac
 from base64 import urlsafe_b64encode
@@ -16,7 +19,8 @@ from common.formats import Format
 from tests.support.sources import DAMAGED, NEW, made, shop, shown
 
 WEB = "http://127.0.0.1:9"
-PHOTO, LOGO = Original(Format.JPEG, (2000, 1000)), Original(Format.PNG, (200, 100))
+PHOTO = Original(Format.JPEG, (2000, 1000))
+LOGO = Original(Format.PNG, (200, 100))
 KEYS = {"imgproxy_key": "6b6579", "imgproxy_salt": "73616c74"}
 ENCRYPTION = {"imgproxy_source_url_encryption_key": "1eb5b0e971ad7f45324c1bb15c947cb207c43152fa5c6c7f35c4f36e0c18e0f1"}
 ENCRYPTED = "p5VjorNdhs7mRRw8gA9TWoRlGci3l1kuzqN43UQlRaRIQ0qtBKW3qFABIsx-ZRz_cVc8iVTYbhsNsxNBL1BHaQ"
@@ -34,8 +38,13 @@ def signed(path):
 
 
 def request(options, *, is_signed=True, unsigned=(), presets=(), other=None):
-    sources = {"p": {"origin": f"{WEB}/p/", "public": True, "unsigned": unsigned}, "o": {"origin": f"{WEB}/o/", **(other or {})}}
-    parser = load(sources=sources, imgproxy_presets=[*presets], imgproxy_watermark_url=f"{WEB}/p/logo.png", **KEYS).url_parser
+    sources = {
+        "p": {"origin": f"{WEB}/p/", "public": True, "unsigned": unsigned},
+        "o": {"origin": f"{WEB}/o/", **(other or {})},
+    }
+    parser = load(
+        sources=sources, imgproxy_presets=[*presets], imgproxy_watermark_url=f"{WEB}/p/logo.png", **KEYS
+    ).url_parser
     path = f"/{options}/plain/{WEB}/p/a.jpg"
     return parser.parse(signed(path) if is_signed else f"/imgproxy/unsafe{path}", "")
 
@@ -45,7 +54,9 @@ def steps(options, original=PHOTO, **how):
     facts = {"owner": "o", "filename": "", "content_type": Format.PNG, "size_bytes": 1, "sha256": "", "request_id": ""}
     marks = tuple(Upload(id=UUID(int=at), width=9, height=9, **facts) for at in range(len(parsed.mark_paths)))
     return (
-        parsed.processing(original, marks).canonical.replace("00000000-0000-0000-0000-00000000000", "").removesuffix("|quality:80")
+        parsed.processing(original, marks)
+        .canonical.replace("00000000-0000-0000-0000-00000000000", "")
+        .removesuffix("|quality:80")
     )
 
 
@@ -67,7 +78,10 @@ def steps(options, original=PHOTO, **how):
             f"rs:fit:500:500/wm:0.5:nowe/wmu:{coded(f'{WEB}/p/1.png')}/wms:40:0/-/bl:2/wm:0.7:soea",
             "resize:500|watermark:0:at:start+0:start+0:40:0:0.5|blur:2|watermark:1:at:end+0:end+0:0:0:0.7",
         ),
-        (f"wm:0.5:soea:10:10/wmt:{coded('A & B')}", f"text:~{coded('A & B')}:size=16:color=00000080:at=bottom-right:pad=10"),
+        (
+            f"wm:0.5:soea:10:10/wmt:{coded('A & B')}",
+            f"text:~{coded('A & B')}:size=16:color=00000080:at=bottom-right:pad=10",
+        ),
     ],
 )
 def test_options_become_steps(options, expected):
@@ -86,7 +100,9 @@ def test_a_presets_pipelines_merge_with_the_urls():
 
 @pytest.mark.parametrize(("given", "whole"), [("s3://b/m.png", "s3://b/m.png"), ("m.png", f"{WEB}/m.png")])
 def test_only_a_relative_watermark_or_fallback_gets_the_base(given, whole):
-    options = imgproxy.parse(f"/wm:1/wmu:{coded(given)}/fiu:{coded(given)}/plain/a.jpg", imgproxy.Config(base_url=f"{WEB}/"))
+    options = imgproxy.parse(
+        f"/wm:1/wmu:{coded(given)}/fiu:{coded(given)}/plain/a.jpg", imgproxy.Config(base_url=f"{WEB}/")
+    )
 
     assert options.marks[0].address == options.fallback == whole
 
@@ -105,13 +121,19 @@ def test_offsets_move_a_centred_text(place, end):
     assert steps(f"w:500/wm:1:{place}/wmt:{coded('Hi')}").endswith(f":at={end}:align=center")
 
 
-@pytest.mark.parametrize(("kind", "expected"), [(Format.PDF, "3 None"), (Format.MP4, "None 2.3"), (Format.PNG, "None None")])
+@pytest.mark.parametrize(
+    ("kind", "expected"), [(Format.PDF, "3 None"), (Format.MP4, "None 2.3"), (Format.PNG, "None None")]
+)
 def test_info_describes_the_named_page_or_frame(kind, expected):
     parser = load(sources={"p": {"origin": WEB, "public": True, "defaults": "face-blur=50"}}).url_parser
     parsed = parser.parse(f"/imgproxy/info/_/pg:2/vts:2.34/plain/{WEB}/a", "")
     found = parsed.processing(Original(kind, (90, 90)))
 
-    assert (f"{found.page} {found.second and float(found.second)}", found.hides_faces, parsed.options.page) == (expected, True, 3)
+    assert (f"{found.page} {found.second and float(found.second)}", found.hides_faces, parsed.options.page) == (
+        expected,
+        True,
+        3,
+    )
 
 
 def test_output_options():
@@ -126,7 +148,15 @@ def test_output_options():
 
 
 @pytest.mark.parametrize(
-    "options", [f"wm:1/wmt:{coded('<b>Hi</b>')}", f"wm:1:re/wmt:{coded('Hi')}", "g:obj:cat", "t:5/-/c:9:9", "st:a/-/st:0", "col:2"]
+    "options",
+    [
+        f"wm:1/wmt:{coded('<b>Hi</b>')}",
+        f"wm:1:re/wmt:{coded('Hi')}",
+        "g:obj:cat",
+        "t:5/-/c:9:9",
+        "st:a/-/st:0",
+        "col:2",
+    ],
 )
 def test_what_cannot_be_done_is_refused(options):
     with pytest.raises(InvalidParameter):
@@ -198,6 +228,10 @@ async def test_an_encrypted_address_needs_a_signature_and_is_never_shown():
         assert "curiosity" not in str([(each.text, each.headers) for each in responses])
         parser = world.app.state.gateway.settings.url_parser
         assert file_at(parser, signed(path), "http://gateway").path == "curiosity.jpg"
-        for forged in (f"/imgproxy/unsafe{path}", signed(path).replace("30:30", "31:31"), f"/imgproxy/info/_/enc/{ENCRYPTED}"):
+        for forged in (
+            f"/imgproxy/unsafe{path}",
+            signed(path).replace("30:30", "31:31"),
+            f"/imgproxy/info/_/enc/{ENCRYPTED}",
+        ):
             with pytest.raises(InvalidLink):
                 file_at(parser, forged, "http://gateway")

@@ -29,18 +29,30 @@ ADDRESS = "http://localhost/a.png"
 @pytest.mark.parametrize(
     ("url", "size"),
     [
-        *((f"/s/p/a.png?{query}", (360, 18_000)) for query in ("w=360", "h=18000", "w=180&dpr=2", "h=0.9", "w=360&trim=auto")),
+        *(
+            (f"/s/p/a.png?{query}", (360, 18_000))
+            for query in ("w=360", "h=18000", "w=180&dpr=2", "h=0.9", "w=360&trim=auto")
+        ),
         ("/s/p/a.png?w=399", (399, 19_950)),
         ("/s/p/a.png?w=800&fit=max&flip=h", (400, 20_000)),
         ("/s/p/a.png?w=200&h=18000&fit=crop", (200, 18_000)),
         ("/s/p/a.png?w=200&h=18000&fit=scale", (200, 18_000)),
         ("/s/p/a.png?rect=0,100,400,17000", (400, 17_000)),
         ("/s/p/a.png?h=360&rot=90&rot-type=pivot", (18_000, 360)),
-        *((f"/imgproxy/_/{each}/plain/{ADDRESS}", (360, 18_000)) for each in ("w:360", "h:18000", "w:180/dpr:2", "t:9/h:18000")),
+        *(
+            (f"/imgproxy/_/{each}/plain/{ADDRESS}", (360, 18_000))
+            for each in ("w:360", "h:18000", "w:180/dpr:2", "t:9/h:18000")
+        ),
         (f"/imgproxy/_/c:400:17000/plain/{ADDRESS}", (400, 17_000)),
-        *((f"/thumbor/unsafe/{each}/{ADDRESS}", (360, 18_000)) for each in ("360x0", "0x18000", "360x18000", "fit-in/360x0")),
+        *(
+            (f"/thumbor/unsafe/{each}/{ADDRESS}", (360, 18_000))
+            for each in ("360x0", "0x18000", "360x18000", "fit-in/360x0")
+        ),
         (f"/thumbor/unsafe/0x0:400x17000/{ADDRESS}", (400, 17_000)),
-        *((f"{CLOUDINARY}demo/image/upload/{each}/a.png", (360, 18_000)) for each in ("w_360", "h_18000", "w_180,dpr_2.0")),
+        *(
+            (f"{CLOUDINARY}demo/image/upload/{each}/a.png", (360, 18_000))
+            for each in ("w_360", "h_18000", "w_180,dpr_2.0")
+        ),
         (f"{CLOUDINARY}demo/image/upload/c_crop,w_400,h_3000,x_0,y_17000/a.png", (400, 3000)),
     ],
 )
@@ -53,7 +65,11 @@ def test_every_dialect_gives_steps_that_a_worker_takes(url, size, is_signed):
 
 @pytest.mark.parametrize(
     ("steps", "size"),
-    [("resize:800|grayscale", (800, 20_000)), ("resize:1600:down", (1200, 30_000)), ("resize:800|pad:900x21000", (900, 21_000))],
+    [
+        ("resize:800|grayscale", (800, 20_000)),
+        ("resize:1600:down", (1200, 30_000)),
+        ("resize:800|pad:900x21000", (900, 21_000)),
+    ],
 )
 def test_an_upload_gets_its_sizes(steps, size):
     assert check_size(parse(steps), Format.PNG, (1200, 30_000), 1, Limits()) == size
@@ -79,12 +95,16 @@ def test_avif_is_refused_at_a_length_that_browsers_do_not_decode():
 
 
 def test_the_estimate_after_a_trim_counts_the_whole_length():
-    trimmed, plain = (result_bytes(parse(steps), PAGE.kind, PAGE.size, 1) for steps in ("trim|resize:360", "resize:360"))
+    trimmed, plain = (
+        result_bytes(parse(steps), PAGE.kind, PAGE.size, 1) for steps in ("trim|resize:360", "resize:360")
+    )
     assert trimmed >= plain
 
 
 def test_the_worker_takes_what_the_gateway_does():
-    picture, source, target = Image.new("L", (42, 20_002)), io.BytesIO(), io.BytesIO()
+    picture = Image.new("L", (42, 20_002))
+    source = io.BytesIO()
+    target = io.BytesIO()
     picture.paste(255, (1, 1, 41, 20_001))
     picture.save(source, "PNG")
 

@@ -1,4 +1,7 @@
-"""Anybody can send a URL, and the event loop reads it. So the work may only grow in step with its length."""
+"""Anybody can send a URL, and the event loop reads it.
+
+So the work may only grow in step with its length.
+"""
 
 import re
 import time
@@ -14,7 +17,9 @@ from common.errors import ImageProcessorError
 # Far over the limits, so that a linear parser takes some milliseconds and a quadratic one many seconds.
 LENGTH = 50_000
 PARSER = UrlParser(
-    sources={"p": Source(name="p", owner="alice", key_prefix="p/", origin="http://localhost/", public=True, defaults="q=70")},
+    sources={
+        "p": Source(name="p", owner="alice", key_prefix="p/", origin="http://localhost/", public=True, defaults="q=70")
+    },
     presets={},
     presets_only=False,
     link_keys=(b"key",),
@@ -38,10 +43,20 @@ URLS = [
     *(f"/imgproxy/_/{name}:0{{}}!/plain/a.jpg" for name in OPTIONS),
     *(f"/thumbor/unsafe/filters:{name}(1{{}}!)/a.jpg" for name in FILTERS),
     *("/s/p/{}!", "/s/p/a.jpg?mark-{}!=1", "/s/p/a.jpg?s=1&utm_{}!"),
-    *("/s/p/http%3A%2F%2F{}!", "/s/p/http%3A%2F%2Flocalhost%2Fa.jpg%3F{}!", "/s/p/http://localhost/{}!", "/s/p/a.jpg?{}!&s=1&w=1"),
+    *(
+        "/s/p/http%3A%2F%2F{}!",
+        "/s/p/http%3A%2F%2Flocalhost%2Fa.jpg%3F{}!",
+        "/s/p/http://localhost/{}!",
+        "/s/p/a.jpg?{}!&s=1&w=1",
+    ),
     *("/imgproxy/_/{}!", "/imgproxy/_/plain/{}!", "/imgproxy/_/plain/http://{}!", "/imgproxy/signed/plain/{}!"),
     *("/thumbor/unsafe/{}!", "/thumbor/unsafe/trim:{}!", "/thumbor/unsafe/filters:{}!", "/thumbor/signed/{}!"),
-    *("/imgproxy/_/a/{}!", "/imgproxy/_/a:{}!/plain/a", "/imgproxy/_/fit/1{}/1/ce/0/YQ", "/imgproxy/_/fit/1/1/{}!/0/YQ"),
+    *(
+        "/imgproxy/_/a/{}!",
+        "/imgproxy/_/a:{}!/plain/a",
+        "/imgproxy/_/fit/1{}/1/ce/0/YQ",
+        "/imgproxy/_/fit/1/1/{}!/0/YQ",
+    ),
     *("/thumbor/unsafe/filters%3A{}!", "/thumbor/signed/filters%3A{}%29/a", "/thumbor/unsafe/1x1%3A{}!"),
     *("/thumbor/unsafe/trim%3Atop-{}!", "/thumbor/unsafe/filters:rgb({}!)/a"),
 ]
@@ -49,7 +64,10 @@ URLS = [
 
 @pytest.fixture(scope="module")
 def allowed_seconds():
-    """A fortieth of what a quadratic pattern takes on this machine. On a twentieth of the length, it takes a 400th."""
+    """A fortieth of what a quadratic pattern takes on this machine.
+
+    On a twentieth of the length, it takes a 400th.
+    """
     started = time.thread_time()
     re.search(r"\d+x", "0" * (LENGTH // 20))
     return 10 * (time.thread_time() - started)

@@ -31,7 +31,11 @@ def proxied(address):
         ("/s/p/a.png?w=900&blur=10", "blur", "blur:2"),
         ("/s/p/a.png?flip=h", "flip", "mirror"),
         ("/s/p/a.png?w=900&h=900&fit=fill&rot=90&rot-type=pivot", "rotate", "rotate:270|pad:300x300"),
-        ("/imgproxy/_/t:10/rs:fill:900:900:1/plain/http://localhost/p/a.png", "trim", "trim:10|resize:200x200:fill:down"),
+        (
+            "/imgproxy/_/t:10/rs:fill:900:900:1/plain/http://localhost/p/a.png",
+            "trim",
+            "trim:10|resize:200x200:fill:down",
+        ),
         ("/thumbor/unsafe/trim/100x0/localhost/p/a.png", "trim", "trim:0|resize:100:down"),
         ("/thumbor/unsafe/900x0/filters:grayscale()/localhost/p/a.png", "grayscale", "grayscale"),
     ],
@@ -49,7 +53,8 @@ def test_further_step_may_come_once():
 
 @pytest.mark.parametrize("query", ["trim=auto", "pad=10", "max-w=100", "max-h=100"])
 def test_parameter_is_ignored_without_a_signature_unless_named(query):
-    url, name = f"/s/p/a.png?fit=crop&{query}", query.partition("=")[0]
+    url = f"/s/p/a.png?fit=crop&{query}"
+    name = query.partition("=")[0]
 
     assert (steps(url), parsed(url).options.ignored) == (NOTHING, (name,))
     assert steps(url, unsigned={name}) == steps(signed("/a.png", f"fit=crop&{query}")) != NOTHING
@@ -57,10 +62,12 @@ def test_parameter_is_ignored_without_a_signature_unless_named(query):
 
 @pytest.mark.slow
 def test_further_steps_keep_every_canvas_bounded():
-    random, numbers = Random(57), (0, 1, 7, 250, 16000, 99999)
+    random = Random(57)
+    numbers = (0, 1, 7, 250, 16000, 99999)
     for _ in range(600):
         width, height, pad = random.choices(numbers, k=3)
-        fit, turn = random.choice(("clip", "crop", "scale", "fill", "fillmax")), random.choice((0, 90))
+        fit = random.choice(("clip", "crop", "scale", "fill", "fillmax"))
+        turn = random.choice((0, 90))
         url = random.choice(
             (
                 f"/s/p/a.png?w={width}&h={height}&pad={pad}&fit={fit}&rot={turn}&rot-type=pivot&trim={random.choice(('', 'auto'))}",
@@ -88,7 +95,9 @@ def test_defaults_need_no_signature_and_the_url_wins():
         parsed("/s/p/a.png?sharp=90", defaults=defaults)
 
 
-@pytest.mark.parametrize("query", ["mark=", "M=", "mark64=", "mark-alpha=0", "malph=0", "markx=-9999", "mark-w=0.001", "ms=1"])
+@pytest.mark.parametrize(
+    "query", ["mark=", "M=", "mark64=", "mark-alpha=0", "malph=0", "markx=-9999", "mark-w=0.001", "ms=1"]
+)
 def test_only_a_signed_url_changes_a_default_watermark(query):
     def marks(url):
         return [(mark.provisional_step, mark.own_size) for mark in parsed(url, defaults="mark=logo.png").options.marks]
@@ -122,10 +131,18 @@ def test_signature_of_imgix_may_stand_anywhere_and_covers_the_rest():
 
 
 def test_web_proxy_path_must_lie_under_a_source():
-    for path in (proxied("http://localhost/p/a%20b.png"), proxied("http://localhost/p/a b.png"), "/http://localhost/p/a%20b.png"):
+    for path in (
+        proxied("http://localhost/p/a%20b.png"),
+        proxied("http://localhost/p/a b.png"),
+        "/http://localhost/p/a%20b.png",
+    ):
         assert parsed(f"/s/p{path}").path == "a b.png"
     assert parsed(signed(proxied("http://localhost/p/get?id=7"), "w=9")).source_path.query == "id=7"
-    for address in ("http://localhost/other/a.png", "http://localhost/p/../other/a.png", "http://localhost/p/%2e%2e/a.png"):
+    for address in (
+        "http://localhost/other/a.png",
+        "http://localhost/p/../other/a.png",
+        "http://localhost/p/%2e%2e/a.png",
+    ):
         with pytest.raises(ImageNotFound):
             parsed(signed(proxied(address), "w=9"))
 

@@ -1,4 +1,7 @@
-"""The steps that a source's protections lead to. tests/unit/sources/test_protections_hold.py looks at the pixels."""
+"""The steps that a source's protections lead to.
+
+tests/unit/sources/test_protections_hold.py looks at the pixels.
+"""
 
 from dataclasses import replace
 
@@ -14,7 +17,12 @@ from tests.support.watermark_urls import LOGO, PHOTO
 
 WEB = "http://localhost/p/"
 AREA = "redact:100x100+100+100:000000"
-PRESETS = {"padded": "pad:1200x1600", "round": "corners:400", "poster": "second:0|resize:100", "cover": "page:1|resize:100"}
+PRESETS = {
+    "padded": "pad:1200x1600",
+    "round": "corners:400",
+    "poster": "second:0|resize:100",
+    "cover": "page:1|resize:100",
+}
 ADDRESSES = f"/imgproxy/_/plain/{WEB}a.jpg", f"/thumbor/unsafe/{WEB}a.jpg", f"/cloudinary/demo/image/fetch/{WEB}a.jpg"
 
 
@@ -22,11 +30,14 @@ def parser(defaults="", beside=None, **settings):
     sources = (beside or {}) | {"p": {"origin": WEB, "defaults": defaults, "unsigned": ["all"]}}
     sources["c"] = {"cloudinary_url": f"cloudinary://1:{'s' * 20}@demo"}
     sources = {name: {"public": True, "owner": "o"} | each for name, each in sources.items()}
-    return load(sources=sources, presets=PRESETS, imgproxy_presets=["cover=pg:0/w:100", "small=w:100"], **settings).url_parser
+    return load(
+        sources=sources, presets=PRESETS, imgproxy_presets=["cover=pg:0/w:100", "small=w:100"], **settings
+    ).url_parser
 
 
 def steps(defaults, url, original=PHOTO, *, is_signed=False):
-    urls, url = parser(defaults, **KEYS), url if url.startswith("/") else f"/s/p/a.jpg?{url}"
+    urls = parser(defaults, **KEYS)
+    url = url if url.startswith("/") else f"/s/p/a.jpg?{url}"
     url = signed(urls, url) if is_signed else url
     request = urls.parse(*url.partition("?")[::2])
     made = request.processing(original, (LOGO,) * len(request.mark_paths))
@@ -36,7 +47,10 @@ def steps(defaults, url, original=PHOTO, *, is_signed=False):
 @pytest.mark.parametrize("url", ["", "steps=", *ADDRESSES])
 @pytest.mark.parametrize("kind", [Format.JPEG, Format.SVG])
 def test_every_dialect_gets_the_protections_in_steps(url, kind):
-    assert steps(f"steps=redact:faces|{AREA}|watermark:{LOGO.id}", url, replace(PHOTO, kind=kind)) == f"redact:faces|{AREA}|mark"
+    assert (
+        steps(f"steps=redact:faces|{AREA}|watermark:{LOGO.id}", url, replace(PHOTO, kind=kind))
+        == f"redact:faces|{AREA}|mark"
+    )
 
 
 @pytest.mark.parametrize(
@@ -77,8 +91,16 @@ def test_url_is_refused_if_only_the_worker_could_place_a_protection(defaults, qu
         ("", "w=200", "resize:200|mark:at:end+5:end+5:100p:100p:1:down"),
         ("", "trim=auto", "trim:10|mark:at:end+5:end+5:100p:100p:1:down"),
         ("", "rect=0,400,1200,5", "crop:1200x5+0+400|mark:at:end+5:start+0:10:5:1:down"),
-        ("", "preset=padded&rect=0,0,1200,1500", "pad:1200x1600|crop:1200x1500+0+0|mark:at:end+5:end+300:200:100:1:down"),
-        ("", "preset=padded&fit=crop&w=1200&h=400", "pad:1200x1600|resize:1200x400:fill|mark:at:end+5:end+5:200:100:1:down"),
+        (
+            "",
+            "preset=padded&rect=0,0,1200,1500",
+            "pad:1200x1600|crop:1200x1500+0+0|mark:at:end+5:end+300:200:100:1:down",
+        ),
+        (
+            "",
+            "preset=padded&fit=crop&w=1200&h=400",
+            "pad:1200x1600|resize:1200x400:fill|mark:at:end+5:end+5:200:100:1:down",
+        ),
     ],
 )
 def test_watermark_moves_only_if_it_would_miss_the_picture(place, query, expected):
@@ -98,15 +120,23 @@ def test_watermark_moves_only_if_it_would_miss_the_picture(place, query, expecte
     ],
 )
 def test_signed_url_keeps_what_is_hidden_unless_its_steps_replace_that(url, expected, kind):
-    assert steps(f"steps=redact:faces|{AREA}|watermark:{LOGO.id}", url, replace(PHOTO, kind=kind), is_signed=True) == expected
+    assert (
+        steps(f"steps=redact:faces|{AREA}|watermark:{LOGO.id}", url, replace(PHOTO, kind=kind), is_signed=True)
+        == expected
+    )
 
 
 def test_signed_url_without_parameters_may_enlarge_before_an_area_that_cannot_be_traced():
-    assert steps(f"w=900&h=900&fit=crop&crop=entropy&steps={AREA}", "q=50", is_signed=True) == f"resize:900x900:fill:auto|{AREA}"
+    assert (
+        steps(f"w=900&h=900&fit=crop&crop=entropy&steps={AREA}", "q=50", is_signed=True)
+        == f"resize:900x900:fill:auto|{AREA}"
+    )
 
 
 def test_private_source_has_its_area_where_the_signed_url_has_it():
-    urls = parser(beside={"own": {"origin": "http://localhost/own/", "public": False, "defaults": f"steps=grayscale|{AREA}"}})
+    urls = parser(
+        beside={"own": {"origin": "http://localhost/own/", "public": False, "defaults": f"steps=grayscale|{AREA}"}}
+    )
     request = urls.parse(*signed(urls, "/s/own/a.svg?w=300").split("?"))
 
     assert request.processing(replace(PHOTO, kind=Format.SVG, size=(6000, 6000))).steps[0].canonical == AREA

@@ -26,10 +26,13 @@ LISTS = Path(__file__).parents[2] / "data" / "urls"
 HOST = "img.example.com"
 SITE = {"origin": "https://example.com/media/", "public": True}
 FITTING = {
-    "imgix": {"sources": {"site": SITE | {"host": HOST, "imgix_token": "example", "unsigned": ["blur", "sharpen", "trim"]}}},
+    "imgix": {
+        "sources": {"site": SITE | {"host": HOST, "imgix_token": "example", "unsigned": ["blur", "sharpen", "trim"]}}
+    },
     "imgproxy": {
         "sources": {
-            "site": SITE | {"aliases": ["", "s3://bucket/", "gs://bucket/", "abs://bucket/"], "unsigned": ["sharpen", "trim"]}
+            "site": SITE
+            | {"aliases": ["", "s3://bucket/", "gs://bucket/", "abs://bucket/"], "unsigned": ["sharpen", "trim"]}
         },
         "imgproxy_host": HOST,
         "imgproxy_key": b"example".hex(),
@@ -64,8 +67,18 @@ FOR_CLOUDINARY = {
 
 
 def files():
-    photo, drawing = jpeg(Image.new("L", (2400, 1600))), png(Image.new("L", (1200, 900)))
-    photos = "sample.jpg", "photo", "photo.jpg", "2026/photo.jpg", "2026%2Fphoto.jpg", "my+photo.jpg", "photo.jpg?v=2", "get?id=7"
+    photo = jpeg(Image.new("L", (2400, 1600)))
+    drawing = png(Image.new("L", (1200, 900)))
+    photos = (
+        "sample.jpg",
+        "photo",
+        "photo.jpg",
+        "2026/photo.jpg",
+        "2026%2Fphoto.jpg",
+        "my+photo.jpg",
+        "photo.jpg?v=2",
+        "get?id=7",
+    )
     others = {"photo.svg": b'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 200 100"/>', "photo.pdf": b"%PDF-1.7"}
     return dict.fromkeys(photos, photo) | dict.fromkeys(("photo.png", "logo.png", "m.png"), drawing) | others
 
@@ -89,14 +102,18 @@ async def work(world):
 async def refusals(dialect, settings):
     """Returns the list, and the reasons of the gateway and of `check-urls` for each URL that they refuse."""
     urls = [re.sub("//[^/]+", f"//{HOST}", line, count=1) for line in (LISTS / f"{dialect}.txt").read_text().split()]
-    by_gateway, by_command = {}, {}
+    by_gateway = {}
+    by_command = {}
     async with running(**settings) as world:
         world.ports.origins["site"] = FakeOrigin(files())
         world.ports.budgets["site"] = WindowRateLimiter(600, 60)
         if dialect == "cloudinary":
             await upload_public_ids(world)
-        worker, judge = asyncio.create_task(work(world)), Judge(world.settings)
-        for url, request in zip(urls, requests_in(io.BufferedReader(io.BytesIO("\n".join(urls).encode()))), strict=True):
+        worker = asyncio.create_task(work(world))
+        judge = Judge(world.settings)
+        for url, request in zip(
+            urls, requests_in(io.BufferedReader(io.BytesIO("\n".join(urls).encode()))), strict=True
+        ):
             response = await world.http.get(url, headers={"Accept": "image/avif,image/webp,*/*"})
             assert response.status_code < 500, url
             if response.status_code != 200:
@@ -131,7 +148,9 @@ async def test_check_urls_agrees_when_settings_are_missing(dialect):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("settings", "served"), [(FOR_CLOUDINARY, 105), ({"sources": {"shop": SHOP, "site": SITE}}, 79)], ids=["fitting", "missing"]
+    ("settings", "served"),
+    [(FOR_CLOUDINARY, 105), ({"sources": {"shop": SHOP, "site": SITE}}, 79)],
+    ids=["fitting", "missing"],
 )
 async def test_share_of_cloudinarys_urls(settings, served):
     urls, by_gateway, by_command = await refusals("cloudinary", settings | {"cloudinary_host": HOST})

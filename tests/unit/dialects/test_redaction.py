@@ -60,7 +60,10 @@ def test_the_search_counts_for_every_frame():
             "redact:250x250+100+100|redact:1000x1+0+0|rotate:90",
         ),
         ("/cloudinary/demo/image/upload/w_100/e_pixelate_faces:9/a", "redact:faces:pixelate|resize:100"),
-        ("/cloudinary/demo/image/upload/w_100/c_fill,e_blur_region,x_10,y_5,w_20,h_0.5/a", "resize:100|redact:20x25+10+5"),
+        (
+            "/cloudinary/demo/image/upload/w_100/c_fill,e_blur_region,x_10,y_5,w_20,h_0.5/a",
+            "resize:100|redact:20x25+10+5",
+        ),
         ("/cloudinary/demo/image/upload/e_pixelate_region,g_south,h_100/a", "redact:1000x100+0+400:pixelate"),
         # The bounds halve the picture, and the area with it.
         ("/cloudinary/demo/image/upload/w_2000/e_blur_region,x_201,y_100,w_400,h_200/a", "redact:201x100+100+50"),
@@ -90,23 +93,38 @@ def test_what_cannot_be_hidden_is_refused(url):
 @pytest.mark.parametrize("original", [PHOTO, Original(Format.SVG, (100, 50)), replace(PHOTO, orientation=6)])
 def test_a_sources_default_holds_in_every_dialect(original):
     urls = [
-        *(f"/s/p/a.jpg?{query}" for query in ("", "face-pixel=0", "face-pixel=", "face-pixel64=MA", "preset=thumb", "w=9&amp;h=9")),
+        *(
+            f"/s/p/a.jpg?{query}"
+            for query in ("", "face-pixel=0", "face-pixel=", "face-pixel64=MA", "preset=thumb", "w=9&amp;h=9")
+        ),
         f"/imgproxy/insecure/c:10:10/bd:0/plain/{WEB}/p/a.jpg",
         f"/thumbor/unsafe/0x0:10x10/{WEB}/p/a.jpg",
         "/cloudinary/demo/image/upload/t_thumb/a",
         f"/cloudinary/demo/image/fetch/w_10/{WEB}/p/a.jpg",
     ]
-    signed = [f"/s/p/a.jpg?{query}" for query in ("face-pixel=", "face-pixel=false", "face-blur=0", "steps=crop:9x9+0+0")]
+    signed = [
+        f"/s/p/a.jpg?{query}" for query in ("face-pixel=", "face-pixel=false", "face-blur=0", "steps=crop:9x9+0+0")
+    ]
 
     for url in (*urls, *signed):
-        assert steps(url, original, is_signed=url in signed, defaults="face-pixel=100").startswith("redact:faces:pixelate"), url
+        assert steps(url, original, is_signed=url in signed, defaults="face-pixel=100").startswith(
+            "redact:faces:pixelate"
+        ), url
     assert "redact" not in steps("/s/p/a.jpg?face-pixel=0", original, is_signed=True, defaults="face-pixel=100")
 
 
 def test_a_watermark_from_such_a_source_has_its_faces_hidden():
     people = {"people": {"origin": f"{WEB}/people/", "owner": "o", "defaults": "face-blur=1"}}
     mark = Upload(
-        id=uuid4(), owner="o", filename="", content_type=Format.JPEG, size_bytes=1, sha256="", width=9, height=9, request_id=""
+        id=uuid4(),
+        owner="o",
+        filename="",
+        content_type=Format.JPEG,
+        size_bytes=1,
+        sha256="",
+        width=9,
+        height=9,
+        request_id="",
     )
 
     def marked(query, **fields):

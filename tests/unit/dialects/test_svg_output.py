@@ -14,7 +14,8 @@ from tests.support.watermark_urls import LOGO, PHOTO, parser
 
 
 @pytest.mark.parametrize(
-    "url", ["?", "?w=5000&q=60", "?w=90&h=90&fit=max&auto=format", "?w=40&fm=svg", "i/rs:fit:333:333/dpr:1.5", "i/w:40/f:svg"]
+    "url",
+    ["?", "?w=5000&q=60", "?w=90&h=90&fit=max&auto=format", "?w=40&fm=svg", "i/rs:fit:333:333/dpr:1.5", "i/w:40/f:svg"],
 )
 def test_scaled_svg_is_sent_as_cleaned_file(url):
     assert made(url).canonical == "format:svg"
@@ -57,7 +58,9 @@ def test_default_watermark_is_never_left_out(url):
 
 @pytest.mark.parametrize("url", ["?preset=small", "?preset=small&fm=svg"])
 def test_presets_only_draws(url):
-    assert made(url, using=replace(parser(), presets={"small": parse("resize:50")}, presets_only=True)) == parse("resize:50")
+    assert made(url, using=replace(parser(), presets={"small": parse("resize:50")}, presets_only=True)) == parse(
+        "resize:50"
+    )
 
 
 @pytest.mark.parametrize("url", ["?fm=svg", "i/w:40/f:svg"])
@@ -69,7 +72,12 @@ def test_photo_cannot_become_svg(url):
 async def test_negotiation_changes_only_the_format_of_a_drawing():
     async with shop() as world:
         world.origin.files["logo.svg"] = b'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 200 100"/>'
-        for query, expected in ("w=50", "format:svg"), ("w=50&h=50&fit=crop", "resize:50x50:fill|format:webp|quality:82"):
-            response = await world.http.get(f"/s/shop/logo.svg?auto=format&{query}", headers={"Accept": "image/webp,*/*"})
+        for query, expected in (
+            ("w=50", "format:svg"),
+            ("w=50&h=50&fit=crop", "resize:50x50:fill|format:webp|quality:82"),
+        ):
+            response = await world.http.get(
+                f"/s/shop/logo.svg?auto=format&{query}", headers={"Accept": "image/webp,*/*"}
+            )
 
             assert response.text.partition(" ")[2] == parse(expected).canonical

@@ -19,7 +19,9 @@ VECTOR = "100x100/smart/filters:quality(70)/127.0.0.1:41200/wide.jpg"
 
 
 def steps(options, original=WIDE):
-    return parse(f"{options}/a.png", Config()).processing(original).canonical.removesuffix("quality:80").removesuffix("|")
+    return (
+        parse(f"{options}/a.png", Config()).processing(original).canonical.removesuffix("quality:80").removesuffix("|")
+    )
 
 
 def signature(path):
@@ -29,7 +31,10 @@ def signature(path):
 @pytest.mark.slow
 def test_recorded_responses_of_thumbor(tmp_path):
     rows = [json.loads(line) for line in (PICTURES / "thumbor.jsonl").read_text().splitlines()]
-    made = [summary(ours(tmp_path, f"{row['options']}/{row['file']}", (PICTURES / row["file"]).read_bytes())) for row in rows]
+    made = [
+        summary(ours(tmp_path, f"{row['options']}/{row['file']}", (PICTURES / row["file"]).read_bytes()))
+        for row in rows
+    ]
 
     assert rows
     assert [(row, result) for row, result in zip(rows, made, strict=True) if not is_same(row, result)] == []
@@ -51,7 +56,9 @@ def test_other_text_is_no_signature(given):
 
 @pytest.mark.parametrize("key", [None, b""])
 def test_nothing_is_signed_without_a_key(key):
-    assert not is_signed(Config(key=key), base64.urlsafe_b64encode(hmac.digest(b"", b"a.jpg", "sha1")).decode(), "a.jpg")
+    assert not is_signed(
+        Config(key=key), base64.urlsafe_b64encode(hmac.digest(b"", b"a.jpg", "sha1")).decode(), "a.jpg"
+    )
 
 
 @pytest.mark.parametrize(
@@ -109,7 +116,10 @@ def test_address(path, address):
         ("filters:blur(30,2):sharpen(1.5,1,true)", "blur:2|sharpen:1.5"),
         ("filters:blur(0):brightness(0):contrast(0):saturation(1):rotate(360):quality(-1):blur()", ""),
         ("filters:format('JPG'):quality(0):max_bytes(9000)", "format:jpeg|quality:1|max-bytes:9000"),
-        ("trim:top-left:20/fit-in/400x400/filters:fill(white)", "trim:11|resize:400x400:down|pad:400x400|background:ffffff"),
+        (
+            "trim:top-left:20/fit-in/400x400/filters:fill(white)",
+            "trim:11|resize:400x400:down|pad:400x400|background:ffffff",
+        ),
         ("trim/80x40/filters:fill(red):proportion(0.5)", "trim:0|resize:80x40:fill|resize:40"),
         ("trim/300x0", "trim:0|resize:300"),
     ],
@@ -159,7 +169,9 @@ def test_unsupported_options_are_named(options, names):
     assert refused.value.names == names
 
 
-@pytest.mark.parametrize("path", ["", "a" * 5000, f"filters:{'a():' * 40}a()/a.jpg", "%ff.jpg", "filters:fill(nocolour)/a.jpg"])
+@pytest.mark.parametrize(
+    "path", ["", "a" * 5000, f"filters:{'a():' * 40}a()/a.jpg", "%ff.jpg", "filters:fill(nocolour)/a.jpg"]
+)
 def test_wrong_path_is_refused(path):
     with pytest.raises(InvalidParameter):
         parse(path, Config())
@@ -168,8 +180,20 @@ def test_wrong_path_is_refused(path):
 @pytest.mark.slow
 def test_damaged_paths_raise_only_our_errors():
     chance = random.Random(1)
-    pieces = [*"0-x:/(),.|%' \n\0é٣\ud800", "9" * 400, "0." + "0" * 400 + "1", "orig", "%ff", "%2F", "):", "trim/", "16385"]
-    more = [f"{name}({{}})" for name in ("sharpen", "round_corner", "background_color", "blur", "proportion", "saturation")]
+    pieces = [
+        *"0-x:/(),.|%' \n\0é٣\ud800",
+        "9" * 400,
+        "0." + "0" * 400 + "1",
+        "orig",
+        "%ff",
+        "%2F",
+        "):",
+        "trim/",
+        "16385",
+    ]
+    more = [
+        f"{name}({{}})" for name in ("sharpen", "round_corner", "background_color", "blur", "proportion", "saturation")
+    ]
     outcomes = set()
     for _ in range(2000):
         path = random_options(chance, trims=chance.random() < 0.2) + "/a.jpg"
@@ -205,5 +229,7 @@ def test_separators_of_options_may_be_encoded(encoded, plain):
 
 
 def test_neutral_values_and_a_crop_outside_the_picture_do_nothing():
-    options = "400x0:500x90/filters:blur(0):rotate(360):contrast(0):saturation(1):round_corner(0,0,0,0):rgb(0,0,0):noise(0)"
+    options = (
+        "400x0:500x90/filters:blur(0):rotate(360):contrast(0):saturation(1):round_corner(0,0,0,0):rgb(0,0,0):noise(0)"
+    )
     assert (steps(options), parse(f"{options}/a.png", Config()).ignored) == ("", ())

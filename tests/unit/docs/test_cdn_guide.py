@@ -28,9 +28,15 @@ class Cdn(BaseHTTPRequestHandler):
 @pytest.fixture
 def cdn(monkeypatch):
     with HTTPServer(("127.0.0.1", 0), Cdn) as server:
-        server.calls, server.status = [], 200
+        server.calls = []
+        server.status = 200
         url = f"http://127.0.0.1:{server.server_port}/purge"
-        for name, value in {"PURGE_URL": url, "PURGE_TOKEN": "token", "WEBHOOK_SECRET": SECRET, "no_proxy": "*"}.items():
+        for name, value in {
+            "PURGE_URL": url,
+            "PURGE_TOKEN": "token",
+            "WEBHOOK_SECRET": SECRET,
+            "no_proxy": "*",
+        }.items():
             monkeypatch.setenv(name, value)
         threading.Thread(target=server.serve_forever, args=(0.01,)).start()
         yield server
@@ -55,7 +61,9 @@ async def test_the_receiver_purges_the_tags_of_signed_events(cdn, code, header, 
     program = {}
     exec(code, program)  # noqa: S102 - the guide's code
     test_event = '{"type": "test", "data": {}}'
-    async with httpx.AsyncClient(transport=httpx.ASGITransport(program["app"]), base_url="http://localhost") as receiver:
+    async with httpx.AsyncClient(
+        transport=httpx.ASGITransport(program["app"]), base_url="http://localhost"
+    ) as receiver:
         assert (await receiver.post("/purge", content=EVENT, headers=signed("{}"))).status_code == 401
         assert (await receiver.post("/purge", content=test_event, headers=signed(test_event))).status_code == 204
         assert (await receiver.post("/purge", content=EVENT, headers=signed(EVENT))).status_code == 204

@@ -35,9 +35,14 @@ def test_compose_examples_mount_host_files_without_relabelling_them():
     examples = [block for text in TEXTS for block in re.findall(r"```yaml\n(services:.*?)```", text, re.DOTALL)]
     examples += [path.read_text() for path in ROOT.glob("examples/*/compose.yml")]
     services = [
-        service for example in examples if "volumes:" in example for service in yaml.safe_load(example)["services"].values()
+        service
+        for example in examples
+        if "volumes:" in example
+        for service in yaml.safe_load(example)["services"].values()
     ]
-    mounts = [(service, mount) for service in services for mount in service.get("volumes", []) if re.match(HOST_PATH, mount)]
+    mounts = [
+        (service, mount) for service in services for mount in service.get("volumes", []) if re.match(HOST_PATH, mount)
+    ]
 
     assert mounts
     for service, mount in mounts:

@@ -9,7 +9,15 @@ import pytest
 from tests.support.observability import alerts
 
 ROOT = Path(__file__).parents[3]
-_PLACES = ("*.md", "docs/**/*.md", "bench/*.md", "keycloak/*.md", "client/*.md", "client/*/README.md", "examples/*/*.md")
+_PLACES = (
+    "*.md",
+    "docs/**/*.md",
+    "bench/*.md",
+    "keycloak/*.md",
+    "client/*.md",
+    "client/*/README.md",
+    "examples/*/*.md",
+)
 PAGES = [page for place in _PLACES for page in sorted(ROOT.glob(place))]
 _LINK = re.compile(r"\]\((?!https?:|mailto:)([^)#\s]*)(?:#([^)\s]+))?\)")
 _SOURCE = re.compile(r"`((?:bench|cli|client|common|gateway|migrations|scripts|tests|worker)/[\w/.-]*)`")
@@ -44,13 +52,17 @@ def test_the_runbooks_of_alerts() -> None:
 
 
 def test_the_index_lists_every_page() -> None:
-    listed = {ROOT / "docs" / path for path in re.findall(r"(\S+\.md)$", (ROOT / "mkdocs.yml").read_text(), re.MULTILINE)}
+    listed = {
+        ROOT / "docs" / path for path in re.findall(r"(\S+\.md)$", (ROOT / "mkdocs.yml").read_text(), re.MULTILINE)
+    }
 
     assert not set(ROOT.glob("docs/**/*.md")) - listed
 
 
 def test_the_source_files_that_pages_name_exist() -> None:
-    named = {(page.name, path) for page in PAGES if page.name != "CHANGELOG.md" for path in _SOURCE.findall(page.read_text())}
+    named = {
+        (page.name, path) for page in PAGES if page.name != "CHANGELOG.md" for path in _SOURCE.findall(page.read_text())
+    }
 
     assert named
     assert not [(page, path) for page, path in named if not (ROOT / path).exists()]
@@ -59,7 +71,12 @@ def test_the_source_files_that_pages_name_exist() -> None:
 def test_the_commands_that_pages_name_exist() -> None:
     reference = (ROOT / "docs/reference/commands.md").read_text()
     commands = {*re.findall(r"^## `image-processor ([a-z-]+)", reference, re.MULTILINE), "dead", "accounts"}
-    named = {(page.name, name) for page in PAGES if page.name != "CHANGELOG.md" for name in _COMMAND.findall(page.read_text())}
+    named = {
+        (page.name, name)
+        for page in PAGES
+        if page.name != "CHANGELOG.md"
+        for name in _COMMAND.findall(page.read_text())
+    }
 
     assert named
     assert not [(page, name) for page, name in named if name not in commands]

@@ -16,7 +16,9 @@ from tests.support.gateway import MOMENT, RESOURCES, World, running
 
 async def described(world: World, event_type: EventType, image_id: UUID, row_id: UUID | None = None) -> dict[str, Any]:
     now = await world.images.now()
-    event = Event(id=uuid7(), type=event_type, image_id=image_id, row_id=row_id or image_id, owner="alice", created_at=now)
+    event = Event(
+        id=uuid7(), type=event_type, image_id=image_id, row_id=row_id or image_id, owner="alice", created_at=now
+    )
     told: dict[str, Any] = json.loads(
         await describe_event(
             world.ports, event, lambda row: world.settings.link(row.image_id, row.processing), world.settings.retention
@@ -51,7 +53,9 @@ async def test_a_rendition_is_described_with_its_name() -> None:
         assert (data["image_id"], data["name"], data["processing"]) == (str(upload.id), "thumb", "resize:100")
 
 
-@pytest.mark.parametrize(("event_type", "key"), [(EventType.IMAGE_COMPLETED, "id"), (EventType.RENDITION_FAILED, "image_id")])
+@pytest.mark.parametrize(
+    ("event_type", "key"), [(EventType.IMAGE_COMPLETED, "id"), (EventType.RENDITION_FAILED, "image_id")]
+)
 async def test_nothing_is_left_of_a_deleted_image_but_its_id(event_type: EventType, key: str) -> None:
     async with running() as world:
         image_id = await world.completed()

@@ -28,8 +28,11 @@ JSON = {"Accept": "application/json"}
 
 async def tell(world: World, owner: str = "alice", age: timedelta = timedelta(0), *, notifies: bool = True) -> Event:
     """An image of that owner was deleted."""
-    image_id, at = uuid7(), datetime.now(UTC) - age
-    event = Event(id=uuid7(), type=EventType.IMAGE_DELETED, image_id=image_id, row_id=image_id, owner=owner, created_at=at)
+    image_id = uuid7()
+    at = datetime.now(UTC) - age
+    event = Event(
+        id=uuid7(), type=EventType.IMAGE_DELETED, image_id=image_id, row_id=image_id, owner=owner, created_at=at
+    )
     world.events.events.append(event)
     if notifies:
         await world.notifier.notify(image_id)
@@ -71,9 +74,12 @@ async def test_events_arrive_without_notifications(world: World) -> None:
 
 
 @in_virtual_time
-async def test_an_event_that_comes_while_a_stream_reads_is_not_missed(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_event_that_comes_while_a_stream_reads_is_not_missed(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     events_after = world.events.events_after
-    read, go_on = asyncio.Event(), asyncio.Event()
+    read = asyncio.Event()
+    go_on = asyncio.Event()
 
     async def slowly(position: UUID, owner: str | None, *rest: Any) -> Any:
         found = await events_after(position, owner, *rest)
@@ -228,9 +234,13 @@ async def test_many_streams_with_many_events_leave_time_for_others(world: World)
 
 
 @in_virtual_time
-async def test_a_query_is_not_cancelled_when_the_last_stream_ends(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_query_is_not_cancelled_when_the_last_stream_ends(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """That would cost a connection to the database."""
-    began, going_on, ended = asyncio.Event(), asyncio.Event(), asyncio.Event()
+    began = asyncio.Event()
+    going_on = asyncio.Event()
+    ended = asyncio.Event()
     latest = world.events.latest_event
 
     async def slow_for_all_owners(owner: str | None, *types: Any) -> UUID:
@@ -257,7 +267,8 @@ async def test_an_event_does_not_wait_while_those_of_another_owner_are_read_with
 
         for _ in range(10 * PAGE_EVENTS):
             await tell(world, "bob", notifies=False)
-        event, told_at = await tell(world), now()
+        event = await tell(world)
+        told_at = now()
 
         assert await client.ids(1) == [str(event.id)]
         assert now() - told_at < 3 * SHORTEST_PAUSE_SECONDS
@@ -279,7 +290,8 @@ async def test_a_reader_that_reconnects_before_its_first_event_misses_nothing(wo
 
 @in_virtual_time
 async def test_only_readers_who_name_invalidations_get_them(world: World) -> None:
-    only, both = "types=image.invalidated", "types=image.invalidated,image.deleted"
+    only = "types=image.invalidated"
+    both = "types=image.invalidated,image.deleted"
     async with stream(world) as usual, stream(world, query=only) as purging, stream(world, query=both) as curious:
         await world.events.add_invalidation("alice", None, ["shop/red.jpg"])
         purged = str(world.events.events[-1].id)
@@ -302,4 +314,7 @@ async def test_an_invalidation_has_the_tags_of_its_image_and_path(world: World) 
     items = (await world.http.get(EVENTS, headers=ALICE | JSON, params=query)).json()["items"]
 
     tag = key_tag(world.app.state.gateway.settings.signing_keys[0], "alice", "shop/red.jpg")
-    assert [item["data"] for item in items] == [{"id": str(image_id), "tags": [str(image_id), tag]}, {"id": None, "tags": [tag]}]
+    assert [item["data"] for item in items] == [
+        {"id": str(image_id), "tags": [str(image_id), tag]},
+        {"id": None, "tags": [tag]},
+    ]

@@ -21,7 +21,9 @@ LIMITS = Limits(pixels=200_000, frames=20, total_pixels=800_000)
 # Such a processing that the whole of every frame is decoded.
 WHOLE = processing.parse("rotate:180|format:png")
 MUTATED = 150
-_FILES = [path for folder in ("pictures", "inspection") for path in sorted((DATA / folder).iterdir()) if path.suffix != ".md"]
+_FILES = [
+    path for folder in ("pictures", "inspection") for path in sorted((DATA / folder).iterdir()) if path.suffix != ".md"
+]
 Seen = tuple[tuple[int, int], int]
 """The upright picture's size, and how many frames."""
 
@@ -45,7 +47,9 @@ def _by_worker(content: bytes) -> Seen | None:
 
 @pytest.mark.slow
 def test_of_what_other_programs_made_the_same_is_taken() -> None:
-    assert {path.name: _by_gateway(path) for path in _FILES} == {path.name: _by_worker(path.read_bytes()) for path in _FILES}
+    assert {path.name: _by_gateway(path) for path in _FILES} == {
+        path.name: _by_worker(path.read_bytes()) for path in _FILES
+    }
 
 
 def test_the_gateway_keeps_nothing_that_only_decoders_need() -> None:
@@ -56,8 +60,11 @@ def test_the_gateway_keeps_nothing_that_only_decoders_need() -> None:
 @pytest.mark.slow
 def test_of_what_is_broken_the_same_is_seen(tmp_path: Path) -> None:
     # given
-    dice, whole, path = random.Random(5), seeds(), tmp_path / "upload"
-    seen_by_both, differences = 0, []
+    dice = random.Random(5)
+    whole = seeds()
+    path = tmp_path / "upload"
+    seen_by_both = 0
+    differences = []
 
     # when
     for number in range(MUTATED):

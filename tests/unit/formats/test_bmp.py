@@ -9,7 +9,8 @@ from tests.support.hostile_files import bmp, bmp_bomb
 from tests.unit.formats.conftest import Inspect
 
 DATA = Path(__file__).parents[2] / "data"
-RGB_555, ODD = (0x7C00, 0x3E0, 0x1F), (0xFF0, 0xF00F, 0)
+RGB_555 = (0x7C00, 0x3E0, 0x1F)
+ODD = (0xFF0, 0xF00F, 0)
 
 
 @pytest.mark.parametrize(

@@ -144,7 +144,8 @@ def test_an_empty_file_is_called_empty(inspected: Inspect) -> None:
 )
 def test_another_file_type_is_refused_with_the_allowed_formats(content: bytes, inspected: Inspect) -> None:
     with pytest.raises(
-        UnsupportedMedia, match=r"not an image of an allowed format.*allowed: JPEG, PNG, WEBP, GIF, TIFF, BMP, HEIC, AVIF"
+        UnsupportedMedia,
+        match=r"not an image of an allowed format.*allowed: JPEG, PNG, WEBP, GIF, TIFF, BMP, HEIC, AVIF",
     ):
         inspected(content)
 
@@ -217,7 +218,9 @@ _BUSY: dict[str, Callable[[], bytes]] = {
     "TIFF strips": lambda: tiff(
         (1, 180_000), fields=[(278, 4, 1, 1), (273, 4, 180_000, 8), (279, 4, 180_000, 8)], pixels=b"\0\0\1\0" * 180_000
     ),
-    "TIFF more strips": lambda: tiff((1, 9_000_000), fields=[(278, 4, 1, 1), (273, 4, 2_000_000, 8)], pixels=bytes(8_000_000)),
+    "TIFF more strips": lambda: tiff(
+        (1, 9_000_000), fields=[(278, 4, 1, 1), (273, 4, 2_000_000, 8)], pixels=bytes(8_000_000)
+    ),
     "AVIF transparencies": lambda: avif_of_many_transparencies(1_400, 6_000),
     "BMP": lambda: filled(bmp((9, 9), header_bytes=124), b"\xff"),
     "BMP header": lambda: b"BM" + b"\xff" * (UPLOAD - 2),
@@ -228,8 +231,11 @@ _BUSY: dict[str, Callable[[], bytes]] = {
 @pytest.mark.parametrize("name", _BUSY)
 def test_a_header_made_to_keep_us_busy_costs_little_time(name: str, tmp_path: Path) -> None:
     """Compares the thread's own processor time with that of a loop over as many bytes, so the machine's speed doesn't matter.
-    The best of three counts, because other virtual machines can take a processor away without the system noticing."""
-    content, path = _BUSY[name](), tmp_path / "upload"
+
+    The best of three counts, because other virtual machines can take a processor away without the system noticing.
+    """
+    content = _BUSY[name]()
+    path = tmp_path / "upload"
     path.write_bytes(content)
 
     def in_loops() -> float:
@@ -245,7 +251,9 @@ def test_a_header_made_to_keep_us_busy_costs_little_time(name: str, tmp_path: Pa
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("name", "most_bytes"), [("JPEG exif", 1 << 20), ("PNG palette", 2 << 20), ("TIFF strips", 24 << 20)])
+@pytest.mark.parametrize(
+    ("name", "most_bytes"), [("JPEG exif", 1 << 20), ("PNG palette", 2 << 20), ("TIFF strips", 24 << 20)]
+)
 def test_a_header_made_to_fill_our_memory_does_not(name: str, most_bytes: int, tmp_path: Path) -> None:
     path = tmp_path / "upload"
     path.write_bytes(_BUSY[name]())
@@ -304,7 +312,8 @@ def _outcome(path: Path, limits: Limits = LIMITS) -> Header | UnsupportedMedia |
 
 
 def test_nothing_but_a_refusal_comes_out_of_noise(tmp_path: Path) -> None:
-    dice, path = random.Random(3), tmp_path / "upload"
+    dice = random.Random(3)
+    path = tmp_path / "upload"
     whole = [_saved(kind) for kind in KINDS]
     refused = 0
     for _ in range(200):

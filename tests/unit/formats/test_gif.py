@@ -15,7 +15,12 @@ WHOLE = (0, 0, 8, 6)
 
 @pytest.mark.parametrize(
     ("name", "frames"),
-    [("gifsicle.gif", 3), ("gifsicle-small-screen.gif", 1), ("imagemagick-part.gif", 2), ("imagemagick-interlaced.gif", 1)],
+    [
+        ("gifsicle.gif", 3),
+        ("gifsicle-small-screen.gif", 1),
+        ("imagemagick-part.gif", 2),
+        ("imagemagick-interlaced.gif", 1),
+    ],
 )
 def test_files_of_other_programs_pass(name: str, frames: int, inspected: Inspect) -> None:
     found = inspected((DATA / name).read_bytes())

@@ -71,7 +71,9 @@ def _with_tiles(count: int, extents: int) -> bytes:
     dimg = box(b"dimg", struct.pack(">HH", 3, count), struct.pack(">H", 1) * count)
     end = layout.index(b"iref") - 4
     kept = layout[layout.index(b"pitm") - 4 : end].replace(b"iloc", b"free")
-    return box(b"ftyp", b"heic", bytes(4)) + box(b"meta", bytes(4), kept, box(b"iloc", places), box(b"iref", bytes(4), dimg))
+    return box(b"ftyp", b"heic", bytes(4)) + box(
+        b"meta", bytes(4), kept, box(b"iloc", places), box(b"iref", bytes(4), dimg)
+    )
 
 
 def _in_meta(*boxes: bytes) -> bytes:
@@ -127,7 +129,9 @@ def test_every_tile_is_checked(tile: Item, words: str, inspected: Inspect) -> No
         inspected(of_items(items, (b"dimg", 1, [2, 3]), (b"dimg", 3, [4])))
 
 
-@pytest.mark.parametrize(("grid", "size"), [((1, 1), (128, 64)), ((3, 1), (256, 64)), ((2, 1), (257, 64)), ((2, 1), (256, 65))])
+@pytest.mark.parametrize(
+    ("grid", "size"), [((1, 1), (128, 64)), ((3, 1), (256, 64)), ((2, 1), (257, 64)), ((2, 1), (256, 65))]
+)
 def test_tiles_have_to_fill_the_picture(grid: tuple[int, int], size: tuple[int, int], inspected: Inspect) -> None:
     with pytest.raises(UnsupportedMedia, match="tiles are missing"):
         inspected(of_items([derived(b"grid", size, grid=grid), item(HEVC)], (b"dimg", 1, [2, 2])))

@@ -34,7 +34,15 @@ def _mpo() -> bytes:
         with_segments(photo_jpeg(120, 80), jpeg_segment(0xFE, b"x"), bytes(65_533) + b"\xff\xff" * 40_000),
         with_segments(photo_jpeg(120, 80), jpeg_segment(0xE2, b"MPF\0" + bytes(20))),
     ],
-    ids=["progressive", "gray", "cmyk", "mpo", "junk between segments", "much junk between segments", "broken mpo index"],
+    ids=[
+        "progressive",
+        "gray",
+        "cmyk",
+        "mpo",
+        "junk between segments",
+        "much junk between segments",
+        "broken mpo index",
+    ],
 )
 def test_a_picture_passes_with_its_size(content: bytes, inspected: Inspect) -> None:
     found = inspected(content)
@@ -50,7 +58,8 @@ def test_exif_of_either_byte_order_is_read(order: str, inspected: Inspect) -> No
 
 
 def test_exif_may_go_on_in_the_next_segment(inspected: Inspect) -> None:
-    start, end = exif_block(6)[:13], exif_block(6)[13:]
+    start = exif_block(6)[:13]
+    end = exif_block(6)[13:]
     parts = [jpeg_segment(0xE1, b"Exif\0\0" + part) for part in (start, end)]
 
     found = inspected(with_segments(photo_jpeg(120, 80), *parts))
@@ -81,7 +90,9 @@ def test_a_header_that_claims_too_many_pixels_is_refused(size: tuple[int, int], 
 )
 def test_ways_of_coding_that_nobody_decodes_are_named(marker: int, words: str, inspected: Inspect) -> None:
     assert inspected(jpeg_with_frame()).upright_size[0] == 16
-    with pytest.raises(UnsupportedMedia, match=f"{words}, which is not supported. Save it as a baseline or progressive JPEG"):
+    with pytest.raises(
+        UnsupportedMedia, match=f"{words}, which is not supported. Save it as a baseline or progressive JPEG"
+    ):
         inspected(jpeg_with_frame(marker=marker))
 
 
@@ -144,7 +155,8 @@ def test_a_picture_that_is_cut_before_its_pixels_is_refused(inspected: Inspect) 
 
 def test_a_long_search_for_a_marker_leaves_others_room(monkeypatch) -> None:
     """No other thread runs during a regular expression's search, so each one covers only a part of the file."""
-    marker, content = Mock(wraps=jpeg_format._MARKER), b"\xff" * 3_000_000
+    marker = Mock(wraps=jpeg_format._MARKER)
+    content = b"\xff" * 3_000_000
     monkeypatch.setattr(jpeg_format, "_MARKER", marker)
 
     assert find_marker(content, 0) is None

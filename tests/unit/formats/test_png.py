@@ -21,9 +21,11 @@ def test_a_palette_passes(inspected: Inspect) -> None:
 
 @pytest.mark.parametrize("order", [">", "<"])
 def test_exif_is_read_before_and_behind_the_pixels(order: str, inspected: Inspect) -> None:
-    exif, rows = chunk(b"eXIf", exif_block(6, order)), bytes(121 * 80)
+    exif = chunk(b"eXIf", exif_block(6, order))
+    rows = bytes(121 * 80)
 
-    before, behind = inspected(raw_png(120, 80, 8, 0, rows, before=exif)), inspected(raw_png(120, 80, 8, 0, rows, after=exif))
+    before = inspected(raw_png(120, 80, 8, 0, rows, before=exif))
+    behind = inspected(raw_png(120, 80, 8, 0, rows, after=exif))
 
     assert before.upright_size == behind.upright_size == (80, 120)
 
@@ -49,9 +51,9 @@ def test_metadata_may_be_damaged(inspected: Inspect) -> None:
     text[-1] ^= 1
 
     assert (
-        inspected(raw_png(10, 10, 8, 0, bytes(110), before=bytes(text) + chunk(b"pHYs", b"x") + chunk(b"iCCP", b""))).upright_size[
-            0
-        ]
+        inspected(
+            raw_png(10, 10, 8, 0, bytes(110), before=bytes(text) + chunk(b"pHYs", b"x") + chunk(b"iCCP", b""))
+        ).upright_size[0]
         == 10
     )
 
@@ -116,7 +118,9 @@ def test_a_malformed_header_is_refused(content: bytes, inspected: Inspect) -> No
 # ---- APNG
 
 
-@pytest.mark.parametrize(("name", "frames"), [("apngasm.png", 3), ("apngasm-hidden-first.png", 2), ("ffmpeg-animated.png", 3)])
+@pytest.mark.parametrize(
+    ("name", "frames"), [("apngasm.png", 3), ("apngasm-hidden-first.png", 2), ("ffmpeg-animated.png", 3)]
+)
 def test_animations_of_other_programs_are_counted(name: str, frames: int, inspected: Inspect) -> None:
     found = inspected((DATA / name).read_bytes())
 

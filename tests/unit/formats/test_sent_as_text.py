@@ -26,7 +26,9 @@ def _saved(kind: str) -> bytes:
 
 
 @pytest.mark.parametrize("kind", KINDS)
-@pytest.mark.parametrize("charset", ["utf-8", "ascii", "latin-1", "cp1252", "cp1251", "cp437", "mac-roman", "shift-jis", "gbk"])
+@pytest.mark.parametrize(
+    "charset", ["utf-8", "ascii", "latin-1", "cp1252", "cp1251", "cp437", "mac-roman", "shift-jis", "gbk"]
+)
 @pytest.mark.parametrize("written_as", ["utf-8", "utf-16"])
 def test_a_picture_that_was_read_as_text(kind: str, charset: str, written_as: str, inspected: Inspect) -> None:
     with pytest.raises(UnsupportedMedia, match=CONVERTED):
@@ -71,7 +73,13 @@ def test_base64_is_named(kind: str, inspected: Inspect) -> None:
     content = _saved(kind)
     plain = base64.b64encode(content)
     data_url = b"data:image/png;base64," + plain
-    for text in (plain, base64.encodebytes(content), base64.urlsafe_b64encode(content), quote(plain).encode(), data_url):
+    for text in (
+        plain,
+        base64.encodebytes(content),
+        base64.urlsafe_b64encode(content),
+        quote(plain).encode(),
+        data_url,
+    ):
         for sent in (text, b'"' + text + b'"'):
             with pytest.raises(UnsupportedMedia, match=r"base64.*send the bytes"):
                 inspected(sent)

@@ -97,7 +97,9 @@ def test_a_long_root_is_not_read_on_the_event_loop():
 
 
 def test_a_mutated_one_is_refused_or_within_the_limits():
-    dice, whole, sizes = random.Random(59), [content for content in WRITTEN.values() if len(content) < 1000], []
+    dice = random.Random(59)
+    whole = [content for content in WRITTEN.values() if len(content) < 1000]
+    sizes = []
     for _ in range(1500):
         with suppress(UnsupportedMedia, TooLarge):
             sizes.append(inspect(mutated(dice.choice(whole), dice, whole), Limits()).size)

@@ -11,11 +11,16 @@ from tests.support.hostile_files import tiff, tiff_bomb, tiff_in_a_circle, tiff_
 from tests.unit.formats.conftest import Inspect
 
 DATA = Path(__file__).parents[2] / "data" / "pictures"
-SHORT, LONG, BYTE, ASCII = 3, 4, 1, 2
+SHORT = 3
+LONG = 4
+BYTE = 1
+ASCII = 2
 
 
 @pytest.mark.parametrize("order", ["<", ">"])
-@pytest.mark.parametrize(("orientation", "size"), [(1, (6, 4)), (4, (6, 4)), (5, (4, 6)), (8, (4, 6)), (0, (6, 4)), (9, (6, 4))])
+@pytest.mark.parametrize(
+    ("orientation", "size"), [(1, (6, 4)), (4, (6, 4)), (5, (4, 6)), (8, (4, 6)), (0, (6, 4)), (9, (6, 4))]
+)
 def test_either_byte_order_is_read_and_turned_upright(
     orientation: int, size: tuple[int, int], order: str, inspected: Inspect
 ) -> None:
@@ -36,7 +41,12 @@ def test_of_several_pages_the_first_counts(inspected: Inspect) -> None:
 
 
 def test_fields_that_say_nothing_about_pixels_may_be_broken(inspected: Inspect) -> None:
-    broken = [(700, BYTE, 0xFFFFFFFF, 0xFFFFFFFF), (40_001, 77, 5, 5), (34_665, LONG, 1, 0xFFFFFFFF), (270, ASCII, 1000, 9999)]
+    broken = [
+        (700, BYTE, 0xFFFFFFFF, 0xFFFFFFFF),
+        (40_001, 77, 5, 5),
+        (34_665, LONG, 1, 0xFFFFFFFF),
+        (270, ASCII, 1000, 9999),
+    ]
 
     assert inspected(tiff(fields=broken)).upright_size[0] == 6
 
@@ -89,7 +99,9 @@ def test_the_limit_of_tiles_holds_to_the_pixel(inspected: Inspect) -> None:
         ([(339, SHORT, 1, 2)], "kind"),
     ],
 )
-def test_an_unsupported_variant_is_named(fields: list[tuple[int, int, int, int]], words: str, inspected: Inspect) -> None:
+def test_an_unsupported_variant_is_named(
+    fields: list[tuple[int, int, int, int]], words: str, inspected: Inspect
+) -> None:
     with pytest.raises(UnsupportedMedia, match=f"{words}.*not supported. Save it as"):
         inspected(tiff(fields=fields))
 

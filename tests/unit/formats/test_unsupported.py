@@ -11,7 +11,9 @@ from tests.support.hostile_files import tiff
 from tests.unit.formats.conftest import Inspect
 
 DATA = Path(__file__).parents[2] / "data" / "inspection"
-ASCII, SHORT, LONG = 2, 3, 4
+ASCII = 2
+SHORT = 3
+LONG = 4
 
 
 @pytest.mark.parametrize(
@@ -79,7 +81,9 @@ def test_other_text_is_not_taken_for_a_name(text: bytes, inspected: Inspect) -> 
     ],
     ids=lambda value: repr(value)[:24],
 )
-def test_a_pdfs_header_may_stand_in_the_first_kilobyte_of_what_is_nothing_else(before: bytes, kind: Format | None) -> None:
+def test_a_pdfs_header_may_stand_in_the_first_kilobyte_of_what_is_nothing_else(
+    before: bytes, kind: Format | None
+) -> None:
     assert sniff(before + b"%PDF-1.7" + b" " * 2000 + b"--><svg>") is kind
 
 

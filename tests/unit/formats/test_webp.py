@@ -44,7 +44,8 @@ def test_exif_counts_where_it_is_announced(flags: int, size: tuple[int, int], in
 def test_exif_that_is_cut_off_still_says_which_way_up(inspected: Inspect, tmp_path: Path) -> None:
     whole = (DATA / "exiftool-orientation-6.webp").read_bytes()
 
-    found, result = inspected(whole[:-2]), image(tmp_path, whole[:-2], "format:png")
+    found = inspected(whole[:-2])
+    result = image(tmp_path, whole[:-2], "format:png")
 
     assert found.upright_size == result.size == (16, 24)
     assert result.tobytes() == image(tmp_path, whole, "format:png").tobytes()

@@ -31,7 +31,9 @@ async def test_the_path_is_no_way_around_a_rule_of_the_proxy(rest):
 async def test_both_spellings_are_refused_and_logged_alike(route):
     async with running(public_url=URL) as world:
         with capture_logs() as lines:
-            plain, below = [await world.http.get(path + route, headers={"X-Request-ID": "1"}) for path in ("", "/pictures")]
+            plain, below = [
+                await world.http.get(path + route, headers={"X-Request-ID": "1"}) for path in ("", "/pictures")
+            ]
 
     assert (below.status_code, below.headers) == (plain.status_code, plain.headers)
     assert [line["path"] for line in lines if line["event"] == "request"] == [route.replace("hush", "...")] * 2

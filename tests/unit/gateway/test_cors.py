@@ -101,7 +101,14 @@ async def test_every_problem_has_cors_headers(world: World, monkeypatch: pytest.
 async def test_a_page_of_another_origin_may_not(world: World) -> None:
     image_id = await world.completed()
 
-    for origin in ("https://evil.example.com", "null", f"{ORIGIN}.evil.example.com", ORIGIN.upper(), "http://app.example.com", ""):
+    for origin in (
+        "https://evil.example.com",
+        "null",
+        f"{ORIGIN}.evil.example.com",
+        ORIGIN.upper(),
+        "http://app.example.com",
+        "",
+    ):
         response = await world.http.get(f"/status/{image_id}", headers=ALICE | {"Origin": origin})
         assert response.status_code == 200
         assert "Access-Control-Allow-Origin" not in response.headers
@@ -111,7 +118,10 @@ async def test_a_page_of_another_origin_may_not(world: World) -> None:
 async def test_origin_is_added_to_the_vary_header(world: World, origin: dict[str, str]) -> None:
     image_id = await world.completed()
 
-    for path, varies in ((f"/status/{image_id}", {"accept", "authorization"}), (f"/image/{image_id}", {"authorization"})):
+    for path, varies in (
+        (f"/status/{image_id}", {"accept", "authorization"}),
+        (f"/image/{image_id}", {"authorization"}),
+    ):
         for headers in ({}, {"If-None-Match": "*"}):
             response = await world.http.get(path, headers=ALICE | origin | headers)
             assert response.status_code == (304 if headers else 200)
@@ -122,7 +132,10 @@ async def test_origin_is_added_to_the_vary_header(world: World, origin: dict[str
 async def test_a_preflight_needs_no_token_and_says_what_may_be_sent(world: World) -> None:
     for path in ("/api/v1/upload", f"/api/v1/images/{uuid4()}", "/nope"):
         for method in ("GET", "HEAD", "POST", "DELETE"):
-            asked = FROM_PAGE | {"Access-Control-Request-Method": method, "Access-Control-Request-Headers": ASKED.lower()}
+            asked = FROM_PAGE | {
+                "Access-Control-Request-Method": method,
+                "Access-Control-Request-Headers": ASKED.lower(),
+            }
 
             response = await world.http.options(path, headers=asked)
 

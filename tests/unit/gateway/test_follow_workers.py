@@ -11,7 +11,8 @@ from tests.support.world import World
 
 @pytest.mark.parametrize(("fault", "processes"), [(None, 2), ("is full", 10)])
 async def test_unfit_workers_count_only_if_none_is_fit(tmp_path, fault, processes):
-    ports, counts = World(tmp_path).ports, asyncio.Queue()
+    ports = World(tmp_path).ports
+    counts = asyncio.Queue()
     ports.reports.saved += [a_report(processes=2, fault=fault), a_report(processes=8, fault="is full")]
 
     WorkerFollower(ports, counts.put_nowait).report_demand(1)

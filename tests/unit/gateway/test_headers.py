@@ -88,7 +88,9 @@ async def test_public_responses_forbid_sniffing(world: World, status: int, metho
 
 
 @pytest.mark.parametrize(
-    ("status", "error"), [(429, RateLimited(1, 60, 30)), (503, None), (500, ZeroDivisionError())], ids=["429", "503", "500"]
+    ("status", "error"),
+    [(429, RateLimited(1, 60, 30)), (503, None), (500, ZeroDivisionError())],
+    ids=["429", "503", "500"],
 )
 async def test_error_responses_have_the_same_headers(
     world: World, status: int, error: Exception | None, monkeypatch: pytest.MonkeyPatch

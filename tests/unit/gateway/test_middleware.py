@@ -44,7 +44,8 @@ async def test_nosniff_everywhere(world: World) -> None:
 
 
 @pytest.mark.parametrize(
-    "path", ["/nope", "/static/nope", "/health/", "/api/v1/upload/", "/api/v2/images", "/docs/assets/nope", "/%00", "/ü?q=1"]
+    "path",
+    ["/nope", "/static/nope", "/health/", "/api/v1/upload/", "/api/v2/images", "/docs/assets/nope", "/%00", "/ü?q=1"],
 )
 async def test_an_unknown_address(world: World, path: str) -> None:
     response = await world.http.get(path)
@@ -91,7 +92,12 @@ async def test_too_many_header_bytes(world: World, headers: dict[str, str]) -> N
 
 
 async def test_what_a_browser_or_a_proxy_adds_may_be_long(world: World) -> None:
-    added = {"Cookie": "a=b; " * 3000, "X-Request-ID": "x" * 5000, "traceparent": "0" * 5000, "Referer": "http://a/" + "b" * 5000}
+    added = {
+        "Cookie": "a=b; " * 3000,
+        "X-Request-ID": "x" * 5000,
+        "traceparent": "0" * 5000,
+        "Referer": "http://a/" + "b" * 5000,
+    }
 
     assert (await world.http.get("/health", headers=added)).status_code == 200
 
@@ -116,7 +122,9 @@ async def test_a_wrong_method_does_not_try_all_routes_again_for_each_method(worl
     assert [len(call.args[0]["path"]) < 100 for call in matching.call_args_list] == [False, True]
 
 
-async def test_a_bug_gets_a_response_and_a_log_line_with_the_request_id(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_bug_gets_a_response_and_a_log_line_with_the_request_id(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     image_id = await world.uploaded()
     monkeypatch.setattr(world.cache, "get", broken)
 

@@ -8,9 +8,11 @@ from gateway.overview.summarize import summarize, workers_wanted
 from tests.support.fake_reports import a_report, ago, figures_of
 from tests.support.gateway import ADMIN, ALICE, running
 
-IDLE, BUSY = {a_report(): ago(2)}, {a_report(busy=0.9, jobs_per_second=3.5): ago(2)}
+IDLE = {a_report(): ago(2)}
+BUSY = {a_report(busy=0.9, jobs_per_second=3.5): ago(2)}
 JOINED = {a_report(started_at=ago(6)): ago(1)}
-KILLED, STOPPED = {a_report(): ago(20)}, {a_report(has_stopped=True, completed=9): ago(2)}
+KILLED = {a_report(): ago(20)}
+STOPPED = {a_report(has_stopped=True, completed=9): ago(2)}
 CASES = {
     "nothing waits": (figures_of(IDLE), "keeping-up"),
     "a short wait": (figures_of(BUSY, 3, 1), "keeping-up"),

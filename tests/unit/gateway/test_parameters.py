@@ -23,7 +23,12 @@ async def test_an_unknown_parameter_is_refused_before_anything_is_looked_up(
     async def not_asked(*_: Any, **__: Any) -> Any:
         raise AssertionError("something was looked up")
 
-    for port, name in ((world.images, "get"), (world.images, "page"), (world.images, "mark_deleted"), (world.cache, "get")):
+    for port, name in (
+        (world.images, "get"),
+        (world.images, "page"),
+        (world.images, "mark_deleted"),
+        (world.cache, "get"),
+    ):
         monkeypatch.setattr(port, name, not_asked)
 
     async def body() -> AsyncIterator[bytes]:

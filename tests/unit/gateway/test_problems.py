@@ -8,7 +8,15 @@ from types import SimpleNamespace
 import pytest
 
 from common.config.settings import Settings
-from common.errors import Forbidden, ImageProcessorError, InvalidParameter, RemakePending, ResultNotReady, Unauthorized, Unavailable
+from common.errors import (
+    Forbidden,
+    ImageProcessorError,
+    InvalidParameter,
+    RemakePending,
+    ResultNotReady,
+    Unauthorized,
+    Unavailable,
+)
 from gateway.problems import ERRORS, INTERNAL, STATUSES, kind_of, problem_of
 
 APP = SimpleNamespace(state=SimpleNamespace(gateway=SimpleNamespace(settings=Settings(_env_file=None))))
@@ -93,7 +101,9 @@ def test_a_more_special_error_is_of_its_parents_kind() -> None:
         ),
         (
             Forbidden("Only for admins."),
-            {"www-authenticate": 'Bearer realm="ImageProcessor", error="insufficient_scope", error_description="Only for admins."'},
+            {
+                "www-authenticate": 'Bearer realm="ImageProcessor", error="insufficient_scope", error_description="Only for admins."'
+            },
         ),
         (RemakePending(), {"retry-after": "5"}),
         (ResultNotReady("Wait."), {"retry-after": "1"}),

@@ -44,7 +44,9 @@ async def limited() -> AsyncIterator[Callable[[Any], World]]:
     def world_with(limiter: Any) -> World:
         world = World()
         world.app.state.gateway.ports = world.ports = replace(world.ports, limiter=limiter)
-        world.http = httpx.AsyncClient(transport=httpx.ASGITransport(world.app), base_url="http://gateway", trust_env=False)
+        world.http = httpx.AsyncClient(
+            transport=httpx.ASGITransport(world.app), base_url="http://gateway", trust_env=False
+        )
         clients.append(world.http)
         return world
 
@@ -72,7 +74,8 @@ async def test_over_the_rate(limited: Callable[[Any], World]) -> None:
 
 async def test_a_caller_with_many_requests_at_once_leaves_room_for_others(limited: Callable[[Any], World]) -> None:
     # given: nobody is admitted yet
-    begin, others_came = asyncio.Event(), asyncio.Event()
+    begin = asyncio.Event()
+    others_came = asyncio.Event()
 
     class SlowLimiter(Limiter):
         async def admit(self, caller: str) -> None:
@@ -105,7 +108,9 @@ async def test_every_route_that_wants_a_token_counts_one(limited: Callable[[Any]
 
     for number, (method, path) in enumerate(secured, 1):
         # A stream of events would never end.
-        await world.http.request(method, path.replace("{id}", str(uuid4())), headers=ALICE | {"Accept": "application/json"})
+        await world.http.request(
+            method, path.replace("{id}", str(uuid4())), headers=ALICE | {"Accept": "application/json"}
+        )
         assert limiter.asked == {"alice": number}, (method, path)
 
 
@@ -120,7 +125,9 @@ async def test_public_routes_have_no_rate_limit(limited: Callable[[Any], World],
     assert not limiter.asked
 
 
-@pytest.mark.parametrize("headers", [{}, {"Authorization": "Bearer stolen"}, [("Authorization", "Bearer alice-token")] * 2])
+@pytest.mark.parametrize(
+    "headers", [{}, {"Authorization": "Bearer stolen"}, [("Authorization", "Bearer alice-token")] * 2]
+)
 async def test_the_token_is_judged_first(limited: Callable[[Any], World], headers: Any) -> None:
     limiter = Limiter(0)
     world = limited(limiter)

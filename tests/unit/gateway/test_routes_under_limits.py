@@ -37,18 +37,23 @@ async def stalled(going_on):
 
 async def test_stalled_uploads_fill_only_their_own_share():
     async with running(max_concurrent_uploads=10) as world:
-        going_on, shed = asyncio.Event(), REGISTRY.get_sample_value("image_processor_uploads_shed_total")
+        going_on = asyncio.Event()
+        shed = REGISTRY.get_sample_value("image_processor_uploads_shed_total")
         burst = [
-            asyncio.create_task(world.http.post("/upload", headers=ALICE | FORM, content=stalled(going_on))) for _ in range(27)
+            asyncio.create_task(world.http.post("/upload", headers=ALICE | FORM, content=stalled(going_on)))
+            for _ in range(27)
         ]
         await until(lambda: world.app.state.gateway.limits.uploads.waiting == 18)
 
         newest = asyncio.create_task(world.upload())
         [oldest], rest = await asyncio.wait(burst, return_when=asyncio.FIRST_COMPLETED)
-        refused, other = oldest.result(), await world.http.post("/upload", headers=BOB, files=FILES)
+        refused = oldest.result()
+        other = await world.http.post("/upload", headers=BOB, files=FILES)
         going_on.set()
 
-        assert {response.status_code for response in await asyncio.gather(newest, *rest)} == {other.status_code} == {202}
+        assert (
+            {response.status_code for response in await asyncio.gather(newest, *rest)} == {other.status_code} == {202}
+        )
     assert (slug(refused), refused.headers["Retry-After"]) == ((503, "unavailable"), "5")
     assert REGISTRY.get_sample_value("image_processor_uploads_shed_total") == shed + 1
 
@@ -80,9 +85,13 @@ async def test_a_busy_account_waits_and_another_does_not(monkeypatch, world, nam
 
     async def ask(caller, image_id):
         method, path = call.format(image_id).split()
-        return (await world.http.request(method, path, headers=caller, files=FILES if method == "POST" else None)).status_code
+        return (
+            await world.http.request(method, path, headers=caller, files=FILES if method == "POST" else None)
+        ).status_code
 
-    first, second, limit = await world.completed(), await world.completed(), Limit(name, Shares(2, 10))
+    first = await world.completed()
+    second = await world.completed()
+    limit = Limit(name, Shares(2, 10))
     setattr(world.app.state.gateway.limits, name, limit)
     async with limit.slot("alice"):
         waiting = asyncio.create_task(ask(ALICE, first))
@@ -94,7 +103,8 @@ async def test_a_busy_account_waits_and_another_does_not(monkeypatch, world, nam
 
 
 async def test_only_the_first_downloads_read_ahead(world, monkeypatch):
-    image_id, limits = await world.completed(), world.app.state.gateway.limits
+    image_id = await world.completed()
+    limits = world.app.state.gateway.limits
     limits.transfers = Limit("transfers", Shares(1, 100))
     monkeypatch.setattr(world.blobs, "open", opening := Mock(wraps=world.blobs.open))
     async with limits.transfers.slot("alice"):
@@ -131,7 +141,9 @@ async def test_pictures_that_take_long_to_inspect_hold_up_their_own_sender_alone
     assert [(await upload).status_code for upload in hostile] == [202] * 4
 
 
-async def test_a_crowd_that_asks_for_readiness_does_not_make_it_fail(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_crowd_that_asks_for_readiness_does_not_make_it_fail(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("common.usecases.check_dependencies.FRESH_SECONDS", 0)
     asking = []
     for _ in range(20):

@@ -38,7 +38,9 @@ def start(world, monkeypatch):
 
 def client_of(world, guard):
     app = create_app(world.settings, world.ports, guard=guard)
-    return httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://gateway", headers=ALICE, trust_env=False)
+    return httpx.AsyncClient(
+        transport=httpx.ASGITransport(app), base_url="http://gateway", headers=ALICE, trust_env=False
+    )
 
 
 @pytest.mark.parametrize(("seconds", "is_verified"), [(3, True), (60, False)], ids=["slow", "hanging"])

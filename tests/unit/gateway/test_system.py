@@ -161,11 +161,22 @@ async def test_the_description_names_every_operation(world: World) -> None:
     for method, path in OPERATIONS:
         operation = description["paths"][path][method]
         of_images = not path.startswith(("/health", "/metrics"))
-        assert bool(operation.get("security")) == (of_images and not path.startswith(("/i/", "/s/", "/t/", "/api/v1/archives/")))
+        assert bool(operation.get("security")) == (
+            of_images and not path.startswith(("/i/", "/s/", "/t/", "/api/v1/archives/"))
+        )
         if of_images:
             assert "application/problem+json" in operation["responses"]["default"]["content"]
     form = description["paths"]["/api/v1/upload"]["post"]["requestBody"]["content"]["multipart/form-data"]["schema"]
-    assert form["properties"].keys() == {"image", "processing", "priority", "rendition", "tag", "metadata", "key", "replace"}
+    assert form["properties"].keys() == {
+        "image",
+        "processing",
+        "priority",
+        "rendition",
+        "tag",
+        "metadata",
+        "key",
+        "replace",
+    }
 
 
 async def test_every_reference_in_the_description_leads_somewhere(world: World) -> None:

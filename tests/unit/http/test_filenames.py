@@ -10,7 +10,8 @@ from hypothesis import strategies as st
 from common.domain.filenames import LONGEST, safe_name
 from gateway.http.filenames import content_disposition
 
-JPEG, PNG = "image/jpeg", "image/png"
+JPEG = "image/jpeg"
+PNG = "image/png"
 
 
 @pytest.mark.parametrize(

@@ -59,9 +59,13 @@ async def receive(
 TRICKY = [b"\r\n--", b"\r\n--" + BOUNDARY[:-1], END, b"\r\n" * 100, b"--" + BOUNDARY, b"-"]
 
 
-@settings(max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
+@settings(
+    max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow]
+)
 @given(
-    content=st.binary(max_size=LIMIT) | st.sampled_from(TRICKY), size=st.integers(1, 300), memory=st.sampled_from([0, 20, LIMIT])
+    content=st.binary(max_size=LIMIT) | st.sampled_from(TRICKY),
+    size=st.integers(1, 300),
+    memory=st.sampled_from([0, 20, LIMIT]),
 )
 async def test_the_picture_comes_out_as_it_went_in_however_it_is_cut(content: bytes, size: int, memory: int) -> None:
     form, stored = await receive(part('name="priority"', b"low"), image(content), END, size=size, memory=memory)
@@ -71,7 +75,9 @@ async def test_the_picture_comes_out_as_it_went_in_however_it_is_cut(content: by
     assert (form.filename, form.texts) == ("a.jpg", {"priority": ["low"]})
 
 
-@settings(max_examples=100, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
+@settings(
+    max_examples=100, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow]
+)
 @given(body=st.binary(max_size=300), at=st.integers(0, 400), size=st.integers(1, 300))
 async def test_any_body_is_taken_or_refused(body: bytes, at: int, size: int) -> None:
     whole = part('name="priority"', b"low") + image() + END
@@ -80,7 +86,9 @@ async def test_any_body_is_taken_or_refused(body: bytes, at: int, size: int) -> 
         await receive(whole[:at] + body + whole[at:], size=size)
 
 
-@pytest.mark.parametrize(("disposition", "filename"), [('name="file"', None), ("name=document; filename=b.png", "b.png")])
+@pytest.mark.parametrize(
+    ("disposition", "filename"), [('name="file"', None), ("name=document; filename=b.png", "b.png")]
+)
 async def test_other_names_of_the_picture(disposition: str, filename: str | None) -> None:
     form, stored = await receive(part(disposition, b"pixels"), END)
 
@@ -164,7 +172,8 @@ async def test_a_name_is_not_repeated_at_any_length() -> None:
 
 @pytest.mark.parametrize(("tags", "threads"), [(3, 0), (90, 1)])
 async def test_many_headers_are_parsed_in_a_thread(tags, threads):
-    body, in_thread = part('name="tag"', b"cat") * tags + image() + END, Mock(wraps=asyncio.to_thread)
+    body = part('name="tag"', b"cat") * tags + image() + END
+    in_thread = Mock(wraps=asyncio.to_thread)
 
     with BudgetedSpool(MemoryBudget(LIMIT), in_thread) as spool:
         form = await receive_form(chunked(body, 65536), TYPE, None, LIMIT, FIELDS, spool)
@@ -184,7 +193,9 @@ async def test_a_length_over_the_limit_is_refused_before_the_body_is_read() -> N
         yield b""
 
     with pytest.raises(TooLarge):
-        await receive_form(body(), TYPE, LIMIT + FORM_ALLOWANCE_BYTES + 1, LIMIT, FIELDS, BudgetedSpool(MemoryBudget(0)))
+        await receive_form(
+            body(), TYPE, LIMIT + FORM_ALLOWANCE_BYTES + 1, LIMIT, FIELDS, BudgetedSpool(MemoryBudget(0))
+        )
 
 
 @pytest.mark.skipif(not Path("/dev/full").exists(), reason="a device that is always full is Linux's")

@@ -53,7 +53,9 @@ async def test_tickets_decode_a_name_too_but_cloudinary_keeps_it():
         assert (await shop.upload(name="a%20b.png"))["original_filename"] == "a%20b"
 
 
-@pytest.mark.parametrize("name", ["a%20b.jpg", "%22Köln%22 _=?.jpg", "%20" + "𠮷" * 252], ids=["space", "quotes", "longest"])
+@pytest.mark.parametrize(
+    "name", ["a%20b.jpg", "%22Köln%22 _=?.jpg", "%20" + "𠮷" * 252], ids=["space", "quotes", "longest"]
+)
 async def test_the_python_client_keeps_a_name_that_looks_encoded(name):
     async with running() as world:
         http = httpx.AsyncClient(transport=httpx.ASGITransport(world.app))

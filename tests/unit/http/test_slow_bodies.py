@@ -1,4 +1,7 @@
-"""How slowly an upload may come in. By a clock that skips the time in which nothing happens."""
+"""How slowly an upload may come in.
+
+By a clock that skips the time in which nothing happens.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -39,7 +42,9 @@ def received(pauses: list[float], piece: bytes) -> tuple[int, float]:
         return runner.run(receive())
 
 
-@pytest.mark.parametrize("pauses", [[10.0] * 1000, [1.0] * 100 + [29.0] * 100, [60.0]], ids=["a byte every 10 s", "slower", "none"])
+@pytest.mark.parametrize(
+    "pauses", [[10.0] * 1000, [1.0] * 100 + [29.0] * 100, [60.0]], ids=["a byte every 10 s", "slower", "none"]
+)
 def test_a_client_that_only_holds_its_place_soon_loses_it(pauses: list[float]) -> None:
     size, seconds = received(pauses, b"\xff")
 

@@ -1,4 +1,7 @@
-"""Small files stay in memory, within one budget. Others go to temporary files."""
+"""Small files stay in memory, within one budget.
+
+Others go to temporary files.
+"""
 
 import asyncio
 import hashlib

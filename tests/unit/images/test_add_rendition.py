@@ -11,11 +11,15 @@ from gateway.images.add_rendition import RenditionPolicy, add_rendition, further
 from gateway.images.get_image import get_image
 from tests.support.world import ALICE, STALE, World
 
-POLICY = RenditionPolicy(limits=Limits(), render_seconds=30, max_renditions=10, max_stored_bytes=None, stale_after=STALE)
+POLICY = RenditionPolicy(
+    limits=Limits(), render_seconds=30, max_renditions=10, max_stored_bytes=None, stale_after=STALE
+)
 
 
 async def added(world: World, first: Job, steps: str, name: str | None = None) -> Rendition:
-    requested = further_rendition(first.upload, parse(steps), POLICY, Priority.HIGH, AskedBy.NAME if name else AskedBy.LINK)
+    requested = further_rendition(
+        first.upload, parse(steps), POLICY, Priority.HIGH, AskedBy.NAME if name else AskedBy.LINK
+    )
     return await add_rendition(world.ports, requested, name, POLICY)
 
 

@@ -1,7 +1,7 @@
 """Readers through the cache never see a status go backwards, however their steps and a worker's fall between each other.
 
-A reader asks the cache, or else reads the row and caches it, and then responds. A worker commits the next version and then
-puts it into the cache.
+A reader asks the cache, or else reads the row and caches it, and then responds. A worker commits the next version and
+then puts it into the cache.
 """
 
 from collections.abc import Awaitable, Callable, Iterator

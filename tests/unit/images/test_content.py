@@ -5,7 +5,18 @@ from typing import Any
 import pytest
 
 from common.ports.blob_store import Bucket
-from tests.support.gateway import ALICE, CONTENTS, ORIGINAL, PICTURE, RESOURCES, RESULT, RESULT_SHA256, World, slug, unavailable
+from tests.support.gateway import (
+    ALICE,
+    CONTENTS,
+    ORIGINAL,
+    PICTURE,
+    RESOURCES,
+    RESULT,
+    RESULT_SHA256,
+    World,
+    slug,
+    unavailable,
+)
 
 
 @pytest.mark.parametrize("path", CONTENTS)
@@ -131,7 +142,9 @@ async def test_a_range_on_a_condition_that_is_none(world: World, if_range: list[
 async def test_two_range_headers_are_several_ranges(world: World) -> None:
     image_id = await world.completed()
 
-    response = await world.http.get(f"/image/{image_id}", headers=[*ALICE.items(), ("Range", "bytes=0-9"), ("Range", "bytes=5-9")])
+    response = await world.http.get(
+        f"/image/{image_id}", headers=[*ALICE.items(), ("Range", "bytes=0-9"), ("Range", "bytes=5-9")]
+    )
 
     assert (response.status_code, response.content) == (200, RESULT)
 
@@ -154,7 +167,9 @@ async def test_what_a_client_accepts_is_not_looked_at(world: World) -> None:
         assert response.headers["Vary"] == "Authorization"
 
 
-async def test_the_store_is_asked_for_what_is_sent_and_nothing_else(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_store_is_asked_for_what_is_sent_and_nothing_else(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     # given a store whose work is watched
     image_id = await world.completed()
     tag = (await world.get(CONTENTS[0], image_id)).headers["ETag"]

@@ -1,7 +1,7 @@
 """Whatever fails, stops or dies at whichever call to a port: once workers have done what is left to do, all promises are kept.
 
-Each deed is swept over all of its calls; what it calls, in order, is written beside it. A deed with a failure inside, as of a
-commit whose response is lost, is there for the calls that tidy up after it.
+Each deed is swept over all of its calls; what it calls, in order, is written beside it. A deed with a failure inside,
+as of a commit whose response is lost, is there for the calls that tidy up after it.
 """
 
 import asyncio
@@ -428,14 +428,22 @@ DEEDS = {
         add_another,
         f"renditions.rendition renditions.add_rendition queue.publish dispatch.mark_queued {SHOWN}",
     ),
-    "upload from the store": Deed(nothing, upload_from_the_store, "blobs.copy images.add queue.publish dispatch.mark_published"),
+    "upload from the store": Deed(
+        nothing, upload_from_the_store, "blobs.copy images.add queue.publish dispatch.mark_published"
+    ),
     "change": Deed(Life.given, change, "images.change cache.put"),
     "upload again": Deed(Life.given, upload, "blobs.put images.add blobs.delete blobs.open catalog.failures"),
-    "upload of another with its key": Deed(Life.given, upload_of_another_with_its_key, "blobs.put images.add blobs.delete"),
+    "upload of another with its key": Deed(
+        Life.given, upload_of_another_with_its_key, "blobs.put images.add blobs.delete"
+    ),
     "upload whose object is refused": Deed(nothing, upload_whose_object_is_refused, "blobs.delete"),
-    "upload whose row is refused": Deed(nothing, upload_whose_row_is_refused, "blobs.put images.resolve_add blobs.delete"),
+    "upload whose row is refused": Deed(
+        nothing, upload_whose_row_is_refused, "blobs.put images.resolve_add blobs.delete"
+    ),
     "upload whose commit is not answered": Deed(
-        nothing, upload_whose_commit_times_out, "blobs.put images.add images.resolve_add queue.publish dispatch.mark_published"
+        nothing,
+        upload_whose_commit_times_out,
+        "blobs.put images.add images.resolve_add queue.publish dispatch.mark_published",
     ),
     "process": Deed(Life.given, process, f"{CLAIMED} blobs.put jobs.complete cache.put notifier.notify"),
     "process a large file": Deed(
@@ -451,10 +459,17 @@ DEEDS = {
     "process a hard one for the last time": Deed(a_hard_one_at_its_last_attempt, process, f"{CLAIMED} {DIED}"),
     "process without the store": Deed(Life.given, process_without_the_store, f"jobs.claim cache.put {RETRIED}"),
     "process until told to stop": Deed(Life.given, process_until_told_to_stop, f"{CLAIMED} {RETRIED}"),
-    "process what is taken over": Deed(Life.given, process_what_is_taken_over, f"{CLAIMED} blobs.put jobs.complete blobs.delete"),
-    "process what is deleted": Deed(Life.given, process_what_is_deleted, f"{CLAIMED} blobs.put jobs.complete blobs.delete", delete),
+    "process what is taken over": Deed(
+        Life.given, process_what_is_taken_over, f"{CLAIMED} blobs.put jobs.complete blobs.delete"
+    ),
+    "process what is deleted": Deed(
+        Life.given, process_what_is_deleted, f"{CLAIMED} blobs.put jobs.complete blobs.delete", delete
+    ),
     "process without end what is deleted": Deed(
-        Life.given, process_without_end_what_is_deleted, f"{CLAIMED} jobs.requeue images.job images.job blobs.delete", delete
+        Life.given,
+        process_without_end_what_is_deleted,
+        f"{CLAIMED} jobs.requeue images.job images.job blobs.delete",
+        delete,
     ),
     "dispatch": Deed(an_unpublished_one, dispatch, "dispatch.take_due queue.publish dispatch.mark_queued cache.put"),
     "dispatch after a lease": Deed(
@@ -470,12 +485,18 @@ DEEDS = {
         one_without_its_dead_letter, dispatch, "dispatch.take_due dead_letters.publish_dead jobs.finish"
     ),
     **{
-        f"delete a {status} one": Deed(one_in(status), delete, f"images.mark_deleted {GONE} {results} blobs.delete images.remove")
+        f"delete a {status} one": Deed(
+            one_in(status), delete, f"images.mark_deleted {GONE} {results} blobs.delete images.remove"
+        )
         for status, results in zip(ImageStatus, ("", "", "blobs.keys", "blobs.delete", "blobs.keys"), strict=True)
     },
-    "delete a rendition": Deed(one_with_another_rendition, delete_the_other_rendition, f"images.get remakes.edit {GONE}"),
+    "delete a rendition": Deed(
+        one_with_another_rendition, delete_the_other_rendition, f"images.get remakes.edit {GONE}"
+    ),
     "finish deletions": Deed(
-        one_that_is_left_to_be_deleted, finish_deletions, f"dispatch.take_due {GONE} blobs.delete blobs.delete images.remove"
+        one_that_is_left_to_be_deleted,
+        finish_deletions,
+        f"dispatch.take_due {GONE} blobs.delete blobs.delete images.remove",
     ),
     "retry failed ones": Deed(
         one_that_failed, retry_all, "upkeep.now catalog.failures jobs.retry_failed cache.put catalog.failures"
@@ -485,7 +506,9 @@ DEEDS = {
         retry_one,
         f"cache.get {SHOWN} catalog.all_jobs renditions.retry_renditions cache.get {SHOWN} queue.publish dispatch.mark_queued",
     ),
-    "sweep": Deed(litter, clean, f"upkeep.scan upkeep.scan_variants {WALKED} upkeep.forget_expired_keys {REMOVED} {REMOVED}"),
+    "sweep": Deed(
+        litter, clean, f"upkeep.scan upkeep.scan_variants {WALKED} upkeep.forget_expired_keys {REMOVED} {REMOVED}"
+    ),
     "expire": Deed(
         one_that_was_kept_for_long,
         expire,
@@ -494,7 +517,9 @@ DEEDS = {
         "upkeep.claim_chore upkeep.forget_deliveries tickets.forget_tickets "
         "upkeep.scan blobs.head upkeep.claim_chore",
     ),
-    "empty the trash": Deed(one_in_the_trash, purge, f"upkeep.now upkeep.trashed_before upkeep.purge {GONE} upkeep.trashed_before"),
+    "empty the trash": Deed(
+        one_in_the_trash, purge, f"upkeep.now upkeep.trashed_before upkeep.purge {GONE} upkeep.trashed_before"
+    ),
     "read": Deed(one_that_nobody_has_read, read, "cache.get images.get cache.put"),
 }
 
@@ -535,7 +560,10 @@ async def undisturbed(life: Life, deed: Deed) -> tuple[tuple[object, ...], int]:
 
 @pytest.fixture
 def folder(monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
-    """For all temporary files. It is in memory where possible, because a disk takes much of these tests' time."""
+    """For all temporary files.
+
+    It is in memory where possible, because a disk takes much of these tests' time.
+    """
     with tempfile.TemporaryDirectory(dir="/dev/shm" if os.access("/dev/shm", os.W_OK) else None) as name:
         monkeypatch.setattr(tempfile, "tempdir", name)
         yield Path(name)
@@ -620,7 +648,8 @@ READ_ONLY = {
         "upkeep.pinned",
     ),
 }
-# The job goes on whatever becomes of the first, see test_process_job.py; the second is done at a start, before anything else.
+# The job goes on whatever becomes of the first, see test_process_job.py; the second is done at a start, before anything
+# else.
 # The third is repeated until it succeeds, see test_dispatch_backlog.py. The last touches no image.
 APART = {"jobs.renew", "dispatch.make_all_due", "dispatch.make_stranded_due", "blobs.allow_uploads_from"}
 # If this is lost, the origin is only asked once more.
@@ -645,5 +674,7 @@ APART |= {"jobs.complete_batch"}
 
 def test_no_call_is_forgotten() -> None:
     swept = {call for deed in DEEDS.values() for call in deed.calls.split()}
-    promised = {f"{name}.{method}" for name, port in PORTS.items() for method in vars(port) if not method.startswith("_")}
+    promised = {
+        f"{name}.{method}" for name, port in PORTS.items() for method in vars(port) if not method.startswith("_")
+    }
     assert promised - swept == READ_ONLY | APART

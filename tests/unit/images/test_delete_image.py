@@ -146,14 +146,19 @@ async def test_a_reader_that_read_the_row_before_does_not_bring_it_back(world: W
 
 
 async def swept_over_worker(
-    world: World, *, after: bool, what: Callable[[Image], Awaitable[object]], ending: tuple[type[BaseException], ...] = ()
+    world: World,
+    *,
+    after: bool,
+    what: Callable[[Image], Awaitable[object]],
+    ending: tuple[type[BaseException], ...] = (),
 ) -> list[str]:
     """Processes one image after the other and does `what` at the first call to a port, the second, … → the calls' names."""
     names: list[str] = []
     for call in count(1):
         image = await world.submit(dataclasses.replace(world.upload, idempotency_key=f"key {call}"))
         await get_image(world.ports, ALICE, image.id)
-        disturbed = Disturbed(world.ports, call, lambda image=image: what(image), after=after)  # type: ignore[misc]  # cannot be inferred
+        # cannot be inferred
+        disturbed = Disturbed(world.ports, call, lambda image=image: what(image), after=after)  # type: ignore[misc]
         with suppress(*ending):
             await world.process(image, disturbed.ports)
         if disturbed.at is None:
@@ -319,7 +324,9 @@ async def test_failing_deletions_delay_no_job(world: World, monkeypatch: pytest.
     assert len(asked) == BATCH
 
 
-async def test_a_deletion_that_fails_again_and_again_holds_up_no_other(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_deletion_that_fails_again_and_again_holds_up_no_other(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     # given many due deletions, of which the first batch cannot be done
     images = []
     with monkeypatch.context() as outage:
@@ -328,7 +335,8 @@ async def test_a_deletion_that_fails_again_and_again_holds_up_no_other(world: Wo
             images.append(await world.submit(dataclasses.replace(world.upload, idempotency_key=f"key {number}")))
             with pytest.raises(Unavailable):
                 await delete(world, images[-1])
-    stuck, others = images[:BATCH], images[BATCH:]
+    stuck = images[:BATCH]
+    others = images[BATCH:]
     delete_object = world.blobs.delete
 
     async def fails_for_some(bucket: Bucket, key: str) -> None:

@@ -12,7 +12,9 @@ THUMB = "/api/v1/images/{}/renditions/thumb"
 
 async def added(world, image_id, processing):
     """Returns the path of the rendition's link."""
-    response = await world.http.put(THUMB.format(image_id), headers=ALICE | {"Prefer": "wait=10"}, json={"processing": processing})
+    response = await world.http.put(
+        THUMB.format(image_id), headers=ALICE | {"Prefer": "wait=10"}, json={"processing": processing}
+    )
     return response.json()["result"]["url"].removeprefix(world.settings.base_url)
 
 
@@ -26,7 +28,11 @@ async def test_readers_see_it_at_once_the_object_goes_and_a_link_makes_it_again(
         assert (await world.get(THUMB, image_id, "DELETE")).status_code == 204
 
         assert (await world.get("/api/v1/images/{}", image_id, If_None_Match=tag)).json()["renditions"] == {}
-        assert slug(await world.get(THUMB, image_id)) == slug(await world.get(THUMB, image_id, "DELETE")) == (404, "not-found")
+        assert (
+            slug(await world.get(THUMB, image_id))
+            == slug(await world.get(THUMB, image_id, "DELETE"))
+            == (404, "not-found")
+        )
         for row in world.images.rows.values():
             row.due = row.due and row.due - timedelta(minutes=1)
         await finish_due_deletions(world.ports)
@@ -37,7 +43,8 @@ async def test_readers_see_it_at_once_the_object_goes_and_a_link_makes_it_again(
 
 async def test_a_picture_whose_watermark_is_gone_stays_for_its_links():
     async with shop() as world:
-        image_id, mark = await world.uploaded(processing="none"), await world.uploaded(content=OLD, processing="none")
+        image_id = await world.uploaded(processing="none")
+        mark = await world.uploaded(content=OLD, processing="none")
         link = await added(world, image_id, f"watermark:{mark}")
         await world.get("/api/v1/images/{}", mark, "DELETE")
 

@@ -51,7 +51,8 @@ async def has_picture(world, old):
 
 @every_way
 async def test_a_picture_with_the_old_logo_stays_unless_its_owner_deletes_it(world, way):
-    logo, new_logo = await world.submit(), await world.submit()
+    logo = await world.submit()
+    new_logo = await world.submit()
     old = await add(world, f"watermark:{logo.id}")
     await world.work()
 
@@ -79,7 +80,8 @@ async def test_a_picture_is_freed_if_its_logo_is_whole_and_still_in_use(world, i
 @every_way
 @pytest.mark.parametrize("pixels", [1000, LIMITS.pixels])
 async def test_a_picture_stays_if_todays_limits_refuse_it(world, way, pixels, monkeypatch):
-    old, limits = await add(world, "resize:20"), replace(LIMITS, pixels=pixels)
+    old = await add(world, "resize:20")
+    limits = replace(LIMITS, pixels=pixels)
     await world.work()
     monkeypatch.setattr("tests.support.world.ProcessPolicy", partial(ProcessPolicy, limits=limits))
 

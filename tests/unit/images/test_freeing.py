@@ -41,4 +41,6 @@ def test_each_lowered_limit_keeps_a_picture(steps, lowered, seconds):
     picture = replace(image.first, processing=steps, result=replace(RESULT, size_bytes=100))
 
     assert is_within_limits(image, picture, RENDITIONS)
-    assert not is_within_limits(image, picture, replace(RENDITIONS, limits=replace(LIMITS, **lowered), render_seconds=seconds))
+    assert not is_within_limits(
+        image, picture, replace(RENDITIONS, limits=replace(LIMITS, **lowered), render_seconds=seconds)
+    )

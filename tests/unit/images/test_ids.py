@@ -12,7 +12,9 @@ NOW_MILLISECONDS = 1_900_000_000_000
 
 def test_a_flood_of_ids_does_not_move_later_ones_into_the_future(monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as patched:
-        patched.setattr(time, "time_ns", iter(range(NOW_MILLISECONDS * 10**6, (NOW_MILLISECONDS + 1) * 10**6, 1000)).__next__)
+        patched.setattr(
+            time, "time_ns", iter(range(NOW_MILLISECONDS * 10**6, (NOW_MILLISECONDS + 1) * 10**6, 1000)).__next__
+        )
         ids = [uuid7() for _ in range(1000)]
 
     assert {(each.int >> 80, each.version, each.variant) for each in ids} == {(NOW_MILLISECONDS, 7, RFC_4122)}

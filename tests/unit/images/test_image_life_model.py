@@ -1,9 +1,7 @@
-"""Images' lives in any order of steps: two workers, two dispatchers, clients, readers, an operator and the upkeep, each of which
-stops between any two calls, goes on later, or dies, while messages are lost, repeated and out of order, leases end, and services
-are unavailable.
+"""Images' lives in any order of steps: two workers, two dispatchers, clients, readers, an operator and the upkeep, each of which stops between any two calls, goes on later, or dies, while messages are lost, repeated and out of order, leases end, and services are unavailable.
 
-The real use cases on the fakes. Not in it: a broker's or a database's own failures, which the contract tests and those of real
-faults are for; and an upload that takes longer than the sweeper's grace, which `sweep` says cannot be.
+The real use cases on the fakes. Not in it: a broker's or a database's own failures, which the contract tests and those
+of real faults are for; and an upload that takes longer than the sweeper's grace, which `sweep` says cannot be.
 """
 
 import asyncio
@@ -19,7 +17,14 @@ from uuid import UUID
 import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule, run_state_machine_as_test
+from hypothesis.stateful import (
+    RuleBasedStateMachine,
+    initialize,
+    invariant,
+    precondition,
+    rule,
+    run_state_machine_as_test,
+)
 
 from cli.failed.retry_failed import FailedFilter, find_failed, retry_failed
 from common.adapters.memory import MemoryQueue
@@ -49,7 +54,9 @@ T = TypeVar("T")
 PROCESS = ProcessPolicy(lease=LEASE, retry=RETRY, stale_after=STALE)
 DISPATCH = DispatchPolicy(stale_after=STALE, retry=RETRY)
 LIMITS = Limits(pixels=10**8, frames=100, total_pixels=10**9, result_bytes=10**9)
-RENDITIONS = RenditionPolicy(limits=LIMITS, render_seconds=30, max_renditions=10, max_stored_bytes=None, stale_after=STALE)
+RENDITIONS = RenditionPolicy(
+    limits=LIMITS, render_seconds=30, max_renditions=10, max_stored_bytes=None, stale_after=STALE
+)
 CLIENTS = ("client", "another client", "deleting client")
 CALLERS = {"client": ALICE, "another client": BOB}
 # Where an invalidation was lost with the cache, an old state may be shown until it expires.
@@ -77,7 +84,9 @@ class LossyWorld(World):
         super().__init__(folder)
         self.lossy = LossyQueue()
         self.queue = self.lossy
-        self.ports = replace(self.ports, queue=self.lossy, messages=self.lossy, gauge=self.lossy, dead_letters=self.lossy)
+        self.ports = replace(
+            self.ports, queue=self.lossy, messages=self.lossy, gauge=self.lossy, dead_letters=self.lossy
+        )
 
     async def work(self, retry: RetryPolicy = RETRY) -> None:
         while self.lossy.messages:
@@ -315,7 +324,10 @@ class Lives(RuleBasedStateMachine):
         if not is_lost:
             messages += [message, message]
 
-    @rule(port=st.sampled_from(["images", "blobs", "queue", "dead_letters", "cache", "notifier"]), outage=st.sampled_from(Outage))
+    @rule(
+        port=st.sampled_from(["images", "blobs", "queue", "dead_letters", "cache", "notifier"]),
+        outage=st.sampled_from(Outage),
+    )
     def start_or_end_outage(self, port: str, outage: Outage) -> None:
         if self.outages:
             self.outages.clear()
@@ -326,7 +338,8 @@ class Lives(RuleBasedStateMachine):
     def let_pass(self, time: timedelta) -> None:
         self.world.let_pass(time)
         if self.busy:
-            # Whoever stood still before it wrote to the cache may bring back for a few seconds what the cache has forgotten.
+            # Whoever stood still before it wrote to the cache may bring back for a few seconds what the cache has
+            # forgotten.
             self.readings.clear()
             self.deleted_at.clear()
 
@@ -364,7 +377,10 @@ class Lives(RuleBasedStateMachine):
             self.folder.cleanup()
 
     async def end(self) -> None:
-        """Everything is well again. Those who stood still do so until all is done, and then wake."""
+        """Everything is well again.
+
+        Those who stood still do so until all is done, and then wake.
+        """
         self.outages.clear()
         for name in CLIENTS:
             if name in self.actors:

@@ -1,4 +1,7 @@
-"""The limits of tags, metadata and keys. tests/contract/test_labels.py has what is done with them."""
+"""The limits of tags, metadata and keys.
+
+tests/contract/test_labels.py has what is done with them.
+"""
 
 import json
 import unicodedata
@@ -41,7 +44,8 @@ async def test_an_upload_beyond_a_limit(world, field, values):
 
 
 async def test_long_text_is_refused_before_it_is_normalized(world):
-    one, marks = await world.uploaded(), "a" + "\u0301\u0323" * 600
+    one = await world.uploaded()
+    marks = "a" + "\u0301\u0323" * 600
     with patch.object(unicodedata, "normalize", wraps=unicodedata.normalize) as normalize:
         responses = [
             *[await world.upload(**{field: marks}) for field in ("tag", "key")],
@@ -55,7 +59,9 @@ async def test_long_text_is_refused_before_it_is_normalized(world):
 
 def test_long_cells_of_a_list_are_not_normalized(tmp_path):
     marks = "a" + "\u0301\u0323" * (LONGEST_COMPOSED // 2)
-    (tmp_path / "list").write_text(f"url,key,tags,{marks}\nhttp://localhost/a.jpg,{marks},{marks},{marks}\n", encoding="utf-8")
+    (tmp_path / "list").write_text(
+        f"url,key,tags,{marks}\nhttp://localhost/a.jpg,{marks},{marks},{marks}\n", encoding="utf-8"
+    )
     with patch.object(unicodedata, "normalize", wraps=unicodedata.normalize) as normalize:
         assert len(list(read_list(tmp_path / "list", ListOptions()))) == 1
         assert sum(len(call.args[1]) for call in normalize.call_args_list) < len(marks)
@@ -66,7 +72,8 @@ def test_a_tag_is_measured_after_it_is_trimmed_and_composed():
 
 
 async def test_wrong_filters_and_changes(world):
-    one, _ = await world.uploaded(tag="a"), await world.uploaded(tag="a")
+    one = await world.uploaded(tag="a")
+    _ = await world.uploaded(tag="a")
     cursor = (await world.get("/api/v1/images?tag=a&limit=1")).json()["next_cursor"]
     for query in (
         "images?tag=%00",

@@ -46,7 +46,9 @@ async def test_nothing_is_an_empty_last_page(world: World) -> None:
 
 
 @pytest.mark.parametrize(("number", "pages"), [(1, [1]), (2, [2]), (3, [2, 1]), (4, [2, 2]), (5, [2, 2, 1])])
-async def test_pages_follow_on_each_other_and_the_last_says_that_it_is(world: World, number: int, pages: list[int]) -> None:
+async def test_pages_follow_on_each_other_and_the_last_says_that_it_is(
+    world: World, number: int, pages: list[int]
+) -> None:
     expected = await submitted(world, number)
     found: list[UUID] = []
     sizes = []
@@ -103,7 +105,8 @@ async def test_a_status_is_the_present_one(world: World) -> None:
 
 
 async def test_everybody_lists_their_own_and_an_admin_all_or_anybodys(world: World) -> None:
-    alices, bobs = (await world.submit()).id, (await world.submit(principal=BOB)).id
+    alices = (await world.submit()).id
+    bobs = (await world.submit(principal=BOB)).id
     for who, owner, expected in (
         (ALICE, None, [alices]),
         (ALICE, "alice", [alices]),

@@ -41,7 +41,9 @@ async def pages(world: World, who: dict[str, str] = ALICE, **query: str) -> list
     return found
 
 
-async def test_others_are_served_while_the_links_of_a_page_are_signed(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_others_are_served_while_the_links_of_a_page_are_signed(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     # given somebody else, whose turns are counted
     for _ in range(3):
         await world.completed()
@@ -110,7 +112,9 @@ async def test_uploads_and_deletions_do_not_shift_pages(world: World) -> None:
 
 
 async def test_by_status(world: World) -> None:
-    completed, failed, queued = await world.completed(), await world.failed(), await world.uploaded()
+    completed = await world.completed()
+    failed = await world.failed()
+    queued = await world.uploaded()
 
     for status, image_id in (("completed", completed), ("failed", failed), ("queued", queued)):
         assert await listed(world, status=status) == ([str(image_id)], None)
@@ -131,7 +135,8 @@ async def test_by_name(world: World) -> None:
 
 
 async def test_an_admin_sees_everybodys_or_one_owners(world: World) -> None:
-    alices, bobs = await add(world, 2), await add(world, 2, owner="bob")
+    alices = await add(world, 2)
+    bobs = await add(world, 2, owner="bob")
 
     assert await pages(world, ADMIN, limit="3") == [bobs + alices[:1], alices[1:]]
     assert await pages(world, ADMIN, owner="alice", limit="1") == [[alices[0]], [alices[1]]]
@@ -149,7 +154,8 @@ async def test_somebody_elses_list_is_for_admins(world: World) -> None:
 async def test_head(world: World) -> None:
     await add(world, 3)
 
-    head, whole = await world.get(IMAGES, method="HEAD"), await world.get(IMAGES)
+    head = await world.get(IMAGES, method="HEAD")
+    whole = await world.get(IMAGES)
 
     del head.headers["X-Request-ID"], whole.headers["X-Request-ID"]
     assert (head.status_code, head.headers) == (200, whole.headers)
@@ -165,7 +171,9 @@ BAD = [
 
 async def test_a_bad_value_names_its_field(world: World) -> None:
     for field, value in BAD:
-        response = await world.http.get(httpx.URL(f"http://gateway{IMAGES}?{field}={quote(value, safe='%+=')}"), headers=ALICE)
+        response = await world.http.get(
+            httpx.URL(f"http://gateway{IMAGES}?{field}={quote(value, safe='%+=')}"), headers=ALICE
+        )
 
         assert slug(response) == (422, "validation"), (field, value)
         [error] = response.json()["errors"]
@@ -196,8 +204,19 @@ async def test_a_cursor_that_was_changed_is_noticed(world: World) -> None:
     assert cursor
 
     alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
-    changed = [cursor[:at] + other + cursor[at + 1 :] for at in range(len(cursor)) for other in alphabet if other != cursor[at]]
-    for text in (*changed, cursor[:-1], cursor + "A", cursor + "=", cursor.swapcase(), cursor[:-4], f" {cursor}", f"{cursor}\n"):
+    changed = [
+        cursor[:at] + other + cursor[at + 1 :] for at in range(len(cursor)) for other in alphabet if other != cursor[at]
+    ]
+    for text in (
+        *changed,
+        cursor[:-1],
+        cursor + "A",
+        cursor + "=",
+        cursor.swapcase(),
+        cursor[:-4],
+        f" {cursor}",
+        f"{cursor}\n",
+    ):
         with pytest.raises(InvalidParameter):
             position_in(text, "alice", None, None)
     assert slug(await world.http.get(IMAGES, headers=ALICE, params={"cursor": changed[-1]})) == (422, "validation")
@@ -309,7 +328,9 @@ async def test_folders_come_in_pages_and_are_private(world: World) -> None:
     assert slug(await world.get("/api/v1/folders?owner=bob")) == (403, "forbidden")
 
 
-@pytest.mark.parametrize("query", [{"q": "a" * 256}, {"q": "a b c d e f g h i j k l m n o p q"}, {"q": "a\0"}, {"trashed": "all"}])
+@pytest.mark.parametrize(
+    "query", [{"q": "a" * 256}, {"q": "a b c d e f g h i j k l m n o p q"}, {"q": "a\0"}, {"trashed": "all"}]
+)
 async def test_a_wrong_search_is_refused(world: World, query: dict[str, str]) -> None:
     response = await world.http.get(IMAGES, headers=ALICE, params=query)
     assert slug(response) == (422, "validation")

@@ -12,7 +12,12 @@ from tests.support.gateway import slug, unavailable
 from tests.support.links import signed
 from tests.support.remaking_gateway import served_library, with_worker
 
-DAMAGE = {"missing": None, "cut": lambda old: old[:-1], "longer": lambda old: old + b"!", "zeros": lambda old: bytes(len(old))}
+DAMAGE = {
+    "missing": None,
+    "cut": lambda old: old[:-1],
+    "longer": lambda old: old + b"!",
+    "zeros": lambda old: bytes(len(old)),
+}
 LARGE = b"x" * (PART_BYTES + 1)
 
 
@@ -41,8 +46,15 @@ def losses():
 
 @pytest.mark.parametrize("how", DAMAGE)
 async def test_all_requests_get_the_picture_from_one_remake(shelf, how):
-    paths = link(shelf), shelf.path, f"{shelf.path}/content", f"{shelf.path}/renditions/default", f"/image/{shelf.image.id}"
-    old, before = damage(shelf, how), losses()
+    paths = (
+        link(shelf),
+        shelf.path,
+        f"{shelf.path}/content",
+        f"{shelf.path}/renditions/default",
+        f"/image/{shelf.image.id}",
+    )
+    old = damage(shelf, how)
+    before = losses()
 
     responses = await with_worker(
         shelf, asyncio.gather(*(shelf.http.get(path, headers={"Accept": "image/*"}) for path in paths * 3))
@@ -54,7 +66,8 @@ async def test_all_requests_get_the_picture_from_one_remake(shelf, how):
 
 async def test_range_checks_the_whole_length_and_gets_the_new_etag(tmp_path):
     async with served_library(tmp_path, LARGE) as shelf:
-        tag, old = (await shelf.http.head(link(shelf))).headers["ETag"], damage(shelf, "cut")
+        tag = (await shelf.http.head(link(shelf))).headers["ETag"]
+        old = damage(shelf, "cut")
         shelf.renderer.edition = b"2"
 
         response = await with_worker(shelf, shelf.http.get(link(shelf), headers={"Range": "bytes=0-9"}))
@@ -65,10 +78,13 @@ async def test_range_checks_the_whole_length_and_gets_the_new_etag(tmp_path):
 
 async def test_large_damaged_picture_breaks_off_once(tmp_path):
     async with served_library(tmp_path, LARGE) as shelf:
-        old, send = damage(shelf, "zeros"), AsyncMock()
+        old = damage(shelf, "zeros")
+        send = AsyncMock()
 
         await shelf.app(
-            {"type": "http", "method": "GET", "path": link(shelf), "query_string": b"", "headers": []}, asyncio.Event().wait, send
+            {"type": "http", "method": "GET", "path": link(shelf), "query_string": b"", "headers": []},
+            asyncio.Event().wait,
+            send,
         )
 
         assert sum(len(call.args[0].get("body", b"")) for call in send.call_args_list) < len(old)
@@ -92,7 +108,8 @@ async def test_outage_is_no_loss(shelf):
 
 
 async def test_wrong_store_changes_nothing_and_is_not_cached(shelf):
-    row, objects = await shelf.ports.images.job(shelf.image.id), dict(shelf.blobs.objects)
+    row = await shelf.ports.images.job(shelf.image.id)
+    objects = dict(shelf.blobs.objects)
     shelf.blobs.objects.clear()
 
     for path in (link(shelf), f"{shelf.path}/content", f"{shelf.path}/original"):

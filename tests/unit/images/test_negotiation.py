@@ -5,7 +5,8 @@ import pytest
 from tests.support.gateway import ALICE, RESOURCES, RESULT, World, slug
 
 IMAGE = RESOURCES[0]
-PICTURE, JSON = "image/jpeg", "application/json"
+PICTURE = "image/jpeg"
+JSON = "application/json"
 
 
 async def test_the_higher_ranked_one_and_json_where_both_are_equal(world: World) -> None:
@@ -84,7 +85,12 @@ async def test_the_picture_is_the_content(world: World) -> None:
 
     picture = await world.get(IMAGE, image_id, Accept="image/*")
 
-    del content.headers["X-Request-ID"], picture.headers["X-Request-ID"], content.headers["Vary"], picture.headers["Vary"]
+    del (
+        content.headers["X-Request-ID"],
+        picture.headers["X-Request-ID"],
+        content.headers["Vary"],
+        picture.headers["Vary"],
+    )
     assert picture.headers == content.headers
     assert picture.content == RESULT
     assert picture.headers["ETag"] != as_json.headers["ETag"]
@@ -92,7 +98,10 @@ async def test_the_picture_is_the_content(world: World) -> None:
     # and what can be asked of it can be asked of this one
     part = await world.get(IMAGE, image_id, Accept="image/*", Range="bytes=5-8")
     assert (part.status_code, part.content) == (206, RESULT[5:9])
-    assert slug(await world.get(IMAGE, image_id, Accept="image/*", Range="bytes=999999-")) == (416, "range-not-satisfiable")
+    assert slug(await world.get(IMAGE, image_id, Accept="image/*", Range="bytes=999999-")) == (
+        416,
+        "range-not-satisfiable",
+    )
     head = await world.get(IMAGE, image_id, "HEAD", Accept="image/*")
     assert (head.status_code, head.headers["Content-Length"]) == (200, str(len(RESULT)))
 

@@ -21,7 +21,8 @@ def put(shelf, name="default", headers=None, **body):
 
 
 async def test_old_picture_is_sent_until_the_remake_ends(shelf):
-    path, (old,) = f"{shelf.path}/renditions/default", shelf.results().values()
+    path = f"{shelf.path}/renditions/default"
+    (old,) = shelf.results().values()
     shelf.renderer.edition = b" mended"
 
     asked = await put(shelf, remake=True)

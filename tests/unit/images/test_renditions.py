@@ -25,7 +25,9 @@ async def world() -> AsyncIterator[World]:
 
 async def sent(world: World, *renditions: str, **form: Any) -> httpx.Response:
     files = {"image": ("cat.jpg", PICTURE)}
-    return await world.http.post("/api/v1/upload", headers=ALICE, files=files, data={"rendition": list(renditions), **form})
+    return await world.http.post(
+        "/api/v1/upload", headers=ALICE, files=files, data={"rendition": list(renditions), **form}
+    )
 
 
 async def put(world: World, image_id: UUID | str, name: str, body: Any, **headers: str) -> httpx.Response:
@@ -106,7 +108,9 @@ async def test_each_rendition_has_a_state_and_bytes_of_its_own(world: World) -> 
     response = await world.get("/api/v1/images/{}/renditions/large", image_id)
     assert (response.status_code, response.content) == (200, RESULT)
     assert response.headers["Content-Type"] == "image/jpeg"
-    assert (await world.get("/api/v1/images/{}/renditions/large", image_id, "HEAD")).headers["Content-Length"] == str(len(RESULT))
+    assert (await world.get("/api/v1/images/{}/renditions/large", image_id, "HEAD")).headers["Content-Length"] == str(
+        len(RESULT)
+    )
     state = (await world.get("/api/v1/images/{}/renditions/large", image_id, Accept="application/json")).json()
     assert (state["status"], state["result"]["size_bytes"]) == ("completed", len(RESULT))
     assert state["result"]["download_url"] == state["links"]["self"] == f"/api/v1/images/{image_id}/renditions/large"

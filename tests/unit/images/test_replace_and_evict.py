@@ -32,8 +32,12 @@ def world(tmp_path):
 
 async def submit(world, content, *, is_copy=False, idempotency_key=None, **changes):
     copy = OriginCopy(validator="1", checked_at=world.now) if is_copy else None
-    upload = job(key="a", sha256=hashlib.sha256(content).hexdigest(), size_bytes=len(content), copy=copy, **changes).upload
-    return await store_upload(world.ports, Image.new(upload, {}, Priority.NORMAL, world.now), content, STALE, idempotency_key)
+    upload = job(
+        key="a", sha256=hashlib.sha256(content).hexdigest(), size_bytes=len(content), copy=copy, **changes
+    ).upload
+    return await store_upload(
+        world.ports, Image.new(upload, {}, Priority.NORMAL, world.now), content, STALE, idempotency_key
+    )
 
 
 async def assert_nothing_to_sweep(world):
@@ -48,7 +52,8 @@ async def test_a_worker_reads_a_replacement_and_stores_no_picture(world, monkeyp
     old = await submit(world, b"old")
     new = await submit(world, b"new", replaces=old.id)
     assert (await world.images.get(new.id)).status is ImageStatus.QUEUED
-    render, rendered = world.renderer.render, []
+    render = world.renderer.render
+    rendered = []
     monkeypatch.setattr(world.renderer, "render", lambda *given: rendered.append(given[2]) or render(*given))
 
     with world.notifier.subscribe(old.id) as changed:

@@ -1,4 +1,7 @@
-"""Replacing the picture of a key, and the focus, as clients ask for them. tests/contract has the store's part."""
+"""Replacing the picture of a key, and the focus, as clients ask for them.
+
+tests/contract has the store's part.
+"""
 
 import asyncio
 
@@ -103,8 +106,10 @@ async def test_the_quota_needs_room_for_both_pictures():
 
 
 async def test_the_focus_moves_the_crops_of_paths_at_once_and_no_link(world):
-    crop, link = "/s/shop/cat.jpg?w=32&h=32&fit=crop", world.old["result"]["url"]
-    middle, linked = await shown(world, crop), await shown(world, link)
+    crop = "/s/shop/cat.jpg?w=32&h=32&fit=crop"
+    link = world.old["result"]["url"]
+    middle = await shown(world, crop)
+    linked = await shown(world, link)
     before = await world.get(IMAGE, world.old["id"])
 
     response = await set_focus(world, [0, 0.70049])
@@ -113,13 +118,26 @@ async def test_the_focus_moves_the_crops_of_paths_at_once_and_no_link(world):
     assert before.headers["ETag"] != response.headers["ETag"] == (await set_focus(world, [-0.0, 0.7])).headers["ETag"]
     assert await shown(world, crop) == made(OLD, "resize:32x32:fill:left|quality:80")
     assert await shown(world, link) == linked
-    assert (await world.http.patch(IMAGE.format(world.old["id"]), headers=ALICE, json={"tags": []})).json()["focus"] == [0, 0.7]
+    assert (await world.http.patch(IMAGE.format(world.old["id"]), headers=ALICE, json={"tags": []})).json()[
+        "focus"
+    ] == [0, 0.7]
     assert (await set_focus(world, None)).json()["focus"] is None
     assert await shown(world, crop) == middle
 
 
 async def test_a_focus_is_two_fractions(world):
-    for focus in ([], [0.5], [0.1, 0.2, 0.3], [30, 70], [-0.1, 0], [True, False], ["nan", 0], [None, 0], "top", {"x": 0, "y": 0}):
+    for focus in (
+        [],
+        [0.5],
+        [0.1, 0.2, 0.3],
+        [30, 70],
+        [-0.1, 0],
+        [True, False],
+        ["nan", 0],
+        [None, 0],
+        "top",
+        {"x": 0, "y": 0},
+    ):
         response = await set_focus(world, focus)
         assert slug(response) == (422, "validation"), focus
         assert "[0.3, 0.7]" in response.json()["detail"]

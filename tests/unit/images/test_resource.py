@@ -64,7 +64,9 @@ async def test_the_status_is_part_of_the_resource(world: World) -> None:
 
     for path in RESOURCES[1:]:
         status = await world.get(path, image_id)
-        assert status.json() == {key: image[key] for key in ("id", "status", "attempts", "error", "delay", "updated_at")}
+        assert status.json() == {
+            key: image[key] for key in ("id", "status", "attempts", "error", "delay", "updated_at")
+        }
 
 
 @pytest.mark.parametrize("path", RESOURCES)
@@ -114,7 +116,8 @@ async def test_if_none_match(world: World, given: str, known: bool) -> None:
 async def test_head_is_get_without_the_body(world: World, path: str) -> None:
     image_id = await world.completed()
 
-    whole, head = await world.get(path, image_id), await world.get(path, image_id, "HEAD")
+    whole = await world.get(path, image_id)
+    head = await world.get(path, image_id, "HEAD")
 
     assert (whole.status_code, head.status_code) == (200, 200)
     for response in (whole, head):
@@ -128,7 +131,16 @@ async def test_unknown_no_uuid_and_somebody_elses_are_all_the_same(world: World,
     image_id = await world.completed()
     details = set()
 
-    ids = (UNKNOWN, "seven", "%00", f"{{{UNKNOWN}}}", UNKNOWN.replace("-", ""), f"urn:uuid:{UNKNOWN}", "x" * 5000, str(image_id))
+    ids = (
+        UNKNOWN,
+        "seven",
+        "%00",
+        f"{{{UNKNOWN}}}",
+        UNKNOWN.replace("-", ""),
+        f"urn:uuid:{UNKNOWN}",
+        "x" * 5000,
+        str(image_id),
+    )
     for asked in ids:
         response = await world.http.get(path.format(asked), headers=BOB)
         assert response.status_code == 404, asked
@@ -206,7 +218,9 @@ async def test_a_client_never_keeps_a_link_that_no_longer_works(world: World, mo
     assert (await world.get(RESOURCES[1], image_id, If_None_Match=tag)).status_code == 304
 
 
-async def test_somebody_elses_costs_as_much_as_one_that_is_not_there(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_somebody_elses_costs_as_much_as_one_that_is_not_there(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     # given one that the cache has
     image_id = await world.completed()
     await world.get(RESOURCES[0], image_id)

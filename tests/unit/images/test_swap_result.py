@@ -22,11 +22,20 @@ LETTERS = {steps: letter for letter, steps in STEPS.items()}
 
 
 def image(jobs, **upload):
-    """`A:xy B:` is a first job with the steps A and the names x and y, and a link's job with the steps B. x is the first name."""
+    """`A:xy B:` is a first job with the steps A and the names x and y, and a link's job with the steps B.
+
+    x is the first name.
+    """
     parts = [(STEPS[each[0]], each[2:]) for each in jobs.split()]
-    first = job(processing=parts[0][0], names=dict(sorted((name, steps) for steps, names in parts for name in names)), **upload)
-    further = [rendition_of(first, steps, asked_by=AskedBy.NAME if names else AskedBy.LINK) for steps, names in parts[1:]]
-    return ImageEdit([replace(each, status=ImageStatus.COMPLETED, result=picture(each, "old")) for each in (first, *further)], NOW)
+    first = job(
+        processing=parts[0][0], names=dict(sorted((name, steps) for steps, names in parts for name in names)), **upload
+    )
+    further = [
+        rendition_of(first, steps, asked_by=AskedBy.NAME if names else AskedBy.LINK) for steps, names in parts[1:]
+    ]
+    return ImageEdit(
+        [replace(each, status=ImageStatus.COMPLETED, result=picture(each, "old")) for each in (first, *further)], NOW
+    )
 
 
 def picture(of, sha256):
@@ -42,7 +51,9 @@ def swapped(edit, claimed, *, may_free=True):
     """Returns the jobs as `image` takes them, with a star for the new picture."""
     swap_result(edit, claimed, picture(claimed, "new"), (uuid7(), uuid7()), may_free=may_free)
     assert all(each.result.key.startswith(f"{each.id}/") for each in edit.jobs.values())
-    assert all(each.is_first or (each.asked_by is AskedBy.NAME) == bool(edit.names_of(each)) for each in edit.jobs.values())
+    assert all(
+        each.is_first or (each.asked_by is AskedBy.NAME) == bool(edit.names_of(each)) for each in edit.jobs.values()
+    )
     return " ".join(
         f"{LETTERS[each.processing]}:{''.join(edit.names_of(each))}{'*' * (each.result.sha256 == 'new')}"
         for each in edit.jobs.values()
@@ -74,7 +85,8 @@ def test_cases(before, name, steps, may_free, after):
 
 def test_the_fence_refuses_an_earlier_claim_of_the_same_steps():
     edit = image("A:x")
-    earlier, later = request(edit, "x", "C"), request(edit, "x", "C")
+    earlier = request(edit, "x", "C")
+    later = request(edit, "x", "C")
     assert (swapped(edit, earlier), swapped(edit, later)) == ("A:x", "C:x*")
 
 
@@ -125,7 +137,9 @@ def test_a_picture_is_freed_only_if_it_is_the_one_that_was_checked():
     assert edit.retired == []
 
 
-@pytest.mark.parametrize(("jobs", "pixels", "stays"), [("A:x B:y", 10**8, False), ("A:x B:y", 1, True), ("A:y B:x", 10**8, True)])
+@pytest.mark.parametrize(
+    ("jobs", "pixels", "stays"), [("A:x B:y", 10**8, False), ("A:x B:y", 1, True), ("A:y B:x", 10**8, True)]
+)
 def test_only_a_picture_that_will_be_freed_makes_room(jobs, pixels, stays):
     edit = image(jobs)
     request(edit, "y", "C")
@@ -133,7 +147,8 @@ def test_only_a_picture_that_will_be_freed_makes_room(jobs, pixels, stays):
         edit,
         10**9,
         replace(
-            RENDITIONS, limits=replace(RENDITIONS.limits, pixels=pixels, total_pixels=10**8, result_bytes=2 * RESULT.size_bytes)
+            RENDITIONS,
+            limits=replace(RENDITIONS.limits, pixels=pixels, total_pixels=10**8, result_bytes=2 * RESULT.size_bytes),
         ),
     )
 

@@ -1,4 +1,7 @@
-"""The trash and moving, as clients and visitors see them. tests/contract has the store's part."""
+"""The trash and moving, as clients and visitors see them.
+
+tests/contract has the store's part.
+"""
 
 from datetime import datetime, timedelta
 
@@ -37,7 +40,9 @@ async def test_links_and_the_path_end_at_once_and_come_back(world):
 
     assert {await status(world, url) for url in seen + unseen} == {404}
     assert (trashed["trashed"], trashed["key"], trashed["trashed_key"]) == (True, None, KEY)
-    assert datetime.fromisoformat(trashed["purge_at"]) - datetime.fromisoformat(trashed["trashed_at"]) == timedelta(days=30)
+    assert datetime.fromisoformat(trashed["purge_at"]) - datetime.fromisoformat(trashed["trashed_at"]) == timedelta(
+        days=30
+    )
     assert (await world.get(world.address)).json() == trashed
     for name in ("original", "content", "renditions/default"):
         assert (await world.get(f"{world.address}/{name}")).status_code == 200
@@ -91,7 +96,10 @@ async def test_the_origins_file_shows_while_an_upload_is_in_the_trash():
 
         (copy,) = [image for image in await images(world) if image["is_copy"]]
         for body in ({"trashed": True}, {"key": "other.jpg"}):
-            assert slug(await world.http.patch(IMAGE.format(copy["id"]), headers=ALICE, json=body)) == (422, "validation")
+            assert slug(await world.http.patch(IMAGE.format(copy["id"]), headers=ALICE, json=body)) == (
+                422,
+                "validation",
+            )
         await patch(world, trashed=False)
         assert await shown(world) == made(NEW, "resize:32|quality:80")
 
@@ -125,6 +133,8 @@ async def test_after_a_refused_etag_the_next_read_has_one_that_matches(world):
     await status(world, (await link(world, "resize:9")).json()["url"])
 
     async def tag():
-        return (await patch(world, ALICE | {"If-Match": (await world.get(world.address)).headers["ETag"]}, tags=["a"])).status_code
+        return (
+            await patch(world, ALICE | {"If-Match": (await world.get(world.address)).headers["ETag"]}, tags=["a"])
+        ).status_code
 
     assert 200 in (await tag(), await tag())

@@ -35,7 +35,11 @@ async def test_an_upload_over_the_limit_is_refused_until_something_is_deleted(wo
 
     assert slug(refused) == (409, "quota-exceeded")
     assert f"stored {readable_size(len(PICTURE))} of {readable_size(QUOTA)}," in refused.json()["detail"]
-    assert await usage(world, ALICE) == OF_ALICE | {"images": 1, "stored_bytes": len(PICTURE), "max_stored_bytes": QUOTA}
+    assert await usage(world, ALICE) == OF_ALICE | {
+        "images": 1,
+        "stored_bytes": len(PICTURE),
+        "max_stored_bytes": QUOTA,
+    }
     assert (await world.http.delete(f"/api/v1/images/{first}", headers=ALICE)).status_code == 200
     assert await usage(world, ALICE) == OF_ALICE | {"images": 0, "stored_bytes": 0, "max_stored_bytes": QUOTA}
     await world.uploaded(processing=SMALL)
@@ -59,7 +63,11 @@ async def test_without_a_limit_there_is_none() -> None:
 async def test_somebody_elses_usage_is_for_admins(world: World) -> None:
     await world.uploaded(processing=SMALL)
 
-    assert (await usage(world, ADMIN, owner="alice"))["images"] == (await usage(world, ALICE, owner="alice"))["images"] == 1
+    assert (
+        (await usage(world, ADMIN, owner="alice"))["images"]
+        == (await usage(world, ALICE, owner="alice"))["images"]
+        == 1
+    )
     assert (await usage(world, ADMIN))["images"] == (await usage(world, BOB))["images"] == 0
     assert (await usage(world, ADMIN, owner="alice")).items() >= {"owner": "alice", "account": "root"}.items()
     # whether or not somebody else is anybody

@@ -35,7 +35,9 @@ def world(tmp_path: Path) -> World:
     return World(tmp_path)
 
 
-async def wait(world: World, image: Image, seconds: float = LONG, ports: Ports | None = None, who: Principal = ALICE) -> Image:
+async def wait(
+    world: World, image: Image, seconds: float = LONG, ports: Ports | None = None, who: Principal = ALICE
+) -> Image:
     ports = ports or world.ports
     async with asyncio.timeout(AT_ONCE):
         return await wait_until_final(ports, partial(get_image, ports, who, image.id), image.id, seconds)
@@ -81,7 +83,8 @@ async def unavailable(*_: Any, **__: Any) -> Any:
 @in_virtual_time
 async def test_a_final_image_is_returned_at_once_with_one_read(world: World) -> None:
     for status in (ImageStatus.COMPLETED, ImageStatus.FAILED):
-        image, watched = await world.image_in(status), Watched(world.ports)
+        image = await world.image_in(status)
+        watched = Watched(world.ports)
         assert await wait(world, image, ports=watched.ports) == image_of([image])
         assert watched.calls == ["cache.get"]
 
@@ -133,7 +136,8 @@ async def test_a_deletion_in_the_middle_of_the_render_wakes_at_once(world: World
 
 @in_virtual_time
 async def test_many_wait_for_one_image_and_all_are_woken(world: World) -> None:
-    image, other = await world.submit(), await world.submit()
+    image = await world.submit()
+    other = await world.submit()
     watched = Watched(world.ports)
     waiters = [asyncio.create_task(wait(world, image, ports=watched.ports)) for _ in range(50)]
     async with waiting(world, other) as another:
@@ -142,7 +146,8 @@ async def test_many_wait_for_one_image_and_all_are_woken(world: World) -> None:
         assert not another.done()
         another.cancel()
         await asyncio.wait([another])
-    # the rows are read once for the first state, and the cache has it for the others; the last one was put by the worker
+    # the rows are read once for the first state, and the cache has it for the others; the last one was put by the
+    # worker
     assert reads(watched)[1] == 1
     assert not world.notifier
 
@@ -151,7 +156,9 @@ BEFORE_IT_SLEEPS = ["cache.get", "images.get", "cache.put"]
 
 
 @pytest.mark.parametrize("after", [False, True], ids=["before", "after"])
-@pytest.mark.parametrize("call", range(1, len(BEFORE_IT_SLEEPS) + 1), ids=lambda call: f"{call}-{BEFORE_IT_SLEEPS[call - 1]}")
+@pytest.mark.parametrize(
+    "call", range(1, len(BEFORE_IT_SLEEPS) + 1), ids=lambda call: f"{call}-{BEFORE_IT_SLEEPS[call - 1]}"
+)
 @pytest.mark.parametrize("is_deleted", [False, True], ids=["completed", "deleted"])
 @in_virtual_time
 async def test_a_change_at_any_moment_is_not_missed(world: World, call: int, *, is_deleted: bool, after: bool) -> None:
@@ -260,8 +267,11 @@ async def test_a_final_state_is_found_although_the_cache_lost_it_and_the_notific
     image = await world.submit()
     monkeypatch.setattr(world.cache, "get", forgotten)
     monkeypatch.setattr(world.notifier, "notify", unavailable)
-    watched, started = Watched(world.ports), now()
-    waiter = asyncio.create_task(wait_until_final(watched.ports, partial(get_image, watched.ports, ALICE, image.id), image.id, 30))
+    watched = Watched(world.ports)
+    started = now()
+    waiter = asyncio.create_task(
+        wait_until_final(watched.ports, partial(get_image, watched.ports, ALICE, image.id), image.id, 30)
+    )
     await asyncio.sleep(13)
     assert reads(watched)[1] == 3, "at the start, and then every six seconds"
 

@@ -194,7 +194,11 @@ async def test_a_wait_beyond_the_limit_returns_at_once() -> None:
         started = now()
         declined = await _waiting(world, image_id)
         assert now() - started < 5
-        assert (declined.status_code, declined.json()["status"], declined.headers["Retry-After"]) == (200, "queued", "1")
+        assert (declined.status_code, declined.json()["status"], declined.headers["Retry-After"]) == (
+            200,
+            "queued",
+            "1",
+        )
         assert "Preference-Applied" not in declined.headers
 
         # and when the first request has ended, there is room again
@@ -222,7 +226,9 @@ async def test_nobody_waits_any_more_when_the_gateway_stops(world: World) -> Non
 
 @in_virtual_time
 async def test_other_requests_are_served_while_many_waits_end() -> None:
-    notifier, image_id, woken = MemoryStatusNotifier(), uuid7(), 0
+    notifier = MemoryStatusNotifier()
+    image_id = uuid7()
+    woken = 0
 
     async def wait() -> None:
         nonlocal woken
@@ -247,7 +253,9 @@ async def test_other_requests_are_served_while_many_waits_end() -> None:
 
 @in_virtual_time
 async def test_many_readers_of_one_image_do_not_delay_the_notification_of_another() -> None:
-    notifier, crowded, quiet = MemoryStatusNotifier(), uuid7(), uuid7()
+    notifier = MemoryStatusNotifier()
+    crowded = uuid7()
+    quiet = uuid7()
     with ExitStack() as readers:
         crowd = [readers.enter_context(notifier.subscribe(crowded)) for _ in range(100)]
         single, of_all = (readers.enter_context(notifier.subscribe(each)) for each in (quiet, None))

@@ -26,7 +26,8 @@ async def of_bob(world):
 
 
 async def ways_in(world, image_id, steps):
-    post, image = world.http.post, f"/api/v1/images/{image_id}"
+    post = world.http.post
+    image = f"/api/v1/images/{image_id}"
     return [
         await world.upload(processing=steps),
         await world.upload(processing="flip", rendition=f"second={steps}"),
@@ -39,10 +40,13 @@ async def ways_in(world, image_id, steps):
 
 
 async def test_every_way_in_takes_only_the_owners_marks(world):
-    image, own, deleted = await world.uploaded(rendition=["a=flip", "b=mirror"]), await world.uploaded(), await world.uploaded()
+    image = await world.uploaded(rendition=["a=flip", "b=mirror"])
+    own = await world.uploaded()
+    deleted = await world.uploaded()
     await world.get("/api/v1/images/{}", deleted, "DELETE")
     wrong = await of_bob(world), deleted, uuid4(), (await world.images.rendition(image, "mirror")).id
-    stored, details = (len(world.images.rows), len(world.blobs.objects)), set()
+    stored = (len(world.images.rows), len(world.blobs.objects))
+    details = set()
 
     for mark in wrong:
         steps = f"{watermark(own)}|{watermark(mark)}"
@@ -56,8 +60,10 @@ async def test_every_way_in_takes_only_the_owners_marks(world):
 
 
 async def test_every_way_in_with_a_picture_counts_the_size_of_the_mark(world):
-    image, mark = await world.uploaded(), await world.uploaded()
-    row, steps = world.images.rows[mark], watermark(mark)
+    image = await world.uploaded()
+    mark = await world.uploaded()
+    row = world.images.rows[mark]
+    steps = watermark(mark)
     row.job = replace(row.job, upload=replace(row.job.upload, width=16_000, height=16_000))
 
     responses = [*await ways_in(world, image, steps), await world.http.get(world.settings.link(image, steps))]
@@ -67,22 +73,28 @@ async def test_every_way_in_with_a_picture_counts_the_size_of_the_mark(world):
 
 
 async def test_the_size_of_an_svg_mark_does_not_count(world):
-    image, mark = await world.uploaded(), await world.uploaded()
+    image = await world.uploaded()
+    mark = await world.uploaded()
     row = world.images.rows[mark]
-    row.job = replace(row.job, upload=replace(row.job.upload, width=29_700, height=21_000, content_type="image/svg+xml"))
+    row.job = replace(
+        row.job, upload=replace(row.job.upload, width=29_700, height=21_000, content_type="image/svg+xml")
+    )
 
     assert [each.status_code for each in await ways_in(world, image, watermark(mark))] == [202, 202, 201, 201, 201, 202]
 
 
 async def test_a_preset_works_for_the_owner_of_its_mark(world):
-    async with running(presets={"own": watermark(await world.uploaded()), "bobs": watermark(await of_bob(world))}) as later:
+    async with running(
+        presets={"own": watermark(await world.uploaded()), "bobs": watermark(await of_bob(world))}
+    ) as later:
         later.images.rows.update(world.images.rows)
         assert (await later.upload(rendition="own")).status_code == 202
         assert slug(await later.upload(rendition="bobs")) == (422, "invalid-processing")
 
 
 async def test_the_operator_adds_a_mark_to_its_owners_images_only(world):
-    steps, _ = parse(watermark(await world.uploaded())), await of_bob(world)
+    steps = parse(watermark(await world.uploaded()))
+    _ = await of_bob(world)
     adding = add_to_all(world.ports, "marked", steps, world.app.state.gateway.renditions, Selection())
     assert [(each.added, each.refused) async for each in adding][-1] == (1, 1)
 
@@ -90,11 +102,9 @@ async def test_the_operator_adds_a_mark_to_its_owners_images_only(world):
 @pytest.mark.parametrize("is_large", [False, True])
 async def test_a_worker_fetches_a_mark_once_and_gives_it_to_its_owner_only(world, tmp_path, monkeypatch, is_large):
     monkeypatch.setattr(fetch_file, "IN_MEMORY_BYTES", len(PICTURE) - is_large)
-    mark, files, fetch = (
-        await world.uploaded(),
-        SourceFiles(world.ports, MarkFiles()),
-        world.blobs.fetch if is_large else world.blobs.read,
-    )
+    mark = await world.uploaded()
+    files = SourceFiles(world.ports, MarkFiles())
+    fetch = world.blobs.fetch if is_large else world.blobs.read
 
     async def once(*arguments):
         world.blobs.fetch = world.blobs.read = unavailable
@@ -113,7 +123,10 @@ async def test_a_worker_fetches_a_mark_once_and_gives_it_to_its_owner_only(world
 
 async def test_the_mark_that_was_unused_for_longest_is_fetched_and_checked_again(world, monkeypatch):
     monkeypatch.setattr(fetch_file, "MAX_CACHED_BYTES", 2 * len(PICTURE))
-    (first, second, third), files = [(await world.images.get(await world.uploaded())).raw_object for _ in range(3)], MarkFiles()
+    (first, second, third), files = (
+        [(await world.images.get(await world.uploaded())).raw_object for _ in range(3)],
+        MarkFiles(),
+    )
     for mark in (first, second, first, third):
         await files.fetch(world.ports, mark, pytest.fail)
     world.blobs.objects.update(dict.fromkeys(world.blobs.objects, b"something else"))
@@ -140,7 +153,8 @@ async def test_a_waiting_job_fails_if_its_watermark_is_gone(tmp_path, lost):
 
 
 def test_the_client_writes_the_steps():
-    mark, signer = uuid4(), LinkSigner("http://gateway", "ab" * 16)
+    mark = uuid4()
+    signer = LinkSigner("http://gateway", "ab" * 16)
     srcset = signer.srcset(mark, [40], watermark(mark, scale=1 / 3), ratio=2, position="auto")
     assert srcset.endswith(f"/resize:40x20:fill:auto/watermark:{mark}:bottom-right:0.333:1 40w")
     with pytest.raises(ValueError, match="fractions"):
@@ -153,7 +167,8 @@ def test_the_client_writes_the_steps():
 
 @pytest.mark.parametrize("ratio", [16 / 9, "16:9", "16 / 9", "16x9", "1.778:1", "1.778"])
 def test_the_client_takes_a_ratio_and_a_point_as_people_write_them(ratio):
-    mark, signer = uuid4(), LinkSigner("http://gateway", "ab" * 16)
+    mark = uuid4()
+    signer = LinkSigner("http://gateway", "ab" * 16)
     srcset = signer.srcset(mark, [160], watermark(mark, (1, 0)), ratio=ratio, position=(1 / 3, 0.7))
     assert srcset.endswith(f"/resize:160x90:fill:0.333x0.7/watermark:{mark}:1x0:0.2:1 160w")
 

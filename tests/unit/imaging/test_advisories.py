@@ -12,7 +12,9 @@ def test_no_field_of_an_uploaded_tiff_reaches_the_writer(tmp_path):
     fields = {tiff.WIDTH: (2,), tiff.HEIGHT: (1,), tiff.BITS: (8,), tiff.PHOTOMETRIC: (1,)}
     more = {tiff.COLOUR_MAP: (7,) * 768, 297: (1, 2, 3), 700: (9,) * 20_000}
 
-    plain, with_more = (render(tmp_path, tiff_file(given, b"\1\2"), "format:tiff")[1] for given in (fields, fields | more))
+    plain, with_more = (
+        render(tmp_path, tiff_file(given, b"\1\2"), "format:tiff")[1] for given in (fields, fields | more)
+    )
 
     assert plain == with_more
 
@@ -20,7 +22,8 @@ def test_no_field_of_an_uploaded_tiff_reaches_the_writer(tmp_path):
 @pytest.mark.parametrize("between", [b"", b"\xff\xd9\xff\xd8"], ids=["same stream", "next stream"])
 def test_a_jpeg_with_two_widths_is_refused_by_its_header(tmp_path, between):
     """GHSA-5x8w-8jj5-q52h, GHSA-8g5g-8vmr-9782."""
-    narrow, wide = jpeg(photo(8, 8)), jpeg(photo(640, 8))
+    narrow = jpeg(photo(8, 8))
+    wide = jpeg(photo(640, 8))
 
     detail = refusal(tmp_path, narrow[: narrow.index(b"\xff\xda")] + between + wide[2:]).detail
 
@@ -28,8 +31,17 @@ def test_a_jpeg_with_two_widths_is_refused_by_its_header(tmp_path, between):
 
 
 def test_pillow_and_libtiff_agree_on_a_field_that_is_given_twice(tmp_path):
-    """GHSA-462x-pgg6-55fp. libtiff would go by the first one, and Pillow would read twice as much of its tile."""
-    fields = {tiff.WIDTH: (16,), tiff.HEIGHT: (16,), tiff.TILE_WIDTH: (16,), tiff.TILE_HEIGHT: (16,), tiff.PHOTOMETRIC: (1,)}
+    """GHSA-462x-pgg6-55fp.
+
+    libtiff would go by the first one, and Pillow would read twice as much of its tile.
+    """
+    fields = {
+        tiff.WIDTH: (16,),
+        tiff.HEIGHT: (16,),
+        tiff.TILE_WIDTH: (16,),
+        tiff.TILE_HEIGHT: (16,),
+        tiff.PHOTOMETRIC: (1,),
+    }
     fields |= {tiff.COMPRESSION: (tiff.PACKBITS,), tiff.BITS: (8,), 0xFAFA: (16,)}
     content = tiff_file(fields, b"\xf1\x07" * 16, places=(tiff.TILE_OFFSETS, tiff.TILE_BYTES))
 

@@ -15,7 +15,8 @@ from tests.support.rendering import BLUE, GREEN, RED, image, is_near, refusal, r
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import encode
 
-COLOURS, TIMES = (RED, GREEN, BLUE), [100, 250, 40]
+COLOURS = (RED, GREEN, BLUE)
+TIMES = [100, 250, 40]
 
 
 def _animation(mode="RGB", kind="AVIF"):
@@ -79,7 +80,9 @@ def test_the_header_is_held_to_the_limits(limits):
 
 
 def test_the_result_is_held_to_the_limits(tmp_path):
-    assert "would make 3 frames" in refusal(tmp_path, _animation(), "resize:65", Limits(total_pixels=3 * 64 * 32)).detail
+    assert (
+        "would make 3 frames" in refusal(tmp_path, _animation(), "resize:65", Limits(total_pixels=3 * 64 * 32)).detail
+    )
     assert "the whole 4000000" in refusal(tmp_path, _animation(), "resize:4000").detail
 
 
@@ -93,7 +96,8 @@ def test_an_animation_without_its_last_frame_is_refused(tmp_path, mode):
 
 @pytest.mark.slow
 def test_a_changed_header_is_refused_or_within_the_limits():
-    whole, chance = _animation("RGBA"), random.Random(1)
+    whole = _animation("RGBA")
+    chance = random.Random(1)
     for _ in range(1000):
         changed = bytearray(whole)
         for _ in range(3):

@@ -49,7 +49,8 @@ MADE = [
 def _shown(content: bytes) -> tuple[list[list[Any]], list[float], int]:
     """→ of each frame what is in the middle of each square (None where nothing is), the milliseconds, how often it is shown."""
     picture = Image.open(io.BytesIO(content))
-    frames, times = [], []
+    frames = []
+    times = []
     for number in range(getattr(picture, "n_frames", 1)):
         picture.seek(number)
         picture.load()
@@ -63,7 +64,9 @@ def _shown(content: bytes) -> tuple[list[list[Any]], list[float], int]:
 
 
 def _expected(made: Made) -> list[list[Any]]:
-    frames = [[colour if place == number else made.ground for place in range(3)] for number, colour in enumerate(SQUARES)]
+    frames = [
+        [colour if place == number else made.ground for place in range(3)] for number, colour in enumerate(SQUARES)
+    ]
     return [[made.ground] * 3] * made.begins_empty + frames
 
 

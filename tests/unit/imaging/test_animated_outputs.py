@@ -41,13 +41,17 @@ def _times(picture: Image.Image) -> list[Any]:
 
 @pytest.mark.parametrize("kind", [Format.GIF, Format.PNG])
 def test_frames_that_are_the_same_are_all_written(kind: Format) -> None:
-    written = _written(kind, [Image.new("RGB", (20, 10), colour) for colour in (RED, RED, BLUE, BLUE)], [100, 200, 300, 400])
+    written = _written(
+        kind, [Image.new("RGB", (20, 10), colour) for colour in (RED, RED, BLUE, BLUE)], [100, 200, 300, 400]
+    )
 
     assert _times(written) == [100, 200, 300, 400]
 
 
 def test_webp_makes_one_of_frames_that_are_the_same_and_shows_it_as_long() -> None:
-    written = _written(Format.WEBP, [Image.new("RGB", (20, 10), colour) for colour in (RED, RED, BLUE, BLUE)], [100, 200, 300, 400])
+    written = _written(
+        Format.WEBP, [Image.new("RGB", (20, 10), colour) for colour in (RED, RED, BLUE, BLUE)], [100, 200, 300, 400]
+    )
 
     assert _times(written) == [300, 700]
 
@@ -64,7 +68,10 @@ def test_webp_makes_one_of_frames_that_are_the_same_and_shows_it_as_long() -> No
     ],
 )
 def test_hundredths_of_a_second_in_a_gif(given: list[int], written: list[int]) -> None:
-    """What one frame gets too much the next ones get less. None that lasts gets less than 20 ms: browsers show such for 100 ms."""
+    """What one frame gets too much the next ones get less.
+
+    None that lasts gets less than 20 ms: browsers show such for 100 ms.
+    """
     frames = [photo(8, 8, seed) for seed in range(len(given))]
 
     assert _times(_written(Format.GIF, frames, given)) == written
@@ -91,11 +98,14 @@ def test_a_gif_that_leaves_out_frames_takes_as_long_and_shows_the_others_whole(d
         assert abs(sum(map(shown_ms, _times(written))) - sum(map(shown_ms, given))) <= 20, given
         alphas = [frame.getchannel("A").tobytes() for frame in frames]
         kept = [alphas.index(frame.convert("RGBA").getchannel("A").tobytes()) for frame in _frames(written)]
-        assert kept == sorted({0, *kept, len(given) - 1, *(number for number, time in enumerate(given) if not 10 < time < 20)})
+        assert kept == sorted(
+            {0, *kept, len(given) - 1, *(number for number, time in enumerate(given) if not 10 < time < 20)}
+        )
 
 
 @pytest.mark.parametrize(
-    ("given", "written"), [([17, 33], [17, 33]), ([65_536, 90_001], [65_540, 90_000]), ([0, 80_000_000], [0, 65_535_000])]
+    ("given", "written"),
+    [([17, 33], [17, 33]), ([65_536, 90_001], [65_540, 90_000]), ([0, 80_000_000], [0, 65_535_000])],
 )
 def test_seconds_and_their_fractions_in_a_png(given: list[int], written: list[int]) -> None:
     assert _times(_written(Format.PNG, [photo(8, 8, 1), photo(8, 8, 2)], given)) == written
@@ -150,7 +160,9 @@ def test_many_colours_are_mixed_from_few_in_a_gif() -> None:
     small, expected = (one.resize((20, 15), Image.Resampling.BOX) for one in (written, picture))
     assert max(ImageStat.Stat(ImageChops.difference(small, expected)).mean) < 3
     assert is_near(
-        [round(mean) for mean in ImageStat.Stat(small).mean], [round(mean) for mean in ImageStat.Stat(expected).mean], by=2
+        [round(mean) for mean in ImageStat.Stat(small).mean],
+        [round(mean) for mean in ImageStat.Stat(expected).mean],
+        by=2,
     )
 
 
@@ -168,7 +180,10 @@ def _composed(*parts: tuple[Image.Image, tuple[int, int], Disposal, bool]) -> li
     """Each with its place, what becomes of it, and whether it replaces what was there."""
     images = {
         StoredFrame(
-            box=(x, y, x + image.width, y + image.height), pixels=((number, number),), disposal=disposal, replaces=replaces
+            box=(x, y, x + image.width, y + image.height),
+            pixels=((number, number),),
+            disposal=disposal,
+            replaces=replaces,
         ): image
         for number, (image, (x, y), disposal, replaces) in enumerate(parts)
     }
@@ -177,7 +192,8 @@ def _composed(*parts: tuple[Image.Image, tuple[int, int], Disposal, bool]) -> li
 
 def test_half_transparent_parts_are_mixed_by_their_alpha() -> None:
     """Over half of red, half of blue: as W3C's Compositing Level 1 has it, section 9.1.4 (source over)."""
-    red, blue = Image.new("RGBA", (4, 1), (255, 0, 0, 128)), Image.new("RGBA", (2, 1), (0, 0, 255, 128))
+    red = Image.new("RGBA", (4, 1), (255, 0, 0, 128))
+    blue = Image.new("RGBA", (2, 1), (0, 0, 255, 128))
 
     _, over = _composed((red, (0, 0), Disposal.KEEP, False), (blue, (0, 0), Disposal.KEEP, False))
     _, instead = _composed((red, (0, 0), Disposal.KEEP, False), (blue, (0, 0), Disposal.KEEP, True))
@@ -188,7 +204,8 @@ def test_half_transparent_parts_are_mixed_by_their_alpha() -> None:
 
 
 def test_what_lies_beyond_the_canvas_is_cut_off() -> None:
-    whole, beyond = Image.new("RGB", (4, 1), RED), Image.new("RGB", (4, 2), BLUE)
+    whole = Image.new("RGB", (4, 1), RED)
+    beyond = Image.new("RGB", (4, 2), BLUE)
 
     _, last = _composed((whole, (0, 0), Disposal.KEEP, False), (beyond, (3, 0), Disposal.KEEP, False))
 
@@ -198,9 +215,12 @@ def test_what_lies_beyond_the_canvas_is_cut_off() -> None:
 
 @pytest.mark.parametrize("disposal", Disposal)
 def test_a_frame_is_disposed_of_as_its_method_says(disposal: Disposal) -> None:
-    red, blue = Image.new("RGB", (4, 1), RED), Image.new("RGB", (1, 1), BLUE)
+    red = Image.new("RGB", (4, 1), RED)
+    blue = Image.new("RGB", (1, 1), BLUE)
 
-    frames = _composed((red, (0, 0), Disposal.KEEP, False), (blue, (0, 0), disposal, False), (blue, (3, 0), Disposal.KEEP, False))
+    frames = _composed(
+        (red, (0, 0), Disposal.KEEP, False), (blue, (0, 0), disposal, False), (blue, (3, 0), Disposal.KEEP, False)
+    )
 
     left = {Disposal.KEEP: (*BLUE, 255), Disposal.CLEAR: (0, 0, 0, 0), Disposal.RESTORE: (*RED, 255)}[disposal]
     assert [frames[2].convert("RGBA").getpixel((x, 0)) for x in (0, 1, 3)] == [left, (*RED, 255), (*BLUE, 255)]
@@ -219,7 +239,8 @@ def test_a_frame_whose_pixels_end_early_is_damage(tmp_path: Path) -> None:
     # The last block of the last frame goes; its end and the trailer stay.
     position = whole.rindex(b"\x2c\0\0\0\0\x40\0\x30\0") + 10 + 768 + 1
     while whole[position + 1 + whole[position]]:
-        last, position = position, position + 1 + whole[position]
+        last = position
+        position = position + 1 + whole[position]
     broken = whole[:position] + b"\0;"
     assert last < position
 

@@ -25,7 +25,10 @@ def _animation(kind: str, size: tuple[int, int] = (40, 30), **options: Any) -> b
     frames[0].save(
         buffer,
         kind,
-        **({"save_all": True, "append_images": frames[1:], "duration": DURATIONS, "loop": 0, "lossless": True} | options),
+        **(
+            {"save_all": True, "append_images": frames[1:], "duration": DURATIONS, "loop": 0, "lossless": True}
+            | options
+        ),
     )
     return buffer.getvalue()
 
@@ -37,7 +40,12 @@ def _frames(content: bytes) -> list[tuple[Any, float]]:
     for number in range(getattr(picture, "n_frames", 1)):
         picture.seek(number)
         picture.load()
-        found.append((picture.convert("RGB").getpixel((picture.width // 2, picture.height // 2)), picture.info.get("duration", 0)))
+        found.append(
+            (
+                picture.convert("RGB").getpixel((picture.width // 2, picture.height // 2)),
+                picture.info.get("duration", 0),
+            )
+        )
     return found
 
 

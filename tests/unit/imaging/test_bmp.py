@@ -28,7 +28,10 @@ def bmp(
     length: int = 40,
 ) -> bytes:
     """Put together by hand, with a header of `length` bytes of which `more` are the last ones."""
-    header = struct.pack("<IiiHHIIiiII", length, width, height, 1, bits, coded, len(pixels), 0, 0, len(palette) // 4, 0) + more
+    header = (
+        struct.pack("<IiiHHIIiiII", length, width, height, 1, bits, coded, len(pixels), 0, 0, len(palette) // 4, 0)
+        + more
+    )
     offset = 14 + len(header) + len(palette)
     return struct.pack("<2sIHHI", b"BM", offset + len(pixels), 0, 0, offset) + header + palette + pixels
 
@@ -127,7 +130,9 @@ def test_thirty_two_bits_by_masks(tmp_path: Path, masks: tuple[int, ...], pixel:
 def test_sixteen_bits_by_masks(tmp_path: Path, masks: tuple[int, ...], pixel: int, colour: tuple[int, ...]) -> None:
     more = struct.pack("<IIII", *masks)
 
-    result = image(tmp_path, bmp(1, 1, 16, struct.pack("<HH", pixel, 0), coded=MASKS, more=more, length=56), "format:png")
+    result = image(
+        tmp_path, bmp(1, 1, 16, struct.pack("<HH", pixel, 0), coded=MASKS, more=more, length=56), "format:png"
+    )
 
     assert result.getpixel((0, 0)) == colour
 

@@ -17,8 +17,10 @@ from worker.imaging.decoding.icc_profiles import display_p3
 pytest.importorskip("rawpy", reason="raw is an extra")
 
 LIMITS = Limits()
-ORIENTATION, POSITION = 0x0112, 0x8825
-BEFORE_DEMOSAIC, AFTER_DEMOSAIC = 51009, 51022
+ORIENTATION = 0x0112
+POSITION = 0x8825
+BEFORE_DEMOSAIC = 51009
+AFTER_DEMOSAIC = 51022
 
 
 def photo(data):
@@ -28,7 +30,9 @@ def photo(data):
 
 
 def colours(image):
-    return [level for y in (1, 3) for x in (1, 3) for level in image.getpixel((image.width * x // 4, image.height * y // 4))]
+    return [
+        level for y in (1, 3) for x in (1, 3) for level in image.getpixel((image.width * x // 4, image.height * y // 4))
+    ]
 
 
 def assert_looks_like(image, expected, tolerance=4):
@@ -90,12 +94,16 @@ def lens_gains(rows, columns):
 @pytest.mark.parametrize("black", [0, 4096])
 @pytest.mark.parametrize("tag", [BEFORE_DEMOSAIC, AFTER_DEMOSAIC])
 def test_gain_maps_make_a_wall_even(tag, black):
-    wall, gains = Image.new("RGB", (96, 80), (150, 150, 150)), lens_gains(np.linspace(0, 1, 13), np.linspace(0, 1, 17))
+    wall = Image.new("RGB", (96, 80), (150, 150, 150))
+    gains = lens_gains(np.linspace(0, 1, 13), np.linspace(0, 1, 17))
     shading = 1 / lens_gains((np.arange(80) + 0.5) / 80, (np.arange(96) + 0.5) / 96)
     of_mosaic = [gain_map(gains[..., [y + x]], (y, x, 80, 96), pitch=2) for y in (0, 1) for x in (0, 1)]
-    unknown, maps = bytes(16), of_mosaic if tag == BEFORE_DEMOSAIC else [gain_map(gains, (0, 0, 80, 96))]
+    unknown = bytes(16)
+    maps = of_mosaic if tag == BEFORE_DEMOSAIC else [gain_map(gains, (0, 0, 80, 96))]
 
-    image = photo(dng(scene=wall, embedded=wall.reduce(4), shading=shading, black=black, opcodes={tag: [unknown, *maps]}))
+    image = photo(
+        dng(scene=wall, embedded=wall.reduce(4), shading=shading, black=black, opcodes={tag: [unknown, *maps]})
+    )
 
     assert np.abs(np.asarray(image, int) - 150).max() <= 3
 
@@ -164,7 +172,9 @@ def test_pixels_become_square():
     assert_looks_like(photo(dng(pixel_aspect=2)), quarters((192, 64)), tolerance=22)
 
 
-@pytest.mark.parametrize("embedded", [None, quarters(), jpeg(quarters(), {POSITION: {1: "N", 2: (48.0, 51.0, 30.0)}})], ids=bool)
+@pytest.mark.parametrize(
+    "embedded", [None, quarters(), jpeg(quarters(), {POSITION: {1: "N", 2: (48.0, 51.0, 30.0)}})], ids=bool
+)
 def test_position_does_not_reach_the_result(embedded):
     image = photo(dng(embedded=embedded, has_position=True))
 

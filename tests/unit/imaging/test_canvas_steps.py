@@ -29,7 +29,8 @@ def done(steps, picture):
     ],
 )
 def test_where_the_picture_lies(steps, size, left, top):
-    result, box = done(steps, photo(20, 14)), (left, top, left + 20, top + 14)
+    result = done(steps, photo(20, 14))
+    box = (left, top, left + 20, top + 14)
 
     assert (result.size, result.getchannel("A").getbbox()) == (size, box)
     assert result.crop(box) == photo(20, 14).convert("RGBA")

@@ -51,7 +51,9 @@ def _tiff(picture: Image.Image, **options: Any) -> bytes:
 def _bmp(picture: Image.Image, icc_profile: bytes) -> bytes:
     """With BITMAPV5HEADER, which can hold a profile behind the pixels."""
     pixels = picture.tobytes("raw", "BGRX", 0, -1)
-    header = struct.pack("<IiiHHIIiiII", 124, *picture.size, 1, 32, 0, len(pixels), 0, 0, 0, 0).ljust(56, b"\0") + b"DEBM"
+    header = (
+        struct.pack("<IiiHHIIiiII", 124, *picture.size, 1, 32, 0, len(pixels), 0, 0, 0, 0).ljust(56, b"\0") + b"DEBM"
+    )
     header = header.ljust(108, b"\0") + struct.pack("<IIII", 4, 124 + len(pixels), len(icc_profile), 0)
     return b"BM" + struct.pack("<IHHI", 0, 0, 0, 14 + 124) + header + pixels + icc_profile
 
@@ -83,7 +85,8 @@ def test_a_profile_is_converted_to_srgb_before_anything_looks_at_colour(tmp_path
     for encode in (jpeg, png):
         content = encode(quarters(1200, 800), icc_profile=swapped_profile())
 
-        colour, gray = image(tmp_path, content, "resize:300"), image(tmp_path, content, "resize:300|grayscale")
+        colour = image(tmp_path, content, "resize:300")
+        gray = image(tmp_path, content, "resize:300|grayscale")
 
         assert is_near(corners(colour), (GREEN, RED, BLUE, WHITE))
         assert is_near(corners(gray), (150, 76, 29, 255))
@@ -98,7 +101,12 @@ def test_tables_of_floats_in_a_profile_are_not_used(tmp_path: Path) -> None:
 
 def test_a_profile_leaves_alpha_as_it_is(tmp_path: Path) -> None:
     see_through = Image.new("RGBA", (60, 40), (255, 0, 0, 100))
-    assert image(tmp_path, png(see_through, icc_profile=swapped_profile()), "resize:30").getpixel((15, 10)) == (0, 255, 0, 100)
+    assert image(tmp_path, png(see_through, icc_profile=swapped_profile()), "resize:30").getpixel((15, 10)) == (
+        0,
+        255,
+        0,
+        100,
+    )
 
 
 @pytest.mark.parametrize("space", [b"RGB ", b"GRAY"])
@@ -138,7 +146,8 @@ def test_a_broken_profile_is_ignored(tmp_path: Path, profile: bytes) -> None:
 def test_a_profile_in_pieces_that_come_in_any_order(tmp_path: Path) -> None:
     profile = swapped_profile()
     pieces = [
-        jpeg_segment(0xE2, b"ICC_PROFILE\0" + bytes((part + 1, 3)) + profile[part * 200 : part * 200 + 200]) for part in range(2)
+        jpeg_segment(0xE2, b"ICC_PROFILE\0" + bytes((part + 1, 3)) + profile[part * 200 : part * 200 + 200])
+        for part in range(2)
     ]
     pieces.append(jpeg_segment(0xE2, b"ICC_PROFILE\0\3\3" + profile[400:]))
 
@@ -161,7 +170,9 @@ def test_a_palette_has_a_profile(tmp_path: Path) -> None:
 # CMYK
 
 
-@pytest.mark.parametrize("name", ["cmyk-imagemagick.jpg", "cmyk-ghostscript.jpg", "cmyk.tif", "cmyk-16.tif", "cmyk-jpeg.tif"])
+@pytest.mark.parametrize(
+    "name", ["cmyk-imagemagick.jpg", "cmyk-ghostscript.jpg", "cmyk.tif", "cmyk-16.tif", "cmyk-jpeg.tif"]
+)
 def test_cmyk_of_other_programs(tmp_path: Path, name: str) -> None:
     result = image(tmp_path, stored(name), "resize:96|format:png")
 
@@ -180,8 +191,10 @@ def test_cmyk_jpeg(tmp_path: Path) -> None:
 
 
 def _ycck(picture: Image.Image, **options: Any) -> bytes:
-    """A CMYK picture as Photoshop stores it: inverted, and cyan, magenta and yellow as lightness and two colours. Pillow makes CMYK
-    of the same samples; Adobe's segment says which of the two they are."""
+    """A CMYK picture as Photoshop stores it: inverted, and cyan, magenta and yellow as lightness and two colours.
+
+    Pillow makes CMYK of the same samples; Adobe's segment says which of the two they are.
+    """
     cyan, magenta, yellow, black = picture.split()
     lightness, blue, red = Image.merge("RGB", (cyan, magenta, yellow)).convert("YCbCr").split()
     as_stored = [channel.point(lambda level: 255 - level) for channel in (lightness, blue, red)]
@@ -243,10 +256,14 @@ def _png(*chunks: bytes, level: int = 55) -> bytes:
     return raw_png(1, 1, 8, 2, bytes((0, level, level, level)), before=b"".join(chunks))
 
 
-GAMMA_1, GAMMA_45455 = chunk(b"gAMA", struct.pack(">I", 100_000)), chunk(b"gAMA", struct.pack(">I", 45_455))
-SRGB_CHUNK, LINEAR_CICP = chunk(b"sRGB", b"\0"), chunk(b"cICP", bytes((1, 8, 0, 1)))
+GAMMA_1 = chunk(b"gAMA", struct.pack(">I", 100_000))
+GAMMA_45455 = chunk(b"gAMA", struct.pack(">I", 45_455))
+SRGB_CHUNK = chunk(b"sRGB", b"\0")
+LINEAR_CICP = chunk(b"cICP", bytes((1, 8, 0, 1)))
 PROFILE = chunk(b"iCCP", b"a\0\0" + zlib.compress(linear_profile()))
-SRGB_PROFILE = chunk(b"iCCP", b"a\0\0" + zlib.compress(ImageCms.ImageCmsProfile(ImageCms.createProfile("sRGB")).tobytes()))
+SRGB_PROFILE = chunk(
+    b"iCCP", b"a\0\0" + zlib.compress(ImageCms.ImageCmsProfile(ImageCms.createProfile("sRGB")).tobytes())
+)
 
 
 @pytest.mark.parametrize(
@@ -263,9 +280,22 @@ SRGB_PROFILE = chunk(b"iCCP", b"a\0\0" + zlib.compress(ImageCms.ImageCmsProfile(
         ((chunk(b"gAMA", b"\1"), chunk(b"cICP", b"\1")), 55),
         ((GAMMA_1, chunk(b"cHRM", bytes(32))), 128),
     ],
-    ids=["none", "gamma of srgb", "gamma", "srgb", "profile", "profile before srgb", "cicp", "no gamma", "cut off", "no colours"],
+    ids=[
+        "none",
+        "gamma of srgb",
+        "gamma",
+        "srgb",
+        "profile",
+        "profile before srgb",
+        "cicp",
+        "no gamma",
+        "cut off",
+        "no colours",
+    ],
 )
-def test_of_what_a_png_says_of_its_colours_the_most_exact_counts(chunks: tuple[bytes, ...], level: int, tmp_path: Path) -> None:
+def test_of_what_a_png_says_of_its_colours_the_most_exact_counts(
+    chunks: tuple[bytes, ...], level: int, tmp_path: Path
+) -> None:
     assert is_near(image(tmp_path, _png(*chunks), "flip").getpixel((0, 0)), (level,) * 3, by=2)
 
 
@@ -279,14 +309,20 @@ def test_a_pngs_primaries_count_beside_its_gamma(tmp_path: Path) -> None:
 
 def _camera_exif(colour_space: int, interoperability: bytes, order: str) -> bytes:
     """Three directories, each with one entry that matters."""
-    entries = ((0x8769, 4, 26), (0xA001, 3, colour_space), (0xA005, 4, 56), (1, 2, int.from_bytes(interoperability, "big")))
+    entries = (
+        (0x8769, 4, 26),
+        (0xA001, 3, colour_space),
+        (0xA005, 4, 56),
+        (1, 2, int.from_bytes(interoperability, "big")),
+    )
     packed = [
         struct.pack(f"{order}HHI", tag, kind, 4 if kind == 2 else 1)
         + struct.pack({2: ">I", 3: f"{order}HH"}.get(kind, f"{order}I"), *values)
         for tag, kind, value in entries
         for values in ((value, 0) if kind == 3 else (value,),)
     ]
-    one, two = struct.pack(f"{order}H", 1), struct.pack(f"{order}H", 2)
+    one = struct.pack(f"{order}H", 1)
+    two = struct.pack(f"{order}H", 2)
     head = (b"MM\0*" if order == ">" else b"II*\0") + struct.pack(f"{order}I", 8)
     return head + one + packed[0] + bytes(4) + two + packed[1] + packed[2] + bytes(4) + one + packed[3] + bytes(4)
 
@@ -307,15 +343,21 @@ def _luma(colour: tuple[int, ...]) -> int:
 
 
 @pytest.mark.parametrize("name", ["ramp8-gray.heic", "ramp8-gray-12.avif"])
-@pytest.mark.parametrize(("numbers", "level"), [((1, 8), 128), ((2, 2), 55), ((1, 13), 55)], ids=["linear", "open", "srgb"])
-def test_heic_and_avif_name_their_colours_by_numbers(name: str, numbers: tuple[int, int], level: int, tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    ("numbers", "level"), [((1, 8), 128), ((2, 2), 55), ((1, 13), 55)], ids=["linear", "open", "srgb"]
+)
+def test_heic_and_avif_name_their_colours_by_numbers(
+    name: str, numbers: tuple[int, int], level: int, tmp_path: Path
+) -> None:
     result = image(tmp_path, heif(coded(stored(name)), colours(*numbers)), "flip|format:png")
 
     assert is_near([result.getpixel((55, 30))], [level], by=3)
 
 
 @pytest.mark.parametrize(("transfer", "white"), [(16, 148), (18, 191)], ids=["pq", "hlg"])
-def test_the_white_of_bright_pictures_stays_bright_and_lights_are_brighter(transfer: int, white: int, tmp_path: Path) -> None:
+def test_the_white_of_bright_pictures_stays_bright_and_lights_are_brighter(
+    transfer: int, white: int, tmp_path: Path
+) -> None:
     """PQ has white at 58 % of its range, HLG at 75 %, by ITU-R BT.2408."""
     rendered = [
         image(tmp_path, _png(chunk(b"cICP", bytes((9, transfer, 0, 1))), level=level), "flip").getpixel((0, 0))

@@ -51,7 +51,9 @@ def test_each_block_gets_its_mean_also_at_the_edges(size, side):
     result = done(f"pixelate:{side}", picture)
 
     for box in (
-        (x, y, min(x + side, size[0]), min(y + side, size[1])) for x in range(0, size[0], side) for y in range(0, size[1], side)
+        (x, y, min(x + side, size[0]), min(y + side, size[1]))
+        for x in range(0, size[0], side)
+        for y in range(0, size[1], side)
     ):
         [(_, colour)] = result.crop(box).getcolors()
         assert is_near(colour, [round(mean) for mean in ImageStat.Stat(picture.crop(box)).mean], 1)

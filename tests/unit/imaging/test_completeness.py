@@ -1,4 +1,7 @@
-"""Complete is what has all its pixels, whatever else a file lacks or has too much of. The gateway takes it, and it is rendered."""
+"""Complete is what has all its pixels, whatever else a file lacks or has too much of.
+
+The gateway takes it, and it is rendered.
+"""
 
 import io
 import struct
@@ -23,7 +26,9 @@ SIZE = (65, 48)
 
 def _saved(kind: str, frames: int = 1, **options: Any) -> bytes:
     buffer = io.BytesIO()
-    more = {"save_all": True, "append_images": [photo(*SIZE, seed) for seed in range(2, frames + 1)]} if frames > 1 else {}
+    more = (
+        {"save_all": True, "append_images": [photo(*SIZE, seed) for seed in range(2, frames + 1)]} if frames > 1 else {}
+    )
     photo(*SIZE).save(buffer, kind, **more, **options)
     return buffer.getvalue()
 
@@ -65,7 +70,10 @@ LACKING: dict[str, tuple[bytes, Callable[[bytes], bytes]]] = {
     "gif with something else for its trailer": (_saved("GIF"), lambda whole: whole[:-1] + b"GIF89a"),
     "animated gif without its trailer": (_saved("GIF", 3), _without_end(1)),
     "webp that counts its header": (_saved("WEBP"), _with_riff_bytes(8)),
-    "webp without the byte that fills it up": (webp(riff_chunk(b"VP8L", webp_picture(SIZE)[8:] + b"\0")), _without_end(1)),
+    "webp without the byte that fills it up": (
+        webp(riff_chunk(b"VP8L", webp_picture(SIZE)[8:] + b"\0")),
+        _without_end(1),
+    ),
     "webp whose metadata are cut off": (_saved("WEBP", xmp=b"<x>" * 50), _without_end(90)),
     "animated webp that counts its header": (_saved("WEBP", 3), _with_riff_bytes(8)),
     "tiff without its second page": (stored("pages.tif"), _without_end(8)),

@@ -19,10 +19,13 @@ from worker.imaging.rendering import render, render_with_credit
 from worker.pool.files import Files
 
 CREDIT = Credit((NAME,), NOTICE)
-LINE, LICENCE = "Zoë / A&P", "https://example.com/terms?a=1&b=2"
+LINE = "Zoë / A&P"
+LICENCE = "https://example.com/terms?a=1&b=2"
 GENERATED = "http://cv.iptc.org/newscodes/digitalsourcetype/trainedAlgorithmicMedia"
-PHOTOSHOP, RIGHTS = "http://ns.adobe.com/photoshop/1.0/", "http://ns.adobe.com/xap/1.0/rights/"
-EXTENSION, PLUS = "http://iptc.org/std/Iptc4xmpExt/2008-02-29/", "http://ns.useplus.org/ldf/xmp/1.0/"
+PHOTOSHOP = "http://ns.adobe.com/photoshop/1.0/"
+RIGHTS = "http://ns.adobe.com/xap/1.0/rights/"
+EXTENSION = "http://iptc.org/std/Iptc4xmpExt/2008-02-29/"
+PLUS = "http://ns.useplus.org/ldf/xmp/1.0/"
 NAMESPACES = f'xmlns:p="{PHOTOSHOP}" xmlns:w="{RIGHTS}" xmlns:i="{EXTENSION}" xmlns:u="{PLUS}"'
 
 
@@ -44,7 +47,9 @@ def test_the_credit_comes_from_every_place_and_alone():
 @pytest.mark.parametrize("kind", ["jpeg", "png", "webp", "avif", "tiff", "gif"])
 @pytest.mark.parametrize(("frames", "steps"), [(1, "flip"), (1, "pad:40x40|effort:high"), (2, "flip")])
 def test_every_format_gets_it_and_keeps_its_pixels(kind, frames, steps):
-    source = saved("PNG", exif=exif(), save_all=True, append_images=[Image.new("RGB", PICTURE.size, BLUE)] * (frames - 1))
+    source = saved(
+        "PNG", exif=exif(), save_all=True, append_images=[Image.new("RGB", PICTURE.size, BLUE)] * (frames - 1)
+    )
 
     made, plain = (result(source, f"{steps}|format:{kind}", function) for function in (render_with_credit, render))
 
@@ -60,9 +65,7 @@ def test_every_format_gets_it_and_keeps_its_pixels(kind, frames, steps):
 @pytest.mark.parametrize("kind", ["jpeg", "png", "webp", "avif", "tiff", "gif", "jxl"])
 def test_credit_line_licence_and_label_need_no_author_and_go_into_xmp_alone(kind):
     # An attribute, an element and a resource: programs write all three.
-    fields = (
-        f'<w:WebStatement>{escape(LICENCE)}</w:WebStatement><i:DigitalSourceType r:resource="{GENERATED}"/><p:City>secret</p:City>'
-    )
+    fields = f'<w:WebStatement>{escape(LICENCE)}</w:WebStatement><i:DigitalSourceType r:resource="{GENERATED}"/><p:City>secret</p:City>'
     source = saved("JPEG", xmp=xmp(fields, f'{NAMESPACES} p:Credit="{escape(LINE)}"'))
 
     made = result(source, f"format:{kind}")
@@ -107,7 +110,9 @@ def test_licensors_keep_their_urls_and_nothing_else(form):
 
 @pytest.mark.parametrize(("in_xmp", "line"), [("", "Agency"), ("Newer", "Newer")])
 def test_the_credit_line_of_iptc_counts_if_xmp_has_none(in_xmp, line):
-    source = saved("TIFF", tiffinfo={33723: IPTC + b"\x1c\2\x6e\0\6Agency", 700: xmp("", f'{NAMESPACES} p:Credit="{in_xmp}"')})
+    source = saved(
+        "TIFF", tiffinfo={33723: IPTC + b"\x1c\2\x6e\0\6Agency", 700: xmp("", f'{NAMESPACES} p:Credit="{in_xmp}"')}
+    )
     assert read_credit(result(source, "format:jpeg"), Format.JPEG) == Credit((NAME,), NOTICE, line)
 
 
@@ -121,7 +126,9 @@ def test_the_longest_credit_fits_into_a_jpeg_and_no_address_is_cut(length, addre
 
     made = result(with_xmp(xmp(f"<d:creator><r:Seq>{authors}</r:Seq></d:creator>{fields}", NAMESPACES)), "format:jpeg")
 
-    assert read_credit(made, Format.JPEG) == Credit(names, "&" * 2000, "&" * 1000, address, address, (address,) * bool(address))
+    assert read_credit(made, Format.JPEG) == Credit(
+        names, "&" * 2000, "&" * 1000, address, address, (address,) * bool(address)
+    )
 
 
 def pixels(content):
@@ -144,7 +151,9 @@ def test_what_programs_really_write(metadata, credit):
 
 
 def test_entities_are_not_expanded():
-    assert not read_credit(with_xmp(b'<!DOCTYPE x [<!ENTITY a "name">]>' + xmp("<d:creator>&a;</d:creator>")), Format.PNG)
+    assert not read_credit(
+        with_xmp(b'<!DOCTYPE x [<!ENTITY a "name">]>' + xmp("<d:creator>&a;</d:creator>")), Format.PNG
+    )
 
 
 def test_a_byte_that_is_no_character_hides_nothing_from_the_checks():
@@ -161,7 +170,9 @@ def with_xmp(*packets):
 
 
 @pytest.mark.parametrize("end", [b"", b'  <?xpacket end="w"?>'])
-@pytest.mark.parametrize("leftovers", [b'/r:RDF></x:xmpmeta><?xpacket end="w"?>', "ë".encode()[1:], b"\1<!DOCTYPE", xmp("secret")])
+@pytest.mark.parametrize(
+    "leftovers", [b'/r:RDF></x:xmpmeta><?xpacket end="w"?>', "ë".encode()[1:], b"\1<!DOCTYPE", xmp("secret")]
+)
 def test_leftovers_behind_an_xmp_packet_are_ignored(end, leftovers):
     packet = '\ufeff<?xpacket begin="\ufeff"?>'.encode() + XMP + end + leftovers
     for source in (with_xmp(packet), *(saved(kind, xmp=packet) for kind in ("JPEG", "WEBP"))):
@@ -195,7 +206,9 @@ def test_a_long_editing_history_keeps_its_credit_and_only_one_is_read(monkeypatc
     history = f"<r:li>xmp.did:{'0' * 32}</r:li>" * 20_000
     packet = xmp(f'<größe ä="" ö=""><r:Bag>{history}</r:Bag></größe><d:creator>{NAME}</d:creator>')
     read = []
-    monkeypatch.setattr(ElementTree, "fromstring", lambda text, parse=ElementTree.fromstring: read.append(1) or parse(text))
+    monkeypatch.setattr(
+        ElementTree, "fromstring", lambda text, parse=ElementTree.fromstring: read.append(1) or parse(text)
+    )
 
     assert read_credit(with_xmp(*[packet] * 4, XMP), Format.PNG) == CREDIT
     assert len(read) == 2

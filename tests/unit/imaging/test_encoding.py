@@ -51,7 +51,8 @@ def test_gray_is_exact_where_nothing_is_lost(kind: str, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("kind", ["jpeg", "webp", "avif"])
 def test_quality_is_a_trade(kind: str, tmp_path: Path) -> None:
-    content, usual = png(photo(200, 150)), 75 if kind == "avif" else 85
+    content = png(photo(200, 150))
+    usual = 75 if kind == "avif" else 85
 
     sizes = [len(render(tmp_path, content, f"flip|format:{kind}|quality:{quality}")[1]) for quality in (10, usual, 100)]
 
@@ -79,7 +80,8 @@ def test_a_gif_is_transparent_where_less_than_half_is_covered(tmp_path: Path) ->
     _, picture = _as("gif", tmp_path, png(source))
 
     seen = picture.convert("RGBA")
-    assert [seen.getpixel((x, 5))[3] for x in (5, 15, 25)] == [255, 0, 255]  # type: ignore[index]  # of RGBA it is four numbers
+    # of RGBA it is four numbers
+    assert [seen.getpixel((x, 5))[3] for x in (5, 15, 25)] == [255, 0, 255]  # type: ignore[index]
     assert is_near(seen.getpixel((25, 5)), (10, 200, 30, 255))
 
 
@@ -135,13 +137,26 @@ def _text() -> Any:
 
 
 @pytest.mark.parametrize(
-    ("source", "kind"), [*(("JPEG", kind) for kind in OUTPUTS), ("PNG", "png"), ("WEBP", "webp"), ("GIF", "gif"), ("TIFF", "tiff")]
+    ("source", "kind"),
+    [*(("JPEG", kind) for kind in OUTPUTS), ("PNG", "png"), ("WEBP", "webp"), ("GIF", "gif"), ("TIFF", "tiff")],
 )
 def test_nothing_of_the_metadata_is_left(source: str, kind: str, tmp_path: Path) -> None:
     content, picture = _as(kind, tmp_path, _with_secrets(source))
 
     assert SECRET not in content
-    for trace in (b"Exif", b"xmpmeta", b"EXIF", b"XMP ", b"ICCP", b"iCCP", b"ICC_PROFILE", b"tEXt", b"iTXt", b"zTXt", b"eXIf"):
+    for trace in (
+        b"Exif",
+        b"xmpmeta",
+        b"EXIF",
+        b"XMP ",
+        b"ICCP",
+        b"iCCP",
+        b"ICC_PROFILE",
+        b"tEXt",
+        b"iTXt",
+        b"zTXt",
+        b"eXIf",
+    ):
         assert trace not in content, trace
     assert {"exif", "xmp", "icc_profile", "comment", "Comment"}.isdisjoint(picture.info)
     assert 0x8825 not in picture.getexif()

@@ -1,4 +1,7 @@
-"""`fill:face` and `fill:faces`. A fake detector takes red squares for faces."""
+"""`fill:face` and `fill:faces`.
+
+A fake detector takes red squares for faces.
+"""
 
 import io
 from types import SimpleNamespace
@@ -46,7 +49,9 @@ def searched(monkeypatch):
         return box and faces.Face((box[0] + box[2]) / 2, (box[1] + box[3]) / 2, box[2] - box[0])
 
     def detect_all(picture):
-        return [faces.Face((left + right) / 2, picture.height / 2, right - left) for left, right in _red_columns(picture)]
+        return [
+            faces.Face((left + right) / 2, picture.height / 2, right - left) for left, right in _red_columns(picture)
+        ]
 
     monkeypatch.setattr(faces, "_detector", SimpleNamespace(largest=detect, group=detect_all))
     return sizes
@@ -72,7 +77,8 @@ def test_the_zoom_has_one_form(given, expected):
 
 
 @pytest.mark.parametrize(
-    "text", ["fill:face:0.9", "fill:face:11", "fill:face:2:3", "fill:face:", "fill:auto:2", "fill:faces:2", "fit:face", "face"]
+    "text",
+    ["fill:face:0.9", "fill:face:11", "fill:face:2:3", "fill:face:", "fill:auto:2", "fill:faces:2", "fit:face", "face"],
 )
 def test_other_zooms_are_refused(text):
     with pytest.raises(InvalidProcessing):
@@ -165,7 +171,9 @@ def test_without_a_face_it_is_auto(tmp_path, stored, steps):
     picture = Image.new("RGB", (1400, 700), "white")
     picture.paste(photo(300, 300).convert("L"), (1050, 200))
 
-    assert render(tmp_path, stored(picture), steps)[1] == render(tmp_path, stored(picture), "resize:100x100:fill:auto")[1]
+    assert (
+        render(tmp_path, stored(picture), steps)[1] == render(tmp_path, stored(picture), "resize:100x100:fill:auto")[1]
+    )
 
 
 def test_all_frames_share_the_crop_of_the_first_that_shows_something(tmp_path, searched):
@@ -179,9 +187,7 @@ def test_all_frames_share_the_crop_of_the_first_that_shows_something(tmp_path, s
 
 
 def test_an_svg_is_drawn_at_the_size_of_the_crop(tmp_path):
-    svg = (
-        b'<svg xmlns="http://www.w3.org/2000/svg" width="64" height="32"><rect x="40" y="8" width="4" height="4" fill="red"/></svg>'
-    )
+    svg = b'<svg xmlns="http://www.w3.org/2000/svg" width="64" height="32"><rect x="40" y="8" width="4" height="4" fill="red"/></svg>'
 
     assert image(tmp_path, svg, f"{AVATAR}:down").getchannel("A").getbbox() == MIDDLE
 
@@ -199,6 +205,8 @@ def test_an_unsigned_url_never_enlarges_a_face(side, widths, expected):
 
 
 def test_the_estimate_counts_one_search_for_all_frames():
-    with_face, without = (render_seconds(parse(each), Format.GIF, (99, 99), 50) for each in (AVATAR, "resize:100x100:fill:auto"))
+    with_face, without = (
+        render_seconds(parse(each), Format.GIF, (99, 99), 50) for each in (AVATAR, "resize:100x100:fill:auto")
+    )
 
     assert with_face - without == pytest.approx(0.04, abs=0.001)

@@ -1,4 +1,7 @@
-"""`gamut:p3` keeps wide colours and says so. Everything else looks as it does without it."""
+"""`gamut:p3` keeps wide colours and says so.
+
+Everything else looks as it does without it.
+"""
 
 import io
 from pathlib import Path
@@ -20,7 +23,8 @@ from worker.pool.shared_size import shared_processing
 
 P3 = matrix_profile(DISPLAY_P3)
 # In Display P3: a green that sRGB lacks, and an orange that it has.
-WIDE, ORANGE = (20, 230, 40), (200, 110, 60)
+WIDE = (20, 230, 40)
+ORANGE = (200, 110, 60)
 
 
 def _saved(picture, kind, **options):
@@ -116,7 +120,11 @@ def test_the_step_changes_nothing_where_no_wide_colour_can_stay(tmp_path, conten
 
 @pytest.mark.parametrize(
     "steps",
-    ["pad:96x96|background:e02010", "text:'Hi':size=30:color=1040e0:background=e02010", f"watermark:{uuid4()}:center:0.5"],
+    [
+        "pad:96x96|background:e02010",
+        "text:'Hi':size=30:color=1040e0:background=e02010",
+        f"watermark:{uuid4()}:center:0.5",
+    ],
     ids=["background", "text", "watermark"],
 )
 def test_added_colours_and_the_placeholder_look_the_same(tmp_path: Path, steps):
@@ -124,7 +132,9 @@ def test_added_colours_and_the_placeholder_look_the_same(tmp_path: Path, steps):
     mark.write_bytes(png(Image.new("RGB", (32, 32), "#e02010")))
     marks = [mark] if steps.startswith("watermark") else []
 
-    (plain, narrow), (kept, wide) = (render(tmp_path, _p3(ORANGE), steps + more, marks=marks) for more in ("", "|gamut:p3"))
+    (plain, narrow), (kept, wide) = (
+        render(tmp_path, _p3(ORANGE), steps + more, marks=marks) for more in ("", "|gamut:p3")
+    )
 
     pairs = zip(_as_shown(_opened(wide)).tobytes(), _opened(narrow).convert("RGB").tobytes(), strict=True)
     assert max(abs(one - other) for one, other in pairs) <= 4
@@ -134,7 +144,9 @@ def test_added_colours_and_the_placeholder_look_the_same(tmp_path: Path, steps):
 def test_a_gray_original_with_a_wide_profile_can_get_a_coloured_background(tmp_path):
     content = jpeg(Image.new("L", (16, 16), 90), icc_profile=P3)
 
-    alone, padded = (image(tmp_path, content, f"{steps}|gamut:p3|format:png") for steps in ("flip", "pad:48x48|background:e02010"))
+    alone, padded = (
+        image(tmp_path, content, f"{steps}|gamut:p3|format:png") for steps in ("flip", "pad:48x48|background:e02010")
+    )
 
     assert alone.mode != "L"
     assert is_near(_as_shown(padded).getpixel((0, 0)), (0xE0, 0x20, 0x10), by=3)
@@ -142,13 +154,16 @@ def test_a_gray_original_with_a_wide_profile_can_get_a_coloured_background(tmp_p
 
 @pytest.mark.parametrize("shared_with", ["", "|gamut:p3"])
 def test_a_shared_picture_serves_only_renditions_of_its_gamut(tmp_path, shared_with):
-    content, source = jpeg(Image.new("RGB", (1200, 900), ORANGE), icc_profile=P3), tmp_path / "source"
+    content = jpeg(Image.new("RGB", (1200, 900), ORANGE), icc_profile=P3)
+    source = tmp_path / "source"
     source.write_bytes(content)
     shared = shared_processing((1200, 900), [parse(f"resize:{width}{shared_with}") for width in (40, 20)])
     with open_files(source, shared_beside(source)) as files:
         share(files, shared.canonical, Limits())
 
-    wide, narrow = (image(tmp_path, content, f"resize:20|format:png{more}").getpixel((5, 5)) for more in ("|gamut:p3", ""))
+    wide, narrow = (
+        image(tmp_path, content, f"resize:20|format:png{more}").getpixel((5, 5)) for more in ("|gamut:p3", "")
+    )
 
     assert shared.keeps_gamut == bool(shared_with)
     assert is_near(wide, ORANGE, by=2)

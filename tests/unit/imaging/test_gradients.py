@@ -23,7 +23,10 @@ NIGHT = np.linspace((0, 0, 0), (40, 48, 64), 128)[None].repeat(64, axis=0)
 
 
 def signal(levels, curve):
-    """Returns sRGB's levels in 16 bits of BT.2020. Sources: ITU-R BT.2087 and BT.2100."""
+    """Returns sRGB's levels in 16 bits of BT.2020.
+
+    Sources: ITU-R BT.2087 and BT.2100.
+    """
     light = np.where(levels <= 10.31, levels / 255 / 12.92, ((levels / 255 + 0.055) / 1.055) ** 2.4)
     light = light @ np.transpose([(0.6274, 0.3293, 0.0433), (0.0691, 0.9195, 0.0114), (0.0164, 0.0880, 0.8956)])
     if curve == PQ:
@@ -37,22 +40,32 @@ def signal(levels, curve):
 
 def as_png(samples, curve, chunks=None):
     rows = b"".join(b"\0" + row.astype(">u2").tobytes() for row in samples)
-    return raw_png(128, 64, 16, (0, 4, 2, 6)[samples.shape[2] - 1], rows, chunks or chunk(b"cICP", bytes((9, curve, 0, 1))))
+    return raw_png(
+        128, 64, 16, (0, 4, 2, 6)[samples.shape[2] - 1], rows, chunks or chunk(b"cICP", bytes((9, curve, 0, 1)))
+    )
 
 
 def as_tiff(samples, curve):
-    kind = {"photometric": "rgb" if samples.shape[2] > 2 else "minisblack", "extrasample": None if samples.shape[2] % 2 else 2}
-    return bytes(tiff_encode(samples.squeeze(), compression="lzw", predictor=True, iccprofile=numbered(9, curve), **kind))
+    kind = {
+        "photometric": "rgb" if samples.shape[2] > 2 else "minisblack",
+        "extrasample": None if samples.shape[2] % 2 else 2,
+    }
+    return bytes(
+        tiff_encode(samples.squeeze(), compression="lzw", predictor=True, iccprofile=numbered(9, curve), **kind)
+    )
 
 
 def as_avif(samples, curve):
     return bytes(
-        avif_encode(samples >> 4, 99, speed=10, bitspersample=12, pixelformat="yuv444", primaries=9, transfer=curve, matrix=6)
+        avif_encode(
+            samples >> 4, 99, speed=10, bitspersample=12, pixelformat="yuv444", primaries=9, transfer=curve, matrix=6
+        )
     )
 
 
 def as_heic(samples, curve):
-    file, picture = io.BytesIO(), pillow_heif.from_bytes("RGB;16", (128, 64), samples.tobytes())
+    file = io.BytesIO()
+    picture = pillow_heif.from_bytes("RGB;16", (128, 64), samples.tobytes())
     with patch("pillow_heif.options.SAVE_HDR_TO_12_BIT", True):
         picture.save(file, quality=-1, chroma=444, enc_params={"preset": "ultrafast"})
     return heif(coded(file.getvalue()), colours(9, curve))
@@ -60,12 +73,19 @@ def as_heic(samples, curve):
 
 def as_jxl(samples, curve):
     """imagecodecs can't name a curve."""
-    library, info, named, file = libjxl(), Info(), standard_colours(), create_string_buffer(1 << 17)
+    library = libjxl()
+    info = Info()
+    named = standard_colours()
+    file = create_string_buffer(1 << 17)
     library.JxlEncoderCreate.restype = library.JxlEncoderFrameSettingsCreate.restype = c_void_p
-    encoder, left = c_void_p(library.JxlEncoderCreate(None)), c_size_t(len(file))
+    encoder = c_void_p(library.JxlEncoderCreate(None))
+    left = c_size_t(len(file))
     library.JxlEncoderInitBasicInfo(byref(info))
-    info.size, info.depth_and_light[0], info.uses_original_profile = (128, 64), 16, 1
-    named.primaries, named.transfer = 9, curve
+    info.size = (128, 64)
+    info.depth_and_light[0] = 16
+    info.uses_original_profile = 1
+    named.primaries = 9
+    named.transfer = curve
     library.JxlEncoderSetBasicInfo(encoder, byref(info))
     library.JxlEncoderSetColorEncoding(encoder, byref(named))
     settings = c_void_p(library.JxlEncoderFrameSettingsCreate(encoder, None))
@@ -82,7 +102,9 @@ def error(tmp_path, file, meant):
     return abs(np.atleast_3d(result) - meant).max()
 
 
-@pytest.mark.parametrize(("curve", "meant", "by"), [(PQ, SKY, 2), (HLG, SKY, 1.5), (LINEAR, NIGHT, 3)], ids=["pq", "hlg", "linear"])
+@pytest.mark.parametrize(
+    ("curve", "meant", "by"), [(PQ, SKY, 2), (HLG, SKY, 1.5), (LINEAR, NIGHT, 3)], ids=["pq", "hlg", "linear"]
+)
 @pytest.mark.parametrize("write", [as_png, as_tiff, as_avif, as_heic, as_jxl])
 def test_gradients_are_even(tmp_path, write, curve, meant, by):
     assert error(tmp_path, write(signal(meant, curve), curve), meant) <= by
@@ -91,7 +113,8 @@ def test_gradients_are_even(tmp_path, write, curve, meant, by):
 @pytest.mark.parametrize("channels", [[0], [0, 3], [0, 1, 2, 3]], ids=["L", "LA", "RGBA"])
 @pytest.mark.parametrize("write", [as_png, as_tiff, as_avif])
 def test_gray_and_transparency(tmp_path, write, channels):
-    gray, alpha = NIGHT[..., [2, 2, 2]], np.full((64, 128), 99, np.uint16)
+    gray = NIGHT[..., [2, 2, 2]]
+    alpha = np.full((64, 128), 99, np.uint16)
     samples = np.dstack((signal(gray, LINEAR), alpha * 257)).take(channels, axis=2)
 
     assert error(tmp_path, write(samples, LINEAR), np.dstack((gray, alpha))[..., channels]) <= 2
@@ -99,7 +122,9 @@ def test_gray_and_transparency(tmp_path, write, channels):
 
 def test_a_linear_gray_profile(tmp_path):
     profile = numbered(1, LINEAR).replace(b"RGB ", b"GRAY", 1).replace(b"rTRC", b"kTRC", 1)
-    file = as_png(signal(NIGHT[..., [2, 2, 2]], LINEAR)[..., :1], None, chunk(b"iCCP", b"gray\0\0" + zlib.compress(profile)))
+    file = as_png(
+        signal(NIGHT[..., [2, 2, 2]], LINEAR)[..., :1], None, chunk(b"iCCP", b"gray\0\0" + zlib.compress(profile))
+    )
 
     assert error(tmp_path, file, NIGHT[..., 2:]) <= 1
 
@@ -121,7 +146,8 @@ def test_an_avif_is_cut_out_and_turned(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("write", "module"), [(as_png, "png"), (as_tiff, "tiff_channels"), (as_avif, "heif"), (as_heic, "heif"), (as_jxl, "jxl")]
+    ("write", "module"),
+    [(as_png, "png"), (as_tiff, "tiff_channels"), (as_avif, "heif"), (as_heic, "heif"), (as_jxl, "jxl")],
 )
 def test_eight_bits_are_used_when_memory_is_short(tmp_path, write, module):
     with patch(f"worker.imaging.decoding.{module}.from_deep", side_effect=MemoryError):

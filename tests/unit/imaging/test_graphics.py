@@ -35,7 +35,8 @@ def photo_on_white():
 @pytest.fixture
 def saves(monkeypatch):
     """Each AVIF's speed, and for each WebP whether it is lossless."""
-    found, save = [], Image.Image.save
+    found = []
+    save = Image.Image.save
 
     def noting(picture, file, kind, **options):
         if kind in ("AVIF", "WEBP"):
@@ -124,7 +125,9 @@ def test_slower_encoders_need_memory(tmp_path, saves, monkeypatch):
 
 def visible(picture):
     picture = picture.convert("RGBA")
-    return Image.composite(picture, Image.new("RGBA", picture.size), picture.getchannel("A").point([0] + [255] * 255)).tobytes()
+    return Image.composite(
+        picture, Image.new("RGBA", picture.size), picture.getchannel("A").point([0] + [255] * 255)
+    ).tobytes()
 
 
 def grainy(mode):
@@ -152,6 +155,8 @@ def test_lossless_animation_keeps_the_smallest_change(mode, tmp_path):
             red, *others = frame.getpixel(place)
             frame.putpixel(place, (red ^ 1, *others))
 
-    content = render(tmp_path, png(frames[0], save_all=True, append_images=frames[1:]), "format:webp|quality:lossless")[1]
+    content = render(tmp_path, png(frames[0], save_all=True, append_images=frames[1:]), "format:webp|quality:lossless")[
+        1
+    ]
 
     assert [*map(visible, ImageSequence.Iterator(Image.open(io.BytesIO(content))))] == [*map(visible, frames)]

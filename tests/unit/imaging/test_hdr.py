@@ -37,7 +37,8 @@ def as_heic(signal, curve):
 def test_bright_colours_keep_hue_and_saturation(tmp_path, write, curve, white):
     result = image(tmp_path, write(hdr_signal(curve, white), curve), "format:png")
 
-    found, meant = np.array(corners(result.convert("HSV"))), np.asarray(SUNLIT.convert("HSV"), int).reshape(4, 3)
+    found = np.array(corners(result.convert("HSV")))
+    meant = np.asarray(SUNLIT.convert("HSV"), int).reshape(4, 3)
     assert found[:3, 0] == pytest.approx(meant[:3, 0], abs=3)
     assert found[:, 1] == pytest.approx(meant[:, 1], abs=16)
     assert found[:, 2].min() >= 235

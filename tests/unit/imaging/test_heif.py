@@ -15,7 +15,19 @@ from common.domain.rendition import FailureCode
 from common.formats import Format, Limits
 from tests.support.heif_files import ALPHA, Coded, box, coded, heif, item, mirrored, of_items, shown, turned
 from tests.support.pictures import exif_block, stored
-from tests.support.rendering import BLUE, GREEN, QUARTERS, RED, WHITE, corners, image, is_near, quarters, refusal, render
+from tests.support.rendering import (
+    BLUE,
+    GREEN,
+    QUARTERS,
+    RED,
+    WHITE,
+    corners,
+    image,
+    is_near,
+    quarters,
+    refusal,
+    render,
+)
 
 
 def _avif(picture: Image.Image, **options: object) -> bytes:
@@ -24,7 +36,8 @@ def _avif(picture: Image.Image, **options: object) -> bytes:
     return buffer.getvalue()
 
 
-HEVC, AV1 = coded(stored("quarters.heic")), coded(_avif(quarters(128, 64)))
+HEVC = coded(stored("quarters.heic"))
+AV1 = coded(_avif(quarters(128, 64)))
 GRAY = coded(stored("ramp8-gray.heic"))
 BOTH = pytest.mark.parametrize("picture", [HEVC, AV1], ids=["heic", "avif"])
 
@@ -68,7 +81,9 @@ def test_a_transparency_of_another_size_than_it_claims_is_refused(size: tuple[in
 
 
 @pytest.mark.parametrize(("picture", "colour"), [(GRAY, (255,)), (HEVC, (255, 0, 0))], ids=["gray", "colours"])
-def test_premultiplied_colours_are_divided_by_their_transparency(picture: Coded, colour: tuple[int, ...], tmp_path: Path) -> None:
+def test_premultiplied_colours_are_divided_by_their_transparency(
+    picture: Coded, colour: tuple[int, ...], tmp_path: Path
+) -> None:
     content = of_items([item(picture), item(GRAY, ALPHA)], (b"auxl", 2, [1]), (b"prem", 1, [2]))
 
     result = image(tmp_path, content, "flip|flip|format:png")
@@ -101,7 +116,8 @@ def test_what_is_turned_and_mirrored_comes_out_upright(
 
 
 def _cut(picture):
-    left, top = (picture.width - 40) // 2 + 6, (picture.height - 30) // 2 - 8
+    left = (picture.width - 40) // 2 + 6
+    top = (picture.height - 30) // 2 - 8
     return picture.crop((left, top, left + 40, top + 30))
 
 
@@ -155,7 +171,9 @@ def test_tiles_are_put_together_and_cut_to_size(picture: Coded, tmp_path: Path) 
 
 @BOTH
 def test_tiles_are_held_to_the_limits_before_they_are_decoded(picture: Coded, tmp_path: Path) -> None:
-    refused = refusal(tmp_path, heif(picture, grid=(3, 3), size=(100, 50)), limits=Limits(total_pixels=9 * 128 * 64 - 1))
+    refused = refusal(
+        tmp_path, heif(picture, grid=(3, 3), size=(100, 50)), limits=Limits(total_pixels=9 * 128 * 64 - 1)
+    )
 
     assert refused.failure_code is FailureCode.LIMIT_EXCEEDED
 

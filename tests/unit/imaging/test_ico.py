@@ -34,7 +34,8 @@ def test_of_equal_sizes_the_one_with_most_colours_counts(tmp_path):
 
 @pytest.mark.parametrize("mode", ["1", "P", "RGB", "RGBA"])
 def test_the_mask_makes_pixels_transparent(tmp_path, mode):
-    picture, mask = quarters(10, 6).convert(mode), Image.new("1", (10, 6))
+    picture = quarters(10, 6).convert(mode)
+    mask = Image.new("1", (10, 6))
     mask.paste(1, (0, 0, 5, 3))
     if mode == "RGBA":
         picture.putalpha(0)  # as old programs leave it
@@ -71,7 +72,9 @@ def test_a_damaged_one_is_refused(tmp_path, content):
     assert refusal(tmp_path, content).failure_code is FailureCode.CORRUPT_IMAGE
 
 
-@pytest.mark.parametrize("inside", [huge_header_png(30_000, 30_000), struct.pack("<IiiHH24x", 40, 30_000, 60_000, 1, 32)])
+@pytest.mark.parametrize(
+    "inside", [huge_header_png(30_000, 30_000), struct.pack("<IiiHH24x", 40, 30_000, 60_000, 1, 32)]
+)
 def test_a_huge_picture_inside_is_refused(inside):
     with pytest.raises(TooLarge):
         inspect(ico(inside), Limits())
@@ -80,8 +83,11 @@ def test_a_huge_picture_inside_is_refused(inside):
 @pytest.mark.slow
 def test_a_mutated_one_is_refused_or_rendered(tmp_path):
     whole = [ico(icon_bitmap(quarters(9, 7).convert(mode)), SMALL) for mode in ("1", "P", "RGB", "RGBA")]
-    dice, rendered = random.Random(59), []
+    dice = random.Random(59)
+    rendered = []
     for _ in range(300):
         with suppress(PictureRefused):
-            rendered.append(render(tmp_path, mutated(dice.choice(whole), dice, whole), "format:bmp", Limits(pixels=9000)))
+            rendered.append(
+                render(tmp_path, mutated(dice.choice(whole), dice, whole), "format:bmp", Limits(pixels=9000))
+            )
     assert len(rendered) > 20

@@ -45,7 +45,9 @@ def test_gray_whose_blocks_are_sampled_twice_each_way(tmp_path: Path) -> None:
 def test_of_several_pictures_in_one_file_the_first(tmp_path: Path) -> None:
     # given an MPO by Pillow
     buffer = io.BytesIO()
-    Image.new("RGB", (64, 48), RED).save(buffer, "MPO", save_all=True, append_images=[Image.new("RGB", (64, 48), "blue")])
+    Image.new("RGB", (64, 48), RED).save(
+        buffer, "MPO", save_all=True, append_images=[Image.new("RGB", (64, 48), "blue")]
+    )
     assert Image.open(buffer).format == "MPO"
 
     result = image(tmp_path, buffer.getvalue(), "resize:32")
@@ -58,7 +60,14 @@ def test_of_several_pictures_in_one_file_the_first(tmp_path: Path) -> None:
 
 
 REDUCED = [
-    *("resize:100|grayscale", "grayscale|resize:100", "resize:100", "resize:x90", "resize:120x100", "resize:100x100:fill"),
+    *(
+        "resize:100|grayscale",
+        "grayscale|resize:100",
+        "resize:100",
+        "resize:x90",
+        "resize:120x100",
+        "resize:100x100:fill",
+    ),
     *("resize:70x150:fill:down", "resize:80x120:stretch", "resize:x3|grayscale", "resize:100:down|flip"),
 ]
 
@@ -74,7 +83,9 @@ REDUCED = [
     ],
     ids=str,
 )
-def test_decoding_at_a_reduced_size_equals_the_plain_way(size: tuple[int, int], orientation: int, options: dict[str, Any]) -> None:
+def test_decoding_at_a_reduced_size_equals_the_plain_way(
+    size: tuple[int, int], orientation: int, options: dict[str, Any]
+) -> None:
     """Within a mean of half a level and a PSNR of 50 dB."""
     content = with_exif(jpeg(photo(*size), **options), exif_block(orientation))
     upright = ImageOps.exif_transpose(Image.open(io.BytesIO(content)))
@@ -111,11 +122,14 @@ def test_sharpening_sees_colours_before_gray_does() -> None:
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_file_cut_anywhere_that_was_given_an_end_again_is_refused(tmp_path: Path, kind: str) -> None:
-    """Up to the last bytes: a few blocks of 8 × 8 samples may be lost there without notice. And between the last scans of a
-    progressive one, which bring the lowest bits alone."""
+    """Up to the last bytes: a few blocks of 8 × 8 samples may be lost there without notice.
+
+    And between the last scans of a progressive one, which bring the lowest bits alone.
+    """
     content = stored(f"{kind}.jpg")
     whole = image(tmp_path, content, "grayscale|format:png")
-    cuts, refused = range(content.index(b"\xff\xda") + 14, len(content) - 16, 7), 0
+    cuts = range(content.index(b"\xff\xda") + 14, len(content) - 16, 7)
+    refused = 0
     for cut in cuts:
         try:
             result = image(tmp_path, content[:cut] + b"\xff\xd9", "grayscale|format:png")
@@ -146,7 +160,9 @@ def test_photos_that_lack_a_part_are_refused(tmp_path: Path, options: dict[str, 
         assert refused.failure_code is FailureCode.CORRUPT_IMAGE
 
 
-@pytest.mark.parametrize(("kind", "needed"), [("progressive", 6), ("progressive-restarts", 6), ("scan-per-component", 3)])
+@pytest.mark.parametrize(
+    ("kind", "needed"), [("progressive", 6), ("progressive-restarts", 6), ("scan-per-component", 3)]
+)
 def test_a_missing_scan_is_missed(tmp_path: Path, kind: str, needed: int) -> None:
     """Unless no other builds upon it, and it brings the lowest bits alone: an encoder may keep these to itself."""
     content = stored(f"{kind}.jpg")
@@ -157,12 +173,15 @@ def test_a_missing_scan_is_missed(tmp_path: Path, kind: str, needed: int) -> Non
 
 def test_a_missing_stretch_between_restarts_is_missed(tmp_path: Path) -> None:
     content = jpeg(photo(640, 480), restart_marker_rows=1)
-    third, fifth = content.index(b"\xff\xd2"), content.index(b"\xff\xd4")
+    third = content.index(b"\xff\xd2")
+    fifth = content.index(b"\xff\xd4")
     assert refusal(tmp_path, content[:third] + content[fifth:]).failure_code is FailureCode.CORRUPT_IMAGE
     assert refusal(tmp_path, content[: third - 40] + content[third:]).failure_code is FailureCode.CORRUPT_IMAGE
 
 
-@pytest.mark.parametrize("options", [{}, {"restart_marker_rows": 1}, {"progressive": True, "restart_marker_rows": 1}], ids=str)
+@pytest.mark.parametrize(
+    "options", [{}, {"restart_marker_rows": 1}, {"progressive": True, "restart_marker_rows": 1}], ids=str
+)
 @pytest.mark.parametrize("ending", [b"\xff\xd7\xff\xd9", b"\xff\xd0\xff\xd0\xff\xd9"])
 def test_restarts_behind_the_last_row_do_not_count(tmp_path: Path, options: dict[str, Any], ending: bytes) -> None:
     content = jpeg(photo(160, 96), quality=95, **options)
@@ -172,7 +191,8 @@ def test_restarts_behind_the_last_row_do_not_count(tmp_path: Path, options: dict
 
 def test_more_scans_than_there_is_anything_to_tell_are_refused(tmp_path: Path) -> None:
     content = stored("progressive.jpg")
-    first, second = content.index(b"\xff\xda"), content.index(b"\xff\xc4", content.index(b"\xff\xda"))
+    first = content.index(b"\xff\xda")
+    second = content.index(b"\xff\xc4", content.index(b"\xff\xda"))
     again = content[first:second] * 60
     assert image(tmp_path, content[:second] + again + content[second:], "grayscale").size == (48, 32)
     assert refusal(tmp_path, content[:second] + 2 * again + content[second:]).failure_code is FailureCode.CORRUPT_IMAGE
@@ -195,7 +215,9 @@ def test_a_gray_picture_is_not_taken_for_a_cut_one(tmp_path: Path, level: int) -
                 assert image(tmp_path, whole).size == (800, 533)
 
 
-@pytest.mark.parametrize("options", [{}, {"progressive": True}, {"restart_marker_blocks": 1}, {"optimize": True}], ids=str)
+@pytest.mark.parametrize(
+    "options", [{}, {"progressive": True}, {"restart_marker_blocks": 1}, {"optimize": True}], ids=str
+)
 def test_whole_pictures_are_taken_for_whole_ones(tmp_path: Path, options: dict[str, Any]) -> None:
     for size, quality, subsampling in product([(1, 1), (8, 8), (9, 17), (250, 1)], (1, 100), (0, 2)):
         content = jpeg(photo(*size), quality=quality, subsampling=subsampling, **options)
@@ -220,7 +242,8 @@ def _header(jpeg: bytes) -> JpegHeader:
 
 
 def test_the_coefficients_of_a_progressive_one_are_counted() -> None:
-    progressive, sequential = stored("progressive.jpg"), stored("sample-2x2.jpg")
+    progressive = stored("progressive.jpg")
+    sequential = stored("sample-2x2.jpg")
     assert coefficient_bytes(_header(progressive)) == 3 * 2 * 6 * 64 * 2
     assert Scans(progressive, _header(progressive)).are_collected
     assert not Scans(sequential, _header(sequential)).are_collected
@@ -232,7 +255,10 @@ def test_a_decoder_that_is_not_installed_is_no_damage() -> None:
 
 
 def test_a_profile_that_is_converted_after_reducing_gives_the_same_picture(tmp_path: Path) -> None:
-    """Of colours that sRGB has. Others are clipped, and at their edges it matters when."""
+    """Of colours that sRGB has.
+
+    Others are clipped, and at their edges it matters when.
+    """
     content = jpeg(photo(640, 480).point(lambda level: 96 + level // 3), icc_profile=adobe_rgb())
     converted_first = image(tmp_path, content, "format:bmp").resize((200, 150), Image.Resampling.LANCZOS)
 

@@ -22,7 +22,9 @@ from worker.pool.files import Files
 from worker.pool.shared_size import shared_processing
 
 # Numbers of libjpeg's ten scans.
-LUMA, LAST_LUMA_BIT, COLOUR = {1, 4, 5, 9}, {9}, {2, 3, 7, 8}
+LUMA = {1, 4, 5, 9}
+LAST_LUMA_BIT = {9}
+COLOUR = {2, 3, 7, 8}
 END = b"\xff\xd9"
 
 
@@ -117,7 +119,10 @@ def test_an_end_marker_within_the_last_scan_is_noticed_only_by_results_that_need
 
 
 def _luma(content, scale):
-    """Returns None for a refused file. Other errors pass, which `render` would take for damage."""
+    """Returns None for a refused file.
+
+    Other errors pass, which `render` would take for damage.
+    """
     image = Image.new("L", (24, 16))
     try:
         header = read_jpeg(FileBytes(Format.JPEG, content, Limits()))
@@ -132,12 +137,15 @@ def _luma(content, scale):
 @pytest.mark.parametrize("options", [{}, {"restart_marker_rows": 1}], ids=str)
 def test_mutated_files_decode_whenever_all_their_scans_do(monkeypatch, left_out, options):
     monkeypatch.setattr(jpeg_detail, "_LEAST_PIXELS", 0)
-    content, dice = progressive((96, 64), **options), random.Random(1)
+    content = progressive((96, 64), **options)
+    dice = random.Random(1)
     markers = [at for at in range(2, len(content) - 16) if content[at] == 0xFF and content[at + 1]]
     for _ in range(1000):
         mutated = bytearray(content)
         for _ in range(dice.randint(1, 2)):
             at = dice.choice(markers) + dice.randrange(14)
-            mutated[at : at + dice.choice((1, 1, 1, 0, 9))] = [dice.choice((0, 1, 2, 16, 33, 63, 255, dice.randrange(256)))]
+            mutated[at : at + dice.choice((1, 1, 1, 0, 9))] = [
+                dice.choice((0, 1, 2, 16, 33, 63, 255, dice.randrange(256)))
+            ]
         assert _luma(bytes(mutated), 0.125) or not _luma(bytes(mutated), None), mutated.hex()
     assert left_out >= COLOUR | LAST_LUMA_BIT

@@ -1,4 +1,7 @@
-"""JPEG XL: its header, its pixels, and what is written. cjxl made the files in tests/data."""
+"""JPEG XL: its header, its pixels, and what is written.
+
+cjxl made the files in tests/data.
+"""
 
 import random
 import sys
@@ -56,7 +59,8 @@ def test_the_header_has_the_size_in_every_wrapping():
 
 @pytest.mark.slow
 def test_a_damaged_header_is_refused_or_within_the_limits():
-    chance, bare = random.Random(2), jxl(QUARTERS)
+    chance = random.Random(2)
+    bare = jxl(QUARTERS)
     for _ in range(3000):
         content = bytearray(chance.choice([bare, in_pieces(bare, 3)]))
         for _ in range(3):
@@ -108,7 +112,9 @@ def test_an_animation_gives_its_first_frame(tmp_path):
 
 
 @pytest.mark.parametrize("size", [(1, 1), (3, 2), (2, 4), (40, 30)])
-@pytest.mark.parametrize(("mode", "colour"), [("L", 90), ("LA", (90, 128)), ("RGB", (200, 90, 40)), ("RGBA", (200, 90, 40, 128))])
+@pytest.mark.parametrize(
+    ("mode", "colour"), [("L", 90), ("LA", (90, 128)), ("RGB", (200, 90, 40)), ("RGBA", (200, 90, 40, 128))]
+)
 def test_gray_and_transparency_are_written_and_read(tmp_path, mode, colour, size):
     rendered, content = render(tmp_path, png(Image.new(mode, size, colour)), "format:jxl|quality:100")
     result = next(decode(content, Processing(), Limits())[1]).image

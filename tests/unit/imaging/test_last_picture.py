@@ -44,7 +44,8 @@ def decodes(monkeypatch):
 
 
 def _render(content, steps, last=None, limits=None):
-    target, marks = io.BytesIO(), [io.BytesIO(photo_png(20, 20))] * steps.count("watermark")
+    target = io.BytesIO()
+    marks = [io.BytesIO(photo_png(20, 20))] * steps.count("watermark")
     rendered = render(Files(io.BytesIO(content), target, marks=marks, last=last), steps, limits or Limits())
     if last:
         last.end_render()
@@ -55,7 +56,9 @@ def _render(content, steps, last=None, limits=None):
     "make",
     [
         lambda: png(PHOTO.convert("L")),
-        lambda: png(Image.merge("RGBA", (*PHOTO.split(), PHOTO.getchannel("R").point(lambda level: level // 128 * 200)))),
+        lambda: png(
+            Image.merge("RGBA", (*PHOTO.split(), PHOTO.getchannel("R").point(lambda level: level // 128 * 200)))
+        ),
         lambda: stored("photo-60x40.heic"),
         lambda: _render(png(PHOTO), "format:avif")[1],
         lambda: _render(png(PHOTO), "format:jxl")[1],
@@ -63,7 +66,8 @@ def _render(content, steps, last=None, limits=None):
     ids=["gray", "transparent", "heic", "avif", "jxl"],
 )
 def test_one_decode_gives_the_same_bytes_after_any_steps(make, decodes):
-    content, last = make(), LastPicture()
+    content = make()
+    last = LastPicture()
 
     for steps in STEPS:
         assert _render(content, steps, last) == _render(content, steps), steps
@@ -72,7 +76,8 @@ def test_one_decode_gives_the_same_bytes_after_any_steps(make, decodes):
 
 
 def test_another_gamut_is_decoded_again(decodes):
-    content, last = png(PHOTO, icc_profile=P3), LastPicture()
+    content = png(PHOTO, icc_profile=P3)
+    last = LastPicture()
 
     # The trim looks at the picture in sRGB, which doesn't replace the kept one.
     for steps in ("resize:50", "gamut:p3", "trim|gamut:p3", "resize:50|gamut:p3", "grayscale|gamut:p3"):
@@ -92,7 +97,8 @@ def test_another_gamut_is_decoded_again(decodes):
     ids=["png", "jpeg", "small", "animation"],
 )
 def test_another_file_gets_its_own_pixels_and_frees_the_picture(other, decodes):
-    content, last = png(PHOTO), LastPicture()
+    content = png(PHOTO)
+    last = LastPicture()
     _render(content, "resize:50", last)
 
     assert _render(other, "resize:50", last) == _render(other, "resize:50", last) == _render(other, "resize:50")
@@ -102,7 +108,8 @@ def test_another_file_gets_its_own_pixels_and_frees_the_picture(other, decodes):
 
 
 def test_limits_apply_to_a_kept_picture():
-    content, last = png(PHOTO), LastPicture()
+    content = png(PHOTO)
+    last = LastPicture()
     _render(content, "resize:50", last)
 
     with pytest.raises(PictureRefused):

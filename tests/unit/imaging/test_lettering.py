@@ -58,7 +58,12 @@ def rendered(data, processing):
 
 @pytest.mark.parametrize(
     ("at", "edges"),
-    [("top-left", {0: 10, 1: 10}), ("bottom-right", {2: 390, 3: 190}), ("bottom-left", {0: 10, 3: 190}), ("right", {2: 390})],
+    [
+        ("top-left", {0: 10, 1: 10}),
+        ("bottom-right", {2: 390, 3: 190}),
+        ("bottom-left", {0: 10, 3: 190}),
+        ("right", {2: 390}),
+    ],
 )
 def test_the_box_keeps_its_distance_from_the_edges(at, edges):
     box = drawn(f"Sale:at={at}:pad=10:background=ff0000").getbbox()
@@ -129,7 +134,8 @@ def test_bold_and_a_family_of_the_folder(tmp_path):
     (tmp_path / "damaged.otf").write_bytes(BLACK.read_bytes()[:500])
     fonts.load(str(tmp_path), ())
     normal, unknown, bold, black = (
-        sum(drawn(f"Sale{option}").tobytes()) for option in ("", ":font=Nope", ":weight=bold", ':font="source sans pro BLACK"')
+        sum(drawn(f"Sale{option}").tobytes())
+        for option in ("", ":font=Nope", ":weight=bold", ':font="source sans pro BLACK"')
     )
     assert normal == unknown < bold < black
 
@@ -149,7 +155,9 @@ def test_strips_leave_no_seam(monkeypatch):
 
 
 def test_an_animation_gets_the_text_on_every_frame_and_it_is_drawn_once(monkeypatch):
-    frames, source, calls = [Image.new("RGB", (80, 40), (0, 0, blue)) for blue in (0, 100, 200)], io.BytesIO(), []
+    frames = [Image.new("RGB", (80, 40), (0, 0, blue)) for blue in (0, 100, 200)]
+    source = io.BytesIO()
+    calls = []
     frames[0].save(source, "PNG", save_all=True, append_images=frames[1:])
     monkeypatch.setattr(drawing, "laid_out", lambda *given: calls.append(given) or laid_out(*given))
     result = rendered(source.getvalue(), "text:H:size=30:color=ff0000")
@@ -164,7 +172,9 @@ def test_any_text_fits_any_picture():
     for _ in range(150):
         text = "".join(rng.choices(parts, k=rng.choice([1, 3, 20])))
         size = rng.choice([1, 7, 300]), rng.choice([1, 7, 300])
-        options = ":".join(f"{name}={rng.choice(['1', '0.1p', '20', '100p', '16384'])}" for name in ("size", "width", "pad"))
+        options = ":".join(
+            f"{name}={rng.choice(['1', '0.1p', '20', '100p', '16384'])}" for name in ("size", "width", "pad")
+        )
         if text.strip():
             step = parse(f'text:"{text}":{options}{rng.choice(["", ":background=ff0000"])}').steps[0]
             block, x, y = drawing._placed(step, size)
@@ -193,7 +203,10 @@ def test_any_text_fits_any_picture():
     ],
 )
 def test_directions(written, seen):
-    """Capitals stand for Hebrew letters. Brackets are mirrored later, when they are shaped."""
+    """Capitals stand for Hebrew letters.
+
+    Brackets are mirrored later, when they are shaped.
+    """
     levels = levels_of("".join("א" if letter.isupper() else letter for letter in written))
     assert "".join(filter(str.isprintable, from_the_left(list(zip(levels, written, strict=True))))) == seen
 
@@ -235,7 +248,9 @@ class TestWithTheSystemsFonts:
     @pytest.mark.parametrize("pair", ["日本", "عب"])
     def test_an_svg_has_letters_and_no_boxes(self, pair):
         one, other = (
-            rendered(f'<svg width="60" height="60"><text y="40" font-size="40">{letter}</text></svg>'.encode(), "format:png")
+            rendered(
+                f'<svg width="60" height="60"><text y="40" font-size="40">{letter}</text></svg>'.encode(), "format:png"
+            )
             for letter in pair
         )
         assert one.tobytes() != other.tobytes()

@@ -31,10 +31,13 @@ def pixel_art(mode="RGB", block=8):
 
 
 def lettered():
-    picture, choose = Image.new("RGB", (600, 400), "white"), random.Random(1)
+    picture = Image.new("RGB", (600, 400), "white")
+    choose = random.Random(1)
     for top in range(0, 400, 20):
         for left in range(0, 600, 12):
-            ImageDraw.Draw(picture).ellipse((left, top, left + choose.randint(2, 7), top + 6), outline=tuple(choose.randbytes(3)))
+            ImageDraw.Draw(picture).ellipse(
+                (left, top, left + choose.randint(2, 7), top + 6), outline=tuple(choose.randbytes(3))
+            )
     return picture
 
 
@@ -64,7 +67,9 @@ def test_small_original_does_not_grow(kind, options, steps, tmp_path):
 def test_heavy_original_is_encoded_again(tmp_path):
     source = saved(photo(160, 120), "JPEG", quality=98)
 
-    assert lighter(tmp_path, source, "quality:80", Leeway.ORIGINAL) == lighter(tmp_path, source, "quality:80", Leeway.NONE)
+    assert lighter(tmp_path, source, "quality:80", Leeway.ORIGINAL) == lighter(
+        tmp_path, source, "quality:80", Leeway.NONE
+    )
 
 
 @pytest.mark.parametrize("steps", ["pixelate:2", "background:ff0000"])
@@ -80,9 +85,12 @@ def test_graphic_becomes_a_lossless_webp(tmp_path):
     assert (opened(result).format, opened(result).tobytes()) == ("WEBP", pixel_art().convert("RGB").tobytes())
 
 
-@pytest.mark.parametrize(("picture", "steps"), [(photo(320, 240), "format:avif"), (lettered(), "resize:410|format:avif")])
+@pytest.mark.parametrize(
+    ("picture", "steps"), [(photo(320, 240), "format:avif"), (lettered(), "resize:410|format:avif")]
+)
 def test_photo_and_resized_graphic_are_not_encoded_without_loss(picture, steps, tmp_path, monkeypatch):
-    sizes, webp = [], lossy._webp
+    sizes = []
+    webp = lossy._webp
     monkeypatch.setattr(lossy, "_webp", lambda image, **options: sizes.append(image.height) or webp(image, **options))
 
     result = lighter(tmp_path, saved(picture, "PNG"), f"{steps}|quality:62", Leeway.LOSSLESS_WEBP)
@@ -138,7 +146,9 @@ def test_tiff_becomes_png_only_if_it_is_transparent_or_a_graphic(tmp_path):
 
 
 def test_visitors_jpeg_has_the_same_pixels_in_fewer_bytes(tmp_path):
-    usual, quick = (render(tmp_path, saved(photo(320, 240), "PNG"), "format:jpeg", is_quick=each)[1] for each in (False, True))
+    usual, quick = (
+        render(tmp_path, saved(photo(320, 240), "PNG"), "format:jpeg", is_quick=each)[1] for each in (False, True)
+    )
 
     assert opened(quick).tobytes() == opened(usual).tobytes()
     assert len(quick) < 0.98 * len(usual)

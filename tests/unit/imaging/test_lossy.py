@@ -64,7 +64,9 @@ def test_a_jpeg_looks_as_libjpegs_of_that_quality(mode, quality, tmp_path):
 
 
 @pytest.mark.parametrize("effort", ["normal", "high"])
-@pytest.mark.parametrize(("kind", "quality", "most"), [("jpeg", 100, 4), ("jpeg", 90, 60), ("avif", 100, 4), ("avif", 90, 60)])
+@pytest.mark.parametrize(
+    ("kind", "quality", "most"), [("jpeg", 100, 4), ("jpeg", 90, 60), ("avif", 100, 4), ("avif", 90, 60)]
+)
 def test_red_letters_on_blue_keep_their_colour(kind, quality, most, effort, tmp_path):
     source = Image.new("RGB", (96, 24), "blue")
     ImageDraw.Draw(source).text((3, 5), "Small red letters", fill="red")
@@ -79,7 +81,9 @@ def test_red_letters_on_blue_keep_their_colour(kind, quality, most, effort, tmp_
 def test_noise_has_the_same_pixels_in_a_jpeg_of_high_effort(size, quality, tmp_path):
     noise = Image.frombytes("RGB", size, random.Random(1).randbytes(3 * size[0] * size[1])).point([0, 255] * 384)
 
-    normal, high = (render(tmp_path, png(noise), f"format:jpeg|quality:{quality}{more}")[1] for more in ("", "|effort:high"))
+    normal, high = (
+        render(tmp_path, png(noise), f"format:jpeg|quality:{quality}{more}")[1] for more in ("", "|effort:high")
+    )
 
     assert error(Image.open(io.BytesIO(normal)), high) == 0
 
@@ -88,7 +92,8 @@ def test_a_translated_quality_gives_an_avif_about_as_small_as_the_webp(tmp_path)
     soft = jpeg(photo(480, 360).filter(ImageFilter.GaussianBlur(1)))
 
     avif, webp = (
-        len(render(tmp_path, soft, f"format:{kind.label}|quality:{same_look(80, kind)}")[1]) for kind in (Format.AVIF, Format.WEBP)
+        len(render(tmp_path, soft, f"format:{kind.label}|quality:{same_look(80, kind)}")[1])
+        for kind in (Format.AVIF, Format.WEBP)
     )
 
     assert avif < 1.2 * webp < len(render(tmp_path, soft, "format:avif|quality:80")[1])
@@ -96,7 +101,9 @@ def test_a_translated_quality_gives_an_avif_about_as_small_as_the_webp(tmp_path)
 
 @pytest.mark.parametrize("quality", [50, 70, 75])
 def test_an_avif_of_a_soft_photo_is_not_clearly_larger_than_the_webp_and_no_worse(quality, tmp_path):
-    soft = image(tmp_path, (Path(__file__).parents[2] / "data/reported/soft-photo.jpg").read_bytes(), "resize:640|format:bmp")
+    soft = image(
+        tmp_path, (Path(__file__).parents[2] / "data/reported/soft-photo.jpg").read_bytes(), "resize:640|format:bmp"
+    )
 
     avif, webp = (
         render(tmp_path, png(soft), f"format:{kind.label}|quality:{same_look(quality, kind)}")[1]

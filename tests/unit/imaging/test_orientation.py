@@ -66,7 +66,16 @@ def test_every_frame_of_an_animated_png_is_turned(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     "exif",
-    [b"", b"MM", b"MM\0*\xff\xff\xff\xff", b"II*\0\x08\0\0\0\xff\xff", exif_block(0), exif_block(9), b"\0" * 64, exif_bomb()],
+    [
+        b"",
+        b"MM",
+        b"MM\0*\xff\xff\xff\xff",
+        b"II*\0\x08\0\0\0\xff\xff",
+        exif_block(0),
+        exif_block(9),
+        b"\0" * 64,
+        exif_bomb(),
+    ],
     ids=["empty", "cut", "offset", "entries", "0", "9", "zeros", "bomb"],
 )
 def test_broken_exif_is_ignored(tmp_path: Path, exif: bytes) -> None:

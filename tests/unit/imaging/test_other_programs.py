@@ -28,7 +28,8 @@ def pixels(data):
 @pytest.mark.parametrize("alpha", [128, 255])
 def test_only_an_opaque_or_reused_palette_has_fewer_than_8_bits(alpha, bits, leeway):
     picture = photo(256, 256).quantize(1 << bits)
-    original, target = saved("PNG", picture, transparency=bytes([alpha]), bits=bits), io.BytesIO()
+    original = saved("PNG", picture, transparency=bytes([alpha]), bits=bits)
+    target = io.BytesIO()
     render(Files(io.BytesIO(original), target), "format:png", Limits(), leeway=leeway)
     header = read_header(target.getvalue(), Limits())
     assert (header.colour_type, header.depth) == (png.PALETTE, bits if alpha == 255 or leeway is Leeway.ORIGINAL else 8)
@@ -61,7 +62,8 @@ JPEGS = {
 @pytest.mark.parametrize("name", JPEGS)
 def test_jfif_replaces_exif_in_gray_and_ycbcr(name):
     original, gets_jfif = JPEGS[name]
-    header, image = read_header(original, Limits()), Image.open(io.BytesIO(original))
+    header = read_header(original, Limits())
+    image = Image.open(io.BytesIO(original))
     results = [without_metadata(original, header)]
     if image.mode != "CMYK":
         results.append(bare_original(original, header, image))

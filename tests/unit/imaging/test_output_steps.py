@@ -55,7 +55,9 @@ def test_the_search_finds_the_highest_quality_within_its_estimate():
 @pytest.mark.parametrize(("kind", "frames"), [("jpeg", 1), ("webp", 1), ("avif", 1), ("webp", 3), ("avif", 3)])
 def test_a_file_is_made_to_fit(kind, frames, tmp_path):
     content = animation("AVIF", *(photo(64, 48, seed) for seed in range(frames)))
-    steps = f"trim|resize:60x40:fill:auto|corners:9|format:{kind}" if frames == 1 else f"resize:60|corners:9|format:{kind}"
+    steps = (
+        f"trim|resize:60x40:fill:auto|corners:9|format:{kind}" if frames == 1 else f"resize:60|corners:9|format:{kind}"
+    )
     lower, most = (len(render(tmp_path, content, f"{steps}|quality:{quality}")[1]) for quality in (30, 50))
 
     rendered, result = render(tmp_path, content, f"{steps}|max-bytes:{most}")

@@ -16,7 +16,10 @@ from worker.imaging.rendering import render
 from worker.imaging.text import fonts
 from worker.pool.files import Files
 
-RED, GREEN, BLUE, WHITE = (255, 0, 0), (0, 255, 0), (0, 0, 255), (255, 255, 255)
+RED = (255, 0, 0)
+GREEN = (0, 255, 0)
+BLUE = (0, 0, 255)
+WHITE = (255, 255, 255)
 
 
 def drawn(data, steps="page:1", marks=()):
@@ -53,11 +56,15 @@ def test_a_page_is_a_png_on_white_as_it_is_shown(more, size, colours):
     assert (image.format, image.size, image.has_transparency_data, corners(image)) == ("PNG", size, False, colours)
 
 
-@pytest.mark.parametrize("turns", ["flip", "mirror", "rotate:90", "rotate:180", "rotate:270", "rotate:90|flip", "flip|rotate:90"])
+@pytest.mark.parametrize(
+    "turns", ["flip", "mirror", "rotate:90", "rotate:180", "rotate:270", "rotate:90|flip", "flip|rotate:90"]
+)
 def test_steps_do_what_they_do_with_pixels(turns):
     steps = f"crop:300x160+20+10|{turns}|crop:150x150+5+8"
     drawn(pdf(page())).save(pixels := io.BytesIO(), "PNG")
-    assert drawn(pdf(page()), steps).convert("RGB").tobytes() == drawn(pixels.getvalue(), steps).convert("RGB").tobytes()
+    assert (
+        drawn(pdf(page()), steps).convert("RGB").tobytes() == drawn(pixels.getvalue(), steps).convert("RGB").tobytes()
+    )
 
 
 def test_only_the_crop_of_a_poster_is_drawn_and_it_is_sharp():
@@ -90,11 +97,15 @@ def test_a_password_is_refused_and_a_ban_on_printing_is_not():
 
 def test_annotations_and_forms_are_drawn_and_scripts_do_not_run():
     def form(script=""):
-        field = "<</Type /Annot /Subtype /Widget /FT /Tx /T (a) /V (Filled) /DA (/Helv 40 Tf 0 g) /Rect [0 0 150 75] /F 4>>"
+        field = (
+            "<</Type /Annot /Subtype /Widget /FT /Tx /T (a) /V (Filled) /DA (/Helv 40 Tf 0 g) /Rect [0 0 150 75] /F 4>>"
+        )
         note = "<</Type /Annot /Subtype /Square /Rect [150 75 300 150] /AP <</N 5 0 R>> >>"
         look = stream("0 1 0 rg 0 0 1 1 re f", "/Subtype /Form /BBox [0 0 1 1]")
         catalog = f"/AcroForm <</Fields [3 0 R] /NeedAppearances true>> /OpenAction <</S /JavaScript /JS ({script})>>"
-        return drawn(pdf(page("", more="/Annots [3 0 R 4 0 R]"), catalog=catalog, objects=[field, note, look])).convert("RGB")
+        return drawn(pdf(page("", more="/Annots [3 0 R 4 0 R]"), catalog=catalog, objects=[field, note, look])).convert(
+            "RGB"
+        )
 
     image = form()
     assert corners(image)[:2] == [WHITE, GREEN]
@@ -144,16 +155,18 @@ def test_a_thumbnail_with_thin_lines_is_as_light_as_the_page(steps):
 
 
 def test_a_thumbnail_of_a_poster_is_not_drawn_at_the_posters_size():
-    assert drawn(pdf(page("1 0 0 rg 0 0 720000 720000 re f", (720000, 720000))), "resize:10").convert("RGB").getcolors() == [
-        (100, RED)
-    ]
+    assert drawn(pdf(page("1 0 0 rg 0 0 720000 720000 re f", (720000, 720000))), "resize:10").convert(
+        "RGB"
+    ).getcolors() == [(100, RED)]
 
 
 _ENCODING = "/Encoding <</BaseEncoding /WinAnsiEncoding /Differences [129 /aogonek /afii10024 /omega]>>"
 
 
 @pytest.mark.parametrize("kind", ["TrueType", "TrueType /FontDescriptor <</Flags 32>>", "Type1"])
-@pytest.mark.parametrize("name", ["ArialMT", "Arial,Bold", "TimesNewRomanPS-ItalicMT", "Courier", "ArialNarrow", "Unheard-Bold"])
+@pytest.mark.parametrize(
+    "name", ["ArialMT", "Arial,Bold", "TimesNewRomanPS-ItalicMT", "Courier", "ArialNarrow", "Unheard-Bold"]
+)
 def test_a_letter_that_the_built_in_font_lacks_comes_from_another(kind, name):
     font = f"/Subtype /{kind} /BaseFont /{name} {_ENCODING}"
     letters = [drawn(pdf(text_page(font, f"<8{code}>"))) for code in (1, 2, 3)]

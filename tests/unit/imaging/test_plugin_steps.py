@@ -44,7 +44,8 @@ def test_a_gray_picture_can_get_colours(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("steps", "pixel"), [("ghost", (*BLUE, 128)), ("ghost|moody:gray", (29, 29, 29, 128)), ("moody:opaque", (*BLUE, 255))]
+    ("steps", "pixel"),
+    [("ghost", (*BLUE, 128)), ("ghost|moody:gray", (29, 29, 29, 128)), ("moody:opaque", (*BLUE, 255))],
 )
 def test_alpha_stays(tmp_path, steps, pixel):
     assert image(tmp_path, BLUE_PICTURE, steps).convert("RGBA").getpixel((0, 0)) == pixel

@@ -98,7 +98,9 @@ def test_an_interlaced_png(tmp_path: Path) -> None:
 
 
 def test_one_bit(tmp_path: Path) -> None:
-    result = image(tmp_path, png(quarters(100, 60).convert("L").point([0] * 100 + [255] * 156).convert("1")), "resize:50")
+    result = image(
+        tmp_path, png(quarters(100, 60).convert("L").point([0] * 100 + [255] * 156).convert("1")), "resize:50"
+    )
 
     assert (result.mode, corners(result)) == ("L", [0, 255, 0, 255])
 
@@ -126,7 +128,9 @@ def test_transparent_colours_and_palettes(
 ) -> None:
     palette = chunk(b"PLTE", bytes([255, 0, 0, 0, 255, 0])) if colour_type == 3 else b""
 
-    result = image(tmp_path, raw_png(2, 1, depth, colour_type, b"\0" + row, before=palette + chunk(b"tRNS", key)), "grayscale")
+    result = image(
+        tmp_path, raw_png(2, 1, depth, colour_type, b"\0" + row, before=palette + chunk(b"tRNS", key)), "grayscale"
+    )
 
     assert (result.mode, list(result.getchannel("A").tobytes())) == ("LA", opaque)
     if colour_type == 3:
@@ -194,7 +198,9 @@ def test_alpha_survives_without_a_dark_halo(tmp_path: Path, steps: str) -> None:
     }
 
 
-@pytest.mark.parametrize("steps", ["resize:50", "resize:50|format:jpeg", "blur:4", "format:jpeg", "resize:30x50:fill|format:bmp"])
+@pytest.mark.parametrize(
+    "steps", ["resize:50", "resize:50|format:jpeg", "blur:4", "format:jpeg", "resize:30x50:fill|format:bmp"]
+)
 def test_hidden_colour_never_shows(tmp_path: Path, steps: str) -> None:
     # given white in the middle of red that nobody is to see
     picture = Image.new("RGBA", (100, 100), (255, 0, 0, 0))
@@ -210,7 +216,22 @@ def test_hidden_colour_never_shows(tmp_path: Path, steps: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "kind", [b"zTXt", b"iTXt", b"iCCP", b"tEXt", b"eXIf", b"gAMA", b"cHRM", b"sRGB", b"pHYs", b"tIME", b"bKGD", b"sBIT", b"prVt"]
+    "kind",
+    [
+        b"zTXt",
+        b"iTXt",
+        b"iCCP",
+        b"tEXt",
+        b"eXIf",
+        b"gAMA",
+        b"cHRM",
+        b"sRGB",
+        b"pHYs",
+        b"tIME",
+        b"bKGD",
+        b"sBIT",
+        b"prVt",
+    ],
 )
 def test_damaged_metadata_are_passed_over(tmp_path: Path, kind: bytes) -> None:
     for contents in (b"", b"\0", b"broken\0\0\xff\xff", b"\xff" * 40):
@@ -224,7 +245,11 @@ def test_damaged_metadata_are_passed_over(tmp_path: Path, kind: bytes) -> None:
 def test_bombs_in_metadata_are_not_inflated(tmp_path: Path) -> None:
     # given 32 MB of text, and a profile as large, in 32 kB each
     packed = zlib.compress(bytes(32 << 20))
-    bombs = [b"zTXt" + b"a\0\0" + packed, b"iTXt" + b"XML:com.adobe.xmp\0\1\0\0\0" + packed, b"iCCP" + b"a\0\0" + packed]
+    bombs = [
+        b"zTXt" + b"a\0\0" + packed,
+        b"iTXt" + b"XML:com.adobe.xmp\0\1\0\0\0" + packed,
+        b"iCCP" + b"a\0\0" + packed,
+    ]
     many = b"".join(chunk(bomb[:4], bomb[4:]) for bomb in bombs) * 3 + chunk(b"tEXt", b"a\0" + bytes(2 << 20))
     content = raw_png(2, 1, 8, 2, b"\0\1\2\3\4\5\6", before=many, after=many)
 
@@ -245,7 +270,8 @@ def test_bombs_in_metadata_are_not_inflated(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "palette", [b"", chunk(b"PLTE"), chunk(b"PLTE", bytes(7)), chunk(b"PLTE", bytes(3 * 257)), chunk(b"PLTE", bytes(6)) * 2]
+    "palette",
+    [b"", chunk(b"PLTE"), chunk(b"PLTE", bytes(7)), chunk(b"PLTE", bytes(3 * 257)), chunk(b"PLTE", bytes(6)) * 2],
 )
 def test_a_broken_or_missing_palette_is_refused(tmp_path: Path, palette: bytes) -> None:
     assert refusal(tmp_path, raw_png(2, 1, 8, 3, b"\0\0\0", before=palette)).failure_code is FailureCode.CORRUPT_IMAGE
@@ -294,7 +320,9 @@ def test_pixels_in_many_pieces(tmp_path: Path) -> None:
 def test_an_interlaced_png_whose_pixels_end_early_is_refused(tmp_path: Path, size: tuple[int, int]) -> None:
     # given the bytes of all passes: a filter byte and the columns, for each row
     width, height = size
-    rows = [b"\x01" * (1 + len(range(x, width, dx))) for x, y, dx, dy in ADAM7 if x < width for _ in range(y, height, dy)]
+    rows = [
+        b"\x01" * (1 + len(range(x, width, dx))) for x, y, dx, dy in ADAM7 if x < width for _ in range(y, height, dy)
+    ]
     assert image(tmp_path, raw_png(width, height, 8, 0, b"".join(rows), interlace=1), "grayscale").size == size
 
     # when the last row is missing, which Pillow does not notice
@@ -306,7 +334,9 @@ def test_an_interlaced_png_whose_pixels_end_early_is_refused(tmp_path: Path, siz
 
 @given(st.sampled_from([("L", 0), ("RGB", 2), ("RGBA", 6)]), st.integers(1, 40), st.integers(1, 20), st.integers(0, 99))
 @settings(deadline=None)
-def test_the_common_kinds_come_to_the_pixels_that_pillow_finds(kind: tuple[str, int], width: int, height: int, seed: int) -> None:
+def test_the_common_kinds_come_to_the_pixels_that_pillow_finds(
+    kind: tuple[str, int], width: int, height: int, seed: int
+) -> None:
     # given rows of any bytes, each with any filter
     (mode, colour_type), chance = kind, random.Random(seed)
     rows = b"".join(bytes([chance.randrange(5)]) + chance.randbytes(width * len(mode)) for _ in range(height))

@@ -1,4 +1,7 @@
-"""The step `recolor`: its grammar and its pixels. tests/browser/test_css_filters.py compares it with a browser."""
+"""The step `recolor`: its grammar and its pixels.
+
+tests/browser/test_css_filters.py compares it with a browser.
+"""
 
 import pytest
 from PIL import Image
@@ -23,7 +26,9 @@ def test_canonical_form(written, expected):
     assert parse(f"recolor:{written}").canonical == f"recolor:{expected}"
 
 
-@pytest.mark.parametrize("written", ["", ":pink", ":sepia:101", ":sepia:1:2", ":invert:5", ":hue", ":gamma:0", ":duotone:red:blue"])
+@pytest.mark.parametrize(
+    "written", ["", ":pink", ":sepia:101", ":sepia:1:2", ":invert:5", ":hue", ":gamma:0", ":duotone:red:blue"]
+)
 def test_wrong_arguments_are_refused(written):
     with pytest.raises(InvalidProcessing, match="takes"):
         parse(f"recolor{written}")

@@ -163,7 +163,8 @@ def test_no_metadata_come_through(tmp_path: Path) -> None:
 
 def _jpeg_markers(content: bytes) -> set[int]:
     """Of the segments in front of the pixels."""
-    position, markers = 2, set()
+    position = 2
+    markers = set()
     while 0xDA not in markers:
         _, marker, length = struct.unpack_from(">BBH", content, position)
         markers.add(marker)
@@ -172,7 +173,8 @@ def _jpeg_markers(content: bytes) -> set[int]:
 
 
 def _png_chunks(content: bytes) -> set[bytes]:
-    position, kinds = 8, set()
+    position = 8
+    kinds = set()
     while position < len(content):
         length, kind = struct.unpack_from(">I4s", content, position)
         kinds.add(kind)
@@ -221,7 +223,9 @@ def test_a_file_cut_anywhere_is_refused_where_pixels_are_missing(tmp_path: Path,
     assert refused[-1]
 
 
-@pytest.mark.parametrize("content", [b"", b"text", b"GIF89a" + bytes(100), b"\xff\xd8\xff", b"\x89PNG\r\n\x1a\n", bytes(1000)])
+@pytest.mark.parametrize(
+    "content", [b"", b"text", b"GIF89a" + bytes(100), b"\xff\xd8\xff", b"\x89PNG\r\n\x1a\n", bytes(1000)]
+)
 def test_a_file_that_is_not_a_picture_is_refused(tmp_path: Path, content: bytes) -> None:
     assert refusal(tmp_path, content).failure_code is FailureCode.CORRUPT_IMAGE
 

@@ -42,7 +42,9 @@ def test_one_byte_over_the_limit_is_refused(tmp_path: Path, kind: str, is_animat
 def test_no_picture_becomes_much_larger_than_expected(tmp_path: Path, steps: str, mode: str) -> None:
     size = (256, 256) if steps == "format:ico" else (300, 300)
     noise = Image.frombytes(mode, size, random.Random(1).randbytes(size[0] * size[1] * len(mode)))
-    given, content = (Format.JPEG, jpeg(noise, quality=100, subsampling=0)) if mode == "RGB" else (Format.PNG, png(noise))
+    given, content = (
+        (Format.JPEG, jpeg(noise, quality=100, subsampling=0)) if mode == "RGB" else (Format.PNG, png(noise))
+    )
 
     rendered, _ = render(tmp_path, content, steps)
 

@@ -78,13 +78,15 @@ def before_last_scan(jpeg, extra):
 
 
 JPEG, PNG, WEBP, AVIF = (saved(kind, PHOTO) for kind in KINDS)
-PROGRESSIVE, RESTARTS = saved("JPEG", PHOTO, progressive=True), saved("JPEG", PHOTO, restart_marker_blocks=1)
+PROGRESSIVE = saved("JPEG", PHOTO, progressive=True)
+RESTARTS = saved("JPEG", PHOTO, restart_marker_blocks=1)
 FIRST_SCAN = PROGRESSIVE[PROGRESSIVE.index(b"\xff\xda") :].partition(b"\xff\xc4")[0]
 LOSSLESS = saved("WEBP", PHOTO, lossless=True)
 ROWS = b"".join(b"\0" + PHOTO.crop((0, y, 64, y + 1)).tobytes() for y in range(64))
 AV1 = heif.coded(AVIF)
 SEQUENCE_HEADER, FRAME = picture_units(AV1.pixels, AV1.size)
-ITEM, TILES = heif.item(AV1), [(b"dimg", 1, (2, 3))]
+ITEM = heif.item(AV1)
+TILES = [(b"dimg", 1, (2, 3))]
 
 ORDINARY = {
     "baseline": JPEG,
@@ -119,7 +121,10 @@ EXTRAS = {
     **{f"{kind} with EXIF": (saved(kind, PHOTO), saved(kind, PHOTO, exif=GPS_EXIF + THUMBNAIL)) for kind in KINDS},
     **{f"{kind} with XMP": (saved(kind, PHOTO), saved(kind, PHOTO, xmp=GPS_XMP)) for kind in ("JPEG", "WEBP", "AVIF")},
     **{f"{kind} with a ZIP": (saved(kind, PHOTO), saved(kind, PHOTO) + ZIP) for kind in ("JPEG", "PNG", "WEBP")},
-    **{f"{kind} with sRGB": (saved(kind, PHOTO), saved(kind, PHOTO, icc_profile=SRGB)) for kind in ("JPEG", "PNG", "WEBP")},
+    **{
+        f"{kind} with sRGB": (saved(kind, PHOTO), saved(kind, PHOTO, icc_profile=SRGB))
+        for kind in ("JPEG", "PNG", "WEBP")
+    },
     "JFIF thumbnail": (JPEG, JPEG[:2] + jpeg_segment(0xE0, JPEG[6:18] + b"\2\1secret") + JPEG[20:]),
     "comment and IPTC": (JPEG, with_segments(JPEG, jpeg_segment(0xFE, b"secret"), jpeg_segment(0xED, b"secret"))),
     "JPEG motion photo": (JPEG, JPEG + VIDEO),
@@ -129,13 +134,17 @@ EXTRAS = {
     "private chunk": (PNG, PNG[:-12] + chunk(b"prVt", THUMBNAIL) + PNG[-12:]),
     "ZIP in IDAT": (png_of(zlib.compress(ROWS)), png_of(zlib.compress(ROWS) + ZIP)),
     "unused colours": tuple(
-        raw_png(2, 1, 8, 3, b"\0\0\3", chunk(b"PLTE", b"abc" + unused + b"def" + unused)) for unused in (bytes(6), b"secret")
+        raw_png(2, 1, 8, 3, b"\0\0\3", chunk(b"PLTE", b"abc" + unused + b"def" + unused))
+        for unused in (bytes(6), b"secret")
     ),
     "unknown WebP chunk": (WEBP, webp(WEBP[12:], riff_chunk(b"priv", VIDEO))),
     "AVIF with a ZIP": (AVIF, AVIF + heif.box(b"free", ZIP)),
     "AVIF motion photo": (AVIF, AVIF + heif.box(b"mpvd", VIDEO)),
     "AV1 padding": (avif(ITEM), avif(replace(ITEM, content=stream_of([SEQUENCE_HEADER, (15, ZIP), FRAME])))),
-    "AV1 metadata": (avif(ITEM), avif(replace(ITEM, content=stream_of([SEQUENCE_HEADER, (5, b"\6secret\x80"), FRAME])))),
+    "AV1 metadata": (
+        avif(ITEM),
+        avif(replace(ITEM, content=stream_of([SEQUENCE_HEADER, (5, b"\6secret\x80"), FRAME]))),
+    ),
 }
 
 REFUSED = {
@@ -202,9 +211,12 @@ def test_file_is_not_reused(name):
     assert bare(REFUSED[name]) is None
 
 
-@pytest.mark.parametrize("name", ["progressive", "palette", "lossy WebP", "lossless WebP with alpha", "AVIF with alpha", "grid"])
+@pytest.mark.parametrize(
+    "name", ["progressive", "palette", "lossy WebP", "lossless WebP with alpha", "AVIF with alpha", "grid"]
+)
 def test_credit_comes_on_top(name):
-    original, credit = ORDINARY[name], Credit(authors=(NAME,), notice=NOTICE, licence="https://example.com/licence")
+    original = ORDINARY[name]
+    credit = Credit(authors=(NAME,), notice=NOTICE, licence="https://example.com/licence")
     result = bare(original, credit)
     assert read_credit(result, decoded(original)[0].kind) == credit
     assert pixels(result) == pixels(original)
@@ -228,7 +240,8 @@ def test_changed_file_is_refused_or_keeps_its_pixels(name):
 
 
 def with_right_checksums(png):
-    at, parts = 8, [png[:8]]
+    at = 8
+    parts = [png[:8]]
     while at + 12 <= len(png):
         end = at + 8 + int.from_bytes(png[at : at + 4])
         parts.append(chunk(bytes(png[at + 4 : at + 8]), bytes(png[at + 8 : end])))
@@ -260,7 +273,9 @@ def test_jpeg_of_any_size_is_reused(mode, options):
 
 @jpeg_layouts
 @pytest.mark.parametrize("at", [(20, 55), (58, 20), (58, 55)], ids=["below", "right", "corner"])
-@pytest.mark.parametrize(("ground", "ink"), [(PHOTO, "white"), (Image.new("L", (64, 64), 255), 210)], ids=["photo", "faint"])
+@pytest.mark.parametrize(
+    ("ground", "ink"), [(PHOTO, "white"), (Image.new("L", (64, 64), 255), 210)], ids=["photo", "faint"]
+)
 def test_jpeg_with_text_beyond_its_edge_is_not_reused(ground, ink, at, options):
     picture = Image.new(ground.mode, (64, 64), "black" if ink == "white" else "white")
     picture.paste(ground.crop((0, 0, 57, 57)))

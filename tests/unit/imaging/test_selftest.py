@@ -38,7 +38,9 @@ async def test_a_decoder_that_a_library_has_changed_is_named(monkeypatch: pytest
 
     monkeypatch.setitem(DECODERS, Format.WEBP, decode_webp)
 
-    with pytest.raises(WrongConfiguration, match="WEBP pictures come out wrong here: TypeError: function takes exactly 2"):
+    with pytest.raises(
+        WrongConfiguration, match="WEBP pictures come out wrong here: TypeError: function takes exactly 2"
+    ):
         await check_rendering(RendererInThisProcess())
 
 

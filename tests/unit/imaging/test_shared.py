@@ -17,7 +17,13 @@ from worker.pool.files import open_files, shared_beside
 from worker.pool.shared_size import shared_processing
 
 SIZE = (1605, 1067)
-RENDITIONS = ["resize:800", "resize:300x500:fill:0.2x0.9", "resize:700x90:stretch", "resize:x200:down|flip", "grayscale|resize:401"]
+RENDITIONS = [
+    "resize:800",
+    "resize:300x500:fill:0.2x0.9",
+    "resize:700x90:stretch",
+    "resize:x200:down|flip",
+    "grayscale|resize:401",
+]
 
 
 def _share(source: Path, size: Size, renditions: list[str]) -> Processing | None:
@@ -50,7 +56,9 @@ def _rendered(source: Path, steps: str) -> Image.Image:
         pytest.param(png, SIZE, marks=pytest.mark.slow),
     ],
 )
-def test_a_shared_picture_makes_no_visible_difference(tmp_path: Path, encode: Callable[[Image.Image], bytes], size: Size) -> None:
+def test_a_shared_picture_makes_no_visible_difference(
+    tmp_path: Path, encode: Callable[[Image.Image], bytes], size: Size
+) -> None:
     """On average less than half a level, and a PSNR of more than 50 dB."""
     source = tmp_path / "source"
     source.write_bytes(encode(photo(*SIZE)))

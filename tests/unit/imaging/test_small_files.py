@@ -51,7 +51,8 @@ def test_what_stands_still_in_a_screen_recording_is_written_once(tmp_path, steps
     _, content = render(tmp_path, upload, f"resize:640:down{steps}")
 
     assert len(content) <= 3 * len(upload)
-    given, made = _frames(upload), _frames(content)
+    given = _frames(upload)
+    made = _frames(content)
     assert len(made) == len(given)
     last = image(tmp_path, png(given[-1].convert("RGB")), f"resize:640{steps if 'pad' in steps else ''}")
     assert abs(_pixels(made[-1]) - _pixels(last)).mean() < error
@@ -63,7 +64,9 @@ def _scribbles(chance, mode, alphas):
     picture = Image.new("RGBA", size, (9, 9, 9, chance.choice(alphas)))
     for _ in range(7):
         for _ in range(chance.randrange(4)):
-            x, y, side = chance.randrange(size[0]), chance.randrange(size[1]), chance.choice((1, 4, 30))
+            x = chance.randrange(size[0])
+            y = chance.randrange(size[1])
+            side = chance.choice((1, 4, 30))
             picture.paste((*chance.randbytes(3), chance.choice(alphas)), (x, y, x + side, y + side))
         yield picture.convert(mode)
 
@@ -81,7 +84,9 @@ def test_changes_add_up_to_the_frames(kind, mode):
         by_us = [(frame.image, frame.duration_ms) for frame in decode(content, Processing(), Limits())[1]]
         # Pillow takes a GIF with all levels of gray for one without transparency.
         for read in [by_us] if (kind, mode) == (Format.GIF, "LA") else [by_us, by_pillow]:
-            errors = abs(np.array([_pixels(one) for one, time in read for _ in range(int(time) // 50)]) - [*map(_pixels, given)])
+            errors = abs(
+                np.array([_pixels(one) for one, time in read for _ in range(int(time) // 50)]) - [*map(_pixels, given)]
+            )
             assert not errors[..., 3].any(), seed
             assert errors.mean() <= (2 if kind is Format.WEBP else 0), seed
 
@@ -90,7 +95,8 @@ def test_changes_add_up_to_the_frames(kind, mode):
 def test_a_gif_stays_exact_when_its_frames_have_more_colours_than_one_palette(effort):
     chance = random.Random(1)
     given = [
-        Image.frombytes("RGB", (16, 16), (chance.randbytes(3 * colours) * 256)[:768]) for colours in (3, 100, 200, 256, 255, 9)
+        Image.frombytes("RGB", (16, 16), (chance.randbytes(3 * colours) * 256)[:768])
+        for colours in (3, 100, 200, 256, 255, 9)
     ]
 
     assert np.array_equal([*map(_pixels, _frames(_written(Format.GIF, given, effort)))], [*map(_pixels, given)])
@@ -108,7 +114,8 @@ def test_colours_that_collide_in_a_hash_table_stay_exact_and_take_little_more_wo
         return sum(entry.callcount for entry in profile.getstats())
 
     # Every odd number from 60,001 to 92,767 is the difference of two of these.
-    colliding, plain = [*range(0, 256, 2), *range(60_255, 93_000, 256)], range(256)
+    colliding = [*range(0, 256, 2), *range(60_255, 93_000, 256)]
+    plain = range(256)
     calls(plain)  # imports what is needed
 
     assert calls(colliding) < 2 * calls(plain)
@@ -156,7 +163,9 @@ def test_equal_frames_of_a_webp_take_as_long_as_they_would_one_by_one(duration_m
 def test_the_white_of_a_page_stays_white_in_a_gif(tmp_path, effort):
     upload = _reported("page-on-white.png")
 
-    made, right = (_pixels(image(tmp_path, upload, f"resize:400|effort:{effort}|format:{kind}")) for kind in ("gif", "png"))
+    made, right = (
+        _pixels(image(tmp_path, upload, f"resize:400|effort:{effort}|format:{kind}")) for kind in ("gif", "png")
+    )
 
     assert (made[(right == 255).all(axis=2)] == 255).all()
     assert (made[:15] == right[:15]).all()  # the blue bar
@@ -184,7 +193,8 @@ def test_a_png_with_a_palette_keeps_its_size(tmp_path, effort, most):
 
 
 @pytest.mark.parametrize(
-    ("mode", "colours", "bits"), [("L", 2, 1), ("L", 16, 4), ("LA", 3, 8), ("RGB", 5, 4), ("RGB", 256, 8), ("RGBA", 200, 8)]
+    ("mode", "colours", "bits"),
+    [("L", 2, 1), ("L", 16, 4), ("LA", 3, 8), ("RGB", 5, 4), ("RGB", 256, 8), ("RGBA", 200, 8)],
 )
 def test_few_colours_take_few_bits_in_a_png(mode, colours, bits):
     chance = random.Random(1)

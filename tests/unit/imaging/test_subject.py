@@ -1,4 +1,7 @@
-"""`fill:auto` on drawn pictures. `scripts/bench crops` measures it on photos."""
+"""`fill:auto` on drawn pictures.
+
+`scripts/bench crops` measures it on photos.
+"""
 
 import io
 import random
@@ -139,9 +142,13 @@ def test_all_frames_share_the_crop_of_the_first_that_is_not_blank(tmp_path):
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", ["GIF", "PNG", "WEBP", "AVIF"])
 def test_all_steps_together_search_the_frames_once(tmp_path, monkeypatch, kind):
-    content, frames = io.BytesIO(), [Image.new("RGB", (8, 8), (8 * number,) * 3) for number in range(30)]
+    content = io.BytesIO()
+    frames = [Image.new("RGB", (8, 8), (8 * number,) * 3) for number in range(30)]
     frames[0].save(content, kind, save_all=True, append_images=frames[1:], duration=50, lossless=True)
-    searched, decoded, worth, decode = [], [], focus._worth, rendering.decode_or_share
+    searched = []
+    decoded = []
+    worth = focus._worth
+    decode = rendering.decode_or_share
     monkeypatch.setattr(focus, "_worth", lambda planes: searched.append(1) or worth(planes))
     monkeypatch.setattr(
         rendering, "decode_or_share", lambda *arguments, **options: decoded.append(1) or decode(*arguments, **options)

@@ -22,7 +22,8 @@ HALVES = '<rect width="20" height="10" fill="red"/><rect width="10" height="5" f
 
 @pytest.mark.parametrize("file", sorted(CASES.glob("*.svg")), ids=lambda file: file.stem)
 def test_files_of_tools_are_drawn_and_look_the_same_when_cleaned(file, drawn, rendered):
-    image, clean = drawn(file.read_bytes(), "format:png"), rendered(file.read_bytes(), "format:svg")
+    image = drawn(file.read_bytes(), "format:png")
+    clean = rendered(file.read_bytes(), "format:svg")
 
     assert (image.size, image.getpixel((199, 99))) == ((200, 100), RED)
     assert (BLUE in colours(image)) == ("text" in file.stem)
@@ -57,7 +58,9 @@ def test_steps_that_look_at_pixels_stay_sharp(steps, drawn):
 
 
 def test_a_watermark_is_sharp(drawn):
-    image = drawn(svg('<rect width="20" height="10" fill="red"/>'), f"resize:800|watermark:{uuid4()}:center:0.5", svg(HALVES))
+    image = drawn(
+        svg('<rect width="20" height="10" fill="red"/>'), f"resize:800|watermark:{uuid4()}:center:0.5", svg(HALVES)
+    )
 
     assert colours(image) == {RED, BLUE}
 
@@ -94,7 +97,9 @@ def test_cleaning_keeps_the_look_of_text(drawn, rendered):
         "<tspan>a</tspan><tspan>b</tspan></text>"
     )
 
-    difference = ImageChops.difference(drawn(content, "resize:200"), drawn(rendered(content, "format:svg"), "resize:200"))
+    difference = ImageChops.difference(
+        drawn(content, "resize:200"), drawn(rendered(content, "format:svg"), "resize:200")
+    )
     assert difference.getbbox(alpha_only=False) is None
 
 

@@ -13,14 +13,21 @@ AREA = "redact:24x24+24+24"
 def drawing(kind, boxes):
     """Returns a white file of 120 x 96 pixels with black boxes, each as x, y, width and height."""
     if kind == "pdf":  # a small page, so that the first step doesn't blur it
-        return pdf(page(" ".join(f"{x / 4} {(96 - y - h) / 4} {w / 4} {h / 4} re f" for x, y, w, h in boxes), size=(30, 24)))
+        return pdf(
+            page(" ".join(f"{x / 4} {(96 - y - h) / 4} {w / 4} {h / 4} re f" for x, y, w, h in boxes), size=(30, 24))
+        )
     shapes = "".join(f'<rect x="{x}" y="{y}" width="{w}" height="{h}"/>' for x, y, w, h in boxes)
-    return svg(f'<rect width="120" height="96" fill="#fff"/>{shapes}', 'xmlns="http://www.w3.org/2000/svg" width="120" height="96"')
+    return svg(
+        f'<rect width="120" height="96" fill="#fff"/>{shapes}',
+        'xmlns="http://www.w3.org/2000/svg" width="120" height="96"',
+    )
 
 
 @pytest.fixture(params=["svg", "pdf"])
 def drawn(request, tmp_path):
-    return lambda steps, *boxes: image(tmp_path, drawing(request.param, boxes), f"resize:120|{steps}|format:png").convert("RGB")
+    return lambda steps, *boxes: image(
+        tmp_path, drawing(request.param, boxes), f"resize:120|{steps}|format:png"
+    ).convert("RGB")
 
 
 def test_only_the_area_differs_from_the_plain_enlargement(drawn):
@@ -31,9 +38,13 @@ def test_only_the_area_differs_from_the_plain_enlargement(drawn):
 
 
 @pytest.mark.parametrize("style", ["blur", "pixelate", "000000"])
-@pytest.mark.parametrize("steps", ["resize:777", "crop:6x6+30+30|resize:300", "resize:50", "resize:500|rotate:90|resize:33"])
+@pytest.mark.parametrize(
+    "steps", ["resize:777", "crop:6x6+30+30|resize:300", "resize:50", "resize:500|rotate:90|resize:33"]
+)
 def test_no_size_shows_detail_of_the_area(drawn, style, steps):
-    one, other = (drawn(f"{AREA}:{style}|{steps}", *((x, 24, 2, 24) for x in range(first, 48, 4))) for first in (24, 26))
+    one, other = (
+        drawn(f"{AREA}:{style}|{steps}", *((x, 24, 2, 24) for x in range(first, 48, 4))) for first in (24, 26)
+    )
 
     assert one.tobytes() == other.tobytes()
 

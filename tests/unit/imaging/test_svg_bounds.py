@@ -116,16 +116,24 @@ def ring(template, user):
     return "".join(template.format(name, target) for name, target in ("ab", "bc", "cd", "db")) + RECT.format(user)
 
 
-IN_BLUE, FILLED = RECT.format('fill="blue"'), 'fill="url(#a)"'
+IN_BLUE = RECT.format('fill="blue"')
+FILLED = 'fill="url(#a)"'
 CYCLES = {
     "gradients": ring('<linearGradient id="{}" href="#{}"/>', 'fill="blue" stroke="url(#a)" stroke-width="0.1"'),
-    "patterns": ring('<pattern id="{}" width="1" height="1">' + IN_BLUE + RECT.format('fill="url(#{})"') + "</pattern>", FILLED),
+    "patterns": ring(
+        '<pattern id="{}" width="1" height="1">' + IN_BLUE + RECT.format('fill="url(#{})"') + "</pattern>", FILLED
+    ),
     "inherited": ring(
-        '<g fill="url(#{1})"><pattern id="{0}" width="1" height="1">' + IN_BLUE + RECT.format("") + "</pattern></g>", FILLED
+        '<g fill="url(#{1})"><pattern id="{0}" width="1" height="1">' + IN_BLUE + RECT.format("") + "</pattern></g>",
+        FILLED,
     ),
     "templates": ring('<pattern id="{}" href="#{}" width="1" height="1">' + IN_BLUE + "</pattern>", FILLED),
-    "masks": ring('<mask id="{}">' + RECT.format('fill="white" style="mask:url(#{})"') + "</mask>", 'fill="blue" mask="url(#a)"'),
-    "clips": ring('<clipPath id="{}" clip-path="url(#{})">' + IN_BLUE + "</clipPath>", 'fill="blue" clip-path="url(#a)"'),
+    "masks": ring(
+        '<mask id="{}">' + RECT.format('fill="white" style="mask:url(#{})"') + "</mask>", 'fill="blue" mask="url(#a)"'
+    ),
+    "clips": ring(
+        '<clipPath id="{}" clip-path="url(#{})">' + IN_BLUE + "</clipPath>", 'fill="blue" clip-path="url(#a)"'
+    ),
     "filters": ring('<filter id="{}" href="#{}"><feOffset/></filter>', 'fill="blue" filter="url(#a)"'),
 }
 
@@ -143,7 +151,9 @@ SLOW = {
     "kernel": filtered(f'<feConvolveMatrix order="99" kernelMatrix="{"1 " * 99 * 99}"/>'),
     "primitives": filtered('<feGaussianBlur stdDeviation="1"/>' * 500),
     "elements": filtered('<feGaussianBlur stdDeviation="1"/>', 500),
-    "style sheet": filtered(NOISE * 20, user='class="a"').replace(b"<filter", b"<style>.a{filter:url(#f)}</style><filter"),
+    "style sheet": filtered(NOISE * 20, user='class="a"').replace(
+        b"<filter", b"<style>.a{filter:url(#f)}</style><filter"
+    ),
     "scaled radius": filtered('<feMorphology radius="0.01"/>', user='filter="url(#f)" transform="scale(999)"'),
     "masks": svg(MASKS + RECT.format('mask="url(#m0)"')),
     "chain": svg(CHAIN + RECT.format('fill="url(#g0)"')),
@@ -162,4 +172,6 @@ def test_a_slow_drawing_is_refused_before_it_begins(name, rendered, monkeypatch)
 def test_many_small_shadows_are_drawn(drawn):
     dots = '<circle cx="1" cy="1" r="0.05" filter="url(#f)"/><path d="M2 2h.1v.1z" filter="url(#f)"/>' * 300
 
-    assert drawn(svg(f'<filter id="f"><feDropShadow dx="0" dy="0" stdDeviation="0.01"/></filter>{dots}'), "resize:1000").getbbox()
+    assert drawn(
+        svg(f'<filter id="f"><feDropShadow dx="0" dy="0" stdDeviation="0.01"/></filter>{dots}'), "resize:1000"
+    ).getbbox()

@@ -1,4 +1,7 @@
-"""What cleaning keeps of an SVG, and what it removes. tests/browser/test_svg.py shows the result in Chromium."""
+"""What cleaning keeps of an SVG, and what it removes.
+
+tests/browser/test_svg.py shows the result in Chromium.
+"""
 
 import base64
 import io
@@ -43,7 +46,9 @@ def clean(body):
         '<filter href="#other"><feImage href="#a" result="image(1)"/></filter><g filter="url(&quot;#a b&quot;)"/>',
         '<style>@media (min-width:1px){[data-look="neo"]&gt;g{fill:red}}</style><g data-look="neo" aria-label="url(a)"/>',
         f"<style>@font-face{{src:url(data:font/woff2;base64,{FONT})}}</style>",
-        label('<style>b{color:red}</style><font color="red">a &lt; b</font><br/><table><tr><td colspan="2">c</td></tr></table>'),
+        label(
+            '<style>b{color:red}</style><font color="red">a &lt; b</font><br/><table><tr><td colspan="2">c</td></tr></table>'
+        ),
         label('<math xmlns="http://www.w3.org/1998/Math/MathML"><msqrt><mi>x</mi></msqrt></math>'),
         '<switch><foreignObject requiredExtensions="urn:editor"/><g/></switch>',
     ],
@@ -63,7 +68,10 @@ def test_what_makes_the_picture_stays(body):
         (r"<style>url(data:,\d800)</style>", "<style>url(data:,)</style>"),
         ("<style>@namespace url(urn:a);</style>", '<style>@namespace "urn:a";</style>'),
         (label('<form action="/a">a<input/>b<my-tag>c</my-tag></form>'), label("<div>ab<span>c</span></div>")),
-        (label('<a href="/a">a</a><img src="/b"/><iframe>c</iframe><style/>'), label('<a href="#">a</a><img/><style></style>')),
+        (
+            label('<a href="/a">a</a><img src="/b"/><iframe>c</iframe><style/>'),
+            label('<a href="#">a</a><img/><style></style>'),
+        ),
     ],
 )
 def test_the_rest_goes(body, left):
@@ -82,7 +90,9 @@ def test_css_that_is_too_much_is_refused(css, error):
 
 def photo(kind, frames=1, **options):
     """Each piece of metadata has the word SECRET."""
-    exif, texts, file = Image.Exif(), PngInfo(), io.BytesIO()
+    exif = Image.Exif()
+    texts = PngInfo()
+    file = io.BytesIO()
     exif.update({0x0112: 6, 0x013B: "SECRET author", 0x8825: {18: "SECRET position"}})
     texts.add_text("Author", "SECRET")
     first, *others = (Image.effect_noise((40, 24), 50).convert(options.pop("mode", "RGB")) for _ in range(frames))
@@ -105,7 +115,9 @@ def innermost(text):
 def look(content):
     image = Image.open(io.BytesIO(content))
     facts = image.getexif().get(0x0112), image.info.get("icc_profile"), image.info.get("loop")
-    return facts, [(frame.convert("RGBA").tobytes(), frame.info.get("duration")) for frame in ImageSequence.Iterator(image)]
+    return facts, [
+        (frame.convert("RGBA").tobytes(), frame.info.get("duration")) for frame in ImageSequence.Iterator(image)
+    ]
 
 
 @pytest.mark.parametrize(
@@ -164,7 +176,21 @@ PIECES = [
     "\n",
 ]
 NAMESPACES = ["", "", "", XHTML, 'xmlns="http://www.w3.org/2000/svg"', 'xmlns="http://www.w3.org/1998/Math/MathML"']
-ACTIVE = {"script", "handler", "form", "input", "button", "iframe", "object", "embed", "link", "meta", "base", "video", "noscript"}
+ACTIVE = {
+    "script",
+    "handler",
+    "form",
+    "input",
+    "button",
+    "iframe",
+    "object",
+    "embed",
+    "link",
+    "meta",
+    "base",
+    "video",
+    "noscript",
+}
 
 
 def random_element(chance, depth):
@@ -172,7 +198,8 @@ def random_element(chance, depth):
         pieces = "".join(chance.choices(PIECES, k=chance.randrange(8)))
         return pieces.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;").replace('"', "&quot;")
 
-    tag, attributes = chance.choice(TAGS), [f'{name}="{text()}"' for name in dict.fromkeys(chance.choices(NAMES, k=4))]
+    tag = chance.choice(TAGS)
+    attributes = [f'{name}="{text()}"' for name in dict.fromkeys(chance.choices(NAMES, k=4))]
     attributes += [chance.choice(NAMESPACES), f'attributeName="{chance.choice([*NAMES, "href"])}"']
     children = "".join(random_element(chance, depth - 1) for _ in range(depth))
     return f"<{tag} {' '.join(attributes)}>{text()}{children}</{tag}>"
@@ -216,7 +243,9 @@ class InPage(HTMLParser):
 
 @pytest.mark.slow
 def test_nothing_that_runs_or_loads_survives():
-    chance, seen, refused = random.Random(1), set(), 0
+    chance = random.Random(1)
+    seen = set()
+    refused = 0
     for _ in range(300):
         try:
             text = clean(f"{random_element(chance, 2)}<foreignObject>{random_element(chance, 3)}</foreignObject>")

@@ -14,14 +14,18 @@ from common.formats import Limits
 from worker.imaging.rendering import render_file
 from worker.imaging.svg import css
 
-RED, BLUE, WHITE = (255, 0, 0, 255), (0, 0, 255, 255), (255, 255, 255, 255)
+RED = (255, 0, 0, 255)
+BLUE = (0, 0, 255, 255)
+WHITE = (255, 255, 255, 255)
 RECT = '<rect class="a" width="120" height="80"/>'
 
 
 @pytest.fixture
 def drawn(tmp_path):
     def drawn(body, steps="format:png"):
-        (tmp_path / "in").write_text(f'<svg xmlns="http://www.w3.org/2000/svg" width="120" height="80">{body}</svg>', "utf-8")
+        (tmp_path / "in").write_text(
+            f'<svg xmlns="http://www.w3.org/2000/svg" width="120" height="80">{body}</svg>', "utf-8"
+        )
         render_file(tmp_path / "in", tmp_path / "out", steps, Limits())
         return Image.open(io.BytesIO((tmp_path / "out").read_bytes())).convert("RGBA")
 
@@ -114,7 +118,8 @@ def test_an_embedded_cmyk_jpeg(drawn):
 
 @pytest.mark.parametrize("kind", ["jpeg", "png"])
 def test_an_embedded_picture_is_upright(kind, drawn):
-    photo, exif = Image.new("RGB", (64, 64), "blue"), Image.Exif()
+    photo = Image.new("RGB", (64, 64), "blue")
+    exif = Image.Exif()
     photo.paste("red", (0, 0, 64, 32))
     exif[0x0112] = 6
 
@@ -137,7 +142,8 @@ def test_a_label_is_drawn_as_its_text(drawn):
     label = html("<span><p>One two three four<br/><b>&lt;b></b></p></span>", "line-height:20px;text-align:center")
     lines = zip(("One two three", "four", "&lt;b>"), ("normal", "normal", "bold"), strict=True)
     text = "".join(
-        f'<text x="60" y="{15.44 + 20 * n}" font-weight="{weight}">{line}</text>' for n, (line, weight) in enumerate(lines)
+        f'<text x="60" y="{15.44 + 20 * n}" font-weight="{weight}">{line}</text>'
+        for n, (line, weight) in enumerate(lines)
     )
 
     image = drawn(f'{sheet}<g class="label" stroke="blue">{label}</g>')
@@ -157,13 +163,17 @@ def test_a_flexbox_centres_its_label_on_a_point(drawn):
     assert ((left + right) / 2, (top + bottom) / 2) == pytest.approx((80.5, 20.5), abs=1.5)
 
 
-@pytest.mark.parametrize("first", [html("<table/>"), '<foreignObject requiredExtensions="urn:illustrator" width="1" height="1"/>'])
+@pytest.mark.parametrize(
+    "first", [html("<table/>"), '<foreignObject requiredExtensions="urn:illustrator" width="1" height="1"/>']
+)
 def test_a_switch_falls_back(first, drawn):
     assert drawn(f'<switch>{first}<g fill="red">{RECT}</g></switch>').getpixel((60, 40)) == RED
 
 
 def test_what_cannot_be_drawn_can_be_cleaned(tmp_path):
-    (tmp_path / "in").write_text(f'<svg xmlns="http://www.w3.org/2000/svg">{html("<table><tr><td>Start</td></tr></table>")}</svg>')
+    (tmp_path / "in").write_text(
+        f'<svg xmlns="http://www.w3.org/2000/svg">{html("<table><tr><td>Start</td></tr></table>")}</svg>'
+    )
 
     render_file(tmp_path / "in", tmp_path / "out", "format:svg", Limits())
 
@@ -177,14 +187,22 @@ DOUBLING = "".join(f"--v{n + 1}:var(--v{n}) var(--v{n});" for n in range(40))
     ("body", "words"),
     [
         pytest.param(html("<table/>"), "`table`.*format:svg", id="table"),
-        pytest.param(html("", "height:9px;background:linear-gradient(red,blue)"), "background.*format:svg", id="background"),
+        pytest.param(
+            html("", "height:9px;background:linear-gradient(red,blue)"), "background.*format:svg", id="background"
+        ),
         pytest.param(f"<style>.a{{fill:rgb(from red r g b)}}</style>{RECT}", "fill: rgb.from", id="colour"),
         pytest.param(f"<style>.a{{clip-path:circle(9px)}}</style>{RECT}", "clip-path", id="shape"),
-        pytest.param(f"<style>.a{{transform-box:fill-box;transform:scale(2)}}</style>{RECT}", "transform-box", id="origin"),
-        pytest.param(f"<style>a {'g ' * 20}{{fill:red}}</style>{'<g>' * 50}{'</g>' * 50}", "too complex", id="backtracking"),
+        pytest.param(
+            f"<style>.a{{transform-box:fill-box;transform:scale(2)}}</style>{RECT}", "transform-box", id="origin"
+        ),
+        pytest.param(
+            f"<style>a {'g ' * 20}{{fill:red}}</style>{'<g>' * 50}{'</g>' * 50}", "too complex", id="backtracking"
+        ),
         pytest.param(f"<style>{'*{fill:red}' * 100}</style>{'<g/>' * 1000}", "too complex", id="rules times elements"),
         pytest.param(f'<g style="--v0:x;{DOUBLING}"/>', "too complex", id="growth"),
-        pytest.param(f'<g style="{"".join(f"--v{n}:var(--v{n + 1});" for n in range(40))}"/>', "nested", id="variables"),
+        pytest.param(
+            f'<g style="{"".join(f"--v{n}:var(--v{n + 1});" for n in range(40))}"/>', "nested", id="variables"
+        ),
         pytest.param(f"<style>{'g{' * 2000}</style>", "nested", id="depth"),
     ],
 )
@@ -197,7 +215,9 @@ def test_a_refusal_names_its_reason(body, words, drawn, monkeypatch):
     assert refused.value.failure_code is FailureCode.LIMIT_EXCEEDED
 
 
-NAMES = "fill stroke --c transform filter font background margin width font-size line-height d display stroke-width".split()  # noqa: SIM905
+NAMES = (
+    "fill stroke --c transform filter font background margin width font-size line-height d display stroke-width".split()  # noqa: SIM905
+)
 PIECES = """var( --c rgb( color( color-mix( light-dark( oklch( hsl( calc( min( scale( url( conic-gradient(
     :not( :nth-child( :lang( ( ) ) ) , ,
     in srgb hsl from red none 0 1 -1 1e999 50% 2px 1e30em 9deg + * / ' #a .a [ ] { } ; : \\ @media width = flex""".split()  # noqa: SIM905

@@ -18,9 +18,23 @@ from tests.support.rendering import QUARTERS, corners, image, is_near, refusal, 
 
 ALPHAS = (51, 102, 204, 255)
 # Tags of TIFF 6.0.
-WIDTH, HEIGHT, BITS, COMPRESSION, PHOTOMETRIC, SAMPLES, ROWS, PLANES = 256, 257, 258, 259, 262, 277, 278, 284
-COLOUR_MAP, TILE_WIDTH, TILE_HEIGHT, EXTRA, SAMPLE_FORMAT, JPEG_TABLES = 320, 322, 323, 338, 339, 347
-T4_OPTIONS, FILL_ORDER, PREDICTOR = 292, 266, 317
+WIDTH = 256
+HEIGHT = 257
+BITS = 258
+COMPRESSION = 259
+PHOTOMETRIC = 262
+SAMPLES = 277
+ROWS = 278
+PLANES = 284
+COLOUR_MAP = 320
+TILE_WIDTH = 322
+TILE_HEIGHT = 323
+EXTRA = 338
+SAMPLE_FORMAT = 339
+JPEG_TABLES = 347
+T4_OPTIONS = 292
+FILL_ORDER = 266
+PREDICTOR = 317
 TILES = (324, 325)
 
 
@@ -44,7 +58,11 @@ def gray(width: int, *strips: bytes, order: str = "<", **more: tuple[int, ...]) 
 @pytest.mark.parametrize(
     "name",
     [
-        *(f"{pieces}-{compression}" for pieces in ("strips", "tiles") for compression in ("none", "lzw", "zip", "packbits")),
+        *(
+            f"{pieces}-{compression}"
+            for pieces in ("strips", "tiles")
+            for compression in ("none", "lzw", "zip", "packbits")
+        ),
         *("big-endian", "jpeg-ycbcr", "jpeg-rgb", "palette-8", "palette-4", "pages"),
     ],
 )
@@ -99,7 +117,9 @@ def test_a_fax_may_end_with_zeros_and_may_not_lack_rows(tmp_path: Path) -> None:
         assert refusal(tmp_path, tiff_file(fields, half + missing)).failure_code is FailureCode.CORRUPT_IMAGE
 
 
-@pytest.mark.parametrize("more", [{}, {FILL_ORDER: 2}, {ROWS: 7}, {T4_OPTIONS: 1}], ids=["plain", "reversed", "strips", "options"])
+@pytest.mark.parametrize(
+    "more", [{}, {FILL_ORDER: 2}, {ROWS: 7}, {T4_OPTIONS: 1}], ids=["plain", "reversed", "strips", "options"]
+)
 def test_modified_huffman_has_the_pixels_that_pillow_finds(tmp_path: Path, more: dict[int, int]) -> None:
     buffer = io.BytesIO()
     photo(133, 40).convert("1").save(buffer, "TIFF", compression="tiff_ccitt", tiffinfo=more)
@@ -124,7 +144,8 @@ def test_modified_huffman_with_a_damaged_row_is_refused(tmp_path: Path, last_row
 
 def test_a_fax_with_an_early_end_is_refused(tmp_path: Path) -> None:
     """Seven zeros could be taken for the end of a fax."""
-    white_rows, other = "1" * 100, "1" * 20
+    white_rows = "1" * 100
+    other = "1" * 20
     fields = {WIDTH: (4000,), HEIGHT: (4000,), BITS: (1,), COMPRESSION: (4,), PHOTOMETRIC: (1,)}
     for zeros in range(7, 11):
         bits = white_rows + "0" * zeros + other
@@ -136,7 +157,12 @@ def test_a_fax_with_an_early_end_is_refused(tmp_path: Path) -> None:
 def test_a_fax_with_empty_runs_has_as_many_rows_as_were_counted(tmp_path: Path) -> None:
     """libtiff finds a change of colour where one of the runs above is empty, so it runs out of codes before the last row."""
     # given runs of 2, 2, 0 and 2 pixels and a rest, then a row that passes two of them, and more rows like that
-    two_white, two_black, no_white, runs, beside, passes = "0111", "11", "00110101", "001", "1", "0001"
+    two_white = "0111"
+    two_black = "11"
+    no_white = "00110101"
+    runs = "001"
+    beside = "1"
+    passes = "0001"
     first = runs + two_white + two_black + runs + no_white + two_black + beside
     bits = first + passes + beside + 6 * beside
     coded = int(bits.ljust(-len(bits) % 8 + len(bits), "0"), 2).to_bytes(-(-len(bits) // 8))
@@ -154,7 +180,8 @@ def test_differences_of_neighbours_are_added_up(tmp_path: Path, name: str, compr
         buffer = io.BytesIO()
         picture.save(buffer, "TIFF", compression=compression, tiffinfo={PREDICTOR: 2})
 
-        plain, predicted = io.BytesIO(), buffer.getvalue()
+        plain = io.BytesIO()
+        predicted = buffer.getvalue()
         picture.save(plain, "TIFF", compression="raw")
 
     assert render(tmp_path, predicted, "format:png")[1] == render(tmp_path, plain.getvalue(), "format:png")[1]
@@ -175,11 +202,14 @@ def test_deep_samples_are_scaled_not_clipped(tmp_path: Path, name: str, first: i
 
     assert len(set(shades.tobytes())) >= 250
     assert shades.getextrema() == (0, 255)
-    assert list(shades.tobytes()[:1024]) == pytest.approx([first + column * (last - first) / 1023 for column in range(1024)], abs=1)
+    assert list(shades.tobytes()[:1024]) == pytest.approx(
+        [first + column * (last - first) / 1023 for column in range(1024)], abs=1
+    )
 
 
 @pytest.mark.parametrize(
-    ("name", "levels", "by"), [("white-is-zero", range(255, -1, -1), 0), ("4", range(256), 17), ("float-32", range(256), 0)]
+    ("name", "levels", "by"),
+    [("white-is-zero", range(255, -1, -1), 0), ("4", range(256), 17), ("float-32", range(256), 0)],
 )
 def test_gray_of_few_or_many_bits(tmp_path: Path, name: str, levels: range, by: float) -> None:
     result = image(tmp_path, stored(f"ramp8-{name}.tif"), "grayscale|format:png")
@@ -220,7 +250,9 @@ def test_a_palette_of_eight_bits_by_mistake(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(("extra", "mode"), [((), "RGBA"), ((0,), "RGB"), ((2,), "RGBA"), ((999,), "RGBA")])
 def test_what_the_fourth_sample_means(tmp_path: Path, extra: tuple[int, ...], mode: str) -> None:
-    fields = {WIDTH: (1,), HEIGHT: (1,), BITS: (8,) * 4, PHOTOMETRIC: (2,), SAMPLES: (4,)} | ({EXTRA: extra} if extra else {})
+    fields = {WIDTH: (1,), HEIGHT: (1,), BITS: (8,) * 4, PHOTOMETRIC: (2,), SAMPLES: (4,)} | (
+        {EXTRA: extra} if extra else {}
+    )
 
     result = image(tmp_path, tiff_file(fields, bytes((200, 100, 50, 128))), "flip|format:png")
 
@@ -360,8 +392,16 @@ def test_pages_that_follow_each_other_in_a_circle_end(tmp_path: Path) -> None:
 
 def test_strips_in_the_same_place_are_refused(tmp_path: Path) -> None:
     """A thousand of which each claims a million bytes."""
-    packed, count = bytes(1_000_000), 1000
-    fields = {WIDTH: (16,), HEIGHT: (count,), ROWS: (1,), COMPRESSION: (8,), 273: (8,) * count, 279: (len(packed),) * count}
+    packed = bytes(1_000_000)
+    count = 1000
+    fields = {
+        WIDTH: (16,),
+        HEIGHT: (count,),
+        ROWS: (1,),
+        COMPRESSION: (8,),
+        273: (8,) * count,
+        279: (len(packed),) * count,
+    }
 
     assert "overlap" in refusal(tmp_path, tiff_file(fields, packed)).detail
 
@@ -409,7 +449,10 @@ def test_limits_are_looked_at_first(tmp_path: Path) -> None:
 
 
 def test_fields_with_too_many_numbers_mean_the_same_to_the_check_and_to_the_decoder(tmp_path: Path) -> None:
-    """libtiff ignores them. It then read this fax from the highest bit, and filled up what was missing from memory."""
+    """libtiff ignores them.
+
+    It then read this fax from the highest bit, and filled up what was missing from memory.
+    """
     picture = photo(64, 64).convert("1")
     buffer = io.BytesIO()
     picture.save(buffer, "TIFF", compression="group4")
@@ -422,8 +465,10 @@ def test_fields_with_too_many_numbers_mean_the_same_to_the_check_and_to_the_deco
 
 
 def test_tables_without_an_end_hide_nothing_from_the_check(tmp_path: Path) -> None:
-    """They end within a comment, which goes on in the strip if both are read as one. The strip has a lower picture in there, and
-    libtiff used to decode that, and to fill up the rest from memory."""
+    """They end within a comment, which goes on in the strip if both are read as one.
+
+    The strip has a lower picture in there, and libtiff used to decode that, and to fill up the rest from memory.
+    """
     low, whole = (jpeg(photo(64, height).convert("L")) for height in (8, 64))
     comment = b"\xff\xd8\xff\xfe" + struct.pack(">H", len(low)) + b"\xff\xd9"
     fields = {WIDTH: (64,), HEIGHT: (64,), BITS: (8,), ROWS: (64,), PHOTOMETRIC: (1,), COMPRESSION: (7,)}

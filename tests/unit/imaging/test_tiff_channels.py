@@ -13,7 +13,8 @@ from common.formats.check_upload import read_header
 from tests.support.pictures import saved, swapped_profile, tiff_file
 from tests.support.rendering import image, refusal
 
-WIDTH, HEIGHT = 21, 37
+WIDTH = 21
+HEIGHT = 37
 NOISE = np.random.default_rng(1).integers(0, 256, (HEIGHT, WIDTH, 8), np.uint8)
 ALPHA = np.resize(np.array([255, 0, 128, 200], np.uint8), (HEIGHT, WIDTH))
 
@@ -34,7 +35,11 @@ def cut_out(mode, kinds, sample="<u1", compression=tiff.LZW, predictor=1, *, is_
     if is_tiled:
         samples = np.pad(samples, ((0, -HEIGHT % 16), (0, -WIDTH % 16), (0, 0)))
     across = 16 if is_tiled else WIDTH
-    pieces = [samples[y : y + 16 - missing_rows, x : x + across] for y in range(0, HEIGHT, 16) for x in range(0, WIDTH, across)]
+    pieces = [
+        samples[y : y + 16 - missing_rows, x : x + across]
+        for y in range(0, HEIGHT, 16)
+        for x in range(0, WIDTH, across)
+    ]
     if predictor == 2 and compression in (tiff.LZW, tiff.DEFLATE):
         pieces = [np.diff(piece, axis=1, prepend=0) for piece in pieces]
     fields = {
@@ -70,7 +75,9 @@ def test_transparency_is_kept_and_selections_are_ignored(tmp_path, mode, sample,
 @pytest.mark.parametrize("compression", [tiff.LZW, tiff.DEFLATE, tiff.PACKBITS, tiff.PLAIN])
 def test_every_layout_is_read_and_may_lack_no_row(tmp_path, monkeypatch, compression, sample, is_tiled):
     monkeypatch.setattr("worker.imaging.decoding.tiff_channels._BYTES_AT_ONCE", 1000)
-    whole, cut = (cut_out("CMYK", (1, 0), sample, compression, 2, is_tiled=is_tiled, missing_rows=rows) for rows in (0, 1))
+    whole, cut = (
+        cut_out("CMYK", (1, 0), sample, compression, 2, is_tiled=is_tiled, missing_rows=rows) for rows in (0, 1)
+    )
 
     check(image(tmp_path, whole, "format:png"), "CMYK", (1, 0))
     assert "cut off" in refusal(tmp_path, cut).detail

@@ -13,7 +13,8 @@ from tests.support.profiles import lab_in_srgb
 from tests.support.rendering import image, is_near, refusal
 
 LEVELS = (0, 1, 64, 127, 128, 200, 254, 255)
-# By `struct`'s letter: the bits, the kind of number, and LEVELS. The bytes of a sample differ, so that their order counts.
+# By `struct`'s letter: the bits, the kind of number, and LEVELS. The bytes of a sample differ, so that their order
+# counts.
 GRAYS = {
     "H": (16, 1, [level * 0x0101 ^ 0x40 for level in LEVELS]),
     "I": (32, 1, [level * 0x01010101 ^ 0x40 for level in LEVELS]),
@@ -57,8 +58,11 @@ def test_cielab_has_its_colours_and_may_lack_none(tmp_path, compression):
 
 
 def test_many_rows_of_floats_with_their_own_predictor(tmp_path):
-    ramp, buffer = Image.linear_gradient("L").resize((9, 700)), io.BytesIO()
-    ramp.convert("F").point(lambda level: level / 255).save(buffer, "TIFF", compression="tiff_lzw", tiffinfo={tiff.PREDICTOR: 3})
+    ramp = Image.linear_gradient("L").resize((9, 700))
+    buffer = io.BytesIO()
+    ramp.convert("F").point(lambda level: level / 255).save(
+        buffer, "TIFF", compression="tiff_lzw", tiffinfo={tiff.PREDICTOR: 3}
+    )
 
     assert image(tmp_path, buffer.getvalue(), "format:png").tobytes() == ramp.tobytes()
 

@@ -1,4 +1,7 @@
-"""Lossy formats mix the colours of neighbours. What lies under transparent pixels must not show beside them."""
+"""Lossy formats mix the colours of neighbours.
+
+What lies under transparent pixels must not show beside them.
+"""
 
 import io
 
@@ -12,7 +15,8 @@ from tests.support.pictures import photo
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding import encode
 
-RED, BLUE = (220, 30, 30), (30, 60, 220)
+RED = (220, 30, 30)
+BLUE = (30, 60, 220)
 LOSSY = [(Format.WEBP, 1), (Format.WEBP, 2), (Format.AVIF, 1), (Format.AVIF, 2)]
 
 
@@ -24,12 +28,15 @@ def _written(kind, pictures, effort=Effort.NORMAL):
 def _errors(content, pictures):
     """For each frame, each pixel's largest error in any channel."""
     made = (np.asarray(frame.convert("RGBA"), int) for frame in ImageSequence.Iterator(Image.open(io.BytesIO(content))))
-    return [abs(one - np.asarray(picture.convert("RGBA"))).max(axis=2) for one, picture in zip(made, pictures, strict=True)]
+    return [
+        abs(one - np.asarray(picture.convert("RGBA"))).max(axis=2) for one, picture in zip(made, pictures, strict=True)
+    ]
 
 
 @pytest.mark.parametrize("effort", Effort)
 def test_the_ground_stays_plain_where_balls_have_passed_in_a_webp(effort):
-    given, near = [Image.new("RGB", (160, 120), RED) for _ in range(6)], [Image.new("1", (160, 120)) for _ in range(6)]
+    given = [Image.new("RGB", (160, 120), RED) for _ in range(6)]
+    near = [Image.new("1", (160, 120)) for _ in range(6)]
     for number, (picture, mask) in enumerate(zip(given, near, strict=True)):
         for x, y in ((20 + 21 * number, 20), (140 - 21 * number, 95)):
             ball = Image.new("1", picture.size)
@@ -58,7 +65,8 @@ def test_shapes_on_a_transparent_ground_get_no_rim(kind, count, left):
 @pytest.mark.parametrize("mode", ["LA", "RGBA"])
 @pytest.mark.parametrize("shown", [(0, 0, 0, 0), (3, 5, 20, 16)])
 def test_hidden_colours_make_no_difference_to_the_file(kind, count, mode, shown):
-    one, other = photo(41, 33, 1).convert(mode), photo(41, 33, 2).convert(mode)
+    one = photo(41, 33, 1).convert(mode)
+    other = photo(41, 33, 2).convert(mode)
     for picture in (one, other):
         picture.putalpha(0)
         picture.paste(photo(41, 33, 3).convert(mode).crop(shown), shown)

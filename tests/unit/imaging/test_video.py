@@ -32,7 +32,9 @@ def poster(data, second=None):
 
 
 def colours(image):
-    return [level for y in (1, 3) for x in (1, 3) for level in image.getpixel((image.width * x // 4, image.height * y // 4))]
+    return [
+        level for y in (1, 3) for x in (1, 3) for level in image.getpixel((image.width * x // 4, image.height * y // 4))
+    ]
 
 
 def like(image, tolerance=4):
@@ -128,7 +130,11 @@ def test_phone_video_is_upright(rotation, is_mirrored):
 
 @pytest.mark.parametrize(
     ("container", "aspect", "rotation", "size"),
-    [("mp4", Fraction(4, 3), 0, (128, 64)), ("matroska", Fraction(3, 4), 0, (72, 64)), ("mov", Fraction(2), 90, (64, 192))],
+    [
+        ("mp4", Fraction(4, 3), 0, (128, 64)),
+        ("matroska", Fraction(3, 4), 0, (72, 64)),
+        ("mov", Fraction(2), 90, (64, 192)),
+    ],
 )
 def test_pixels_become_square(container, aspect, rotation, size):
     image = poster(video(container, seconds=0.2, pixel_aspect=aspect, rotation=rotation))
@@ -151,7 +157,8 @@ def test_unmarked_colours_follow_the_size(size, matrix):
     assert colours(poster(video(size=size, seconds=0.1, matrix=matrix))) == like(quarters())
 
 
-# The signals for 26, 203 and 1,000 cd/m² (ITU-R BT.2408, table 1), and for sRGB's (200, 40, 40) with white at 203 cd/m².
+# The signals for 26, 203 and 1,000 cd/m² (ITU-R BT.2408, table 1), and for sRGB's (200, 40, 40) with white at 203
+# cd/m².
 @pytest.mark.parametrize(
     ("curve", "gray", "white", "peak", "red"), [(18, 97, 191, 255, (156, 65, 47)), (16, 97, 148, 192, (122, 81, 67))]
 )
@@ -161,7 +168,9 @@ def test_hdr_is_tone_mapped(curve, gray, white, peak, red):
     marks = {"colorspace": 9, "color_primaries": 9, "color_trc": curve}
     frames = [signal.resize((96, 64), Image.Resampling.NEAREST)] * 4
 
-    levels = colours(poster(video("mov", codec="libx265", pixel_format="yuv420p10le", matrix="BT2020", marks=marks, frames=frames)))
+    levels = colours(
+        poster(video("mov", codec="libx265", pixel_format="yuv420p10le", matrix="BT2020", marks=marks, frames=frames))
+    )
 
     assert levels[:9] == pytest.approx([100] * 3 + [225] * 3 + [255] * 3, abs=5)
     assert levels[9:] == pytest.approx(RED, abs=8)
@@ -174,7 +183,8 @@ def test_bright_hdr_colours_keep_hue_and_saturation(curve, white):
 
     shown = poster(video(pixel_format="yuv420p10le", matrix="BT2020", marks=marks, frames=[frame]))
 
-    found, meant = colours(shown.convert("HSV")), colours(SUNLIT.convert("HSV"))
+    found = colours(shown.convert("HSV"))
+    meant = colours(SUNLIT.convert("HSV"))
     assert found[0:9:3] == pytest.approx(meant[0:9:3], abs=2)
     assert found[1::3] == pytest.approx(meant[1::3], abs=8)
     assert min(found[2::3]) >= 235
@@ -216,7 +226,9 @@ def test_recording_with_intra_refresh_starts_at_its_first_whole_frame(container,
 def test_transparency_is_kept(container, codec, pixel_format, curve):
     hidden, partly, opaque = (quarters().convert("RGBA") for _ in range(3))
     hidden.putalpha(0)
-    partly.putalpha(Image.frombytes("L", (2, 2), bytes([0, 128, 255, 255])).resize(partly.size, Image.Resampling.NEAREST))
+    partly.putalpha(
+        Image.frombytes("L", (2, 2), bytes([0, 128, 255, 255])).resize(partly.size, Image.Resampling.NEAREST)
+    )
     more = {"matrix": "ITU709", "marks": {"colorspace": 1, "color_trc": curve}}
     if codec.startswith("libvpx"):
         more["codec_options"] = {"auto-alt-ref": "0"}
@@ -246,7 +258,9 @@ def test_too_many_pixels_are_refused(function):
 
     function(video(), exact)
     assert "96 × 64" in refusal(function, video(), limits=Limits(pixels=96 * 64 - 1), code=FailureCode.LIMIT_EXCEEDED)
-    assert "192 × 64" in refusal(function, video(pixel_aspect=Fraction(2)), limits=exact, code=FailureCode.LIMIT_EXCEEDED)
+    assert "192 × 64" in refusal(
+        function, video(pixel_aspect=Fraction(2)), limits=exact, code=FailureCode.LIMIT_EXCEEDED
+    )
 
 
 @pytest.mark.parametrize("size", [(128, 96), (640, 480)])

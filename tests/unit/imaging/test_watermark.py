@@ -62,7 +62,9 @@ def test_wrong_steps_are_refused(text):
 def test_the_canonical_text_means_the_same():
     choose = random.Random(1).choice
     for _ in range(100):
-        steps = parse(":".join([STEP, choose(["", "top", "1x1", "0.30x0.7"]), *(choose(["", "0.2", "1", "0.050"]) for _ in "so")]))
+        steps = parse(
+            ":".join([STEP, choose(["", "top", "1x1", "0.30x0.7"]), *(choose(["", "0.2", "1", "0.050"]) for _ in "so")])
+        )
         assert parse(steps.canonical) == steps
 
 
@@ -130,34 +132,48 @@ def test_every_frame_gets_the_first_frame_of_the_mark_once(marked, monkeypatch, 
     for number, frame in enumerate(frames):
         frame.paste(WHITE, (20 * number, 0, 20 * number + 10, 10))
     animation = saved(frames[0], kind, save_all=True, append_images=frames[1:], duration=50)
-    moving = saved(Image.new("RGB", (20, 10), RED), "GIF", save_all=True, append_images=[Image.new("RGB", (20, 10), BLUE)])
-    decoded, decode = [], watermark_files.open_picture
+    moving = saved(
+        Image.new("RGB", (20, 10), RED), "GIF", save_all=True, append_images=[Image.new("RGB", (20, 10), BLUE)]
+    )
+    decoded = []
+    decode = watermark_files.open_picture
     monkeypatch.setattr(watermark_files, "_SMALL", 0)
     monkeypatch.setattr(watermark_files, "open_picture", lambda *arguments: decoded.append(1) or decode(*arguments))
 
     result = marked(f"{STEP}:::0.5", animation, moving)
 
-    assert is_near([each.convert("RGB").getpixel((176, 86)) for each in ImageSequence.Iterator(result)], [(128, 0, 0)] * 3)
+    assert is_near(
+        [each.convert("RGB").getpixel((176, 86)) for each in ImageSequence.Iterator(result)], [(128, 0, 0)] * 3
+    )
     assert len(decoded) == 1
 
 
 @pytest.mark.parametrize("between", ["flip|flip", "trim|resize:400"])
 def test_a_mark_is_decoded_once_for_all_steps_and_no_larger_than_they_need(marked, monkeypatch, between):
-    decoded, decode = [], watermark_files.open_picture
+    decoded = []
+    decode = watermark_files.open_picture
     monkeypatch.setattr(watermark_files, "_SMALL", 0)
-    monkeypatch.setattr(watermark_files, "open_picture", lambda *arguments: decoded.append(arguments[1]) or decode(*arguments))
+    monkeypatch.setattr(
+        watermark_files, "open_picture", lambda *arguments: decoded.append(arguments[1]) or decode(*arguments)
+    )
     steps = [f"{STEP}:top:0.0{number}:0.{number}" for number in range(1, 7)]
 
     result = marked("|".join([*steps, between, f"{STEP}:center:0.5"]), BLACK, saved(quarters(1000, 100))).convert("RGB")
 
     assert [each.leading_resize.width for each in decoded] == [result.width // 2]
-    x, y = result.width // 2, result.height // 2
+    x = result.width // 2
+    y = result.height // 2
     assert is_near(corners(result.crop((x - 50, y - 5, x + 50, y + 5))), [RED, GREEN, BLUE, WHITE], 20)
 
 
 def test_each_step_gets_its_own_mark(marked):
     steps = f"{STEP}:top-left:0.4|watermark:{UUID(int=1)}:top-right:0.4|{STEP}::0.4"
-    assert corners(marked(steps, BLACK, MARK, saved(Image.new("RGB", (2, 1), BLUE))).convert("RGB")) == [RED, BLUE, (0, 0, 0), RED]
+    assert corners(marked(steps, BLACK, MARK, saved(Image.new("RGB", (2, 1), BLUE))).convert("RGB")) == [
+        RED,
+        BLUE,
+        (0, 0, 0),
+        RED,
+    ]
 
 
 def test_a_damaged_mark_is_named(marked):

@@ -29,7 +29,8 @@ def decoded(content, steps="flip"):
 @pytest.mark.parametrize("size", [(1, 1), (2, 7), (161, 93)])
 def test_it_has_pillows_colours_and_their_gray(size):
     content = webp(photo(161, 93).resize(size))
-    pillows, gray = Image.open(io.BytesIO(content)), decoded(content, "grayscale")
+    pillows = Image.open(io.BytesIO(content))
+    gray = decoded(content, "grayscale")
 
     assert decoded(content).tobytes() == pillows.tobytes()
     assert gray.mode == "L"
@@ -63,7 +64,9 @@ def test_damage_has_the_same_outcome_as_through_pillow(monkeypatch):
         except PictureRefused:
             return None
 
-    dice, coded, files = random.Random(1), webp(photo(48, 32))[20:], []
+    dice = random.Random(1)
+    coded = webp(photo(48, 32))[20:]
+    files = []
     for _ in range(200):
         part = bytearray(coded[: dice.choice([len(coded), dice.randrange(12, len(coded), 2)])])
         part[dice.randrange(10, len(part))] ^= 1 << dice.randrange(8)

@@ -23,11 +23,17 @@ from worker.jobs.held_jobs import HeldJobs
 
 @asynccontextmanager
 async def working(folder, *, waited_seconds=10, render_seconds=0.01, content=lambda number: b"picture"):
-    """Runs a worker on 40 small pictures. Yields the world and a spy of the job store."""
-    world, stop = World(folder), asyncio.Event()
+    """Runs a worker on 40 small pictures.
+
+    Yields the world and a spy of the job store.
+    """
+    world = World(folder)
+    stop = asyncio.Event()
     world.renderer.meanwhile = lambda: asyncio.sleep(render_seconds)
     for number in range(40):
-        await submitted(world.ports, ALICE, world.upload_of(content(number), width=320, height=240, processing=parse("flip")))
+        await submitted(
+            world.ports, ALICE, world.upload_of(content(number), width=320, height=240, processing=parse("flip"))
+        )
     world.let_pass(timedelta(seconds=waited_seconds))
     ports = replace(world.ports, jobs=Mock(wraps=world.ports.jobs))
     worker = asyncio.create_task(run_worker(load(worker_processes=1), ports, world.renderer, stop, with_health=False))
@@ -89,9 +95,11 @@ async def test_a_stopping_worker_completes_what_it_has_stored(tmp_path, seconds)
 @in_virtual_time
 async def test_a_completion_waits_a_tenth_of_its_jobs_wait(tmp_path, waited_seconds, seconds):
     world = World(tmp_path)
-    first, _ = await world.submit(), await world.submit()
+    first = await world.submit()
+    _ = await world.submit()
     world.now = first.created_at + timedelta(seconds=waited_seconds)
-    jobs, began = await world.images.claim_batch(LEASE, max_seconds=60), now()
+    jobs = await world.images.claim_batch(LEASE, max_seconds=60)
+    began = now()
 
     assert await Completions(world.ports.jobs, jobs).complete(jobs[0], RESULT)
     assert now() - began == pytest.approx(seconds, abs=0.002)
@@ -101,12 +109,16 @@ async def test_a_completion_waits_a_tenth_of_its_jobs_wait(tmp_path, waited_seco
 async def test_a_stalled_batch_takes_no_later_jobs_message(tmp_path, monkeypatch):
     """Another worker has received the messages of the batch's jobs."""
     monkeypatch.setattr(HeldJobs, "batch_seconds", 60)
-    world, claimer = World(tmp_path), new_claimer(4)
+    world = World(tmp_path)
+    claimer = new_claimer(4)
 
     def claiming(image):
-        return claimer.claiming(world.ports.jobs, JobMessage(job_id=image.id, request_id="", queue=Priority.HIGH), LEASE)
+        return claimer.claiming(
+            world.ports.jobs, JobMessage(job_id=image.id, request_id="", queue=Priority.HIGH), LEASE
+        )
 
-    first, _ = await world.submit(), await world.submit()
+    first = await world.submit()
+    _ = await world.submit()
     async with claiming(first) as stalled:
         await asyncio.sleep(1)
         async with claiming(await world.submit()) as later:

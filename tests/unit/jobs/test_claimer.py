@@ -13,7 +13,8 @@ from worker.jobs.claim import NotBegun
 async def test_a_worker_claims_nothing_while_it_defers_to_peers(tmp_path):
     world = World(tmp_path)
     job = await world.images.job((await world.submit()).id)
-    claimer, message = world.claimer, JobMessage(job_id=job.id, request_id="", queue=Priority.HIGH)
+    claimer = world.claimer
+    message = JobMessage(job_id=job.id, request_id="", queue=Priority.HIGH)
     claimer.fitness.defer_to_peers(True)
     with pytest.raises(NotBegun):
         async with claimer.claiming(world.ports.jobs, message, LEASE):

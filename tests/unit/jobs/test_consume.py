@@ -1,4 +1,7 @@
-"""The worker acknowledges, requeues or rejects every message once, even when it stops. The job's error decides which."""
+"""The worker acknowledges, requeues or rejects every message once, even when it stops.
+
+The job's error decides which.
+"""
 
 import asyncio
 from collections.abc import AsyncGenerator
@@ -78,7 +81,8 @@ async def run_until(
 
 @in_virtual_time
 async def test_a_job_that_was_done_is_acked() -> None:
-    source, done = FakeSource([job(), job(), job()]), asyncio.Event()
+    source = FakeSource([job(), job(), job()])
+    done = asyncio.Event()
     seen: list[JobMessage] = []
 
     async def handle(given: JobMessage, _) -> None:
@@ -95,8 +99,10 @@ async def test_a_job_that_was_done_is_acked() -> None:
 @in_virtual_time
 async def test_a_quarantined_job_never_runs_beside_another() -> None:
     jobs = [JobMessage(job_id=uuid7(), request_id="request-1", is_quarantined=number == 1) for number in range(4)]
-    source, done = FakeSource([FakeDelivery(encode(each)) for each in jobs]), asyncio.Event()
-    steps, claimer = [], new_claimer(2)
+    source = FakeSource([FakeDelivery(encode(each)) for each in jobs])
+    done = asyncio.Event()
+    steps = []
+    claimer = new_claimer(2)
 
     async def handle(given: JobMessage, _) -> None:
         number = [each.job_id for each in jobs].index(given.job_id)
@@ -121,9 +127,12 @@ async def test_a_quarantined_job_never_runs_beside_another() -> None:
     [(Unavailable("database", "gone"), "requeue"), (ZeroDivisionError(), "ack"), (ImageNotFound("x"), "ack")],
 )
 @in_virtual_time
-async def test_the_error_decides_the_outcome_of_a_message(error: Exception, settled: str, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_error_decides_the_outcome_of_a_message(
+    error: Exception, settled: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(consume_module, "PAUSE_SECONDS", 0)
-    source, done = FakeSource([job()]), asyncio.Event()
+    source = FakeSource([job()])
+    done = asyncio.Event()
 
     async def handle(given: JobMessage, _) -> None:
         done.set()
@@ -157,7 +166,8 @@ async def test_a_message_that_met_an_outage_is_requeued_only_after_a_pause() -> 
 
 @in_virtual_time
 async def test_a_message_that_cannot_be_read_is_rejected_and_the_next_is_done() -> None:
-    source, done = FakeSource([FakeDelivery(b"nonsense"), job()]), asyncio.Event()
+    source = FakeSource([FakeDelivery(b"nonsense"), job()])
+    done = asyncio.Event()
 
     async def handle(given: JobMessage, _) -> None:
         done.set()
@@ -169,7 +179,10 @@ async def test_a_message_that_cannot_be_read_is_rejected_and_the_next_is_done() 
 
 @in_virtual_time
 async def test_no_more_run_at_once_than_there_is_room_for() -> None:
-    source, full, release, last = FakeSource([job() for _ in range(5)]), asyncio.Event(), asyncio.Event(), asyncio.Event()
+    source = FakeSource([job() for _ in range(5)])
+    full = asyncio.Event()
+    release = asyncio.Event()
+    last = asyncio.Event()
     running = most = 0
 
     last_id = decode(source._deliveries[-1].body, None).job_id
@@ -201,7 +214,8 @@ async def test_no_more_run_at_once_than_there_is_room_for() -> None:
 
 @in_virtual_time
 async def test_stopping_lets_what_runs_finish() -> None:
-    source, started = FakeSource([job()]), asyncio.Event()
+    source = FakeSource([job()])
+    started = asyncio.Event()
 
     async def handle(given: JobMessage, _) -> None:
         started.set()
@@ -214,14 +228,18 @@ async def test_stopping_lets_what_runs_finish() -> None:
 
 @in_virtual_time
 async def test_stopping_requeues_what_does_not_finish_in_time() -> None:
-    source, started = FakeSource([job()]), asyncio.Event()
+    source = FakeSource([job()])
+    started = asyncio.Event()
 
     async def handle(given: JobMessage, _) -> None:
         started.set()
         await asyncio.Event().wait()
 
     def counted():
-        return [REGISTRY.get_sample_value("image_processor_deliveries_total", {"outcome": o}) for o in ("requeue", "hand-back")]
+        return [
+            REGISTRY.get_sample_value("image_processor_deliveries_total", {"outcome": o})
+            for o in ("requeue", "hand-back")
+        ]
 
     before = counted()
     await run_until(started, source, handle, shutdown_seconds=0.01)

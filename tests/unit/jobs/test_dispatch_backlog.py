@@ -153,7 +153,9 @@ async def test_a_due_image_does_not_wait_for_all_that_is_due_of_another_owner(wo
 
 
 async def test_an_image_with_many_renditions_gets_one_message(world: World) -> None:
-    await world.submit(world.upload_of(b"good", priority=Priority.HIGH, further=tuple(f"resize:{width}" for width in range(1, 20))))
+    await world.submit(
+        world.upload_of(b"good", priority=Priority.HIGH, further=tuple(f"resize:{width}" for width in range(1, 20)))
+    )
     lose(world, Priority.HIGH)
 
     assert (await dispatched(world))["high"] == 1
@@ -177,7 +179,11 @@ async def test_images_that_swapped_messages_are_all_done(world: World) -> None:
             job = decode(delivery.body, delivery.request_id, delivery.priority)
             world.let_pass(CLAIM_WITHIN)
             await process_job(
-                world.ports, world.renderer, ProcessPolicy(lease=LEASE, retry=RETRY, stale_after=STALE), job, world.claimer
+                world.ports,
+                world.renderer,
+                ProcessPolicy(lease=LEASE, retry=RETRY, stale_after=STALE),
+                job,
+                world.claimer,
             )
             await delivery.ack()
     done = [row.job.owner for row in world.images.rows.values() if row.job.status.is_final]
@@ -194,7 +200,9 @@ async def test_what_the_broker_has_lost_is_sent_again(world: World) -> None:
     assert all(row.job.status.is_final for row in world.images.rows.values())
 
 
-async def test_what_the_broker_never_took_is_sent_as_soon_as_it_is_back(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_what_the_broker_never_took_is_sent_as_soon_as_it_is_back(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     # given an image whose worker died, and a long outage
     image = await world.submit()
     lose(world, Priority.HIGH)
@@ -217,7 +225,9 @@ async def test_what_the_broker_never_took_is_sent_as_soon_as_it_is_back(world: W
     assert (await world.queue.depths())["high"] == 1
 
 
-async def test_what_a_full_queue_refuses_is_not_claimed_for_anothers_message(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_what_a_full_queue_refuses_is_not_claimed_for_anothers_message(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     # given an image that waits with its message, and one that has to be tried again
     retried, waiting = await submitted(world, 2)
     held = await world.images.claim(retried.id, LEASE)

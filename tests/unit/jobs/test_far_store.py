@@ -21,14 +21,19 @@ from tests.support.virtual_time import in_virtual_time, now
 from tests.support.world import ALICE, LEASE, RENDITIONS, World
 from worker.app import run_worker
 
-FAR, QUICK, LARGE = 0.05, 0.015, 50_000_000
+FAR = 0.05
+QUICK = 0.015
+LARGE = 50_000_000
 BOB = Principal(subject="bob", roles=ALICE.roles)
 
 
 class FarStore(FakeBlobStore):
     def __init__(self, objects):
         super().__init__()
-        self.objects, self.seconds, self.running, self.most = objects, {"get": FAR, "put": FAR}, Counter(), Counter()
+        self.objects = objects
+        self.seconds = {"get": FAR, "put": FAR}
+        self.running = Counter()
+        self.most = Counter()
 
     async def _travel(self, call):
         self.running[call] += 1
@@ -54,7 +59,8 @@ class TimedRenderer(FakeRenderer):
 
     def __init__(self):
         super().__init__()
-        self.begun, self.result_bytes = [], 1000
+        self.begun = []
+        self.result_bytes = 1000
 
     async def render(self, source, *arguments):
         self.begun.append(seconds := float(source if isinstance(source, bytes) else source.read_bytes()))
@@ -68,10 +74,16 @@ class Fleet(World):
     def __init__(self, folder):
         super().__init__(folder)
         self.receiving = asyncio.Lock()
-        self.store, self.stop, self.renderers, self.workers = FarStore(self.blobs.objects), asyncio.Event(), [], []
+        self.store = FarStore(self.blobs.objects)
+        self.stop = asyncio.Event()
+        self.renderers = []
+        self.workers = []
 
     async def deliveries(self, capacity):
-        """Serves waiting workers in turn, as brokers do. The queue in memory is made for one."""
+        """Serves waiting workers in turn, as brokers do.
+
+        The queue in memory is made for one.
+        """
         async with aclosing(self.queue.deliveries(capacity)) as deliveries:
             while True:
                 async with self.receiving:
@@ -80,11 +92,11 @@ class Fleet(World):
 
     def start(self, processes=1):
         self.renderers.append(TimedRenderer())
-        settings, ports = (
-            load(worker_processes=processes, shutdown_seconds=10),
-            replace(self.ports, blobs=self.store, messages=self),
+        settings = load(worker_processes=processes, shutdown_seconds=10)
+        ports = replace(self.ports, blobs=self.store, messages=self)
+        self.workers.append(
+            asyncio.create_task(run_worker(settings, ports, self.renderers[-1], self.stop, with_health=False))
         )
-        self.workers.append(asyncio.create_task(run_worker(settings, ports, self.renderers[-1], self.stop, with_health=False)))
 
     async def send(self, count, seconds=QUICK, principal=ALICE, **changes):
         upload = replace(self.upload_of(str(seconds).encode(), priority=Priority.NORMAL), **changes)
@@ -181,14 +193,23 @@ async def test_slow_pictures_that_looked_quick_spread_over_idle_workers(tmp_path
 
 @pytest.mark.parametrize(
     ("call", "file_bytes", "result_bytes", "further", "most"),
-    [("put", 9, LARGE, 0, 2), ("put", 9, LARGE, 9, 2), ("get", LARGE, 9, 0, 2), ("put", 9, 9, 0, 32), ("put", 9, 9, 9, 32)],
+    [
+        ("put", 9, LARGE, 0, 2),
+        ("put", 9, LARGE, 9, 2),
+        ("get", LARGE, 9, 0, 2),
+        ("put", 9, 9, 0, 32),
+        ("put", 9, 9, 9, 32),
+    ],
 )
 @in_virtual_time
 async def test_few_files_wait_for_a_store_that_hangs(tmp_path, call, file_bytes, result_bytes, further, most):
     async with running(tmp_path) as fleet:
         await fleet.finish(await fleet.send(10, size_bytes=file_bytes))
-        fleet.store.seconds[call], fleet.renderers[0].result_bytes = 8, result_bytes
-        images = await fleet.send(5 if further else 40, size_bytes=file_bytes, further=[f"resize:{n + 1}" for n in range(further)])
+        fleet.store.seconds[call] = 8
+        fleet.renderers[0].result_bytes = result_bytes
+        images = await fleet.send(
+            5 if further else 40, size_bytes=file_bytes, further=[f"resize:{n + 1}" for n in range(further)]
+        )
         await asyncio.sleep(5)
 
         assert fleet.store.running[call] == most
@@ -214,7 +235,8 @@ async def test_a_stopping_worker_releases_the_jobs_that_have_not_begun(tmp_path)
 @pytest.mark.slow
 @in_virtual_time
 async def test_a_picture_that_kills_workers_makes_none_of_its_many_neighbours_fail(tmp_path):
-    deadly, neighbours = 999, []
+    deadly = 999
+    neighbours = []
 
     async def die():
         """The worker ends, and writes nothing more."""

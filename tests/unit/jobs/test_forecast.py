@@ -23,7 +23,8 @@ async def test_one_slow_render_moves_the_forecast_by_a_quarter(tmp_path):
 
 @in_virtual_time
 async def test_slow_fetches_claim_ahead_unless_distrusted():
-    forecast, claims = Forecast(1), [Claim(job(), now(), 0.01, False) for _ in range(3)]
+    forecast = Forecast(1)
+    claims = [Claim(job(), now(), 0.01, False) for _ in range(3)]
     assert not forecast.needs_job(claims)
     forecast.learn_from_fetch(1)
     forecast.distrust()

@@ -1,4 +1,7 @@
-"""What a worker asks the database while it only waits. `scripts/bench fleet` counts the same on the wire."""
+"""What a worker asks the database while it only waits.
+
+`scripts/bench fleet` counts the same on the wire.
+"""
 
 import asyncio
 from dataclasses import replace
@@ -21,7 +24,8 @@ SECONDS = 120
 @in_virtual_time
 async def test_a_waiting_worker_makes_few_queries(tmp_path, slow_jobs, per_second, monkeypatch):
     monkeypatch.setattr("random.uniform", lambda low, high: (low + high) / 2)  # or the count would vary with the pauses
-    world, stop = World(tmp_path), asyncio.Event()
+    world = World(tmp_path)
+    stop = asyncio.Event()
     world.renderer.meanwhile = stop.wait
     for _ in range(slow_jobs):
         await world.submit()
@@ -30,7 +34,8 @@ async def test_a_waiting_worker_makes_few_queries(tmp_path, slow_jobs, per_secon
     table = SqlCallQueue(database)
     renders = Mock(serve=lambda *how: serve_queue(table, world.ports.blobs, *how), waiting=AsyncMock(return_value=0))
     stores = {name: Mock(wraps=getattr(world.ports, name)) for name in (*world.images.ports, "webhooks", "events")}
-    ports, spies = replace(world.ports, renders=renders, **stores), [*stores.values(), database.rows, renders.waiting]
+    ports = replace(world.ports, renders=renders, **stores)
+    spies = [*stores.values(), database.rows, renders.waiting]
 
     working = asyncio.create_task(run_worker(load(worker_processes=1), ports, world.renderer, stop, with_health=False))
     await asyncio.sleep(10)

@@ -1,4 +1,7 @@
-"""How a worker's processes are shared, by a virtual clock. tests/contract/test_turns.py tests the order of the jobs."""
+"""How a worker's processes are shared, by a virtual clock.
+
+tests/contract/test_turns.py tests the order of the jobs.
+"""
 
 import asyncio
 import random
@@ -19,7 +22,8 @@ from tests.support.image_stores import HOUR
 from tests.support.job_runner import new_claimer
 from tests.support.virtual_time import in_virtual_time
 
-QUICK, SLOW = {"width": 640, "height": 480}, {"width": 6000, "height": 6000, "processing": "blur:50|blur:60|blur:70"}
+QUICK = {"width": 640, "height": 480}
+SLOW = {"width": 6000, "height": 6000, "processing": "blur:50|blur:60|blur:70"}
 LINK = QUICK | {"priority": Priority.HIGH, "asked_by": AskedBy.LINK}
 several_sizes = pytest.mark.parametrize("processes", [1, 2])
 
@@ -28,9 +32,14 @@ class Worker:
     """A picture takes as long as estimated, or as `seconds` says for its owner."""
 
     def __init__(self, processes, seconds):
-        self.images, self.claimer = FakeStores(), new_claimer(processes)
-        self.spent, self.at_once, self.most_at_once = Counter(), 0, 0
-        self._seconds, self._messages, self._done = seconds, asyncio.Queue(), {}
+        self.images = FakeStores()
+        self.claimer = new_claimer(processes)
+        self.spent = Counter()
+        self.at_once = 0
+        self.most_at_once = 0
+        self._seconds = seconds
+        self._messages = asyncio.Queue()
+        self._done = {}
 
     async def send(self, owner, picture):
         """Returns how long the picture has taken."""
@@ -80,7 +89,9 @@ async def working(processes, floods, **seconds):
 @several_sizes
 @in_virtual_time
 async def test_slow_pictures_of_high_priority_get_no_more_than_an_equal_share(processes):
-    async with working(processes, {"alice": SLOW | {"priority": Priority.HIGH}, "bob": {"width": 3000, "height": 2000}}) as worker:
+    async with working(
+        processes, {"alice": SLOW | {"priority": Priority.HIGH}, "bob": {"width": 3000, "height": 2000}}
+    ) as worker:
         await asyncio.sleep(120)
 
     assert worker.spent["bob"] / worker.spent.total() > 0.4
@@ -163,7 +174,10 @@ def test_the_jobs_ahead_cover_one_fetch(processes, slow_jobs, quick_seconds, fet
 
 
 async def visits(worker, chance, rate, seconds):
-    """Asks for new links at random times. Returns a task for each, with the seconds until its picture was made."""
+    """Asks for new links at random times.
+
+    Returns a task for each, with the seconds until its picture was made.
+    """
     tasks = []
     while (seconds := seconds - (pause := chance.expovariate(rate))) > 0:
         await asyncio.sleep(pause)

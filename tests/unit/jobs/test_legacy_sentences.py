@@ -5,7 +5,9 @@ import pytest
 from common.domain.legacy_sentences import problem_code, read_cause
 from common.errors import Unreadable
 
-DENIED = "The object store can't find the original or a watermark. Workers keep trying for a while. Check the store's nodes."
+DENIED = (
+    "The object store can't find the original or a watermark. Workers keep trying for a while. Check the store's nodes."
+)
 UNREADABLE = "The image's file is unreadable in the object store. `image-processor verify` says how to restore it."
 CAUSES = {
     "The object store was unavailable.": "outage",

@@ -32,7 +32,8 @@ async def test_how_long_an_image_waited_and_took(world: World) -> None:
     # given
     image = await world.image_in(ImageStatus.UPLOADED)
     world.now = image.created_at
-    waited, took = sampled("queue_seconds_sum", priority="high"), sampled("turnaround_seconds_sum", status="completed")
+    waited = sampled("queue_seconds_sum", priority="high")
+    took = sampled("turnaround_seconds_sum", status="completed")
 
     async def render_slowly() -> None:
         world.now += timedelta(seconds=5)
@@ -52,7 +53,8 @@ async def test_a_retry_did_not_wait_in_the_queue_again(world: World) -> None:
     image = await world.image_in(ImageStatus.UPLOADED)
     world.renderer.error = RenderInterrupted(FailureCode.ATTEMPTS_EXHAUSTED, "The renderer crashed.")
     await process_after(world, image, 1)
-    waits, ends = sampled("queue_seconds_count", priority="high"), sampled("turnaround_seconds_count", status="failed")
+    waits = sampled("queue_seconds_count", priority="high")
+    ends = sampled("turnaround_seconds_count", status="failed")
 
     # when
     failed = await process_after(world, image, 1)
@@ -128,7 +130,8 @@ async def test_the_time_of_a_request_is_without_the_wait_that_it_asked_for(gatew
     # given
     route = {"method": "GET", "route": "/api/v1/images/{id}" + part}
     image_id = await gateway.uploaded()
-    seconds, waited = sampled("http_request_seconds_sum", **route), sampled("wait_seconds_sum")
+    seconds = sampled("http_request_seconds_sum", **route)
+    waited = sampled("wait_seconds_sum")
 
     # when
     started = time.perf_counter()

@@ -30,7 +30,17 @@ def test_a_message_of_a_later_version_can_be_read_if_it_names_an_image() -> None
 
 @pytest.mark.parametrize(
     "body",
-    [b"", b"\xff\xfe", b"[]", b"null", b"7", b'{"v": 1}', b'{"v": 1, "image_id": "x"}', b'{"v": 1, "image_id": 7}', b"[" * 100_000],
+    [
+        b"",
+        b"\xff\xfe",
+        b"[]",
+        b"null",
+        b"7",
+        b'{"v": 1}',
+        b'{"v": 1, "image_id": "x"}',
+        b'{"v": 1, "image_id": 7}',
+        b"[" * 100_000,
+    ],
 )
 def test_a_message_that_names_no_image_is_unreadable(body: bytes) -> None:
     with pytest.raises(UnreadableMessage):

@@ -118,7 +118,11 @@ async def test_a_picture_that_cannot_be_rendered_fails_at_once_with_a_dead_lette
     assert image is not None
     assert image.status is ImageStatus.FAILED
     assert image.failure is not None
-    assert (image.failure.code, image.failure.detail, image.attempts) == (FailureCode.CORRUPT_IMAGE, "The file is damaged.", 1)
+    assert (image.failure.code, image.failure.detail, image.attempts) == (
+        FailureCode.CORRUPT_IMAGE,
+        "The file is damaged.",
+        1,
+    )
     assert len(world.dead()) == 1
     assert await world.images.take_due(10, LEASE) == []
 
@@ -136,7 +140,9 @@ async def test_an_image_whose_turn_it_is_has_its_own_log_and_trace(world: World)
             seen.append(structlog.contextvars.get_contextvars())
 
         world.renderer.meanwhile = observe
-        await process_job(world.ports, world.renderer, POLICY, dataclasses.replace(world.job, queue=Priority.HIGH), world.claimer)
+        await process_job(
+            world.ports, world.renderer, POLICY, dataclasses.replace(world.job, queue=Priority.HIGH), world.claimer
+        )
 
     found = await world.images.get(first.id)
     assert found is not None
@@ -151,7 +157,8 @@ async def submitted_several(world: World, content: bytes = b"good") -> Image:
 
 async def test_all_renditions_are_made_from_one_download(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     image = await submitted_several(world)
-    fetch, fetched = world.blobs.read, []
+    fetch = world.blobs.read
+    fetched = []
 
     async def counted(*arguments: Any) -> bytes:
         fetched.append(arguments)
@@ -208,7 +215,9 @@ async def test_a_rendition_that_fails_leaves_the_others_alone(world: World) -> N
     image = await submitted_several(world)
 
     async def refuse_the_second() -> None:
-        world.renderer.error = PictureRefused(FailureCode.LIMIT_EXCEEDED, "Too large.") if world.renderer.calls == 2 else None
+        world.renderer.error = (
+            PictureRefused(FailureCode.LIMIT_EXCEEDED, "Too large.") if world.renderer.calls == 2 else None
+        )
 
     world.renderer.meanwhile = refuse_the_second
 
@@ -229,10 +238,13 @@ async def test_small_files_need_no_temporary_folder(world: World, monkeypatch: p
     assert done.status is ImageStatus.COMPLETED
 
 
-async def test_results_that_cannot_be_stored_do_not_pile_up_on_the_disk(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_results_that_cannot_be_stored_do_not_pile_up_on_the_disk(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("common.usecases.fetch_file.IN_MEMORY_BYTES", 0)
     image = await submitted_several(world)
-    results, files = [], []
+    results = []
+    files = []
 
     async def unavailable(_bucket: Bucket, _key: str, result: Path, _content_type: str, **_) -> None:
         results.append(result)
@@ -262,7 +274,9 @@ async def test_a_worker_that_stops_gives_all_renditions_back(world: World) -> No
 
 
 @in_virtual_time
-async def test_renditions_that_take_long_are_left_while_others_wait(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_renditions_that_take_long_are_left_while_others_wait(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(claimed_image, "TURN_SECONDS", 0)
     alone = await world.process(await submitted_several(world))
     image = await submitted_several(world)
@@ -301,7 +315,9 @@ async def test_links_and_their_owners_renditions_get_a_message_each(
 
 
 @in_virtual_time
-async def test_renditions_that_were_left_do_not_wait_for_the_dispatcher(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_renditions_that_were_left_do_not_wait_for_the_dispatcher(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(claimed_image, "TURN_SECONDS", 0)
     image = await submitted_several(world)
     of_bob = await world.submit(principal=BOB)
@@ -336,7 +352,9 @@ async def test_renditions_for_links_give_way_to_their_owners_other_images(
 async def test_an_images_links_give_way_to_a_newer_link(world, monkeypatch):
     monkeypatch.setattr(claimed_image, "TURN_SECONDS", 0)
     upload = await world.process_it()
-    *crawled, visited = [rendition_of(upload, f"resize:{10 + at}", sha256=upload.sha256, asked_by=AskedBy.LINK) for at in range(4)]
+    *crawled, visited = [
+        rendition_of(upload, f"resize:{10 + at}", sha256=upload.sha256, asked_by=AskedBy.LINK) for at in range(4)
+    ]
     for row in crawled:
         await world.images.add_rendition(row, None, HOLD, 10)
     world.renderer.meanwhile = lambda: world.images.add_rendition(visited, None, HOLD, 10)
@@ -352,7 +370,10 @@ async def test_an_images_links_give_way_to_a_newer_link(world, monkeypatch):
 async def test_a_new_link_takes_its_images_old_links_along_only_if_nothing_waits(world, others_wait):
     upload = await world.process_it()
     link = {"sha256": upload.sha256, "asked_by": AskedBy.LINK}
-    rows = [rendition_of(upload, f"resize:{age}", created_at=world.now - timedelta(seconds=age), **link) for age in (30, 3, 2)]
+    rows = [
+        rendition_of(upload, f"resize:{age}", created_at=world.now - timedelta(seconds=age), **link)
+        for age in (30, 3, 2)
+    ]
     for row in rows:
         await world.images.add_rendition(row, None, HOLD, 10)
     if others_wait:
@@ -534,7 +555,9 @@ async def test_a_mistake_in_the_program_is_logged_counted_and_not_the_pictures_f
 
     assert image is not None
     assert (image.status, world.images.rows[image.id].job.outages) == (ImageStatus.QUEUED, RETRY.max_attempts)
-    assert [line["exc_info"] for line in logs if line["log_level"] == "error"] == [world.renderer.error] * RETRY.max_attempts
+    assert [line["exc_info"] for line in logs if line["log_level"] == "error"] == [
+        world.renderer.error
+    ] * RETRY.max_attempts
     assert program_errors() - before == RETRY.max_attempts
 
     # once the program is mended
@@ -754,7 +777,9 @@ async def test_dead_letters_that_nobody_takes_hold_up_no_images(world: World, mo
     assert waiting.id in [job.job_id for job in await sent(world)]
 
 
-async def test_an_image_deleted_while_the_dispatcher_waits_is_not_seen_again(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_image_deleted_while_the_dispatcher_waits_is_not_seen_again(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     # given two images whose workers died, and a broker that doesn't respond
     other = await world.submit(dataclasses.replace(world.upload, priority=Priority.NORMAL))
     for each in (world.image, other):
@@ -794,10 +819,14 @@ async def test_a_picture_is_not_to_blame_for_workers_that_die(world: World) -> N
 
 
 async def test_a_picture_that_workers_die_of_fails_and_its_neighbours_do_not(world: World) -> None:
-    killer, neighbours = world.image, [await world.submit() for _ in range(3)]
+    killer = world.image
+    neighbours = [await world.submit() for _ in range(3)]
 
     async def work_until_it_dies(jobs: list[JobMessage]) -> None:
-        """Beside each other, and then alone what is to be alone. What is left is lost with the worker."""
+        """Beside each other, and then alone what is to be alone.
+
+        What is left is lost with the worker.
+        """
         beside, alone = [[job for job in jobs if job.is_quarantined is is_alone] for is_alone in (False, True)]
         for together in (beside, *([job] for job in alone)):
             claimed = [await world.images.claim(job.job_id, LEASE) for job in together]
@@ -880,13 +909,16 @@ async def test_a_job_waits_for_models_or_a_plugin_without_using_up_attempts(worl
 
 @in_virtual_time
 async def test_running_and_waiting_renditions_keep_a_third_of_their_leases(tmp_path):
-    world, left = worlds.World(tmp_path), []
+    world = worlds.World(tmp_path)
+    left = []
 
     async def render_for_two_leases():
         for _ in range(20):
             await asyncio.sleep(LEASE.total_seconds() / 10)
             world.let_pass(LEASE / 10)
-            left.extend(row.due - world.now for row in world.images.rows.values() if row.job.status is ImageStatus.PROCESSING)
+            left.extend(
+                row.due - world.now for row in world.images.rows.values() if row.job.status is ImageStatus.PROCESSING
+            )
 
     world.renderer.meanwhile = render_for_two_leases
     image = await world.process(await world.submit(world.upload_of(b"a picture", further=("resize:1",))))

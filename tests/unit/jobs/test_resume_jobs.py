@@ -20,7 +20,8 @@ from worker.app import retry_policy
 from worker.jobs.end_attempt import ProcessPolicy
 from worker.jobs.resume_jobs import Recovery
 
-OUTAGE, RETRY = Unavailable("object store", "refused"), RetryPolicy(max_attempts=50, max_outages=12)
+OUTAGE = Unavailable("object store", "refused")
+RETRY = RetryPolicy(max_attempts=50, max_outages=12)
 
 
 @pytest.fixture
@@ -30,7 +31,10 @@ def world(tmp_path, monkeypatch):
 
 
 async def work(world, image, seconds, error=None, *, is_fit=True, retry=RETRY):
-    """Checks the worker every 5 s, and tries the job if it is due. Returns the job."""
+    """Checks the worker every 5 s, and tries the job if it is due.
+
+    Returns the job.
+    """
     world.renderer.error = error
     for _ in range(seconds // 5):
         await asyncio.sleep(5)
@@ -74,9 +78,11 @@ async def test_an_attempt_that_fails_just_after_the_outage_resumes_too(world):
 @in_virtual_time
 async def test_jobs_resume_after_an_outage_of_the_database(world):
     await world.recovery.resume_after_outage(world.ports)
-    image, world.renderer.error = await world.submit(), Unavailable("database", "refused")
+    image = await world.submit()
+    world.renderer.error = Unavailable("database", "refused")
     policy = ProcessPolicy(lease=LEASE, retry=RetryPolicy(first_delay=STALE), stale_after=STALE, database_timeout=LEASE)
-    message, refusal = JobMessage(job_id=image.id, request_id=""), Mock(side_effect=world.renderer.error)
+    message = JobMessage(job_id=image.id, request_id="")
+    refusal = Mock(side_effect=world.renderer.error)
     with patch.object(world.ports.jobs, "requeue", refusal), patch.object(world.ports.upkeep, "claim_chore", refusal):
         attempt = asyncio.create_task(
             process_job(world.ports, world.renderer, policy, message, world.claimer, recovery=world.recovery)
@@ -107,7 +113,8 @@ async def test_a_store_that_comes_and_goes_fails_no_image_sooner(world):
 @in_virtual_time
 async def test_forty_workers_share_one_search_and_then_ask_nothing(world):
     ports = replace(world.ports, upkeep=Mock(wraps=world.ports.upkeep), dispatch=Mock(wraps=world.ports.dispatch))
-    workers, calls = [Recovery() for _ in range(40)], []
+    workers = [Recovery() for _ in range(40)]
+    calls = []
     for each in workers:
         each.record_outage()
     for _ in range(20):

@@ -23,7 +23,9 @@ async def test_a_busy_worker_drops_them_and_leaves_enough_for_the_images_that_wa
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(claimer, "MAX_JOBLESS_MESSAGES", 20)
-    world, going_on, stop = World(tmp_path), asyncio.Event(), asyncio.Event()
+    world = World(tmp_path)
+    going_on = asyncio.Event()
+    stop = asyncio.Event()
     world.renderer.meanwhile = going_on.wait
     for _ in range(30):
         await world.submit()

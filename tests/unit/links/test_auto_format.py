@@ -16,7 +16,8 @@ from worker.imaging.decoding import libavif  # noqa: F401 - lets Pillow read and
 
 
 def file(kind, alpha=None, **options):
-    picture, content = photo(40, 30), BytesIO()
+    picture = photo(40, 30)
+    content = BytesIO()
     if alpha:
         picture.putalpha(alpha)
     picture.save(content, kind, **options)
@@ -69,7 +70,9 @@ async def test_jpeg_xl_is_chosen_only_if_it_is_turned_on(is_on, shown):
     async with running(auto_jxl=is_on) as world:
         image_id = await world.completed(content=file("JPEG"))
 
-        response = await made(world, image_id, shown, signed(image_id, "quality:70|format:auto"), Accept=f"image/jxl,{CHROME}")
+        response = await made(
+            world, image_id, shown, signed(image_id, "quality:70|format:auto"), Accept=f"image/jxl,{CHROME}"
+        )
 
     assert response.content == SMALL
 
@@ -107,7 +110,8 @@ def test_a_higher_quality_is_never_translated_to_a_lower_one(kind):
 
 @pytest.mark.parametrize("kind", ["WEBP", "AVIF"])
 def test_no_beginning_of_a_transparent_picture_passes_for_a_photo(kind):
-    content, dice = file(kind, alpha=99), random.Random(1)
+    content = file(kind, alpha=99)
+    dice = random.Random(1)
 
     for end in range(len(content)):
         assert not is_opaque_and_lossy(content[:end])
@@ -118,10 +122,13 @@ def test_no_beginning_of_a_transparent_picture_passes_for_a_photo(kind):
     ("more", "is_taken"), [("|format:auto", True), ("|format:webp", True), ("", False), ("|format:avif", False)]
 )
 async def test_lossless_is_refused_only_for_a_format_that_always_loses(world, more, is_taken):
-    image_id, processing = await world.completed(), f"quality:LOSSLESS{more}"
+    image_id = await world.completed()
+    processing = f"quality:LOSSLESS{more}"
     responses = [
         await world.http.post(f"/api/v1/images/{image_id}/links", json={"processing": processing}, headers=ALICE),
-        await world.http.get("/api/v1/processing", params={"processing": processing, "image": str(image_id)}, headers=ALICE),
+        await world.http.get(
+            "/api/v1/processing", params={"processing": processing, "image": str(image_id)}, headers=ALICE
+        ),
     ]
 
     assert [each.is_success for each in responses] == [is_taken] * 2

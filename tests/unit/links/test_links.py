@@ -31,7 +31,9 @@ FOREVER = "public, max-age=2592000, immutable"
 async def refuse(world: World, image_id: UUID, steps: str) -> None:
     image = await world.images.claim(await row_of(world, image_id, steps), MOMENT)
     assert image is not None
-    assert await world.images.fail(image.id, image.fence, Failure(code=FailureCode.CORRUPT_IMAGE, detail="Cut off."), MOMENT)
+    assert await world.images.fail(
+        image.id, image.fence, Failure(code=FailureCode.CORRUPT_IMAGE, detail="Cut off."), MOMENT
+    )
     await world.notifier.notify(image_id)
 
 
@@ -51,12 +53,17 @@ async def test_the_first_request_makes_the_picture_and_the_next_ones_get_it(worl
 
 
 async def test_equivalent_forms_show_the_same_picture_and_are_signed_as_written(world):
-    standard, written = "resize:40x30|background:ffffff|format:jpeg", "Resize: 40×30| background:#FFFFFF|format:JPG"
+    standard = "resize:40x30|background:ffffff|format:jpeg"
+    written = "Resize: 40×30| background:#FFFFFF|format:JPG"
     image_id = await world.completed(processing=written)
     path = signed(image_id, written)
 
-    responses = [await world.http.get(quote(each)) for each in (path, signed(image_id, standard), path.replace("JPG", "jpeg"))]
-    link = await world.http.post(f"/api/v1/images/{image_id}/links", headers=ALICE, json={"processing": "Format: Auto | FLIP"})
+    responses = [
+        await world.http.get(quote(each)) for each in (path, signed(image_id, standard), path.replace("JPG", "jpeg"))
+    ]
+    link = await world.http.post(
+        f"/api/v1/images/{image_id}/links", headers=ALICE, json={"processing": "Format: Auto | FLIP"}
+    )
 
     assert [response.status_code for response in responses] == [200, 200, 403]
     assert [row.job.processing for row in world.images.rows.values()] == [standard]
@@ -66,7 +73,9 @@ async def test_equivalent_forms_show_the_same_picture_and_are_signed_as_written(
 async def test_response_is_public_and_immutable(world: World) -> None:
     image_id = await world.completed()
 
-    response = await world.http.get(signed(image_id, "resize:800|grayscale"), headers={"Origin": "https://elsewhere.example"})
+    response = await world.http.get(
+        signed(image_id, "resize:800|grayscale"), headers={"Origin": "https://elsewhere.example"}
+    )
 
     assert response.content == RESULT
     headers = {name: value for name, value in response.headers.items() if name != "x-request-id"}
@@ -105,9 +114,12 @@ async def test_head_ranges_and_conditions(world: World, content: bytes) -> None:
 
 
 @pytest.mark.parametrize(
-    "asked", ["{}/flip", "{}/flip/mirror", "{}", "{}/", "{}/expires:1", "{}/nonsense", "not-an-id/flip", "", "{}/line%0Abreak"]
+    "asked",
+    ["{}/flip", "{}/flip/mirror", "{}", "{}/", "{}/expires:1", "{}/nonsense", "not-an-id/flip", "", "{}/line%0Abreak"],
 )
-async def test_wrong_signature_is_refused_before_any_query(world: World, asked: str, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_wrong_signature_is_refused_before_any_query(
+    world: World, asked: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     image_id = await world.completed()
     good = signed(image_id, "grayscale").split("/")[2]
     monkeypatch.setattr(world.images, "rendition", None)
@@ -133,7 +145,8 @@ async def test_signature_ignores_percent_encoding_and_query(world: World) -> Non
 
 async def test_link_expires(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     image_id = await world.completed()
-    lasting, over = signed(image_id, "resize:800|grayscale", 100), signed(image_id, "resize:800|grayscale", -1)
+    lasting = signed(image_id, "resize:800|grayscale", 100)
+    over = signed(image_id, "resize:800|grayscale", -1)
 
     response = await world.http.get(lasting)
     assert response.status_code == 200
@@ -150,7 +163,9 @@ async def test_link_expires(world: World, monkeypatch: pytest.MonkeyPatch) -> No
     assert slug(await world.http.get(lasting)) == (410, "link-expired")
 
 
-async def test_a_remembered_link_that_has_expired_starts_no_render(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_remembered_link_that_has_expired_starts_no_render(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     # given a link that the gateway has checked, and whose picture wasn't made
     image_id = await world.completed()
     path = signed(image_id, "flip", 100)
@@ -231,7 +246,9 @@ async def test_store_outage_during_download_is_only_a_warning(world, monkeypatch
     monkeypatch.setattr(world.blobs, "open", lambda *_: nullcontext(Blob(size_bytes=len(RESULT), chunks=chunks())))
 
     with capture_logs() as logs:
-        await world.app({"type": "http", "method": "GET", "path": path, "query_string": b"", "headers": []}, receive, AsyncMock())
+        await world.app(
+            {"type": "http", "method": "GET", "path": path, "query_string": b"", "headers": []}, receive, AsyncMock()
+        )
 
     assert [line["log_level"] for line in logs] == ["warning", "info"]
 
@@ -244,7 +261,10 @@ async def test_keys_can_be_rotated() -> None:
         assert url == "http://localhost:3000" + signed(image_id, "resize:800|grayscale", key=bytes.fromhex(OTHER_KEY))
         assert (await world.http.get(url)).status_code == 200
         assert (await world.http.get(signed(image_id, "resize:800|grayscale"))).status_code == 200
-        assert slug(await world.http.get(signed(image_id, "resize:800|grayscale", key=b"another"))) == (403, "invalid-link")
+        assert slug(await world.http.get(signed(image_id, "resize:800|grayscale", key=b"another"))) == (
+            403,
+            "invalid-link",
+        )
 
     async with running(link_keys=OTHER_KEY) as without_old_key:
         assert slug(await without_old_key.http.get(signed(image_id, "resize:800|grayscale"))) == (403, "invalid-link")
@@ -263,7 +283,9 @@ async def test_failed_rendition_is_not_retried(world: World) -> None:
     assert (row.status, row.attempts) == (ImageStatus.FAILED, 1)
 
 
-async def test_concurrent_first_requests_share_rendition_and_queries(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_concurrent_first_requests_share_rendition_and_queries(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     image_id = await world.completed()
     statements = 0
 
@@ -290,7 +312,8 @@ async def test_concurrent_first_requests_share_rendition_and_queries(world: Worl
 
 
 async def test_image_change_does_not_wake_every_waiting_client(world: World) -> None:
-    image_id, pictures = await world.completed(), world.app.state.gateway.links
+    image_id = await world.completed()
+    pictures = world.app.state.gateway.links
     asking = [asyncio.create_task(world.http.get(signed(image_id, "flip"))) for _ in range(100)]
 
     async def all_wait() -> bool:
@@ -308,7 +331,8 @@ async def test_image_change_does_not_wake_every_waiting_client(world: World) -> 
 
 async def test_equivalent_links_share_one_query(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     image_id = await world.completed()
-    find, found = world.images.rendition, []
+    find = world.images.rendition
+    found = []
 
     async def counted(image_id: UUID, steps: str) -> Any:
         found.append(steps)
@@ -325,7 +349,8 @@ async def test_equivalent_links_share_one_query(world: World, monkeypatch: pytes
 
 
 async def test_new_sizes_of_one_image_share_the_query_for_its_upload(world):
-    image_id, sizes = await world.completed(), ["resize:10", "resize:20", "resize:30"]
+    image_id = await world.completed()
+    sizes = ["resize:10", "resize:20", "resize:30"]
 
     with patch.object(world.images, "job", wraps=world.images.job) as queries:
         requests = [asyncio.create_task(world.http.get(signed(image_id, steps))) for steps in sizes]
@@ -385,7 +410,9 @@ async def test_downloads_of_large_picture_queue_at_the_limit(monkeypatch: pytest
 
         await render(world, image_id, "flip", content)
 
-        assert {(response.status_code, response.content) for response in await asyncio.gather(*asking)} == {(200, content)}
+        assert {(response.status_code, response.content) for response in await asyncio.gather(*asking)} == {
+            (200, content)
+        }
 
 
 async def test_the_picture_is_made_even_if_nobody_waits_for_it(world: World) -> None:
@@ -463,7 +490,8 @@ async def test_auto_format_picks_best_accepted_format(world: World, accept: str,
 
 
 async def test_auto_format_choice_is_cached(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    image_id, asked = await world.completed(), []
+    image_id = await world.completed()
+    asked = []
 
     def expected(*arguments: Any) -> int:
         asked.append(arguments)
@@ -482,7 +510,9 @@ async def test_auto_format_choice_is_cached(world: World, monkeypatch: pytest.Mo
 async def test_auto_format_works_without_other_steps(world: World) -> None:
     image_id = await world.completed()
 
-    assert (await made(world, image_id, "format:jpeg", signed(image_id, "format:auto"), Accept="*/*")).status_code == 200
+    assert (
+        await made(world, image_id, "format:jpeg", signed(image_id, "format:auto"), Accept="*/*")
+    ).status_code == 200
 
 
 async def test_auto_format_keeps_animation(world: World) -> None:
@@ -490,7 +520,9 @@ async def test_auto_format_keeps_animation(world: World) -> None:
     photo(40, 30).save(content, "GIF", save_all=True, append_images=[photo(40, 30, 2)])
     image_id = await world.completed(content=content.getvalue())
 
-    assert (await made(world, image_id, "flip|format:webp", signed(image_id, "flip|format:auto"), Accept=CHROME)).status_code == 200
+    assert (
+        await made(world, image_id, "flip|format:webp", signed(image_id, "flip|format:auto"), Accept=CHROME)
+    ).status_code == 200
 
 
 async def test_whoever_sees_an_image_can_have_a_link_made(world: World) -> None:
@@ -498,10 +530,15 @@ async def test_whoever_sees_an_image_can_have_a_link_made(world: World) -> None:
     address = f"/api/v1/images/{image_id}/links"
 
     response = await world.http.post(address, headers=ALICE, json={"processing": "format:auto|resize:0040"})
-    ending = await world.http.post(address, headers=ALICE, json={"processing": "resize:800|grayscale", "expires_in": 60})
+    ending = await world.http.post(
+        address, headers=ALICE, json={"processing": "resize:800|grayscale", "expires_in": 60}
+    )
 
     assert response.status_code == ending.status_code == 201
-    assert response.json() == {"url": f"http://localhost:3000{signed(image_id, 'resize:40|format:auto')}", "expires_at": None}
+    assert response.json() == {
+        "url": f"http://localhost:3000{signed(image_id, 'resize:40|format:auto')}",
+        "expires_at": None,
+    }
     assert 50 < (datetime.fromisoformat(ending.json()["expires_at"]) - datetime.now(UTC)).total_seconds() <= 60
     assert (await world.http.get(ending.json()["url"])).content == RESULT
     assert slug(await world.http.post(address, headers=BOB, json={"processing": "flip"})) == (404, "not-found")
@@ -524,7 +561,9 @@ async def test_a_link_that_could_never_work_is_not_made(world: World, body: dict
 
 
 async def test_where_only_presets_are_allowed_links_are_made_for_them_alone() -> None:
-    async with running(presets={"thumb": "resize:40"}, presets_only=True, public_url="https://images.example.com/") as world:
+    async with running(
+        presets={"thumb": "resize:40"}, presets_only=True, public_url="https://images.example.com/"
+    ) as world:
         image_id = await world.completed()
         address = f"/api/v1/images/{image_id}/links"
 
@@ -566,7 +605,8 @@ async def test_waiting_client_gets_picture_after_eviction(monkeypatch: pytest.Mo
     monkeypatch.setattr(find_picture, "CACHED_SECONDS", 3600)
     monkeypatch.setattr(find_picture, "LONGEST_WAIT_SECONDS", 3600)
     async with running() as world:
-        image_id, another = await world.completed(), await world.completed()
+        image_id = await world.completed()
+        another = await world.completed()
         waiting = asyncio.create_task(world.http.get(signed(image_id, "flip")))
         await row_of(world, image_id, "flip")
 

@@ -31,8 +31,10 @@ def row_of_link(world):
 @pytest.mark.parametrize("missing", ["original", "watermark"])
 async def test_it_works_once_the_file_is_back(missing):
     async with shop() as world:
-        image_id, mark = await world.uploaded(processing="none"), await world.uploaded(content=OLD, processing="none")
-        link, key = await link_to(world, image_id, f"watermark:{mark}"), str(image_id if missing == "original" else mark)
+        image_id = await world.uploaded(processing="none")
+        mark = await world.uploaded(content=OLD, processing="none")
+        link = await link_to(world, image_id, f"watermark:{mark}")
+        key = str(image_id if missing == "original" else mark)
         content = world.blobs.objects.pop((Bucket.RAW, key))
         assert [await visit(world, link) for _ in range(3)] == [409] * 3
         assert row_of_link(world).job.fence == 1
@@ -42,7 +44,9 @@ async def test_it_works_once_the_file_is_back(missing):
         assert await visit(world, link) == 200
 
 
-@pytest.mark.parametrize(("code", "at_first", "later"), [(FailureCode.SOURCE_MISSING, 4, 5), (FailureCode.CORRUPT_IMAGE, 1, 1)])
+@pytest.mark.parametrize(
+    ("code", "at_first", "later"), [(FailureCode.SOURCE_MISSING, 4, 5), (FailureCode.CORRUPT_IMAGE, 1, 1)]
+)
 async def test_visitors_get_few_retries(monkeypatch, code, at_first, later):
     renders = []
 

@@ -18,7 +18,8 @@ async def test_private_link_is_cached_by_the_browser_alone_until_it_expires(worl
     body = {"processing": STORED, "expires_in": 100, "private": True}
 
     link = (await world.http.post(f"/api/v1/images/{image_id}/links", headers=ALICE, json=body)).json()
-    url, end = link["url"], int(datetime.fromisoformat(link["expires_at"]).timestamp())
+    url = link["url"]
+    end = int(datetime.fromisoformat(link["expires_at"]).timestamp())
     whole = await world.http.get(url)
     responses = [
         whole,
@@ -38,7 +39,8 @@ async def test_private_link_is_cached_by_the_browser_alone_until_it_expires(worl
 
 
 async def test_errors_of_private_links_are_private_too(world):
-    image_id, end = await world.completed(), f"expires:{int(time.time()) + 100}:private"
+    image_id = await world.completed()
+    end = f"expires:{int(time.time()) + 100}:private"
     url = signed(image_id, f"{STORED}|{end}")
 
     responses = [
@@ -54,7 +56,9 @@ async def test_errors_of_private_links_are_private_too(world):
     assert {response.headers["Cache-Control"] for response in responses} == {"private, no-store"}
 
 
-@pytest.mark.parametrize("end", ["expires:private", "expires::private", "expires:9999999999:privat", "expires:9999999999:private:"])
+@pytest.mark.parametrize(
+    "end", ["expires:private", "expires::private", "expires:9999999999:privat", "expires:9999999999:private:"]
+)
 async def test_misspelled_end_gives_no_public_picture(world, end):
     response = await world.http.get(signed(await world.completed(), f"{STORED}|{end}"))
 

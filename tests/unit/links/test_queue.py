@@ -15,9 +15,13 @@ from tests.support.virtual_time import in_virtual_time, now
 
 @asynccontextmanager
 async def visiting(render_seconds):
-    """Yields the gateway, and a function that follows a new link. A worker renders the oldest job."""
+    """Yields the gateway, and a function that follows a new link.
+
+    A worker renders the oldest job.
+    """
     async with running(worker_processes=1, max_renditions=1000) as world:
-        image_id, widths = await world.completed(), count(1)
+        image_id = await world.completed()
+        widths = count(1)
 
         async def work():
             while True:

@@ -1,4 +1,7 @@
-"""The page gets its lists of formats from the records. The clients can't import those, so their lists are compared with them."""
+"""The page gets its lists of formats from the records.
+
+The clients can't import those, so their lists are compared with them.
+"""
 
 import re
 from pathlib import Path
@@ -22,6 +25,8 @@ def test_the_django_storage_knows_every_extension():
 
 def test_the_loader_for_next_takes_only_known_extensions():
     """It takes those that websites have, so a new format needn't be among them."""
-    [listed] = re.findall(r"PICTURE = .*\((.+)\)", (Path(__file__).parents[3] / "client/js/next-prefixes.js").read_text())
+    [listed] = re.findall(
+        r"PICTURE = .*\((.+)\)", (Path(__file__).parents[3] / "client/js/next-prefixes.js").read_text()
+    )
 
     assert all(any(re.fullmatch(pattern, each) for each in EXTENSIONS) for pattern in listed.split("|"))

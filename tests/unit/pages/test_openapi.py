@@ -73,10 +73,15 @@ async def test_json_is_the_only_value_of_an_operation_that_has_it(world: World) 
     for path, operations in world.app.openapi()["paths"].items():
         for described in operations.values():
             successes = [
-                response.get("content", {}) for status, response in described["responses"].items() if status.startswith("2")
+                response.get("content", {})
+                for status, response in described["responses"].items()
+                if status.startswith("2")
             ]
             others = [
-                body.get("schema", {}) for content in successes for kind, body in content.items() if kind != "application/json"
+                body.get("schema", {})
+                for content in successes
+                for kind, body in content.items()
+                if kind != "application/json"
             ]
             has_json = any("application/json" in content for content in successes)
             assert all((schema == NO_JSON) == has_json for schema in others), path
@@ -104,5 +109,7 @@ async def test_the_aliases_are_the_last_group(world: World) -> None:
     document = world.app.openapi()
 
     last = [document["tags"][-1]["name"]]
-    grouped = {path for path, operations in document["paths"].items() for each in operations.values() if each["tags"] == last}
+    grouped = {
+        path for path, operations in document["paths"].items() for each in operations.values() if each["tags"] == last
+    }
     assert grouped == {"/api/v1/upload", "/upload", "/status/{id}", "/image/{id}"}

@@ -1,4 +1,7 @@
-"""What breaks generated clients. `scripts/clients` tries the generators themselves."""
+"""What breaks generated clients.
+
+`scripts/clients` tries the generators themselves.
+"""
 
 import pytest
 

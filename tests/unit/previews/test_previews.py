@@ -25,7 +25,8 @@ PRESETS = {"thumb": "resize:20x20:fill|format:webp"}
 
 
 def with_reader(world):
-    reader, verify = Principal(subject="alice", roles=frozenset({"reader"}), key_name="site"), world.tokens.verify
+    reader = Principal(subject="alice", roles=frozenset({"reader"}), key_name="site")
+    verify = world.tokens.verify
 
     async def verified(token):
         return reader if token == "reader-token" else await verify(token)
@@ -76,7 +77,8 @@ async def test_a_preview_has_a_links_quality_and_leaves_nothing(picture, method)
 
 async def test_a_preview_takes_what_a_link_takes():
     async with shop({"presets": PRESETS}) as world:
-        image_id, mark = await world.uploaded(processing="none"), await world.uploaded(content=OLD, processing="none")
+        image_id = await world.uploaded(processing="none")
+        mark = await world.uploaded(content=OLD, processing="none")
 
         for text, rendered in {
             "resize:20|format:auto": "resize:20|format:avif",
@@ -102,7 +104,10 @@ async def test_readers_get_no_preview_and_presets_only_applies():
 async def test_a_preview_says_why_it_failed_and_does_without_face_models():
     async with shop() as world:
         image_id = await world.uploaded(processing="none")
-        world.renderer._errors += [PictureRefused(FailureCode.CORRUPT_IMAGE, "It is cut off."), Unavailable(FACE_MODELS, "none")]
+        world.renderer._errors += [
+            PictureRefused(FailureCode.CORRUPT_IMAGE, "It is cut off."),
+            Unavailable(FACE_MODELS, "none"),
+        ]
 
         assert slug(await preview(world, image_id, "flip")) == (409, "processing-failed")
         assert (await preview(world, image_id, "resize:9x9:fill:face")).text == made(PICTURE, "resize:9x9:fill:auto")
@@ -120,7 +125,8 @@ async def test_a_preview_whose_client_has_left_is_dropped(monkeypatch):
     monkeypatch.setattr("gateway.previews.preview_image.LONGEST_WAIT_SECONDS", 3600)
     monkeypatch.setattr(client_wait, "UNWATCHED_SECONDS", 0)
     async with running() as world:
-        began, dropped = asyncio.Event(), asyncio.Event()
+        began = asyncio.Event()
+        dropped = asyncio.Event()
 
         async def never(request):
             began.set()
@@ -170,7 +176,8 @@ async def test_a_source_url_is_as_plain_as_it_can_be_and_shows_the_same_picture(
 async def test_a_source_url_turns_defaults_off_and_is_never_signed_for_a_reader():
     async with shop(defaults="auto=format&q=40") as world:
         with_reader(world)
-        image_id, elsewhere = await copy_of_cat(world), await world.uploaded(key="other/cat.jpg")
+        image_id = await copy_of_cat(world)
+        elsewhere = await world.uploaded(key="other/cat.jpg")
 
         url = (await ask(world, image=image_id, processing="resize:640")).json()["source_url"]
         assert await shown(world, url.removeprefix(world.settings.base_url)) == made(OLD, "resize:640|quality:80")
@@ -183,7 +190,11 @@ async def test_a_query_alone_is_read_for_an_image():
     async with shop() as world:
         image_id = await copy_of_cat(world)
         read = (await ask(world, image=image_id, url="?w=32&h=16&fit=crop&auto=format&format=png")).json()
-        assert (read["image_id"], read["processing"], read["ignored"]) == (image_id, "resize:32x16:fill|format:auto", ["format"])
+        assert (read["image_id"], read["processing"], read["ignored"]) == (
+            image_id,
+            "resize:32x16:fill|format:auto",
+            ["format"],
+        )
         assert slug(await ask(world, BOB, image=image_id, url="?w=32")) == (404, "not-found")
         for url in ("?w=wide", "?mark=logo.png", f"{CAT}?w=32"):
             assert slug(await ask(world, image=image_id, url=url)) == (422, "validation"), url
@@ -191,7 +202,8 @@ async def test_a_query_alone_is_read_for_an_image():
 
 async def test_a_url_in_any_dialect_tells_only_its_owner_the_image_and_the_steps():
     async with shop(host="img.example.com") as world:
-        image_id, origin = await copy_of_cat(world), "http://127.0.0.1:9/media/cat.jpg"
+        image_id = await copy_of_cat(world)
+        origin = "http://127.0.0.1:9/media/cat.jpg"
         for url, processing in {
             world.settings.link(image_id, "resize:32|format:auto"): "resize:32|format:auto",
             f"https://cdn.example.com{CAT}?w=32&auto=format": "resize:32|quality:80|format:auto",
@@ -207,7 +219,9 @@ async def test_a_url_in_any_dialect_tells_only_its_owner_the_image_and_the_steps
         assert slug(await ask(world, BOB, url="/s/shop/dog.jpg")) == (404, "not-found")
         assert world.origin.opened == ["cat.jpg"]
         fetched = (await ask(world, url="/s/shop/dog.jpg?w=32")).json()
-        assert (await preview(world, fetched["image_id"], fetched["processing"])).text == made(OLD, "resize:32|quality:80")
+        assert (await preview(world, fetched["image_id"], fetched["processing"])).text == made(
+            OLD, "resize:32|quality:80"
+        )
         assert slug(await ask(world, url="/s/shop/none.jpg")) == (404, "not-found")
         for url in ("", "http://[", "https://example.com/cat.jpg"):
             assert slug(await ask(world, url=url)) == (422, "validation")

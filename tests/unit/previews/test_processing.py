@@ -17,15 +17,30 @@ async def test_it_says_how_the_service_reads_a_processing() -> None:
         }.items():
             response = await world.http.get(PROCESSING, headers=ALICE, params={"processing": text})
 
-            expected = {"processing": canonical, "presets": PRESETS, "presets_only": False, "image_id": None, "source_url": None}
+            expected = {
+                "processing": canonical,
+                "presets": PRESETS,
+                "presets_only": False,
+                "image_id": None,
+                "source_url": None,
+            }
             expected["default_processing"] = "resize:800|grayscale"
-            assert response.json() == expected | {"steps": ANY, "ignored": [], "remarks": [], "needs_signature": False}, text
+            assert response.json() == expected | {
+                "steps": ANY,
+                "ignored": [],
+                "remarks": [],
+                "needs_signature": False,
+            }, text
         assert (await world.get(PROCESSING)).json()["processing"] == "resize:800|grayscale"
 
 
 async def test_it_says_what_is_wrong() -> None:
     async with running(presets=PRESETS, presets_only=True) as world:
-        for text, detail in {"resize:big": "resize:big", "@small": "the presets are: @thumb", "resize:400": "only presets"}.items():
+        for text, detail in {
+            "resize:big": "resize:big",
+            "@small": "the presets are: @thumb",
+            "resize:400": "only presets",
+        }.items():
             response = await world.http.get(PROCESSING, headers=ALICE, params={"processing": text})
 
             assert slug(response) == (422, "invalid-processing")

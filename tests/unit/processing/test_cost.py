@@ -32,7 +32,12 @@ def with_simd(monkeypatch: pytest.MonkeyPatch) -> None:
         *(
             (given, ALL_FRAMES, 300, text)
             for given in (Format.GIF, Format.PNG, Format.WEBP)
-            for text in (DEFAULT, "resize:800|sharpen", "resize:800|blur:2|sharpen", "resize:400x400:fill|blur:50|format:webp")
+            for text in (
+                DEFAULT,
+                "resize:800|sharpen",
+                "resize:800|blur:2|sharpen",
+                "resize:400x400:fill|blur:50|format:webp",
+            )
         ),
         (Format.GIF, ALL_FRAMES, 300, "|".join(["blur:100"] * 19 + ["format:jpeg"])),
     ],
@@ -44,7 +49,13 @@ def test_common_requests_are_within_the_cost_limit(given: Format, size: Size, fr
 @pytest.mark.parametrize(
     ("given", "size", "frames", "text", "said"),
     [
-        (Format.PNG, ALL_FRAMES, 300, "|".join(["blur:100"] * 19), r"^blur:100: takes about 58 seconds .* limit is 30\..* frames"),
+        (
+            Format.PNG,
+            ALL_FRAMES,
+            300,
+            "|".join(["blur:100"] * 19),
+            r"^blur:100: takes about 58 seconds .* limit is 30\..* frames",
+        ),
         (Format.GIF, ALL_FRAMES, 300, "resize:800|" + "|".join(["sharpen"] * 5), r"^sharpen:1: takes about 24 seconds"),
         (Format.GIF, (15, 16383), 10, "resize:16383x2:stretch", r"^resize:16383x2:stretch: takes about 85 seconds"),
     ],
@@ -86,7 +97,8 @@ def test_the_operators_limit_counts() -> None:
 
 
 @pytest.mark.parametrize(
-    ("given", "frames", "seconds"), [(Format.AVIF, 1, 2), (Format.PNG, 1, 0.2), (Format.WEBP, 300, 30), (Format.GIF, 300, 20)]
+    ("given", "frames", "seconds"),
+    [(Format.AVIF, 1, 2), (Format.PNG, 1, 0.2), (Format.WEBP, 300, 30), (Format.GIF, 300, 20)],
 )
 def test_high_effort_counts_and_is_named(given, frames, seconds):
     check_cost(parse("flip"), given, ALL_FRAMES, frames, seconds)
@@ -102,7 +114,9 @@ def test_high_effort_leaves_a_lossy_still_picture_most_of_its_time(given):
 
 def test_the_first_frame_counts_as_a_still_picture():
     for estimate in (cost.render_seconds, cost.result_bytes):
-        assert estimate(parse("flip|frame:1"), Format.GIF, ALL_FRAMES, 300) == estimate(parse("flip"), Format.GIF, ALL_FRAMES, 1)
+        assert estimate(parse("flip|frame:1"), Format.GIF, ALL_FRAMES, 300) == estimate(
+            parse("flip"), Format.GIF, ALL_FRAMES, 1
+        )
 
 
 @pytest.mark.parametrize(("given", "size", "frames"), [(Format.AVIF, (5000, 5000), 1), (Format.WEBP, ALL_FRAMES, 70)])

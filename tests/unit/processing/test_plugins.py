@@ -68,7 +68,13 @@ def test_size_and_cost_are_checked_before_anything_is_drawn(plugins):
     with pytest.raises(InvalidProcessing, match="needs a width of 4 pixels"):
         check_size(parse("border:2"), Format.PNG, (3, 3), 1, Limits())
     with pytest.raises(InvalidProcessing, match="20100 × 20100"):
-        check_size(parse("border:5000|border:5000"), Format.PNG, (100, 100), 1, Limits(pixels=2 * 10**8, total_pixels=2 * 10**8))
+        check_size(
+            parse("border:5000|border:5000"),
+            Format.PNG,
+            (100, 100),
+            1,
+            Limits(pixels=2 * 10**8, total_pixels=2 * 10**8),
+        )
     with pytest.raises(InvalidProcessing, match=r"^border.* takes about"):
         check_cost(parse("border:2"), Format.JPEG, (3000, 3000), 1, 5)
 
@@ -76,7 +82,10 @@ def test_size_and_cost_are_checked_before_anything_is_drawn(plugins):
 @pytest.mark.parametrize(
     ("change", "error"),
     [
-        *(({"name": name}, f"the name {name} is taken by the service") for name in ("blur", "format", "greyscale", "auto-rotate")),
+        *(
+            ({"name": name}, f"the name {name} is taken by the service")
+            for name in ("blur", "format", "greyscale", "auto-rotate")
+        ),
         ({"name": "ghost"}, "the name ghost is taken by tricks 1.0"),
         *(({"name": name}, "must be up to 32 of a-z") for name in ("My Step", "3d", "a" * 33, None)),
         ({"description": "two\nlines"}, "description must be one line"),
@@ -93,7 +102,11 @@ def test_size_and_cost_are_checked_before_anything_is_drawn(plugins):
     ],
 )
 def test_a_wrong_declaration_stops_the_start(change, error):
-    with patch.multiple(Border, **change), pytest.raises(WrongConfiguration, match=error) as raised, installed("Ghost", "Border"):
+    with (
+        patch.multiple(Border, **change),
+        pytest.raises(WrongConfiguration, match=error) as raised,
+        installed("Ghost", "Border"),
+    ):
         pass
 
     assert raised.value.detail.startswith("plugin tricks 1.0: tests.support.plugins:Border: ")
@@ -148,7 +161,9 @@ async def test_format_auto_keeps_added_transparency(plugins):
         pictures.photo(64, 48).save(file := BytesIO(), "WEBP")
         photo = world.origin.files["cat.jpg"] = file.getvalue()
 
-        assert await shown(world, signed(f"{CAT}?steps=border:2&auto=format")) == made(photo, f"{BORDER}|format:jpeg|quality:80")
+        assert await shown(world, signed(f"{CAT}?steps=border:2&auto=format")) == made(
+            photo, f"{BORDER}|format:jpeg|quality:80"
+        )
         assert await shown(world, signed(f"{CAT}?steps=ghost&auto=format")) == made(photo, "ghost|format:png")
 
 

@@ -42,7 +42,9 @@ steps: st.SearchStrategy[Step] = st.one_of(
     boxes,
     st.builds(Resize, width=side, down=st.booleans()),
     st.builds(Resize, height=side, down=st.booleans()),
-    st.builds(Resize, width=side, height=side, fit=st.just(Fit.FILL), focus=st.sampled_from([*POSITIONS.values(), FOCUS])),
+    st.builds(
+        Resize, width=side, height=side, fit=st.just(Fit.FILL), focus=st.sampled_from([*POSITIONS.values(), FOCUS])
+    ),
     st.builds(Pad, width=side, height=side, position=st.sampled_from([*POSITIONS.values(), FOCUS])),
     st.builds(Margin, top=few_pixels, right=few_pixels, bottom=few_pixels, left=few_pixels),
     st.builds(Corners, radii=st.tuples(*[few_pixels] * 4)),
@@ -144,13 +146,19 @@ def test_the_default(text: str | None) -> None:
         ("resize:9x9:fill:0.30x0", "resize:9x9:fill:0.3x0"),
         ("trim", "trim:10"),
         ("pad:9x8:centre|pad:9x8:0x0|pad:9x8:0.30x1", "pad:9x8|pad:9x8:top-left|pad:9x8:0.3x1"),
-        ("margin:1:1:1:1|margin:1:2:1:2|margin:1:2:3:2|margin:1:1:1:02", "margin:1|margin:1:2|margin:1:2:3|margin:1:1:1:2"),
+        (
+            "margin:1:1:1:1|margin:1:2:1:2|margin:1:2:3:2|margin:1:1:1:02",
+            "margin:1|margin:1:2|margin:1:2:3|margin:1:1:1:2",
+        ),
         ("corners:5:5:5:05|corners:5:5:0:0|pixelate:08", "corners:5|corners:5:5:0:0|pixelate:8"),
         ("brightness:-0.0|contrast:+010.50|saturation:-100", "brightness:0|contrast:10.5|saturation:-100"),
         ("effort:high|Max-Bytes:0900|quality:5|frame:01|flip", "flip|frame:1|quality:5|max-bytes:900|effort:high"),
         ("frame:1", "frame:1"),
         (" Resize : 400 × 300 : FILL : Centre | GreyScale\n", "resize:400x300:fill|grayscale"),
-        ("Format:JPG|background:#0A0B0C|pad:09X8|mirror|rotate:90", "pad:9x8|mirror|rotate:90|background:0a0b0c|format:jpeg"),
+        (
+            "Format:JPG|background:#0A0B0C|pad:09X8|mirror|rotate:90",
+            "pad:9x8|mirror|rotate:90|background:0a0b0c|format:jpeg",
+        ),
         ("crop:4 x 3 + 1 + 2|format:tif", "crop:4x3+1+2|format:tiff"),
         ("format:png|background:FFFFFF|flip", "flip|background:ffffff|format:png"),
     ],
@@ -313,7 +321,11 @@ def test_no_box_makes_more_than_was_asked_for(resize: Resize, size: Size) -> Non
     ("text", "size", "said"),
     [
         (DEFAULT, (1, 20_000), r"^resize:800: would make a picture of 800 × 16000000 pixels"),
-        ("resize:10|crop:11x1+0+0", (100, 100), r"^crop:11x1\+0\+0: reaches beyond the picture, which has 10 × 10 pixels here"),
+        (
+            "resize:10|crop:11x1+0+0",
+            (100, 100),
+            r"^crop:11x1\+0\+0: reaches beyond the picture, which has 10 × 10 pixels here",
+        ),
         ("crop:1x1+0+100", (100, 100), r"^crop:1x1\+0\+100: reaches beyond"),
         ("pad:10x10", (11, 4), "^pad:10x10: the picture is larger: it has 11 × 4 pixels here. Make it smaller first"),
         ("margin:0:8192", (1, 1), "^margin:0:8192: would make a picture of 16385 × 1 pixels"),
@@ -340,7 +352,9 @@ def test_a_text_that_would_be_too_long_for_workers_is_refused():
     output = "background:ffffff|format:webp|quality:100|effort:high"
 
     assert (
-        len(parse(f"{marks}|{output}").canonical) <= MAX_TEXT < len(parse(marks).canonical + f"|frame:1|max-bytes:10000|{output}")
+        len(parse(f"{marks}|{output}").canonical)
+        <= MAX_TEXT
+        < len(parse(marks).canonical + f"|frame:1|max-bytes:10000|{output}")
     )
     with pytest.raises(InvalidProcessing, match="too long"):
         parse(f"{marks}|frame:1|max-bytes:10000|{output}")
@@ -389,7 +403,9 @@ def test_a_filter_sees_colours_unless_it_works_on_gray() -> None:
     assert not parse("resize:50|grayscale|sharpen").needs_colours
 
 
-@pytest.mark.parametrize(("text", "hint"), [("format:auto", "in links only"), ("fill:auto", "resize:400x300:fill:auto")])
+@pytest.mark.parametrize(
+    ("text", "hint"), [("format:auto", "in links only"), ("fill:auto", "resize:400x300:fill:auto")]
+)
 def test_auto_in_the_wrong_place_says_where_it_belongs(text, hint):
     with pytest.raises(InvalidProcessing, match=hint):
         parse(text)

@@ -20,7 +20,9 @@ from tests.support.source_urls import parsed, signed
 KEY = bytes(16)
 PICTURE = Original(Format.JPEG, (1200, 800))
 USUAL_TXT = "size=12:color=000000:at=bottom-right:pad=10"
-pieces = st.sampled_from([*'|:/"~=\n +%#×', "|format:auto|", "/expires:1", "/crop:", "JPG"]) | st.characters(categories=["L", "So"])
+pieces = st.sampled_from([*'|:/"~=\n +%#×', "|format:auto|", "/expires:1", "/crop:", "JPG"]) | st.characters(
+    categories=["L", "So"]
+)
 texts = st.lists(pieces, min_size=1, max_size=12).map("".join).filter(str.strip)
 
 
@@ -114,7 +116,10 @@ def test_list_of_presets_is_not_split_within_a_text():
     [
         ("txt=Hi+%22you%22|flip", f'text:"Hi ""you""|flip":{USUAL_TXT}'),
         ("txt64=fkhp&w=600&steps=flip&txt-size=undefined", f'resize:600|text:"~Hi":{USUAL_TXT}|flip'),
-        ("t=0&tsz=20&tc=8f00&ta=middle,center&txtpad=0&txt-width=0.5", "text:0:size=20:color=ff000088:at=center:pad=0:width=50p"),
+        (
+            "t=0&tsz=20&tc=8f00&ta=middle,center&txtpad=0&txt-width=0.5",
+            "text:0:size=20:color=ff000088:at=center:pad=0:width=50p",
+        ),
         ("txt=a&dpr=2&txt-width=99&txt-align=top&txt-color=white", "text:a:size=24:at=top-right:pad=20:width=198"),
         ("txt=a&txt-font=Noto+Serif,Bold", f'text:a:{USUAL_TXT}:font="Noto Serif":weight=bold'),
         ("txt=a&txt-font64=c2Fucy1zZXJpZg", f"text:a:{USUAL_TXT}"),
@@ -133,7 +138,9 @@ def test_txt_option_that_the_service_lacks_is_refused(more):
         imgix.parse(f"txt=a&{more}", {})
 
 
-@pytest.mark.parametrize("query", ["txt=%00", "txt64=_w", f"txt={'a' * 201}", "txt=a&txt-align=up", "txt=a&txt-size=-1"])
+@pytest.mark.parametrize(
+    "query", ["txt=%00", "txt64=_w", f"txt={'a' * 201}", "txt=a&txt-align=up", "txt=a&txt-size=-1"]
+)
 def test_wrong_txt_names_its_parameter(query):
     with pytest.raises(InvalidParameter, match=r"^txt"):
         imgix.parse(query, {})

@@ -5,12 +5,21 @@ from unittest.mock import Mock, call
 
 import pytest
 
-from worker.pool.idle_processes import BUSY_REST_SECONDS, HALF_LIFE_RENDERS, PICTURE_SECONDS, REST_SECONDS, IdleProcesses
+from worker.pool.idle_processes import (
+    BUSY_REST_SECONDS,
+    HALF_LIFE_RENDERS,
+    PICTURE_SECONDS,
+    REST_SECONDS,
+    IdleProcesses,
+)
 from worker.pool.memory_usage import PrivateMemory
 
 
 def _render(idle: IdleProcesses, owners: str) -> dict[str, Mock]:
-    """Each letter is an owner, whose process has one byte. Returns their last processes."""
+    """Each letter is an owner, whose process has one byte.
+
+    Returns their last processes.
+    """
     processes = {}
     for owner in owners:
         processes[owner] = idle.take(owner) or Mock(owner=owner, memory=SimpleNamespace(measure=lambda: 1))
@@ -37,7 +46,8 @@ async def test_an_owner_that_was_busy_long_ago_makes_room() -> None:
 
 async def test_a_busy_owners_second_process_counts_half() -> None:
     idle = IdleProcesses(slots=2, max_bytes=2, max_seconds=300)
-    first, second = _render(idle, "a")["a"], Mock(owner="a", memory=SimpleNamespace(measure=lambda: 1))
+    first = _render(idle, "a")["a"]
+    second = Mock(owner="a", memory=SimpleNamespace(measure=lambda: 1))
     idle.take(None)
     idle.release(second)
 
@@ -73,7 +83,9 @@ def test_only_a_little_growth_is_added_without_measuring(tmp_path, monkeypatch, 
     memory._folder = tmp_path
 
     def measure_pages(faults: int, resident: int, private: int) -> int:
-        (tmp_path / "stat").write_text(f"1 (python) {'0 ' * 7}{1000 + faults} {'0 ' * 13}{9000 + resident}", encoding="ascii")
+        (tmp_path / "stat").write_text(
+            f"1 (python) {'0 ' * 7}{1000 + faults} {'0 ' * 13}{9000 + resident}", encoding="ascii"
+        )
         (tmp_path / "smaps_rollup").write_text(f"Private_Dirty: {4 * private} kB", encoding="ascii")
         return memory.measure() // 4096
 

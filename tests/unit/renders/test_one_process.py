@@ -10,7 +10,9 @@ from common.errors import PassedOn, Unavailable
 
 
 async def test_a_call_that_is_passed_on_reaches_the_gateway_as_an_outage():
-    calls, stop, passed = MemoryRenderCalls(), asyncio.Event(), PassedOn("fonts", "kind-1")
+    calls = MemoryRenderCalls()
+    stop = asyncio.Event()
+    passed = PassedOn("fonts", "kind-1")
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(calls.serve(AsyncMock(side_effect=passed), 1, stop))
         with pytest.raises(Unavailable) as raised:

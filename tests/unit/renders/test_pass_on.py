@@ -38,7 +38,9 @@ def world(tmp_path):
 
 async def is_passed_on(world, error, tried_by="", **peer):
     world.renderer.error, world.ports.reports.saved = error, [a_report(**peer)]
-    request = RenderRequest(account=Account("ann"), original=b"pixels", processing="resize:9", large_key="", tried_by=tried_by)
+    request = RenderRequest(
+        account=Account("ann"), original=b"pixels", processing="resize:9", large_key="", tried_by=tried_by
+    )
     try:
         await RequestRenderer(world.ports, world.renderer, RenderSlots(1), None, Tally()).render(request)
     except TryLater as raised:
@@ -49,13 +51,15 @@ async def is_passed_on(world, error, tried_by="", **peer):
 @pytest.mark.parametrize(("last_error", "status"), [(None, "completed"), (NO_FONT, "failed")])
 async def test_a_job_fails_only_when_every_kind_of_worker_has_tried(world, last_error, status):
     world.ports.reports.saved += [a_report(abilities=f"fonts ({each})", fault="is full") for each in "abbc"]
-    image, world.renderer.error = await world.submit(), NO_FONT
+    image = await world.submit()
+    world.renderer.error = NO_FONT
     for fonts in "aabab":
         world.renderer.abilities = lambda fonts=fonts: f"fonts ({fonts})"
         assert (await world.process(image)).status == "queued"
         await dispatch_due(world.ports, Tally(), DISPATCH)
 
-    world.renderer.abilities, world.renderer.error = lambda: "fonts (c)", last_error
+    world.renderer.abilities = lambda: "fonts (c)"
+    world.renderer.error = last_error
     image = await world.process(image)
 
     assert (image.status, image.attempts, image.failure) == (status, 1, last_error and last_error.failure)
@@ -64,7 +68,8 @@ async def test_a_job_fails_only_when_every_kind_of_worker_has_tried(world, last_
 @pytest.mark.parametrize(("fault", "last_status"), [("is full", "failed"), (None, "queued")])
 async def test_a_job_waits_15_minutes_for_an_unfit_workers_fonts(world, fault, last_status):
     world.ports.reports.saved.append(a_report(abilities="fonts (one more)", fault=fault))
-    image, statuses = await world.submit(), []
+    image = await world.submit()
+    statuses = []
     # The outage's hour doesn't count.
     for error, minutes in ((Unavailable("object store", "down"), 60), (NO_FONT, 7), (NO_FONT, 7), (NO_FONT, 1)):
         world.renderer.error = error
@@ -89,7 +94,8 @@ async def test_a_call_goes_only_to_a_fit_and_untried_worker_with_other_fonts(wor
 async def test_each_real_refusal_finds_the_worker_that_has_what_it_needs(world, monkeypatch):
     monkeypatch.setattr(installed, "find_spec", lambda _: True)
     everything = "\n".join([*installed.fonts_and_packages(None), "the face models", "the plugin swirl (swirls 1.0)"])
-    errors, with_extra = [], [kind for kind in Format if kind.needs_extra]
+    errors = []
+    with_extra = [kind for kind in Format if kind.needs_extra]
     for module in ("imagecodecs._jpegxl", "resvg", "pypdfium2_raw", *(kind.traits.decoder for kind in with_extra)):
         monkeypatch.setitem(sys.modules, module, None)
     decoders = [partial(damage_is_refused()(_decoder_of), kind) for kind in with_extra]

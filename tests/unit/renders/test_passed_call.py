@@ -14,7 +14,9 @@ from tests.support.virtual_time import in_virtual_time
 
 @in_virtual_time
 async def test_a_call_stays_until_the_last_worker_of_a_kind_is_gone_or_unfit():
-    ports, plain, able = AsyncMock(), a_report(abilities="fonts (few)"), a_report(abilities="fonts (many)")
+    ports = AsyncMock()
+    plain = a_report(abilities="fonts (few)")
+    able = a_report(abilities="fonts (many)")
 
     async def stays_with(reports):
         ports.reports.live_reports.side_effect = [reports]

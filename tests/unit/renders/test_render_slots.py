@@ -8,7 +8,9 @@ from common.domain.job import Account
 from tests.support.virtual_time import in_virtual_time
 from worker.renders.render_slots import RenderSlots
 
-JOBS, LINKS, UNSIGNED = Account("alice", False), Account("alice", True), Account("alice", True, True)
+JOBS = Account("alice", False)
+LINKS = Account("alice", True)
+UNSIGNED = Account("alice", True, True)
 
 
 async def render(slots, account, started):
@@ -20,24 +22,29 @@ async def render(slots, account, started):
 @pytest.mark.parametrize(("flood", "other"), [(JOBS, LINKS), (LINKS, JOBS), (JOBS, UNSIGNED)])
 @in_virtual_time
 async def test_jobs_and_requests_of_one_owner_take_turns(flood, other):
-    slots, started = RenderSlots(1), []
+    slots = RenderSlots(1)
+    started = []
     await asyncio.gather(*(render(slots, each, started) for each in [flood] * 6 + [other] * 2))
     assert started == [flood, flood, other, flood, other, flood, flood, flood]
 
 
 @in_virtual_time
 async def test_many_accounts_take_turns():
-    slots, started, accounts = RenderSlots(1), [], [Account(name, True) for name in "abcde"]
+    slots = RenderSlots(1)
+    started = []
+    accounts = [Account(name, True) for name in "abcde"]
     await asyncio.gather(*(render(slots, each, started) for each in accounts for _ in range(4)))
     assert set(started[:8]) == set(accounts)
 
 
 @pytest.mark.parametrize(
-    ("holder", "other", "at_once"), [(UNSIGNED, LINKS, 2), (LINKS, Account("bob", True), 2), (LINKS, UNSIGNED, 1), (LINKS, JOBS, 1)]
+    ("holder", "other", "at_once"),
+    [(UNSIGNED, LINKS, 2), (LINKS, Account("bob", True), 2), (LINKS, UNSIGNED, 1), (LINKS, JOBS, 1)],
 )
 @in_virtual_time
 async def test_spare_slot_is_for_another_owner_or_beside_unsigned_work(holder, other, at_once):
-    slots, started = RenderSlots(1), []
+    slots = RenderSlots(1)
+    started = []
     both = asyncio.gather(render(slots, holder, started), render(slots, other, started))
     await asyncio.sleep(0.5)
     assert len(started) == at_once
@@ -47,7 +54,8 @@ async def test_spare_slot_is_for_another_owner_or_beside_unsigned_work(holder, o
 @pytest.mark.parametrize("when", ["waiting", "granted", "rendering"])
 @in_virtual_time
 async def test_cancelled_render_loses_no_slot_and_adds_none(when):
-    slots, started = RenderSlots(1), []
+    slots = RenderSlots(1)
+    started = []
     async with slots.slot(LINKS):
         cancelled, *others = (asyncio.create_task(render(slots, LINKS, started)) for _ in range(3))
         await asyncio.sleep(0.1)

@@ -11,7 +11,9 @@ async def put(cache, key, value, changes=None):
     async def read():
         return value
 
-    return await cache.load(key, read, changes.waiting_for(key) if changes is not None else nullcontext(asyncio.Event()))
+    return await cache.load(
+        key, read, changes.waiting_for(key) if changes is not None else nullcontext(asyncio.Event())
+    )
 
 
 async def test_expired_value_is_only_available_as_stale():
@@ -22,7 +24,8 @@ async def test_expired_value_is_only_available_as_stale():
 
 
 async def test_change_during_read_makes_value_stale():
-    cache, changes = Cache(10, 60, len), Waiters()
+    cache = Cache(10, 60, len)
+    changes = Waiters()
 
     async def read():
         changes.wake("a")
@@ -33,7 +36,8 @@ async def test_change_during_read_makes_value_stale():
 
 
 async def test_eviction_frees_bytes_and_unsubscribes():
-    cache, changes = Cache(6, 60, len), Waiters()
+    cache = Cache(6, 60, len)
+    changes = Waiters()
 
     for key in "abac":
         await put(cache, key, "123", changes)
@@ -43,7 +47,8 @@ async def test_eviction_frees_bytes_and_unsubscribes():
 
 
 async def test_failed_read_unsubscribes():
-    cache, changes = Cache(6, 60, len), Waiters()
+    cache = Cache(6, 60, len)
+    changes = Waiters()
 
     async def read():
         raise LookupError
@@ -55,7 +60,8 @@ async def test_failed_read_unsubscribes():
 
 @pytest.mark.parametrize("cause", ["invalidated", "replaced", "evicted", "expired"])
 async def test_wait_ends_when_value_goes_stale(cause):
-    cache, changes = Cache(3, 0.01 if cause == "expired" else 3600, len), Waiters()
+    cache = Cache(3, 0.01 if cause == "expired" else 3600, len)
+    changes = Waiters()
     waiting = asyncio.create_task(cache.wait_until_stale("a", await put(cache, "a", "one", changes)))
     await asyncio.sleep(0)
 

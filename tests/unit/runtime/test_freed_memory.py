@@ -4,9 +4,11 @@ START = 10 * MIN_GROWTH_BYTES
 
 
 async def test_memory_is_released_once_after_a_burst_when_the_process_is_idle():
-    resident, trims = START, []
+    resident = START
+    trims = []
     trimming = Trimming(lambda: trims.append(resident), lambda: resident)
-    little, much = START + MIN_GROWTH_BYTES - 1, START + MIN_GROWTH_BYTES
+    little = START + MIN_GROWTH_BYTES - 1
+    much = START + MIN_GROWTH_BYTES
 
     for size, cpu_share, expected in [(little, 0, []), (much, 0.5, []), (much, 0, [much]), (much, 0, [much])]:
         resident = size

@@ -48,15 +48,25 @@ def lines_reading_text(source):
 
 
 def test_only_legacy_sentences_reads_an_errors_text():
-    files = [file for package in PACKAGES for file in (ROOT / package).rglob("*.py") if file.name != "legacy_sentences.py"]
-    found = [f"{file.relative_to(ROOT)}:{line}" for file in files for line in lines_reading_text(file.read_text("utf-8"))]
+    files = [
+        file for package in PACKAGES for file in (ROOT / package).rglob("*.py") if file.name != "legacy_sentences.py"
+    ]
+    found = [
+        f"{file.relative_to(ROOT)}:{line}" for file in files for line in lines_reading_text(file.read_text("utf-8"))
+    ]
 
     assert files
     assert not found, f"Decide by a type, a code or a field: {', '.join(found)}"
 
 
 @pytest.mark.parametrize(
-    "source", ["error.detail == GONE", "'a' in error.detail.lower()", "re.search('a', row['last_error'])", "c.last_error.like('a')"]
+    "source",
+    [
+        "error.detail == GONE",
+        "'a' in error.detail.lower()",
+        "re.search('a', row['last_error'])",
+        "c.last_error.like('a')",
+    ],
 )
 def test_a_decision_by_wording_is_noticed(source):
     assert lines_reading_text(source) == [1]

@@ -23,7 +23,9 @@ def test_without_a_collector_there_are_none() -> None:
 
 
 def test_a_program_stops_while_its_last_spans_still_wait_for_the_collector(monkeypatch: pytest.MonkeyPatch) -> None:
-    shut_down, may_end, has_ended = TracerProvider.shutdown, threading.Event(), threading.Event()
+    shut_down = TracerProvider.shutdown
+    may_end = threading.Event()
+    has_ended = threading.Event()
 
     def held(provider: TracerProvider) -> None:
         may_end.wait()

@@ -94,7 +94,9 @@ def test_client_is_the_last_address_that_is_no_proxy(peer, header, expected):
 def test_clients_own_entries_change_nothing():
     generator = random.Random(1)
     for _ in range(500):
-        text = "".join(generator.choices(["1", "10.0.0.1", ".", ":", "::", ",", "[", "]", "%", " ", "é"], k=generator.randrange(9)))
+        text = "".join(
+            generator.choices(["1", "10.0.0.1", ".", ":", "::", ",", "[", "]", "%", " ", "é"], k=generator.randrange(9))
+        )
         assert client_address("10.0.0.1", f"{text}, 192.0.2.1", PROXIES) == "192.0.2.1"
         assert len(client_address("10.0.0.1", text, PROXIES)) < 30
 

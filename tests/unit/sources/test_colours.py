@@ -42,7 +42,10 @@ def flag():
 
 async def test_main_colours_leave_out_what_is_transparent(tmp_path):
     async with showing(flag(), tmp_path) as world:
-        colours = [(await world.http.get(f"/s/shop/a.png?fm=json&colors={count}")).json().get("colors") for count in (16, 1, 17)]
+        colours = [
+            (await world.http.get(f"/s/shop/a.png?fm=json&colors={count}")).json().get("colors")
+            for count in (16, 1, 17)
+        ]
         info = (await world.http.get(INFO.format("p:4/avg:1:0/dc:1"))).json()
         built = (await world.http.get(INFO.format("avg:1/dc:1:1"))).json()
         wrong = await world.http.get(INFO.format("palette:1"))
@@ -51,13 +54,18 @@ async def test_main_colours_leave_out_what_is_transparent(tmp_path):
     assert colours[1:] == [colours[0][:1], None]
     assert info["palette"] == [{"R": 200, "G": 0, "B": 0, "A": 255}, {"R": 159, "G": 169, "B": 199, "A": 128}]
     assert (info["average"], built["average"]["A"]) == ({"R": 192, "G": 34, "B": 40, "A": 160}, 213)
-    assert info["dominant_colors"] == {"vibrant": {"R": 200, "G": 0, "B": 0}, "light_muted": {"R": 159, "G": 169, "B": 199}}
+    assert info["dominant_colors"] == {
+        "vibrant": {"R": 200, "G": 0, "B": 0},
+        "light_muted": {"R": 159, "G": 169, "B": 199},
+    }
     assert (len(built["dominant_colors"]), wrong.status_code) == (6, 422)
 
 
 async def colours_of(picture, count, folder):
     async with showing(picture, folder) as world:
-        return [each["color"] for each in (await world.http.get(f"/s/shop/a.png?fm=json&colors={count}")).json()["colors"]]
+        return [
+            each["color"] for each in (await world.http.get(f"/s/shop/a.png?fm=json&colors={count}")).json()["colors"]
+        ]
 
 
 async def test_letters_keep_their_colour(tmp_path):

@@ -32,7 +32,8 @@ async def test_a_404_hides_a_labelled_copy_until_its_file_is_back(content):
         assert await status(world) == 404
         world.origin.failing = True
         assert await status(world) == 502
-        world.origin.failing, world.origin.files["cat.jpg"] = False, DAMAGED
+        world.origin.failing = False
+        world.origin.files["cat.jpg"] = DAMAGED
         with later(10):
             assert await status(world) == 415
         world.origin.files["cat.jpg"] = content
@@ -50,7 +51,10 @@ async def test_a_link_that_was_never_followed_outlasts_a_404_and_new_bytes():
         assert await status(world) == 404
         world.origin.files["cat.jpg"] = NEW
 
-        assert (await shown(world), await shown(world, link)) == (made(NEW, "resize:32|quality:80"), made(OLD, "resize:9"))
+        assert (await shown(world), await shown(world, link)) == (
+            made(NEW, "resize:32|quality:80"),
+            made(OLD, "resize:9"),
+        )
 
 
 async def test_a_damaged_upload_leaves_the_copy():
@@ -87,9 +91,12 @@ async def test_a_corrupt_copy_is_fetched_again(is_labelled):
 async def test_damage_takes_no_other_variant_away_and_only_its_file_is_fetched_again(blamed):
     async with shop(defaults="mark=logo.jpg") as world:
         world.origin.files["logo.jpg"] = NEW
-        stored, logo = await shown(world), await world.images.by_key("alice", "shop/logo.jpg")
+        stored = await shown(world)
+        logo = await world.images.by_key("alice", "shop/logo.jpg")
         # A file's own text may name the watermark.
-        damage = PictureRefused(FailureCode.CORRUPT_IMAGE, f"`{logo.id}` isn't closed.", logo.id if blamed == "logo.jpg" else None)
+        damage = PictureRefused(
+            FailureCode.CORRUPT_IMAGE, f"`{logo.id}` isn't closed.", logo.id if blamed == "logo.jpg" else None
+        )
         with patch.object(world.renderer, "render", side_effect=damage):
             for seconds, fetched in (0, []), (100, [blamed]):
                 with later(seconds):
@@ -97,7 +104,9 @@ async def test_damage_takes_no_other_variant_away_and_only_its_file_is_fetched_a
                     assert (await shown(world), world.origin.opened[2:]) == (stored, fetched)
 
 
-@pytest.mark.parametrize(("content", "expected"), [(None, 404), ("fails", 502), (b"text", 415), (DAMAGED, 415)], ids=range(4))
+@pytest.mark.parametrize(
+    ("content", "expected"), [(None, 404), ("fails", 502), (b"text", 415), (DAMAGED, 415)], ids=range(4)
+)
 async def test_a_copy_of_an_earlier_origin_is_never_shown(content, expected):
     async with shop() as world:
         await shown(world)
@@ -150,5 +159,8 @@ async def test_a_new_version_revalidates_once_and_within_the_budget():
 
         for _ in range(2):
             response = await world.http.get(f"{CAT}?w=32&v=2")
-            assert (response.text, response.headers["Cache-Control"]) == (made(NEW, "resize:32|quality:80"), "public, max-age=3600")
+            assert (response.text, response.headers["Cache-Control"]) == (
+                made(NEW, "resize:32|quality:80"),
+                "public, max-age=3600",
+            )
         assert len(world.origin.opened) == 2

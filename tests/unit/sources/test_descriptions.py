@@ -19,7 +19,9 @@ from tests.support.pictures import exif_block
 from tests.support.sources import CAT, NEW, OLD, TellingRenderer, flush, images, shop, signed
 
 ADDRESS = "http://127.0.0.1:9/media/cat.jpg"
-JSON, META, INFO = f"{CAT}?fm=json", f"/thumbor/unsafe/meta/{ADDRESS}", f"/imgproxy/info/unsafe/plain/{ADDRESS}"
+JSON = f"{CAT}?fm=json"
+META = f"/thumbor/unsafe/meta/{ADDRESS}"
+INFO = f"/imgproxy/info/unsafe/plain/{ADDRESS}"
 KEYS = {"imgproxy_key": "6b6579", "imgproxy_salt": "73616c74", "imgproxy_signature_size": 8}
 
 
@@ -55,7 +57,9 @@ async def test_fm_json_has_the_originals_facts_and_follows_the_focus_but_no_labe
         assert not {"content-disposition", "last-modified"} & set(before.headers)
         change = {"focus": [0.25, 0.5], "tags": ["private"], "metadata": {"by": "somebody"}}
         assert (await world.http.patch(f"/api/v1/images/{image['id']}", json=change, headers=ALICE)).status_code == 200
-        assert await described(world, JSON, headers={"If-None-Match": before.headers["ETag"]}) == expected | {"focus": [0.25, 0.5]}
+        assert await described(world, JSON, headers={"If-None-Match": before.headers["ETag"]}) == expected | {
+            "focus": [0.25, 0.5]
+        }
 
 
 async def test_the_placeholder_is_one_new_size_and_is_found_in_the_store():
@@ -73,8 +77,12 @@ async def test_the_placeholder_is_one_new_size_and_is_found_in_the_store():
 @pytest.mark.parametrize("url", [JSON, META, INFO])
 async def test_a_description_is_cached_and_shared_as_a_picture_is(url):
     async with shop({"thumbor_auto_webp": True}, defaults="auto=format", max_age="2h") as world:
-        whole, head = await world.http.get(url), await world.http.head(url)
-        assert (whole.headers["Cache-Control"], whole.headers["Access-Control-Allow-Origin"]) == ("public, max-age=7200", "*")
+        whole = await world.http.get(url)
+        head = await world.http.head(url)
+        assert (whole.headers["Cache-Control"], whole.headers["Access-Control-Allow-Origin"]) == (
+            "public, max-age=7200",
+            "*",
+        )
         assert "Vary" not in whole.headers
         assert (head.content, head.headers["Content-Length"]) == (b"", str(len(whole.content)))
         assert (await world.http.get(url, headers={"If-None-Match": whole.headers["ETag"]})).status_code == 304
@@ -86,7 +94,9 @@ async def test_a_description_needs_what_a_picture_needs(url):
     async with shop(public=False) as world:
         assert (await world.http.get(url)).status_code == 403
         assert await described(world, signed(JSON))
-    async with shop({"presets_only": True, "presets": {"small": "resize:20"}, "imgproxy_presets": "small=w:20"}) as world:
+    async with shop(
+        {"presets_only": True, "presets": {"small": "resize:20"}, "imgproxy_presets": "small=w:20"}
+    ) as world:
         assert (await world.http.get(url)).status_code == 403
         assert await described(world, f"{JSON}&preset=small")
         assert await described(world, INFO.replace("plain", "pr:small/plain"))
@@ -109,7 +119,9 @@ async def test_a_fallback_is_described_with_404_and_a_default_watermark_leaves_o
 
 
 async def test_descriptions_and_fallbacks_get_hidden_areas(monkeypatch):
-    area, asked, find = "redact:9x9+1+1:000000", [], Variants.find
+    area = "redact:9x9+1+1:000000"
+    asked = []
+    find = Variants.find
 
     async def recording(self, client, request, *more, **named):
         asked.append(request.steps.canonical)
@@ -136,7 +148,10 @@ async def test_meta_names_the_operations_and_the_size_that_the_picture_has():
                 "target": {"width": 20, "height": 20},
             }
         }
-        assert (await described(world, META.replace("meta", "meta/640x0")))["thumbor"]["target"] == {"width": 64, "height": 48}
+        assert (await described(world, META.replace("meta", "meta/640x0")))["thumbor"]["target"] == {
+            "width": 64,
+            "height": 48,
+        }
 
 
 async def test_info_takes_its_own_options():
@@ -156,7 +171,9 @@ async def test_info_takes_its_own_options():
         assert "do in /info/" in refused.json()["detail"]
 
 
-@pytest.mark.parametrize(("kind", "orientation", "size"), [("JPEG", 6, (40, 60)), ("PNG", 3, (60, 40)), ("WEBP", 8, (40, 60))])
+@pytest.mark.parametrize(
+    ("kind", "orientation", "size"), [("JPEG", 6, (40, 60)), ("PNG", 3, (60, 40)), ("WEBP", 8, (40, 60))]
+)
 async def test_info_has_the_files_orientation_and_the_upright_size(kind, orientation, size):
     file = BytesIO()
     Image.new("RGB", (60, 40)).save(file, kind, exif=b"Exif\0\0" + exif_block(orientation))
@@ -179,7 +196,9 @@ async def test_info_counts_pages_or_frames_if_it_is_asked(name, count):
 
 @pytest.mark.parametrize("start", ["/imgproxy/media", "http://img.example.com/media"])
 async def test_info_checks_its_signature_after_the_prefix_and_never_logs_it(start):
-    async with shop(KEYS | {"imgproxy_path_prefix": "/media", "imgproxy_host": "img.example.com"}, public=False) as world:
+    async with shop(
+        KEYS | {"imgproxy_path_prefix": "/media", "imgproxy_host": "img.example.com"}, public=False
+    ) as world:
         signature = info_signature(f"/plain/{ADDRESS}")
         with capture_logs() as lines:
             assert (await described(world, f"{start}/info/{signature}/plain/{ADDRESS}"))["width"] == 64

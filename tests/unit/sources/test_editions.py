@@ -43,7 +43,12 @@ async def test_only_a_variant_that_may_hold_edge_blocks_is_made_again(size, quer
 
 @pytest.mark.parametrize(
     ("options", "others"),
-    [({}, []), ({"for_placeholder": True}, []), ({"leeway": Leeway.LOSSLESS_WEBP}, []), ({"leeway": Leeway.PALETTE}, [Format.PNG])],
+    [
+        ({}, []),
+        ({"for_placeholder": True}, []),
+        ({"leeway": Leeway.LOSSLESS_WEBP}, []),
+        ({"leeway": Leeway.PALETTE}, [Format.PNG]),
+    ],
 )
 def test_only_videos_raw_files_and_palettes_get_new_names(options, others):
     def is_renamed(kind):
@@ -55,7 +60,9 @@ def test_only_videos_raw_files_and_palettes_get_new_names(options, others):
 
 
 def test_earlier_worker_is_not_asked_for_a_palette():
-    assert stand_in_leeway(Mock(content_type="image/png"), Leeway.PALETTE | Leeway.LOSSLESS_WEBP) == Leeway.LOSSLESS_WEBP
+    assert (
+        stand_in_leeway(Mock(content_type="image/png"), Leeway.PALETTE | Leeway.LOSSLESS_WEBP) == Leeway.LOSSLESS_WEBP
+    )
 
 
 async def test_outdated_variant_is_no_substitute():

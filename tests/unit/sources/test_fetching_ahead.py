@@ -17,7 +17,9 @@ async def test_reads_from_a_far_store_overlap_up_to_a_bound(monkeypatch):
         times = iter([0, 50, 50, 51])
         monkeypatch.setattr(serve_call, "time", SimpleNamespace(monotonic=lambda: next(times, 51)))
         await shown(world, f"{CAT}?w=31")
-        reads, go, read = [], asyncio.Event(), world.blobs.read
+        reads = []
+        go = asyncio.Event()
+        read = world.blobs.read
 
         async def held_read(*arguments):
             reads.append(arguments)

@@ -52,12 +52,20 @@ async def test_a_listed_file_is_sent_unchanged_and_leaves_no_image():
 async def test_ranges_and_conditions():
     async with media() as world:
         head = await world.http.head(FILM)
-        tag, date = head.headers["ETag"], head.headers["Last-Modified"]
-        assert (head.status_code, head.headers["Content-Length"], "Content-Range" in head.headers) == (200, str(len(VIDEO)), False)
+        tag = head.headers["ETag"]
+        date = head.headers["Last-Modified"]
+        assert (head.status_code, head.headers["Content-Length"], "Content-Range" in head.headers) == (
+            200,
+            str(len(VIDEO)),
+            False,
+        )
 
         for headers, expected in [
             ({"Range": "bytes=0-1"}, (206, VIDEO[:2], f"bytes 0-1/{len(VIDEO)}")),
-            ({"Range": "bytes=-2", "If-Range": tag}, (206, VIDEO[-2:], f"bytes {len(VIDEO) - 2}-{len(VIDEO) - 1}/{len(VIDEO)}")),
+            (
+                {"Range": "bytes=-2", "If-Range": tag},
+                (206, VIDEO[-2:], f"bytes {len(VIDEO) - 2}-{len(VIDEO) - 1}/{len(VIDEO)}"),
+            ),
             ({"Range": "bytes=0-1", "If-Range": date}, (206, VIDEO[:2], f"bytes 0-1/{len(VIDEO)}")),
             ({"Range": "bytes=0-1", "If-Range": '"older"'}, (200, VIDEO, None)),
             ({"Range": "bytes=9999-", "If-Range": '"older"'}, (200, VIDEO, None)),
@@ -69,8 +77,14 @@ async def test_ranges_and_conditions():
             response = await world.http.get(FILM, headers=headers)
             assert (response.status_code, response.content, response.headers.get("Content-Range")) == expected, headers
         older = {"If-Match": '"older"'}, {"If-Unmodified-Since": "Mon, 01 Jan 2001 00:00:00 GMT"}
-        for headers, expected in [*((each, 412) for each in older), ({"If-Match": tag}, 206), ({"If-Unmodified-Since": date}, 206)]:
-            assert (await world.http.get(FILM, headers={"Range": "bytes=2-", **headers})).status_code == expected, headers
+        for headers, expected in [
+            *((each, 412) for each in older),
+            ({"If-Match": tag}, 206),
+            ({"If-Unmodified-Since": date}, 206),
+        ]:
+            assert (await world.http.get(FILM, headers={"Range": "bytes=2-", **headers})).status_code == expected, (
+                headers
+            )
         beyond = await world.http.get(FILM, headers={"Range": "bytes=9999-"})
         assert (beyond.status_code, beyond.headers["Content-Range"]) == (416, f"bytes */{len(VIDEO)}")
         assert world.app.state.gateway.limits.files.running == 0
@@ -87,9 +101,13 @@ async def test_only_a_parameter_of_pictures_asks_for_a_documents_picture():
 
 async def test_a_download_keeps_its_extension():
     async with media() as world:
-        names = [(await world.http.get(f"{FILM}?{query}")).headers["Content-Disposition"] for query in ("dl", "dl=setup.exe")]
+        names = [
+            (await world.http.get(f"{FILM}?{query}")).headers["Content-Disposition"] for query in ("dl", "dl=setup.exe")
+        ]
 
-    assert [name.split("; ")[:2] for name in names] == [["attachment", f'filename="{each}.mp4"'] for each in ("film", "setup.exe")]
+    assert [name.split("; ")[:2] for name in names] == [
+        ["attachment", f'filename="{each}.mp4"'] for each in ("film", "setup.exe")
+    ]
 
 
 async def test_signatures_and_expiry_hold():
@@ -101,7 +119,14 @@ async def test_signatures_and_expiry_hold():
 
 async def test_hidden_and_private_paths_are_never_asked_for():
     async with media(beside={"inner": {"origin": "http://127.0.0.1:9/media/inner/"}}) as world:
-        for path in (".film.mp4", ".git/film.mp4", "%2Egit/film.mp4", "inner/film.mp4", "secrets.yml;.mp4", "a%2F..%2F..%2Fb.mp4"):
+        for path in (
+            ".film.mp4",
+            ".git/film.mp4",
+            "%2Egit/film.mp4",
+            "inner/film.mp4",
+            "secrets.yml;.mp4",
+            "a%2F..%2F..%2Fb.mp4",
+        ):
             assert await status(world, f"/s/shop/{path}") == 404, path
         assert world.origin.opened == []
 
@@ -192,7 +217,11 @@ async def test_if_match_compares_strongly_and_overrules_the_date():
 
 
 async def test_a_page_of_any_origin_may_resume_a_download():
-    asked = {"Origin": "http://127.0.0.1:9", "Access-Control-Request-Method": "GET", "Access-Control-Request-Headers": "if-range"}
+    asked = {
+        "Origin": "http://127.0.0.1:9",
+        "Access-Control-Request-Method": "GET",
+        "Access-Control-Request-Headers": "if-range",
+    }
     async with media() as world:
         preflight = await world.http.options(FILM, headers=asked)
 

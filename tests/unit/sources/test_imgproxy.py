@@ -29,7 +29,9 @@ async def steps(world, address):
 
 def oriented(orientation, kind):
     """Returns a file of 60 × 40 as it is stored, in which no two corners are alike."""
-    picture, exif, file = Image.new("RGB", (60, 40), "white"), Image.Exif(), BytesIO()
+    picture = Image.new("RGB", (60, 40), "white")
+    exif = Image.Exif()
+    file = BytesIO()
     picture.paste("red", (0, 0, 30, 10))
     exif[0x0112] = orientation
     picture.save(file, kind, exif=exif)
@@ -41,7 +43,9 @@ async def test_without_auto_rotate_the_picture_is_as_it_is_stored(orientation, t
     file = oriented(orientation, "PNG")
     async with shop(KEYS) as world:
         world.origin.files["a.png"] = file
-        as_stored, upright = [await steps(world, url(options, "a.png")) for options in ("ar:0/c:50:30:nowe", "ar:0/ar:1")]
+        as_stored, upright = [
+            await steps(world, url(options, "a.png")) for options in ("ar:0/c:50:30:nowe", "ar:0/ar:1")
+        ]
 
     original = Image.open(BytesIO(file))
     assert image(tmp_path, file, as_stored).tobytes() == original.crop((0, 0, 50, 30)).tobytes()
@@ -55,7 +59,10 @@ async def test_without_auto_rotate_the_picture_is_as_it_is_stored(orientation, t
 async def test_unsigned_url_gets_only_the_new_options_that_the_source_names(allowed, expected):
     async with shop(KEYS, unsigned=allowed) as world:
         world.origin.files["a.jpg"] = oriented(6, "JPEG")
-        assert await steps(world, url("w:30/ar:0/a:20:2:0.5/br:wrong", "a.jpg", is_signed=False)) == f"{expected}|quality:80"
+        assert (
+            await steps(world, url("w:30/ar:0/a:20:2:0.5/br:wrong", "a.jpg", is_signed=False))
+            == f"{expected}|quality:80"
+        )
 
 
 @pytest.mark.parametrize(
@@ -89,7 +96,9 @@ async def test_only_the_operators_watermark_may_have_another_owner():
         assert cat["key"] == "shop/cat.jpg"
 
 
-@pytest.mark.parametrize(("fields", "status", "kind"), [({"fallback": "cat.jpg"}, 404, "image/"), ({}, 415, "application/")])
+@pytest.mark.parametrize(
+    ("fields", "status", "kind"), [({"fallback": "cat.jpg"}, 404, "image/"), ({}, 415, "application/")]
+)
 async def test_empty_file_gets_the_fallback(fields, status, kind):
     async with shop(**fields) as world:
         world.origin.files["empty.jpg"] = b""

@@ -1,4 +1,7 @@
-"""The owner's work makes a source's copy durable. Readers cope with files that are only in a folder, or lost."""
+"""The owner's work makes a source's copy durable.
+
+Readers cope with files that are only in a folder, or lost.
+"""
 
 import os
 from contextlib import asynccontextmanager
@@ -28,10 +31,16 @@ from worker.upkeep.sweep import sweep
 SIZE = "resize:32"
 WORK = {
     "tags": lambda http, image: http.patch(f"/api/v1/images/{image}", json={"tags": ["cat"]}, headers=ALICE),
-    "metadata": lambda http, image: http.patch(f"/api/v1/images/{image}", json={"metadata": {"alt": "A cat"}}, headers=ALICE),
+    "metadata": lambda http, image: http.patch(
+        f"/api/v1/images/{image}", json={"metadata": {"alt": "A cat"}}, headers=ALICE
+    ),
     "focus": lambda http, image: http.patch(f"/api/v1/images/{image}", json={"focus": [0, 0]}, headers=ALICE),
-    "issued link": lambda http, image: http.post(f"/api/v1/images/{image}/links", json={"processing": SIZE}, headers=ALICE),
-    "name": lambda http, image: http.put(f"/api/v1/images/{image}/renditions/small", json={"processing": SIZE}, headers=ALICE),
+    "issued link": lambda http, image: http.post(
+        f"/api/v1/images/{image}/links", json={"processing": SIZE}, headers=ALICE
+    ),
+    "name": lambda http, image: http.put(
+        f"/api/v1/images/{image}/renditions/small", json={"processing": SIZE}, headers=ALICE
+    ),
     "served link": lambda http, image: http.get(link_path(KEY, image, SIZE, None)),
 }
 LARGE = OLD + bytes(range(251)) * 800
@@ -82,7 +91,11 @@ async def download_zip(world, image):
 
 
 def ask(world, work, image):
-    return {"original": download, "zip": download_zip}[work](world, image) if work not in WORK else WORK[work](world.http, image)
+    return (
+        {"original": download, "zip": download_zip}[work](world, image)
+        if work not in WORK
+        else WORK[work](world.http, image)
+    )
 
 
 def lose(world, place, how):
@@ -90,7 +103,11 @@ def lose(world, place, how):
     content = objects.pop(place)
     if how != "missing":
         objects[place] = (
-            content[:5] if how == "cut" else content[:40].ljust(len(content), b"\0") if how == "end" else bytes(len(content))
+            content[:5]
+            if how == "cut"
+            else content[:40].ljust(len(content), b"\0")
+            if how == "end"
+            else bytes(len(content))
         )
 
 
@@ -130,8 +147,10 @@ async def test_a_mark_that_was_drawn_is_synced():
 async def test_a_copy_that_the_owner_uses_as_a_watermark_outlasts_a_404(work):
     async with shop(max_age=0) as world:
         logo, original = await new_copy(world)
-        image, steps = await world.uploaded(processing="none"), f"{SIZE}|watermark:{logo}"
-        url, body = f"/api/v1/images/{image}", {"json": {"processing": steps}, "headers": ALICE}
+        image = await world.uploaded(processing="none")
+        steps = f"{SIZE}|watermark:{logo}"
+        url = f"/api/v1/images/{image}"
+        body = {"json": {"processing": steps}, "headers": ALICE}
         requests = {
             "issued link": lambda: world.http.post(f"{url}/links", **body),
             "served link": lambda: world.http.get(link_path(KEY, image, parse(steps).canonical, None)),
@@ -144,7 +163,9 @@ async def test_a_copy_that_the_owner_uses_as_a_watermark_outlasts_a_404(work):
         del world.origin.files["cat.jpg"]
         assert (await world.http.get(f"{CAT}?w=32")).status_code == 404
 
-        assert (await world.http.get(link_path(KEY, image, parse(f"{steps}|grayscale").canonical, None))).status_code == 200
+        assert (
+            await world.http.get(link_path(KEY, image, parse(f"{steps}|grayscale").canonical, None))
+        ).status_code == 200
         assert original not in world.ports.blobs.unsynced
 
 
@@ -201,7 +222,12 @@ async def test_a_folders_file_is_sent_without_being_stored(tmp_path):
 
         assert (await download(world, world.image)).content == LARGE
         assert (await world.http.head(url, headers=ALICE)).headers["Content-Length"] == str(len(LARGE))
-        for first, last in ((0, 0), (5, CHUNK_BYTES - 1), (CHUNK_BYTES - 1, 2 * CHUNK_BYTES), (CHUNK_BYTES, len(LARGE) - 1)):
+        for first, last in (
+            (0, 0),
+            (5, CHUNK_BYTES - 1),
+            (CHUNK_BYTES - 1, 2 * CHUNK_BYTES),
+            (CHUNK_BYTES, len(LARGE) - 1),
+        ):
             part = await world.http.get(url, headers=ALICE | {"Range": f"bytes={first}-{last}"})
             assert (part.status_code, part.content) == (206, LARGE[first : last + 1])
         assert files_in((await download_zip(world, world.image)).content) == {"cat.jpg": LARGE}
@@ -210,7 +236,8 @@ async def test_a_folders_file_is_sent_without_being_stored(tmp_path):
 
 @pytest.mark.parametrize("work", ["original", "zip", "tags"])
 @pytest.mark.parametrize(
-    ("change", "status"), [(os.unlink, 404), (lambda file: file.write_bytes(NEW), 404), (damage_unnoticed, 404), (unmount, 502)]
+    ("change", "status"),
+    [(os.unlink, 404), (lambda file: file.write_bytes(NEW), 404), (damage_unnoticed, 404), (unmount, 502)],
 )
 async def test_a_folders_file_that_has_changed_is_neither_sent_nor_stored(tmp_path, work, change, status):
     async with folder_shop(tmp_path) as world:

@@ -15,12 +15,16 @@ from tests.support.polling import eventually
 from tests.support.sources import CAT
 from tests.support.variants import another_gateway, objects, watched
 
-URL, PICTURE = f"{CAT}?w=32", random.Random(2).randbytes(1_500_000)
+URL = f"{CAT}?w=32"
+PICTURE = random.Random(2).randbytes(1_500_000)
 MIDDLE = {"Range": "bytes=5000-5009"}
 
 
 async def downloaded(world, headers=None, meanwhile=None):
-    """Returns the status and the bytes that were sent, also of a response that is cut. `meanwhile` runs after the status."""
+    """Returns the status and the bytes that were sent, also of a response that is cut.
+
+    `meanwhile` runs after the status.
+    """
     messages = []
 
     async def recording(scope, receive, send):
@@ -34,7 +38,9 @@ async def downloaded(world, headers=None, meanwhile=None):
         if messages[-1].get("more_body"):
             await send({"type": "http.response.body"})
 
-    await httpx.ASGITransport(recording).handle_async_request(httpx.Request("GET", f"http://gateway{URL}", headers=headers))
+    await httpx.ASGITransport(recording).handle_async_request(
+        httpx.Request("GET", f"http://gateway{URL}", headers=headers)
+    )
     return messages[0]["status"], b"".join(each.get("body", b"") for each in messages)
 
 
@@ -64,7 +70,9 @@ async def test_running_download_finishes(change, headers, status, start):
         assert await downloaded(world, headers, meanwhile) == (status, PICTURE[start:])
 
 
-@pytest.mark.parametrize(("headers", "expected"), [({}, (200, PICTURE)), (MIDDLE, (206, PICTURE[5000:5010]))], ids=["all", "range"])
+@pytest.mark.parametrize(
+    ("headers", "expected"), [({}, (200, PICTURE)), (MIDDLE, (206, PICTURE[5000:5010]))], ids=["all", "range"]
+)
 async def test_damaged_variant_is_made_again_for_the_same_request(headers, expected):
     async with watched(PICTURE) as world:
         await store_damaged(world)
@@ -78,7 +86,9 @@ async def test_many_ranges_read_the_object_once():
         await world.http.head(URL)
         with patch.object(world.blobs, "open", wraps=world.blobs.open) as opened:
             for _ in range(2):
-                assert set(await asyncio.gather(*(downloaded(world, MIDDLE) for _ in range(5)))) == {(206, PICTURE[5000:5010])}
+                assert set(await asyncio.gather(*(downloaded(world, MIDDLE) for _ in range(5)))) == {
+                    (206, PICTURE[5000:5010])
+                }
 
         assert sum(len(call.args[2]) for call in opened.call_args_list) < 2 * len(PICTURE)
 

@@ -1,4 +1,7 @@
-"""Which quality and leeway a URL gets, and what a visitor gets after an upgrade. The pixels are in imaging/test_lighter.py."""
+"""Which quality and leeway a URL gets, and what a visitor gets after an upgrade.
+
+The pixels are in imaging/test_lighter.py.
+"""
 
 import base64
 import hmac
@@ -19,7 +22,11 @@ from tests.support.variants import another_gateway, watched
 BROWSER = "image/avif,image/webp,image/*,*/*;q=0.8"
 ADDRESS = "http://127.0.0.1:9/media/"
 CLOUD = {
-    "cloud": {"owner": "alice", "public": True, "cloudinary_url": "cloudinary://123456789012345:Zq3-hunter2_0123456789abcde@demo"}
+    "cloud": {
+        "owner": "alice",
+        "public": True,
+        "cloudinary_url": "cloudinary://123456789012345:Zq3-hunter2_0123456789abcde@demo",
+    }
 }
 NONE, ORIGINAL, WEBP, PALETTE, PNG = Leeway.NONE, *Leeway
 
@@ -125,7 +132,11 @@ async def test_variant_of_an_earlier_release_serves_while_the_new_one_is_refused
     async with watched() as world:
         heavy = await shown(world, f"{CAT}?{earlier}")
         await another_gateway(world)
-        refuser = (world.ports.renders, "call") if isinstance(refusal, Unavailable) else (world.ports.budgets["shop"], "admit")
+        refuser = (
+            (world.ports.renders, "call")
+            if isinstance(refusal, Unavailable)
+            else (world.ports.budgets["shop"], "admit")
+        )
 
         with patch.object(*refuser, side_effect=refusal):
             response = await world.http.get(f"{CAT}?{url}", headers={"Accept": BROWSER})

@@ -9,7 +9,9 @@ from tests.support.gateway import ALICE, slug
 from tests.support.sources import DAMAGED, NEW, OLD, made, shop, shown
 
 KEY = "shop/cat.jpg"
-ways = pytest.mark.parametrize(("away", "back"), [({"trashed": True}, {"trashed": False}), ({"key": "a.jpg"}, {"key": KEY})])
+ways = pytest.mark.parametrize(
+    ("away", "back"), [({"trashed": True}, {"trashed": False}), ({"key": "a.jpg"}, {"key": KEY})]
+)
 
 
 async def displaced(world, content, away):
@@ -21,7 +23,9 @@ async def displaced(world, content, away):
 
 
 @ways
-@pytest.mark.parametrize(("content", "status", "winner"), [(NEW, 200, NEW), (DAMAGED, 409, OLD)], ids=["good", "damaged"])
+@pytest.mark.parametrize(
+    ("content", "status", "winner"), [(NEW, 200, NEW), (DAMAGED, 409, OLD)], ids=["good", "damaged"]
+)
 async def test_an_unread_file_is_read_first(away, back, content, status, winner):
     async with shop() as world:
         url, etag = await displaced(world, content, away)
@@ -46,8 +50,11 @@ async def test_the_copy_stays_while_no_worker_reads_the_file(monkeypatch):
 async def test_a_move_holds_no_slot_for_changes_while_a_worker_reads_the_file():
     async with shop() as world:
         url, _ = await displaced(world, NEW, {"key": "a.jpg"})
-        call, held = world.ports.renders.call, []
-        world.ports.renders.call = lambda request: held.append(world.app.state.gateway.limits.changes.running) or call(request)
+        call = world.ports.renders.call
+        held = []
+        world.ports.renders.call = lambda request: (
+            held.append(world.app.state.gateway.limits.changes.running) or call(request)
+        )
 
         assert (await world.http.patch(url, json={"key": KEY}, headers=ALICE)).status_code == 200
         assert held == [0]

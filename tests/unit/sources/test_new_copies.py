@@ -33,7 +33,9 @@ async def test_lost_webp_is_fetched_again_to_choose_a_format():
         assert (Bucket.RAW, jobs(world)[0].upload.raw_key) in world.blobs.unsynced
 
         world.blobs.objects.clear()
-        assert await shown(world, f"{CAT}?w=16&auto=format") == made(photo.getvalue(), "resize:16|format:jpeg|quality:80")
+        assert await shown(world, f"{CAT}?w=16&auto=format") == made(
+            photo.getvalue(), "resize:16|format:jpeg|quality:80"
+        )
 
 
 async def test_the_fetch_is_paid_before_its_size_and_each_once():

@@ -15,7 +15,8 @@ from tests.support.virtual_time import in_virtual_time
 
 
 def slow_down(world, seconds):
-    call, process = world.ports.renders.call, asyncio.Lock()
+    call = world.ports.renders.call
+    process = asyncio.Lock()
 
     async def slowly(request):
         async with process:
@@ -62,7 +63,10 @@ async def test_missing_files_at_a_slow_origin_do_not_shed_a_page():
 
 
 async def visitors(world, urls, per_second):
-    """Returns each URL's status. Its visitor leaves after three seconds."""
+    """Returns each URL's status.
+
+    Its visitor leaves after three seconds.
+    """
 
     async def visit(url):
         with suppress(TimeoutError):
@@ -104,7 +108,8 @@ async def test_visitors_are_served_although_lookups_are_the_bottleneck(is_fetche
     async with shop() as world:
         await status(world, "/s/shop/cat.jpg?w=32")
         store, name = (world.ports.renditions, "rendition") if is_fetched else (world.ports.paths, "look_up")
-        query, database = getattr(store, name), asyncio.Lock()
+        query = getattr(store, name)
+        database = asyncio.Lock()
 
         async def slowly(*arguments):
             async with database:
@@ -112,7 +117,11 @@ async def test_visitors_are_served_although_lookups_are_the_bottleneck(is_fetche
                 return await query(*arguments)
 
         setattr(store, name, slowly)
-        sizes = [signed(f"/s/shop/cat.jpg?w={width}&h={height}&fit=crop") for width in range(1, 21) for height in range(1, 21)]
+        sizes = [
+            signed(f"/s/shop/cat.jpg?w={width}&h={height}&fit=crop")
+            for width in range(1, 21)
+            for height in range(1, 21)
+        ]
 
         statuses = await visitors(world, sizes if is_fetched else new_files(world, 400), 40)
 
@@ -133,7 +142,8 @@ async def test_visitors_are_served_although_the_origin_is_the_bottleneck(sign, m
 
 
 async def most_lookups_together(world, urls):
-    entrance, most = world.app.state.gateway.limits.path_lookups, 0
+    entrance = world.app.state.gateway.limits.path_lookups
+    most = 0
     statuses = asyncio.gather(*(status(world, url) for url in urls))
     while not statuses.done():
         most = max(most, entrance.running)

@@ -1,6 +1,7 @@
 """A path's life in any order of steps, on two gateways, beside a model of the states in gateway/sources/records.py.
 
-Each request must show what the model says, and ask the origin exactly when the model does. Races have tests of their own.
+Each request must show what the model says, and ask the origin exactly when the model does. Races have tests of their
+own.
 """
 
 import random
@@ -20,15 +21,22 @@ from tests.support.pictures import photo_jpeg
 from tests.support.polling import eventually
 from tests.support.sources import CAT, NEW, OLD, made, shop
 
-KEY, UPLOADED = "shop/cat.jpg", photo_jpeg(40, 30)
-MAX_AGE, MISSING_SECONDS, FAILURE_SECONDS, PAUSE_SECONDS = 102, 60, 5, 10
+KEY = "shop/cat.jpg"
+UPLOADED = photo_jpeg(40, 30)
+MAX_AGE = 102
+MISSING_SECONDS = 60
+FAILURE_SECONDS = 5
+PAUSE_SECONDS = 10
 # Longer than a gateway caches an image, and no multiple of it meets one of the times above.
 STEP_SECONDS = 3.7
 
 
 @dataclass
 class Memory:
-    """What one gateway remembers. `failure`: a status, and when it ends."""
+    """What one gateway remembers.
+
+    `failure`: a status, and when it ends.
+    """
 
     failure: tuple[int, float] = (0, 0)
     paused_until: float = 0
@@ -38,7 +46,10 @@ class Memory:
 
 @dataclass
 class Model:
-    """`file`: what the origin has. `content`: what the image with the path's key has."""
+    """`file`: what the origin has.
+
+    `content`: what the image with the path's key has.
+    """
 
     state: str = "unknown"
     content: bytes | None = None
@@ -66,7 +77,8 @@ class Model:
     def _ask_origin(self, memory, version):
         self.asked += 1
         is_shown = self.state in ("copied", "purged")
-        memory.failure, memory.paused_until = (0, 0), 0
+        memory.failure = (0, 0)
+        memory.paused_until = 0
         (memory.tried if self.is_failing else memory.versions).add(version)
         if self.is_failing and is_shown:
             memory.paused_until = self.now + PAUSE_SECONDS
@@ -87,14 +99,17 @@ class Model:
 
     def forget_failures(self):
         for memory in self.gateways:
-            memory.failure, memory.paused_until = (0, 0), 0
+            memory.failure = (0, 0)
+            memory.paused_until = 0
 
 
 class Life:
     """Takes each step in the service and in the model."""
 
     def __init__(self, world, choose):
-        self.world, self.choose, self.model = world, choose, Model()
+        self.world = world
+        self.choose = choose
+        self.model = Model()
         self.gateways = [world.app.state.gateway, Gateway(world.settings, world.ports)]
 
     def any_gateway(self):
@@ -109,12 +124,15 @@ class Life:
         self.model.now += seconds
 
     async def request(self):
-        memory, version = self.any_gateway(), self.choose(("", "", *"123456"))
+        memory = self.any_gateway()
+        version = self.choose(("", "", *"123456"))
         for _ in range(2):
             expected = self.model.request(memory, version)
             response = await self.world.http.get(f"{CAT}?w=32&v={version}")
             assert (
-                response.text == made(expected, "resize:32|quality:80") if response.is_success else response.status_code == expected
+                response.text == made(expected, "resize:32|quality:80")
+                if response.is_success
+                else response.status_code == expected
             )
             assert len(self.world.origin.opened) == self.model.asked
 
@@ -143,10 +161,12 @@ class Life:
                 return (await self.holder()).id == image_id
 
             await eventually(has_the_key, "the upload's key")
-            self.model.state, self.model.content = "uploaded", UPLOADED
+            self.model.state = "uploaded"
+            self.model.content = UPLOADED
         elif holder := await self.holder():
             assert (await self.world.http.delete(f"/api/v1/images/{holder.id}", headers=ALICE)).is_success
-            self.model.state, self.model.is_pinned = "unknown", False
+            self.model.state = "unknown"
+            self.model.is_pinned = False
             if holder.is_copy:
                 self.model.forget_failures()
 
@@ -154,7 +174,8 @@ class Life:
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 async def test_a_path_behaves_as_its_states_say(seed, monkeypatch):
-    choose, began = random.Random(seed).choice, time.time()
+    choose = random.Random(seed).choice
+    began = time.time()
     async with shop(max_age=MAX_AGE) as world:
         life = Life(world, choose)
         clock = SimpleNamespace(monotonic=lambda: life.model.now, time=lambda: began + life.model.now)
@@ -179,7 +200,8 @@ async def test_a_path_behaves_as_its_states_say(seed, monkeypatch):
 async def test_missing_paths_evict_no_image_and_versions_outlast_it(world, monkeypatch):
     monkeypatch.setattr(records, "MAX_IMAGES", 2)
     monkeypatch.setattr(records, "OTHER_BYTES", 20 * records.RECORD_BYTES)
-    known, source = records.Records(world.ports), Source(name="shop", owner="alice", key_prefix="shop/")
+    known = records.Records(world.ports)
+    source = Source(name="shop", owner="alice", key_prefix="shop/")
     upload = await world.ports.images.get(await world.uploaded())
     paths = [SourcePath(source, str(number)) for number in range(100)]
 

@@ -17,7 +17,9 @@ async def bytes_shown(world, url):
     return next(content for content in (OLD, NEW) if made(content, "").startswith(digest))
 
 
-@pytest.mark.parametrize(("usual", "other"), [("a%2Bb.jpg", "a+b.jpg"), ("a/b.jpg", "a%2Fb.jpg"), ("a/b.jpg", "a//b.jpg")])
+@pytest.mark.parametrize(
+    ("usual", "other"), [("a%2Bb.jpg", "a+b.jpg"), ("a/b.jpg", "a%2Fb.jpg"), ("a/b.jpg", "a//b.jpg")]
+)
 async def test_spellings_that_a_web_server_tells_apart_get_separate_copies(usual, other):
     async with shop() as world:
         # The fake names a plain path's file by the decoded path, which for a plus sign is also the other spelling.
@@ -58,7 +60,13 @@ async def test_signed_proxy_path_with_a_query_has_a_copy_that_no_path_shows():
 
 
 @pytest.mark.parametrize(
-    "fields", [{"missing": [404]}, {"aliases": ["https://me:hunter2@example.com/"]}, {"aliases": ""}, {"aliases": ["s3://other"]}]
+    "fields",
+    [
+        {"missing": [404]},
+        {"aliases": ["https://me:hunter2@example.com/"]},
+        {"aliases": ""},
+        {"aliases": ["s3://other"]},
+    ],
 )
 def test_wrong_aliases_and_missing_are_refused(fields):
     with pytest.raises(WrongConfiguration, match=next(iter(fields))) as error:
@@ -70,8 +78,11 @@ async def test_labelled_copy_keeps_a_path_that_became_a_link(tmp_path):
     async with shop(origin=str(tmp_path), max_age=0) as world:
         await shown(world)
         [copy] = await images(world)
-        assert (await world.http.patch(f"/api/v1/images/{copy['id']}", json={"tags": ["cat"]}, headers=ALICE)).status_code == 200
-        world.origin.files["pets/cat.jpg"], world.origin.links["cat.jpg"] = OLD, "pets/cat.jpg"
+        assert (
+            await world.http.patch(f"/api/v1/images/{copy['id']}", json={"tags": ["cat"]}, headers=ALICE)
+        ).status_code == 200
+        world.origin.files["pets/cat.jpg"] = OLD
+        world.origin.links["cat.jpg"] = "pets/cat.jpg"
         await shown(world)
 
         assert [image["id"] for image in await images(world)] == [copy["id"]]

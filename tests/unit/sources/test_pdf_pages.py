@@ -45,14 +45,17 @@ def test_a_wrong_page_is_refused(text):
 
 
 @pytest.mark.parametrize(
-    ("processing", "status"), [("page:4", 202), ("page:5", 422), ("page:2|crop:900x9+0+0", 202), ("page:1|crop:900x9+0+0", 422)]
+    ("processing", "status"),
+    [("page:4", 202), ("page:5", 422), ("page:2|crop:900x9+0+0", 202), ("page:1|crop:900x9+0+0", 422)],
 )
 async def test_an_upload_and_a_link_check_the_page_but_not_a_later_ones_size(processing, status):
     async with with_pages() as world:
         assert (await world.upload(PDF, processing=processing)).status_code == status
 
         image = (await world.upload(PDF)).json()
-        link = await world.http.post(f"/api/v1/images/{image['id']}/links", headers=ALICE, json={"processing": processing})
+        link = await world.http.post(
+            f"/api/v1/images/{image['id']}/links", headers=ALICE, json={"processing": processing}
+        )
         assert (link.status_code == 422, link.is_success) == (status == 422, status == 202)
 
 
@@ -86,7 +89,8 @@ async def test_a_visitor_waits_for_a_later_page_only_as_long_as_for_a_variant(mo
 @pytest.mark.parametrize("is_purged", [False, True])
 async def test_a_page_that_took_too_long_is_measured_again_after_max_age_or_a_purge(is_purged):
     async with with_pages() as world:
-        url, now = f"{MANUAL}?page=2&w=400", time.monotonic
+        url = f"{MANUAL}?page=2&w=400"
+        now = time.monotonic
         await shown(world, MANUAL)
         with patch.object(world.renderer, "measure", side_effect=PictureRefused(FailureCode.TIME_LIMIT, "Too slow.")):
             assert (await world.http.get(url)).status_code == 409

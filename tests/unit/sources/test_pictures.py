@@ -1,4 +1,7 @@
-"""Pictures by path, on fakes: fetching, revalidation, signatures, budgets and hosts. The dialects have tests of their own."""
+"""Pictures by path, on fakes: fetching, revalidation, signatures, budgets and hosts.
+
+The dialects have tests of their own.
+"""
 
 import asyncio
 from contextlib import asynccontextmanager
@@ -45,7 +48,9 @@ async def test_first_requests_in_many_sizes_share_one_fetch_and_one_image():
 
 async def test_headers_are_those_of_links_with_the_sources_max_age():
     async with shop(max_age=120, settings={"cors_origins": ["https://app.example.com"]}) as world:
-        response = await world.http.get(f"{CAT}?w=32&auto=format&dl=Köln.jpg", headers={"Origin": "https://other.example.com"})
+        response = await world.http.get(
+            f"{CAT}?w=32&auto=format&dl=Köln.jpg", headers={"Origin": "https://other.example.com"}
+        )
         again = await world.http.get(response.url, headers={"If-None-Match": response.headers["ETag"]})
 
         assert response.headers["Cache-Control"] == "public, max-age=120"
@@ -190,7 +195,14 @@ async def test_fallback_has_the_asked_size_and_status_404():
 async def test_private_source_needs_the_right_signature():
     async with shop(public=False, imgix_token="FOO123bar") as world:
         good = signed(f"{CAT}?w=128&flip=h")
-        for url in (CAT, f"{CAT}?w=x", good.replace("128", "129"), f"{good}&w=1", good.replace("cat", "dog"), f"{CAT}?s="):
+        for url in (
+            CAT,
+            f"{CAT}?w=x",
+            good.replace("128", "129"),
+            f"{good}&w=1",
+            good.replace("cat", "dog"),
+            f"{CAT}?s=",
+        ):
             assert slug(await world.http.get(url)) == (403, "invalid-link")
         assert slug(await world.http.get(signed(f"{CAT}?expires=1000"))) == (410, "link-expired")
         assert world.origin.opened == []
@@ -213,7 +225,11 @@ async def test_unsigned_requests_are_bounded():
         assert world.origin.opened == []
 
         assert await shown(world, f"{CAT}?w=17") == made(OLD, "resize:32|quality:80")
-        assert await shown(world, f"{CAT}?w=100") == await shown(world, CAT) == await shown(world, f"{CAT}?auto=format&q=80")
+        assert (
+            await shown(world, f"{CAT}?w=100")
+            == await shown(world, CAT)
+            == await shown(world, f"{CAT}?auto=format&q=80")
+        )
         assert await shown(world, f"{CAT}?preset=gray") == made(OLD, "grayscale|quality:80")
 
 
@@ -227,7 +243,10 @@ async def test_presets_only_applies_to_unsigned_requests():
 async def test_presets_only_needs_a_preset_that_the_url_names_in_every_dialect():
     settings = {"presets": {"gray": "grayscale"}, "imgproxy_presets": "default=maf:300/bl:2,thumb=w:32"}
     cat = "http://127.0.0.1:9/media/cat.jpg"
-    unnamed = [f"/imgproxy/insecure/{options}plain/{cat}" for options in ("", "cb:1/f:png/", "pr:default/", "pr:default:default/")]
+    unnamed = [
+        f"/imgproxy/insecure/{options}plain/{cat}"
+        for options in ("", "cb:1/f:png/", "pr:default/", "pr:default:default/")
+    ]
     unnamed += [f"/imgproxy/insecure/{options}/plain/{cat}" for options in ("pr:thumb:default", "pr:thumb/pr:default")]
     changed = [f"/imgproxy/insecure/pr:thumb/w:0/plain/{cat}", f"{CAT}?preset=gray&preset=", f"{CAT}?preset=gray&w=9"]
     async with shop(settings=settings | {"presets_only": True}) as world:
@@ -254,7 +273,9 @@ async def test_budget_refuses_only_new_unsigned_work():
 
 
 async def test_dialects_share_a_variant_and_keep_signatures_out_of_the_log():
-    async with shop(settings={"thumbor_security_key": "key", "imgproxy_key": "6b6579", "imgproxy_salt": "73616c74"}) as world:
+    async with shop(
+        settings={"thumbor_security_key": "key", "imgproxy_key": "6b6579", "imgproxy_salt": "73616c74"}
+    ) as world:
         address = "127.0.0.1:9/media/cat.jpg"
         urls = (
             f"{CAT}?w=32&q=80",
@@ -272,7 +293,10 @@ async def test_dialects_share_a_variant_and_keep_signatures_out_of_the_log():
 
 async def test_unsigned_dialects_need_a_public_source():
     async with shop(public=False) as world:
-        for url in ("/thumbor/unsafe/127.0.0.1:9/media/cat.jpg", "/imgproxy/any/plain/http://127.0.0.1:9/media/cat.jpg"):
+        for url in (
+            "/thumbor/unsafe/127.0.0.1:9/media/cat.jpg",
+            "/imgproxy/any/plain/http://127.0.0.1:9/media/cat.jpg",
+        ):
             assert slug(await world.http.get(url)) == (403, "invalid-link")
 
 
@@ -317,13 +341,17 @@ async def test_a_picture_that_goes_again_and_again_during_a_request_is_not_said_
 
 
 async def test_imgproxy_settings_for_webp_caches_and_prefix():
-    async with shop(settings={"imgproxy_enforce_webp": True, "imgproxy_ttl": 77, "imgproxy_path_prefix": "/a/b"}) as world:
+    async with shop(
+        settings={"imgproxy_enforce_webp": True, "imgproxy_ttl": 77, "imgproxy_path_prefix": "/a/b"}
+    ) as world:
         url = "/imgproxy/a/b/_/w:32/plain/http://127.0.0.1:9/media/cat.jpg@png"
         response = await world.http.get(url, headers={"Accept": "image/avif,image/webp,*/*"})
 
         assert "format:webp" in response.text
         assert (response.headers["Cache-Control"], response.headers["Vary"]) == ("public, max-age=77", "Accept")
-        assert await shown(world, url) == await shown(world, url.replace("/a/b", "")) == made(OLD, "resize:32|format:png")
+        assert (
+            await shown(world, url) == await shown(world, url.replace("/a/b", "")) == made(OLD, "resize:32|format:png")
+        )
         assert (await world.http.get(CAT)).headers["Cache-Control"] == "public, max-age=3600"
         with capture_logs() as lines:
             await shown(world, url.replace("/_/", "/secret/"))
@@ -334,7 +362,11 @@ async def test_healthcheck_of_thumbor():
     async with shop(settings={"thumbor_host": "t.test"}) as world:
         for host, path in (("t.test", "/healthcheck"), ("t.test", "/healthcheck/"), ("localhost", "/healthcheck")):
             response = await world.http.get(path, headers={"Host": host})
-            assert (response.status_code, response.text, response.headers["Cache-Control"]) == (200, "WORKING", "no-cache")
+            assert (response.status_code, response.text, response.headers["Cache-Control"]) == (
+                200,
+                "WORKING",
+                "no-cache",
+            )
 
 
 async def test_only_the_date_of_the_same_picture_gets_a_304():

@@ -19,7 +19,11 @@ MARKED = {"origin": "http://localhost/a/", "public": True, "defaults": "mark=log
     [
         ({"files": ["zip", "pdf", "avi"]}, {}, "its avi, pdf files"),
         ({"files": ["mp4"], "defaults": "face-blur=1"}, {"defaults": "", "public": False}, "its mp4 files"),
-        ({"files": ["mp4"], "defaults": "steps=redact:9x9%2B0%2B0"}, {"defaults": "", "public": False}, "its mp4 files"),
+        (
+            {"files": ["mp4"], "defaults": "steps=redact:9x9%2B0%2B0"},
+            {"defaults": "", "public": False},
+            "its mp4 files",
+        ),
         ({"files": ["zip"]}, {"defaults": "q=70", "files": ["pdf"], "origin": "http://localhost/"}, None),
         ({}, {"defaults": "", "origin": "https://localhost/a"}, "/s/other/"),
         ({"public": False}, {"defaults": ""}, "/s/other/"),
@@ -40,7 +44,10 @@ async def test_the_start_warns(warned):  # noqa: F811 - the fixture
 
 async def test_doctor_warns(tmp_path, capsys, monkeypatch):
     monkeypatch.setattr("cli.doctor.command.examine", AsyncMock(return_value=[]))
-    sources = {"shop": MARKED | {"origin": "./photos", "files": ["pdf"]}, "other": {"origin": "./photos", "public": True}}
+    sources = {
+        "shop": MARKED | {"origin": "./photos", "files": ["pdf"]},
+        "other": {"origin": "./photos", "public": True},
+    }
 
     await run_doctor(load(mode="embedded", data_dir=tmp_path / "data", sources=sources), as_json=True)
 

@@ -1,7 +1,11 @@
-"""An unsigned URL gets the picture with all its source's protections, or a refusal. A signed one keeps what they hide.
+"""An unsigned URL gets the picture with all its source's protections, or a refusal.
 
-Each URL is rendered from files that differ in one thing. A hidden part must change no pixel of the result. A watermark must change
-one that shows the picture. PROTECTED_URLS sets how many unsigned URLs are rendered; refused ones don't count."""
+A signed one keeps what they hide.
+
+Each URL is rendered from files that differ in one thing. A hidden part must change no pixel of the result. A watermark
+must change one that shows the picture. PROTECTED_URLS sets how many unsigned URLs are rendered; refused ones don't
+count.
+"""
 
 import io
 import math
@@ -26,7 +30,8 @@ from tests.support.settings import empty_folder  # noqa: F401 - a fixture
 from tests.support.unsigned_urls import IMGPROXY_PRESETS, KEYS, ORIGIN, PRESETS, VALUES, random_url, signed
 
 URLS = int(os.environ.get("PROTECTED_URLS", "400"))
-SIZE, SECRET = (120, 80), Crop(x=20, y=20, width=24, height=24)
+SIZE = (120, 80)
+SECRET = Crop(x=20, y=20, width=24, height=24)
 LOGO = SimpleNamespace(id=UUID(int=1), width=16, height=8)
 # Each `redact` covers SECRET in the URL without parameters.
 DEFAULTS = {
@@ -47,15 +52,19 @@ TURNS_OFF = re.compile(r"[?&](steps=|face-pixel=0)(&|$)")
 
 @cache
 def original(orientation, *, other_secret=False, inverted=False):
-    """Returns a PNG with a border to trim. It is dark, so every part differs from its inverse, also when blurred.
+    """Returns a PNG with a border to trim.
 
-    Both secrets have the same mean in each block that pixelation leaves."""
+    It is dark, so every part differs from its inverse, also when blurred.
+
+    Both secrets have the same mean in each block that pixelation leaves.
+    """
     picture = Image.new("L", SIZE, 0)
     picture.paste(16, (4, 4, 116, 76))
     for x in range(SECRET.x, SECRET.x + SECRET.width, 4):
         picture.paste(80, (x + 2 * other_secret, SECRET.y, x + 2 * other_secret + 2, SECRET.y + SECRET.height))
     picture = ImageOps.invert(picture) if inverted else picture
-    exif, file = Image.Exif(), io.BytesIO()
+    exif = Image.Exif()
+    file = io.BytesIO()
     exif[0x0112] = orientation
     picture.rotate({1: 0, 6: 90}[orientation], expand=True).convert("RGB").save(file, "PNG", exif=exif)
     return file.getvalue()
@@ -65,20 +74,29 @@ def changed(one, other, by=0):
     """Returns a mask of the pixels that differ by more than so many levels."""
     if one.size != other.size:
         return Image.new("L", one.size, 255)
-    return reduce(ImageChops.lighter, ImageChops.difference(one, other).split()).point([0] * (by + 1) + [255] * (255 - by))
+    return reduce(ImageChops.lighter, ImageChops.difference(one, other).split()).point(
+        [0] * (by + 1) + [255] * (255 - by)
+    )
 
 
 class ProtectedSource:
     def __init__(self, folder, defaults):
-        self.folder, self.defaults = folder, defaults
+        self.folder = folder
+        self.defaults = defaults
         fields = {"public": True, "owner": "alice", "defaults": defaults, "unsigned": ["all"]}
-        sources = {"shop": {"origin": ORIGIN, **fields}, "cloud": {"cloudinary_url": f"cloudinary://1:{'s' * 20}@demo", **fields}}
+        sources = {
+            "shop": {"origin": ORIGIN, **fields},
+            "cloud": {"cloudinary_url": f"cloudinary://1:{'s' * 20}@demo", **fields},
+        }
         self.parser = load(sources=sources, presets=PRESETS, imgproxy_presets=IMGPROXY_PRESETS, **KEYS).url_parser
         for name, colour in {"clear": "#0000", "white": "#fff", "black": "#000"}.items():
             Image.new("RGBA", (LOGO.width, LOGO.height), colour).save(folder / name, "PNG")
 
     def escape(self, url, orientation=1):
-        """Returns how the URL escapes a protection, or None. Raises one of REFUSALS."""
+        """Returns how the URL escapes a protection, or None.
+
+        Raises one of REFUSALS.
+        """
         request = self.parser.parse(*url.partition("?")[::2])
         header = Original(Format.PNG, SIZE, orientation=orientation if request.options.as_stored else 1)
         steps = request.processing(header, (LOGO,) * len(request.mark_paths))
@@ -88,11 +106,15 @@ class ProtectedSource:
         text = replace(steps, format=Format.PNG, quality=None, max_bytes=None).canonical
 
         def result(logo="clear", **how):
-            _, content = render(self.folder, original(orientation, **how), text, marks=[self.folder / logo] * len(steps.marks))
+            _, content = render(
+                self.folder, original(orientation, **how), text, marks=[self.folder / logo] * len(steps.marks)
+            )
             return Image.open(io.BytesIO(content)).convert("RGBA")
 
         plain = result()
-        if ("redact" in self.defaults or "face" in self.defaults) and changed(plain, result(other_secret=True)).getbbox():
+        if ("redact" in self.defaults or "face" in self.defaults) and changed(
+            plain, result(other_secret=True)
+        ).getbbox():
             return f"{url} shows the hidden part: {text}"
         # A result that shows nothing of the picture needs no watermark.
         if "mark" in self.defaults and changed(plain, inverted := result(inverted=True), by=64).getbbox():
@@ -111,11 +133,14 @@ def face_detector(monkeypatch):
 
 @pytest.mark.parametrize("dialect", VALUES)
 @pytest.mark.parametrize(
-    ("protection", "is_signed"), [*((name, False) for name in DEFAULTS), *((name, True) for name in DEFAULTS if "mark" not in name)]
+    ("protection", "is_signed"),
+    [*((name, False) for name in DEFAULTS), *((name, True) for name in DEFAULTS if "mark" not in name)],
 )
 def test_random_urls_keep_the_protections(tmp_path, protection, is_signed, dialect):
-    source, rng = ProtectedSource(tmp_path, DEFAULTS[protection]), random.Random(f"{protection} {dialect}")
-    wanted, outcomes = math.ceil(URLS / len(DEFAULTS) / len(VALUES)), {}
+    source = ProtectedSource(tmp_path, DEFAULTS[protection])
+    rng = random.Random(f"{protection} {dialect}")
+    wanted = math.ceil(URLS / len(DEFAULTS) / len(VALUES))
+    outcomes = {}
     for _ in range(wanted * 10):
         url = random_url(rng, dialect)
         if is_signed and TURNS_OFF.search(url):
@@ -141,7 +166,10 @@ def test_random_urls_keep_the_protections(tmp_path, protection, is_signed, diale
         ("area", f"/thumbor/unsafe/{ORIGIN}a.png"),
         ("mark-far-out", "/s/shop/a.png?w=100"),
         ("mark", "/s/shop/a.png?rect=0,40,120,5"),
-        ("mark-scaled", f"/cloudinary/demo/image/fetch/r_max,c_fill,w_30,h_60/x_40,y_30,w_20,h_120,c_crop/{ORIGIN}a.png"),
+        (
+            "mark-scaled",
+            f"/cloudinary/demo/image/fetch/r_max,c_fill,w_30,h_60/x_40,y_30,w_20,h_120,c_crop/{ORIGIN}a.png",
+        ),
         ("mark", "/s/shop/a.png?preset=padded&rect=0,0,150,150"),
         ("mark", "/s/shop/a.png?preset=padded&fit=crop&crop=focalpoint&fp-z=1.2&w=100&h=80"),
     ],

@@ -21,7 +21,8 @@ from tests.support.sources import CAT, DAMAGED, KEY, NEW, OLD, flush, images, ma
 
 ORIGIN = "http://127.0.0.1:9/media"
 CAT_TAG = key_tag(KEY, "alice", "shop/cat.jpg")
-FIRST, SECOND = made(OLD, "resize:32|quality:80"), made(NEW, "resize:32|quality:80")
+FIRST = made(OLD, "resize:32|quality:80")
+SECOND = made(NEW, "resize:32|quality:80")
 
 
 def tags_of(response):
@@ -145,7 +146,9 @@ async def test_variants_go_but_the_owners_work_stays_even_without_the_origin():
         (cat,) = await images(world)
         address = f"/api/v1/images/{cat['id']}"
         await world.http.patch(address, json={"tags": ["pet"]}, headers=ALICE)
-        link = (await world.http.post(f"{address}/links", json={"processing": "resize:20"}, headers=ALICE)).json()["url"]
+        link = (await world.http.post(f"{address}/links", json={"processing": "resize:20"}, headers=ALICE)).json()[
+            "url"
+        ]
         linked = await shown(world, link)
         (variant,) = world.images.variants
         world.origin.failing = True
@@ -155,7 +158,9 @@ async def test_variants_go_but_the_owners_work_stays_even_without_the_origin():
         assert not world.images.variants
         assert not [key for _, key in world.blobs.objects if key == variant.key]
         query = {"types": "image.invalidated", "after": str(BEGINNING)}
-        events = (await world.http.get("/api/v1/events", params=query, headers={**ALICE, "Accept": "application/json"})).json()
+        events = (
+            await world.http.get("/api/v1/events", params=query, headers={**ALICE, "Accept": "application/json"})
+        ).json()
         assert [each["data"] for each in events["items"]] == [{"id": cat["id"], "tags": [cat["id"], CAT_TAG]}]
         stale = await world.http.get(f"{CAT}?w=32")
         assert (stale.text, stale.headers["Cache-Control"]) == (FIRST, "public, max-age=10")
@@ -173,7 +178,9 @@ async def test_an_upload_stays():
 async def test_another_gateway_forgets_a_picture_a_404_and_a_pause():
     async with shop() as world, other_gateway(world) as other:
         await other.get(f"{CAT}?w=32")
-        assert (await other.get("/s/shop/dog.jpg")).status_code == (await other.get("/s/shop/cow.jpg")).status_code == 404
+        assert (
+            (await other.get("/s/shop/dog.jpg")).status_code == (await other.get("/s/shop/cow.jpg")).status_code == 404
+        )
         world.origin.failing = True
         await other.get(f"{CAT}?w=32&v=2")
         world.origin.failing = False
@@ -203,7 +210,8 @@ async def test_every_gateway_forgets_a_render_that_took_too_long():
 
 async def test_a_folders_link_is_followed_again_and_its_variants_outlast_an_outage(tmp_path):
     async with shop(origin=str(tmp_path)) as world, other_gateway(world) as other:
-        world.origin.files["dog.jpg"], world.origin.links["pet.jpg"] = NEW, "cat.jpg"
+        world.origin.files["dog.jpg"] = NEW
+        world.origin.links["pet.jpg"] = "cat.jpg"
         url = "/s/shop/pet.jpg?w=32"
         assert await shown(world, url) == (await other.get(url)).text == FIRST
         world.origin.links["pet.jpg"] = "dog.jpg"
@@ -252,7 +260,8 @@ async def test_purged_picture_goes_even_if_the_new_file_is_unusable(unusable):
 
 def purging_during(world, module, name):
     """Patches an async method, so that its first call is overtaken by new bytes at the origin and a purge."""
-    call, calls = getattr(module, name), []
+    call = getattr(module, name)
+    calls = []
 
     async def overtaken(*arguments, **options):
         if not calls:
@@ -291,7 +300,8 @@ async def test_a_purge_ends_a_404_that_was_on_its_way():
 
         @asynccontextmanager
         async def slow_404(*_):
-            world.origin.open, world.origin.files["cat.jpg"] = opening, NEW
+            world.origin.open = opening
+            world.origin.files["cat.jpg"] = NEW
             await purged(world)
             raise ImageNotFound
             yield

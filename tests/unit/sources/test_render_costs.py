@@ -30,7 +30,9 @@ async def test_render_pays_its_cpu_time_whether_it_succeeds_or_fails(outcome, cp
         world.ports.budgets["shop"], call = WindowRateLimiter(6, 10**9), world.ports.renders.call
 
         async def on_a_busy_worker(request):
-            return replace(replace(await call(request), seconds=100) if outcome == 200 else DAMAGE, cpu_seconds=cpu_seconds)
+            return replace(
+                replace(await call(request), seconds=100) if outcome == 200 else DAMAGE, cpu_seconds=cpu_seconds
+            )
 
         world.ports.renders.call = on_a_busy_worker
         assert await status(world, signed(f"{CAT}?w=9")) == outcome
@@ -42,7 +44,12 @@ async def test_only_two_costly_frames_are_admitted_at_once():
         world.origin.files["film.mp4"] = b"\0\0\0\x18ftypmp42" + bytes(100)
         world.renderer.measure = AsyncMock(return_value=Measured(width=640, height=360, pages=None, duration=12.5))
         await shown(world, FILM)
-        world.ports.budgets["shop"], call, go, held = WindowRateLimiter(20, 10**9), world.ports.renders.call, asyncio.Event(), []
+        world.ports.budgets["shop"], call, go, held = (
+            WindowRateLimiter(20, 10**9),
+            world.ports.renders.call,
+            asyncio.Event(),
+            [],
+        )
 
         async def costly(request):
             if request.account.is_unsigned:

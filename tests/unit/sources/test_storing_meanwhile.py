@@ -60,7 +60,8 @@ async def test_another_gateway_fetches_the_file_and_a_failed_store_leaves_it(wor
     world.app.state.gateway = Gateway(world.settings, world.ports)
     assert await shown(world, f"{CAT}?w=16") == made(LARGE, "resize:16|quality:80")
     await flush(world)
-    world.app.state.gateway, world.error = first, Unavailable
+    world.app.state.gateway = first
+    world.error = Unavailable
     assert await originals_at_last(world) == [LARGE]
 
 

@@ -9,14 +9,19 @@ from tests.support.sources import CAT, counted, shop, signed
 
 
 def stages(response):
-    return {name: float(time) for name, time in (each.split(";dur=") for each in response.headers["Server-Timing"].split(", "))}
+    return {
+        name: float(time)
+        for name, time in (each.split(";dur=") for each in response.headers["Server-Timing"].split(", "))
+    }
 
 
 async def test_only_the_stages_that_ran_are_named():
     async with shop() as world:
         before = counted("sent_bytes"), counted("render_seconds")
         with capture_logs() as logged:
-            responses = [await world.http.get(url) for url in (f"{CAT}?w=32", f"{CAT}?w=16", f"{CAT}?w=16", "/s/shop/no.jpg")]
+            responses = [
+                await world.http.get(url) for url in (f"{CAT}?w=32", f"{CAT}?w=16", f"{CAT}?w=16", "/s/shop/no.jpg")
+            ]
 
     assert [(each.headers.get("Cache-Status"), [*stages(each)]) for each in responses] == [
         ("image-processor; fwd=miss", ["fetch", "queue", "render", "total"]),
@@ -24,8 +29,13 @@ async def test_only_the_stages_that_ran_are_named():
         ("image-processor; hit", ["total"]),
         (None, ["fetch", "total"]),
     ]
-    line, first = next(each for each in logged if each["event"] == "request"), responses[0]
-    assert (line["source"], line["format"], line["bytes"]) == ("shop", first.headers["Content-Type"][6:], len(first.content))
+    line = next(each for each in logged if each["event"] == "request")
+    first = responses[0]
+    assert (line["source"], line["format"], line["bytes"]) == (
+        "shop",
+        first.headers["Content-Type"][6:],
+        len(first.content),
+    )
     assert all(line[f"{name}_milliseconds"] == stages(first)[name] for name in ("fetch", "queue", "render"))
     assert counted("sent_bytes") - before[0] == sum(len(each.content) for each in responses[:3])
     assert counted("render_seconds") > before[1]
@@ -51,7 +61,10 @@ async def test_a_revalidated_picture_is_no_hit():
     async with shop() as world:
         responses = [await world.http.get(f"{CAT}?w=32&v={version}") for version in (1, 2)]
 
-    assert [each.headers["Cache-Status"] for each in responses] == ["image-processor; fwd=miss", "image-processor; fwd=stale"]
+    assert [each.headers["Cache-Status"] for each in responses] == [
+        "image-processor; fwd=miss",
+        "image-processor; fwd=stale",
+    ]
 
 
 @pytest.mark.parametrize(("public", "allowed"), [(True, "*"), (False, None)])

@@ -66,7 +66,13 @@ async def test_the_demo_user_has_no_access_to_other_sources_or_in_other_modes(mo
 async def test_the_playground_learns_whether_production_needs_a_signature():
     async with shop({"mode": "embedded"}, TRIAL) as world:
         log_demo_user_in(world)
-        for query, expected in {"w=32": False, "w=32&fit=cover": False, "blur=20": True, "txt=Hi": True, "sepia=80": True}.items():
+        for query, expected in {
+            "w=32": False,
+            "w=32&fit=cover": False,
+            "blur=20": True,
+            "txt=Hi": True,
+            "sepia=80": True,
+        }.items():
             read = (await ask(world, DEMO, url=f"{CAT}?{query}")).json()
             written = (await ask(world, DEMO, image=read["image_id"], processing=read["processing"])).json()
             assert (read["needs_signature"], written["needs_signature"]) == (expected, expected), query
@@ -106,7 +112,9 @@ async def test_a_response_names_ignored_parameters_from_a_fixed_list():
             f"{CAT}?blur-faces=1&pixelate_faces=9&redact=faces&hide-faces=0": "blur-faces, pixelate_faces, redact",
             f"/thumbor/unsafe/filters:blur_faces()/{ORIGIN}cat.jpg": "blur_faces",
             f"{CAT}?palette=json&colors=3": "colors, palette",
-            signed(f"{CAT}?palette=css&rasterize-bypass=1&video-thumbnail=soon"): "palette, rasterize-bypass, video-thumbnail",
+            signed(
+                f"{CAT}?palette=css&rasterize-bypass=1&video-thumbnail=soon"
+            ): "palette, rasterize-bypass, video-thumbnail",
             signed(f"{CAT}?w=32&sepia=80"): None,
             f"/imgproxy/unsafe/w:32/br:20/ct:x/plain/{ORIGIN}cat.jpg": "brightness",
             f"/thumbor/unsafe/32x0/filters:equalize():hello()/{ORIGIN}cat.jpg": "equalize",

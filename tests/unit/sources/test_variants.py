@@ -29,18 +29,36 @@ from tests.support.fakes import FakeRenderer
 from tests.support.gateway import ALICE, slug, unavailable
 from tests.support.pictures import photo, saved
 from tests.support.polling import eventually
-from tests.support.sources import CAT, DAMAGED, KEY, NEW, OLD, counted, flush, images, made, report_cost, shown, signed, status
+from tests.support.sources import (
+    CAT,
+    DAMAGED,
+    KEY,
+    NEW,
+    OLD,
+    counted,
+    flush,
+    images,
+    made,
+    report_cost,
+    shown,
+    signed,
+    status,
+)
 from tests.support.variants import LARGE, another_gateway, objects, small_and_large, watched
 
-URL, MADE = f"{CAT}?w=32", made(OLD, "resize:32|quality:80")
+URL = f"{CAT}?w=32"
+MADE = made(OLD, "resize:32|quality:80")
 SVG = b'<svg xmlns="http://www.w3.org/2000/svg" width="64" height="48"><rect width="9" height="9"/></svg>'
-POLICY = RenditionPolicy(limits=Limits(), render_seconds=30, max_renditions=9, max_stored_bytes=None, stale_after=timedelta(1))
+POLICY = RenditionPolicy(
+    limits=Limits(), render_seconds=30, max_renditions=9, max_stored_bytes=None, stale_after=timedelta(1)
+)
 
 
 @asynccontextmanager
 async def slow_store(world):
     """Variants are stored only after the block."""
-    put, may_store = world.blobs.put, asyncio.Event()
+    put = world.blobs.put
+    may_store = asyncio.Event()
 
     async def held(bucket, *arguments, **options):
         if bucket is Bucket.PROCESSED:
@@ -79,7 +97,8 @@ async def earlier_size(world, width):
         return row.job.is_finished
 
     await eventually(is_made, "the earlier size")
-    row.job, row.charged_to = replace(row.job, by_source=True), "shop"
+    row.job = replace(row.job, by_source=True)
+    row.charged_to = "shop"
     world.blobs.unsynced.add((Bucket.PROCESSED, row.job.result.key))
     return row
 
@@ -111,7 +130,9 @@ async def test_variant_is_stored_behind_the_response_and_read_by_another_gateway
         with patch("gateway.http.conditions.time", return_value=2**40):
             second = await world.http.get(URL)
             await another_gateway(world)
-            assert (await world.http.get(URL, headers={"If-Modified-Since": second.headers["Last-Modified"]})).status_code == 304
+            assert (
+                await world.http.get(URL, headers={"If-Modified-Since": second.headers["Last-Modified"]})
+            ).status_code == 304
         assert (second.text, len(world.calls)) == (MADE, 1)
         assert first.headers["ETag"] == second.headers["ETag"] == f'"{hashlib.sha256(first.content).hexdigest()}"'
 
@@ -162,7 +183,10 @@ async def test_no_response_shows_the_trailer(picture):
             assert (await world.http.head(URL)).headers["Content-Length"] == str(size)
             for asked in ("-5", f"{size - 5}-", f"{size - 5}-{size + 99}"):
                 part = await world.http.get(URL, headers={"Range": f"bytes={asked}"})
-                assert (part.content, part.headers["Content-Range"]) == (picture[-5:], f"bytes {size - 5}-{size - 1}/{size}")
+                assert (part.content, part.headers["Content-Range"]) == (
+                    picture[-5:],
+                    f"bytes {size - 5}-{size - 1}/{size}",
+                )
             assert (await world.http.get(URL, headers={"Range": f"bytes={size}-"})).status_code == 416
             await another_gateway(world)
         assert len(world.calls) == 1
@@ -242,7 +266,8 @@ async def test_owner_takes_an_earlier_size_over_and_it_becomes_durable(by):
 async def test_folders_file_is_read_where_it_lies_and_followed(tmp_path):
     async with watched(origin=str(tmp_path)) as world:
         assert (await shown(world), objects(world, Bucket.RAW)) == (MADE, {})
-        first, in_place = [each["id"] for each in await images(world)], world.origin.in_place
+        first = [each["id"] for each in await images(world)]
+        in_place = world.origin.in_place
 
         @asynccontextmanager
         async def touched(path):
@@ -275,7 +300,9 @@ async def test_folders_file_that_is_gone_for_a_moment_is_soon_shown_again(tmp_pa
 async def test_stored_copy_serves_while_its_folder_has_a_damaged_file(tmp_path):
     async with watched(origin=str(tmp_path)) as world:
         await shown(world)
-        await world.http.patch(f"/api/v1/images/{(await images(world))[0]['id']}", json={"tags": ["kept"]}, headers=ALICE)
+        await world.http.patch(
+            f"/api/v1/images/{(await images(world))[0]['id']}", json={"tags": ["kept"]}, headers=ALICE
+        )
         world.origin.files["cat.jpg"] = DAMAGED
 
         for width in (16, 17):
@@ -303,7 +330,10 @@ async def test_first_render_gets_the_bytes_that_were_read(tmp_path):
 async def test_picture_of_a_file_that_keeps_changing_in_its_folder_is_not_said_to_be_missing(tmp_path):
     async with watched(origin=str(tmp_path)) as world:
         world.origin.files["dog.jpg"], in_place = NEW, world.origin.in_place
-        with patch.object(world.origin, "in_place", lambda _: in_place("dog.jpg")), patch.object(fetch_copy, "SMALL_BYTES", 0):
+        with (
+            patch.object(world.origin, "in_place", lambda _: in_place("dog.jpg")),
+            patch.object(fetch_copy, "SMALL_BYTES", 0),
+        ):
             assert await status(world) == 503
         assert await shown(world) == MADE
 
@@ -323,7 +353,8 @@ async def test_failure_is_remembered_for_that_variant_alone(code, seconds):
 async def test_damaged_later_frame_leaves_the_still_pictures_of_an_animation():
     async with watched() as world:
         world.origin.files["a.gif"] = saved(photo(40, 30), "GIF", save_all=True, append_images=[photo(40, 30, 2)])
-        still, animated = "/s/shop/a.gif?w=16&fm=png", "/s/shop/a.gif?w=16"
+        still = "/s/shop/a.gif?w=16&fm=png"
+        animated = "/s/shop/a.gif?w=16"
         await shown(world, still)
         refuse(world, FailureCode.CORRUPT_IMAGE)
 
@@ -357,12 +388,14 @@ async def test_unsigned_drawing_gets_little_time_and_pays_for_a_timeout():
 
 async def test_copy_gets_the_placeholder_of_a_variant_that_shows_all_of_it():
     async with watched() as world:
-        render, colors = world.renderer.render, iter(["#000000", "#000001", "#000002", "#000003"])
+        render = world.renderer.render
+        colors = iter(["#000000", "#000001", "#000002", "#000003"])
 
         async def colored(*arguments, **how):
             return replace(await render(*arguments, **how), color=next(colors), thumbhash="AAAA")
 
-        world.renderer.render, seen = colored, []
+        world.renderer.render = colored
+        seen = []
         await shown(world, f"{CAT}?rect=0,0,9,9")
         await flush(world)
         assert (await images(world))[0]["placeholder"] is None
@@ -388,7 +421,14 @@ async def test_variants_count_in_the_metrics(picture):
         world.renderer.render = FakeRenderer(PictureRefused(FailureCode.TIME_LIMIT, "Too slow.")).render
         await status(world, f"{CAT}?w=16")
         await flush(world)
-        assert [now - then for now, then in zip(counts(), before, strict=True)] == [1, 1, 2, 1, picture != LARGE, picture == LARGE]
+        assert [now - then for now, then in zip(counts(), before, strict=True)] == [
+            1,
+            1,
+            2,
+            1,
+            picture != LARGE,
+            picture == LARGE,
+        ]
 
 
 def test_trailer_gives_its_variant_back_and_other_bytes_raise_nothing():
@@ -401,7 +441,8 @@ def test_trailer_gives_its_variant_back_and_other_bytes_raise_nothing():
             sha256=generator.randbytes(32).hex(),
             made_at=datetime(2020, 1, 1, tzinfo=UTC) + timedelta(microseconds=generator.randrange(2 * 10**15)),
         )
-        trailer, at = variant.trailer, generator.randrange(TRAILER_BYTES)
+        trailer = variant.trailer
+        at = generator.randrange(TRAILER_BYTES)
         assert (len(trailer), Variant.from_trailer("k", trailer)) == (TRAILER_BYTES, variant)
         assert Variant.from_trailer("k", trailer[:at].ljust(TRAILER_BYTES, b"\0")) is None
         assert Variant.from_trailer("k", generator.randbytes(1) + trailer) is None

@@ -45,7 +45,11 @@ def unsigned(url, config=CONFIG, **fields):
     ("dialect", "text", "expected"),
     [
         ("imgix", "mark=logo.png", "mark:end+5:end+5:100p:100p:1:down"),
-        ("imgix", "mark64=bG9nby5wbmc&markalign=top,center&markscale=30&markalpha=40", "mark:middle+0:start+5:30p:100p:0.4"),
+        (
+            "imgix",
+            "mark64=bG9nby5wbmc&markalign=top,center&markscale=30&markalpha=40",
+            "mark:middle+0:start+5:30p:100p:0.4",
+        ),
         ("imgix", "m=%2Fm.png&mw=160&mx=30&my=710", "mark:start+30:start+710:160:100p:1"),
         ("imgix", "w=300&dpr=2&mark=m.png&mark-w=0.5&mark-pad=10", "resize:600|mark:end+20:end+20:200:100p:1"),
         ("imgproxy", "wm:1", "mark:middle+0:middle+0:0:0:0.5"),
@@ -68,7 +72,10 @@ def test_mark_becomes_a_step(dialect, text, expected):
             for more in ("blend=a", "mark-tile=grid", "mark-fit=crop", "mark-align=up", "mark-rot=9")
         ),
         ("imgix", "mark=m.png%3Fw%3D20"),
-        *(("imgproxy", wrong) for wrong in ("wm:2", "wm:1:up", "wm:1:ch", "wm:1:ce:0:0:2", "wm:1/wmr:9", "wm:1/wmsh:2")),
+        *(
+            ("imgproxy", wrong)
+            for wrong in ("wm:2", "wm:1:up", "wm:1:ch", "wm:1:ce:0:0:2", "wm:1/wmr:9", "wm:1/wmsh:2")
+        ),
         *(("thumbor", f"filters:watermark({wrong})") for wrong in ("m.png", "m.png,left,0,0", "m.png,0,0,0,101")),
     ],
 )
@@ -133,10 +140,15 @@ def test_presets_mark_needs_no_signature():
     ],
 )
 def test_unsigned_url_cant_avoid_the_default_mark(url, after):
-    assert unsigned(url, defaults="mark=https://own.test/logo.png&mark-w=80") == f"resize:600|mark:end+5:end+5:80:100p:1{after}"
+    assert (
+        unsigned(url, defaults="mark=https://own.test/logo.png&mark-w=80")
+        == f"resize:600|mark:end+5:end+5:80:100p:1{after}"
+    )
 
 
-@pytest.mark.parametrize(("address", "problem"), [("http://localhost/bobs/m.png", "owner"), ("http://localhost/m.png", "origin")])
+@pytest.mark.parametrize(
+    ("address", "problem"), [("http://localhost/bobs/m.png", "owner"), ("http://localhost/m.png", "origin")]
+)
 def test_mark_lies_in_a_source_of_the_same_owner(address, problem):
     with pytest.raises(InvalidParameter, match=problem):
         unsigned("/s/open/a.jpg", defaults=f"mark={address}")
@@ -170,7 +182,9 @@ async def test_brief_404_of_the_mark_changes_no_picture():
         assert await shown(world, CAT) == marked
 
 
-@pytest.mark.parametrize("change", [None, {"trashed": True}, {"key": "private/logo.jpg"}], ids=["deleted", "trashed", "moved"])
+@pytest.mark.parametrize(
+    "change", [None, {"trashed": True}, {"key": "private/logo.jpg"}], ids=["deleted", "trashed", "moved"]
+)
 async def test_uploaded_mark_is_gone_as_soon_as_its_owner_takes_it(change):
     async with shop(defaults="mark=logo.jpg") as world:
         address = f"/api/v1/images/{await world.uploaded(key='shop/logo.jpg', processing='none')}"

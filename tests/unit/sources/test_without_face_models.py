@@ -27,7 +27,9 @@ FACE = "resize:20x20:fill:face"
 async def test_variant_shows_fill_auto_briefly_and_is_never_found_as_the_real_one(picture):
     url = signed(f"{CAT}?w=20&h=20&fit=facearea")
     async with watched(picture) as world:
-        world.renderer.render.__self__._errors.append(Unavailable(FACE_MODELS, "Install them.", lacking=abilities.FACE_MODELS))
+        world.renderer.render.__self__._errors.append(
+            Unavailable(FACE_MODELS, "Install them.", lacking=abilities.FACE_MODELS)
+        )
         with capture_logs() as logs:
             first = await world.http.get(url)
         await another_gateway(world)
@@ -45,7 +47,8 @@ async def test_variant_shows_fill_auto_briefly_and_is_never_found_as_the_real_on
 async def test_a_source_that_hides_faces_shows_nothing_without_the_models():
     async with shop(defaults="face-blur=100", fallback="cat.jpg") as world:
         urls = CAT, f"{CAT}?fm=json", f"{CAT}?w=20&h=20&fit=facearea", "/s/shop/missing.jpg"
-        render, asked = world.renderer.render, []
+        render = world.renderer.render
+        asked = []
 
         async def without_models(source, target, processing, *more, **how):
             asked.append(processing.canonical)
@@ -60,7 +63,8 @@ async def test_a_source_that_hides_faces_shows_nothing_without_the_models():
 
 
 async def test_rendition_is_postponed_however_often(tmp_path):
-    world, retry = World(tmp_path), RetryPolicy(max_attempts=1, max_outages=1)
+    world = World(tmp_path)
+    retry = RetryPolicy(max_attempts=1, max_outages=1)
     image = await world.image_in(ImageStatus.UPLOADED)
     world.renderer.error = Unavailable(FACE_MODELS, "Install them.", lacking=abilities.FACE_MODELS)
 
@@ -76,7 +80,8 @@ async def test_rendition_is_postponed_however_often(tmp_path):
 async def test_one_process_refuses_renditions_and_links_until_the_models_are_there(tmp_path, monkeypatch, mode):
     use_small_models(monkeypatch)
     async with running(mode=mode, models_dir=tmp_path, link_keys=["5e" * 32]) as world:
-        path, body = f"/api/v1/images/{await world.uploaded()}", {"processing": FACE}
+        path = f"/api/v1/images/{await world.uploaded()}"
+        body = {"processing": FACE}
 
         async def responses():
             return [
@@ -86,9 +91,9 @@ async def test_one_process_refuses_renditions_and_links_until_the_models_are_the
             ]
 
         if mode == "server":
-            assert [(each.status_code, "image-processor models install" in each.text) for each in await responses()] == [
-                (422, True)
-            ] * 3
+            assert [
+                (each.status_code, "image-processor models install" in each.text) for each in await responses()
+            ] == [(422, True)] * 3
             put_models(tmp_path)
         assert [each.is_success for each in await responses()] == [True] * 3
 

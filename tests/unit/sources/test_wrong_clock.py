@@ -9,9 +9,12 @@ from gateway.sources import fetch_copy
 from tests.support.sources import DAMAGED, NEW, OLD, made, shop, shown
 
 
-@pytest.mark.parametrize(("content", "expected"), [(NEW, NEW), (OLD, OLD), (DAMAGED, OLD)], ids=["new", "same", "damaged"])
+@pytest.mark.parametrize(
+    ("content", "expected"), [(NEW, NEW), (OLD, OLD), (DAMAGED, OLD)], ids=["new", "same", "damaged"]
+)
 async def test_a_copy_from_next_year_is_refreshed_once(content, expected):
-    fetch, fetches = fetch_copy.CopyFetcher.fetch, []
+    fetch = fetch_copy.CopyFetcher.fetch
+    fetches = []
 
     async def first_is_ahead(fetcher, each):
         fetches.append(each if fetches else each._replace(began=each.began + timedelta(days=365)))

@@ -22,7 +22,10 @@ async def world():
 
 @asynccontextmanager
 async def under_way(requests):
-    """Yields the requests' tasks when each has ended or waits. The fakes do no I/O, so that takes some turns of the loop."""
+    """Yields the requests' tasks when each has ended or waits.
+
+    The fakes do no I/O, so that takes some turns of the loop.
+    """
     tasks = [asyncio.create_task(each) for each in requests]
     for _ in range(200):
         await asyncio.sleep(0)
@@ -83,7 +86,8 @@ async def test_one_ticket_has_a_hundred_waits(world):
 
 
 async def test_only_new_images_count_against_the_owners_rate(world):
-    url, key = await ticket(world, max_uploads=9), {"Idempotency-Key": "1"}
+    url = await ticket(world, max_uploads=9)
+    key = {"Idempotency-Key": "1"}
     world.app.state.gateway.ports = replace(world.ports, limiter=WindowRateLimiter(8, 3600))
 
     responses = [await world.http.post(url), await send(world, url, b"text")]
@@ -105,17 +109,23 @@ async def test_a_full_quota_is_refused_without_its_figures():
 
 @pytest.mark.parametrize("terms", [{}, {"processing": "none"}, {"renditions": {"thumb": "resize:20"}}])
 async def test_the_holder_sees_nothing_that_the_owner_adds_later(world, terms):
-    url, key = await ticket(world, **terms), {"Idempotency-Key": "1"}
+    url = await ticket(world, **terms)
+    key = {"Idempotency-Key": "1"}
     first = await send(world, url, headers=key)
     image = f"/api/v1/images/{first.json()['id']}"
 
     changes = [await world.http.patch(image, headers=ALICE, json={"filename": "suspected fraud.jpg"})]
     for name in ("internal", "thumb", "default"):
-        changes.append(await world.http.put(f"{image}/renditions/{name}", headers=ALICE, json={"processing": "resize:33"}))
+        changes.append(
+            await world.http.put(f"{image}/renditions/{name}", headers=ALICE, json={"processing": "resize:33"})
+        )
 
     assert all(each.is_success for each in changes)
     for again in (await world.http.get(first.headers["Location"]), await send(world, url, headers=key)):
-        assert (again.json()["filename"], list(again.json()["renditions"])) == ("cat.jpg", list(first.json()["renditions"]))
+        assert (again.json()["filename"], list(again.json()["renditions"])) == (
+            "cat.jpg",
+            list(first.json()["renditions"]),
+        )
         assert "resize:33" not in again.text
 
 

@@ -64,7 +64,8 @@ async def test_only_accepted_uploads_count(world):
 
 
 async def test_idempotency_keys_are_the_tickets_own(world):
-    url, key = await ticket(world), {"Idempotency-Key": "1"}
+    url = await ticket(world)
+    key = {"Idempotency-Key": "1"}
     owners = await send(world, "/api/v1/images", headers=ALICE | key)
     first, again, others = [await send(world, each, headers=key) for each in (url, url, await ticket(world))]
 
@@ -81,12 +82,15 @@ async def test_a_ticket_allows_nothing_else_and_ends(world):
     assert slug(await world.http.delete(own)) == (405, "method-not-allowed")
     assert slug(await world.http.put(f"{url}/file", content=PICTURE)) == (403, "invalid-ticket")
     assert slug(await send(world, url[:-1])) == (403, "invalid-ticket")
-    world.images.tickets = {key: replace(each, expires_at=datetime.now(UTC)) for key, each in world.images.tickets.items()}
+    world.images.tickets = {
+        key: replace(each, expires_at=datetime.now(UTC)) for key, each in world.images.tickets.items()
+    }
     assert slug(await send(world, url)) == slug(await world.http.get(own)) == (410, "ticket-expired")
 
 
 async def test_uploads_count_against_the_owners_rate_and_polling_does_not(world):
-    url, other = await ticket(world, max_uploads=9), await ticket(world)
+    url = await ticket(world, max_uploads=9)
+    other = await ticket(world)
     world.app.state.gateway.ports = replace(world.ports, limiter=WindowRateLimiter(2, 3600))
     own = (await send(world, url)).headers["Location"]
 
@@ -96,7 +100,8 @@ async def test_uploads_count_against_the_owners_rate_and_polling_does_not(world)
 
 async def test_every_origin_can_read_every_response():
     async with running(cors_origins=["https://app.example"]) as world:
-        url, origin = await ticket(world), {"Origin": "https://shop.example"}
+        url = await ticket(world)
+        origin = {"Origin": "https://shop.example"}
         responses = [await world.http.options(url, headers=origin | {"Access-Control-Request-Method": "POST"})]
         responses += [await send(world, each, headers=origin) for each in (url, url, url + "x")]
 
@@ -116,13 +121,23 @@ async def test_the_secret_is_in_no_log_metric_or_row(world):
 
 @pytest.mark.parametrize(
     "terms",
-    [{"expires_in": 86_401}, {"max_uploads": 101}, {"max_bytes": 0}, {"key": "a"}, {"processing": "melt"}, {"priority": "x"}],
+    [
+        {"expires_in": 86_401},
+        {"max_uploads": 101},
+        {"max_bytes": 0},
+        {"key": "a"},
+        {"processing": "melt"},
+        {"priority": "x"},
+    ],
 )
 async def test_bad_options_are_refused_when_the_ticket_is_issued(world, terms):
     assert slug(await world.http.post(TICKETS, headers=ALICE, json=terms))[0] == 422
 
 
-TEXT, FILE, NOT_CHOSEN, BARE = (None, "{}"), ("cat.jpg", PICTURE), ("", b""), (None, PICTURE)
+TEXT = (None, "{}")
+FILE = ("cat.jpg", PICTURE)
+NOT_CHOSEN = ("", b"")
+BARE = (None, PICTURE)
 OTHER = ("terms.pdf", b"%PDF")
 
 

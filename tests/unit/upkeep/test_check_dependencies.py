@@ -1,4 +1,7 @@
-"""Readiness: what is asked of whom, how often, and what is said of it. Probes come from many sides and must never be the load."""
+"""Readiness: what is asked of whom, how often, and what is said of it.
+
+Probes come from many sides and must never be the load.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -99,7 +102,8 @@ async def test_a_service_that_hangs_costs_one_thread_however_many_ask_and_nobody
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # given: a thread, which no cancellation ends
-    responses, asked = asyncio.get_running_loop().create_future(), 0
+    responses = asyncio.get_running_loop().create_future()
+    asked = 0
 
     def hang(*_) -> asyncio.Future[None]:
         nonlocal asked
@@ -169,7 +173,9 @@ async def test_a_worker_says_why_it_is_unfit(world):
 
 
 @in_virtual_time
-async def test_a_slow_check_keeps_its_last_result_and_callers_share_it(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_slow_check_keeps_its_last_result_and_callers_share_it(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     starts = []
 
     async def slow() -> None:

@@ -28,7 +28,8 @@ async def test_the_trash_is_emptied_when_both_clocks_agree(tmp_path, monkeypatch
     monkeypatch.setattr("worker.upkeep.expire_images.BATCH", 2)
     world = World(tmp_path)
     world.let_pass(-process_days * DAY)
-    images, other = [await trashed(world) for _ in range(3)], await world.submit()
+    images = [await trashed(world) for _ in range(3)]
+    other = await world.submit()
     world.let_pass(database_days * DAY)
 
     await empty_trash(world.ports, 30 * DAY)

@@ -179,7 +179,8 @@ async def test_retries_are_counted_by_reason(world: World, error: Exception, rea
 
 
 async def test_how_many_attempts_an_image_took(world: World) -> None:
-    completed, failed = value("attempts_sum", status="completed"), value("attempts_count", status="failed")
+    completed = value("attempts_sum", status="completed")
+    failed = value("attempts_count", status="failed")
     image = await world.submit()
     world.renderer.error = RenderInterrupted(FailureCode.MEMORY_LIMIT, "short")
     await world.process(image)

@@ -64,10 +64,13 @@ async def test_a_variant_counts_once_and_not_as_a_job():
 
 @in_virtual_time
 async def test_a_worker_reports_its_jobs_until_they_end(tmp_path):
-    world, stop = World(tmp_path), asyncio.Event()
+    world = World(tmp_path)
+    stop = asyncio.Event()
     world.renderer.meanwhile = lambda: asyncio.sleep(8)
     image = await world.submit(replace(world.upload, further=("flip",)))
-    working = asyncio.create_task(run_worker(load(worker_processes=1), world.ports, world.renderer, stop, with_health=False))
+    working = asyncio.create_task(
+        run_worker(load(worker_processes=1), world.ports, world.renderer, stop, with_health=False)
+    )
     await asyncio.sleep(30)
     stop.set()
     await working

@@ -101,14 +101,26 @@ async def test_orphaned_objects_are_removed(world: World) -> None:
 
 @pytest.mark.parametrize("seed", range(10))
 async def test_any_rows_beside_any_objects(world: World, monkeypatch: pytest.MonkeyPatch, seed: int) -> None:
-    """However they fall into batches. What is right is said here without any order."""
+    """However they fall into batches.
+
+    What is right is said here without any order.
+    """
     monkeypatch.setattr("worker.upkeep.sweep.BATCH", 3)
     random = Random(seed)
     images = [await world.image_in(random.choice(list(ImageStatus))) for _ in range(random.randrange(12))]
     for image in random.sample(images, len(images) // 4):
         await world.images.mark_deleted(image.id, None, timedelta(0))
-    for image_id in [*(image.id for image in images), *(uuid7() for _ in range(5)), UUID(int=0), UUID(int=(1 << 128) - 1)]:
-        for bucket, key in ((Bucket.RAW, f"{image_id}"), (Bucket.PROCESSED, f"{image_id}/1"), (Bucket.PROCESSED, f"{image_id}/10")):
+    for image_id in [
+        *(image.id for image in images),
+        *(uuid7() for _ in range(5)),
+        UUID(int=0),
+        UUID(int=(1 << 128) - 1),
+    ]:
+        for bucket, key in (
+            (Bucket.RAW, f"{image_id}"),
+            (Bucket.PROCESSED, f"{image_id}/1"),
+            (Bucket.PROCESSED, f"{image_id}/10"),
+        ):
             if random.random() < 0.5:
                 await litter(world, bucket, key)
     for place in random.sample(sorted(world.blobs.objects), len(world.blobs.objects) // 4):
@@ -305,7 +317,9 @@ async def _fails(world: World, failing: Failing) -> bool:
     return failing.at is not None
 
 
-async def test_wherever_an_image_is_uploaded_deleted_or_processed_meanwhile_it_keeps_what_is_its_own(tmp_path: Path) -> None:
+async def test_wherever_an_image_is_uploaded_deleted_or_processed_meanwhile_it_keeps_what_is_its_own(
+    tmp_path: Path,
+) -> None:
     for call in count(1):
         world = World(tmp_path)
         deleted, processed = await world.image_in(ImageStatus.COMPLETED), await world.image_in(ImageStatus.QUEUED)
@@ -313,7 +327,10 @@ async def test_wherever_an_image_is_uploaded_deleted_or_processed_meanwhile_it_k
         uploaded: list[Image] = []
 
         async def meanwhile(
-            world: World = world, deleted: Image = deleted, processed: Image = processed, uploaded: list[Image] = uploaded
+            world: World = world,
+            deleted: Image = deleted,
+            processed: Image = processed,
+            uploaded: list[Image] = uploaded,
         ) -> None:
             uploaded.append(await world.submit())
             await delete_image(world.ports, ALICE, deleted.id)
@@ -336,7 +353,8 @@ async def test_wherever_an_image_is_uploaded_deleted_or_processed_meanwhile_it_k
 
 
 async def test_images_are_deleted_when_they_were_kept_for_long_enough(world: World) -> None:
-    old, unfinished = await world.image_in(ImageStatus.COMPLETED), await world.image_in(ImageStatus.QUEUED)
+    old = await world.image_in(ImageStatus.COMPLETED)
+    unfinished = await world.image_in(ImageStatus.QUEUED)
     for row in (old, unfinished):
         world.images.rows[row.id].job = dataclasses.replace(row, created_at=row.created_at - timedelta(days=31))
     await world.cache.put(image_of([old]))
@@ -358,7 +376,10 @@ async def test_no_image_is_deleted_because_the_databases_clock_is_ahead(world: W
 
 async def test_only_one_worker_sweeps_at_a_time(world: World) -> None:
     policy = UpkeepPolicy(
-        sweep_every=timedelta(hours=1), grace=timedelta(0), keep_for=timedelta(days=1), keep_events_for=timedelta(days=7)
+        sweep_every=timedelta(hours=1),
+        grace=timedelta(0),
+        keep_for=timedelta(days=1),
+        keep_events_for=timedelta(days=7),
     )
     pauses = 0
 
@@ -378,10 +399,14 @@ async def test_only_one_worker_sweeps_at_a_time(world: World) -> None:
     assert left(world) == set()
 
 
-async def test_rows_without_an_object_are_reported_until_the_count_is_stale(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_rows_without_an_object_are_reported_until_the_count_is_stale(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     image = await world.image_in(ImageStatus.FAILED)
     del world.blobs.objects[Bucket.RAW, image.upload.raw_key]
-    policy = UpkeepPolicy(sweep_every=timedelta(hours=1), grace=timedelta(0), keep_for=None, keep_events_for=timedelta(days=7))
+    policy = UpkeepPolicy(
+        sweep_every=timedelta(hours=1), grace=timedelta(0), keep_for=None, keep_events_for=timedelta(days=7)
+    )
 
     async def pause(_: float) -> bool:
         return True
@@ -408,7 +433,9 @@ async def test_a_full_store_is_swept(world, monkeypatch):
 
     monkeypatch.setattr(world.blobs, "check", full)
     await litter(world, Bucket.RAW, str(uuid7()))
-    policy = UpkeepPolicy(sweep_every=timedelta(hours=1), grace=timedelta(0), keep_for=None, keep_events_for=timedelta(days=7))
+    policy = UpkeepPolicy(
+        sweep_every=timedelta(hours=1), grace=timedelta(0), keep_for=None, keep_events_for=timedelta(days=7)
+    )
 
     await sweep_if_due(world.ports, policy, pause)
 
@@ -420,7 +447,9 @@ async def test_an_outage_puts_the_upkeep_off(world: World, monkeypatch: pytest.M
         raise Unavailable("database", "away")
 
     monkeypatch.setattr(world.images, "claim_chore", unavailable)
-    policy = UpkeepPolicy(sweep_every=timedelta(hours=1), grace=timedelta(0), keep_for=None, keep_events_for=timedelta(days=7))
+    policy = UpkeepPolicy(
+        sweep_every=timedelta(hours=1), grace=timedelta(0), keep_for=None, keep_events_for=timedelta(days=7)
+    )
 
     async def pause(_: float) -> bool:
         raise AssertionError

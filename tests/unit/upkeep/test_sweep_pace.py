@@ -19,7 +19,8 @@ from worker.upkeep.do_chores import sweep_if_due
     ("rows", "settings", "sweeps"), [(10**6, {}, 2), (1000, {}, 24), (10**6, {"sweep_interval_seconds": 3600}, 24)]
 )
 async def test_sweeps_in_a_day(tmp_path, rows, settings, sweeps):
-    world, policy = World(tmp_path), upkeep_policy(load(**settings))
+    world = World(tmp_path)
+    policy = upkeep_policy(load(**settings))
     world.images.estimated_rows = AsyncMock(return_value=rows)
     with patch.object(world.ports.upkeep, "scan", return_value=[]) as scan:
         for _ in range(48):
@@ -31,7 +32,8 @@ async def test_sweeps_in_a_day(tmp_path, rows, settings, sweeps):
 
 @in_virtual_time
 async def test_the_trash_is_emptied_during_the_sweeps_grace(tmp_path):
-    world, stop = World(tmp_path), asyncio.Event()
+    world = World(tmp_path)
+    stop = asyncio.Event()
     world.blobs.objects[Bucket.RAW, str(uuid7())] = b"stray"
     working = asyncio.create_task(run_worker(load(), world.ports, world.renderer, stop, with_health=False))
     await asyncio.sleep(1)

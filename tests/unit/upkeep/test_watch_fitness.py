@@ -24,7 +24,8 @@ REFUSED = Unavailable("object store", "refused")
 @asynccontextmanager
 async def worker_in(world):
     """Yields a running worker's health, and its own way to the store."""
-    stop, blobs = asyncio.Event(), type(world.ports.blobs)()
+    stop = asyncio.Event()
+    blobs = type(world.ports.blobs)()
     blobs.head = AsyncMock(wraps=blobs.head)
     ports = replace(world.ports, blobs=blobs, renders=AsyncMock(waiting=AsyncMock(return_value=0)))
     working = asyncio.create_task(run_worker(load(worker_processes=1), ports, world.renderer, stop, with_health=False))
@@ -70,7 +71,10 @@ async def test_a_silent_store_is_noticed_without_a_call_and_so_is_its_return(tmp
 
 FAULTS = {
     "password": ("can't reach the object store", lambda world: patch.object(world.blobs, "head", side_effect=REFUSED)),
-    "slow": ("can't reach the object store", lambda world: patch.object(world.blobs, "head", lambda *_: asyncio.sleep(6))),
+    "slow": (
+        "can't reach the object store",
+        lambda world: patch.object(world.blobs, "head", lambda *_: asyncio.sleep(6)),
+    ),
     "full": ("can't write its temporary folder", lambda _: patch("shutil.disk_usage", return_value=Mock(free=1 << 20))),
     "read-only": (
         "can't write its temporary folder",
@@ -84,7 +88,9 @@ async def working(world, *peers):
     for peer in peers:
         await world.ports.reports.save_report(peer)
     stop = asyncio.Event()
-    task = asyncio.create_task(run_worker(load(worker_processes=1), world.ports, world.renderer, stop, with_health=False))
+    task = asyncio.create_task(
+        run_worker(load(worker_processes=1), world.ports, world.renderer, stop, with_health=False)
+    )
     try:
         yield
     finally:
@@ -102,7 +108,8 @@ async def attempts_at(world, count, seconds):
 @pytest.mark.parametrize("fault", ["password", "full", "read-only"])
 @in_virtual_time
 async def test_an_unfit_worker_leaves_jobs_to_a_fit_one_until_it_recovers(tmp_path, fault):
-    world, (phrase, cause) = World(tmp_path), FAULTS[fault]
+    world = World(tmp_path)
+    (phrase, cause) = FAULTS[fault]
     async with working(world, a_report()):
         for _ in range(5):  # more often than it may hold messages
             with cause(world):
@@ -133,7 +140,8 @@ async def test_a_worker_that_defers_to_peers_sends_messages_for_due_jobs(tmp_pat
 @pytest.mark.parametrize("is_one_process", [False, True])
 @in_virtual_time
 async def test_without_a_fit_peer_jobs_that_succeed_run_at_full_speed(tmp_path, fault, is_one_process):
-    world, (phrase, cause) = World(tmp_path), FAULTS[fault]
+    world = World(tmp_path)
+    (phrase, cause) = FAULTS[fault]
     unfit = [a_report(fault=phrase), a_report(reaches_store=False), a_report(has_stopped=True)]
     with cause(world), patch.object(Settings, "is_one_process", property(lambda _: is_one_process)):
         async with working(world, *([a_report()] if is_one_process else unfit)):
@@ -151,7 +159,8 @@ async def test_refused_writes_slow_a_lone_worker_and_jobs_resume_only_after_them
     async with working(world):
         with patch.object(world.blobs, "put", side_effect=REFUSED):
             await asyncio.sleep(2)
-            before, resume.await_count = world.renderer.calls, 0
+            before = world.renderer.calls
+            resume.await_count = 0
             await asyncio.sleep(10)
             assert 5 <= world.renderer.calls - before <= 22  # two a second: it claims one while it stores another
             assert (world.ports.reports.saved[-1].fault, resume.await_count) == ("can't write to the object store", 0)

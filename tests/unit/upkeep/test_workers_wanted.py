@@ -12,7 +12,9 @@ LOADS = {"slow paths": (1, 3, True), "quick paths": (2.5, 1, True), "uploads": (
 
 def worker(busy, processes=1, render_seconds=1, **more):
     load = busy * processes
-    return a_report(**{"processes": processes, "busy": busy, "load": load, "renders_per_second": load / render_seconds} | more)
+    return a_report(
+        **{"processes": processes, "busy": busy, "load": load, "renders_per_second": load / render_seconds} | more
+    )
 
 
 NEEDS = {

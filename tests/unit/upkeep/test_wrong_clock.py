@@ -28,7 +28,8 @@ POLICY = upkeep_policy(Settings.model_construct(mode="embedded", retention_days=
 @pytest.mark.parametrize("is_upgrade", [False, True])
 async def test_a_gap_pauses_deletions_once(tmp_path, paused_days, deleting_day, is_upgrade):
     world = World(tmp_path)
-    start, images = world.now, [await world.image_in(ImageStatus.COMPLETED) for _ in range(2)]
+    start = world.now
+    images = [await world.image_in(ImageStatus.COMPLETED) for _ in range(2)]
     await world.images.change(images[0].id, None, Change(trashed=True))
     await world.ports.audit.add_entries([an_entry(at=start)])
     await do_chores(world.ports, replace(POLICY, has_one_clock=not is_upgrade))
@@ -38,7 +39,11 @@ async def test_a_gap_pauses_deletions_once(tmp_path, paused_days, deleting_day, 
         with patch("worker.upkeep.do_chores.log") as log:
             await do_chores(world.ports, POLICY)
         kept = [each for each in images if await world.images.get(each.id)]
-        return len(kept + world.ports.audit.entries), log.warning.called, (await examine_retention(world.ports.upkeep)).level
+        return (
+            len(kept + world.ports.audit.entries),
+            log.warning.called,
+            (await examine_retention(world.ports.upkeep)).level,
+        )
 
     for day in paused_days:
         assert await run_on(day) == (3, True, Grade.WARNING)

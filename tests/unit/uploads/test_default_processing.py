@@ -39,7 +39,8 @@ def made(response):
 
 @pytest.mark.parametrize("send", [by_form, by_ticket, directly])
 @pytest.mark.parametrize(
-    ("default", "expected"), [("Resize:30", {"default": "resize:30"}), ("@thumb", {"default": "resize:20"}), ("None", {})]
+    ("default", "expected"),
+    [("Resize:30", {"default": "resize:30"}), ("@thumb", {"default": "resize:20"}), ("None", {})],
 )
 async def test_an_upload_that_names_nothing_gets_it_even_with_presets_only(world, send, default, expected):
     settings = Settings(_env_file=None, default_processing=default, presets={"thumb": "resize:20"}, presets_only=True)
@@ -76,7 +77,9 @@ async def test_outside_uploads_an_empty_processing_keeps_its_meaning():
 
 
 @pytest.mark.parametrize("send", [by_form, directly])
-@pytest.mark.parametrize(("before", "after"), [(DEFAULTS.default_processing, "none"), ("none", "flip"), ("flip", "mirror")])
+@pytest.mark.parametrize(
+    ("before", "after"), [(DEFAULTS.default_processing, "none"), ("none", "flip"), ("flip", "mirror")]
+)
 async def test_a_retry_gets_the_first_image_after_the_setting_has_changed(world, send, before, after):
     change_default(world, before)
     first = await send(world)

@@ -48,7 +48,10 @@ async def test_a_ticket_takes_the_larger_limit_unless_it_has_its_own(world):
     world.images.tickets[stored.id] = replace(stored, max_bytes=4096)
 
     assert (await send(world, await ticket(world), LARGE)).status_code == 202
-    for response in (await send(world, earlier, LARGE), await send(world, await ticket(world, max_bytes=10**9), LARGE + b"\0")):
+    for response in (
+        await send(world, earlier, LARGE),
+        await send(world, await ticket(world, max_bytes=10**9), LARGE + b"\0"),
+    ):
         assert slug(response) == (413, "too-large")
         assert "/api/" not in response.json()["detail"]
 

@@ -28,7 +28,9 @@ async def test_other_brackets_are_refused(world, name):
     assert "no such parameter" in (await world.get(f"/api/v1/images?{name}=a")).json()["detail"]
 
 
-@pytest.mark.parametrize("query", ["tag[]=a&tag[]=b", "tag%5B%5D=a&tag=b", "tag[0]=a&tag[1]=b", "tag%5B9999%5D=a&tag=b"])
+@pytest.mark.parametrize(
+    "query", ["tag[]=a&tag[]=b", "tag%5B%5D=a&tag=b", "tag[0]=a&tag[1]=b", "tag%5B9999%5D=a&tag=b"]
+)
 async def test_a_query_with_brackets(world, query):
     both, *_ = [await world.uploaded(tag=tags) for tags in (["a", "b"], "a", "b")]
 
@@ -62,13 +64,17 @@ async def upload_parts(world, parts, media_type="application/json; charset=utf-8
 
 
 async def test_a_form_from_a_generated_java_client(world):
-    response = await upload_parts(world, [("tag", '["red","sale"]'), ("rendition", '["a=resize:20","b=resize:30"]')] * 2)
+    response = await upload_parts(
+        world, [("tag", '["red","sale"]'), ("rendition", '["a=resize:20","b=resize:30"]')] * 2
+    )
 
     assert response.status_code == 202, response.text
     assert (list(response.json()["renditions"]), response.json()["tags"]) == (["a", "b"], ["red", "sale"])
 
 
-@pytest.mark.parametrize(("tag", "media_type"), [("[draft]", None), ('["red", 1]', "text/plain"), ("red", "application/json")])
+@pytest.mark.parametrize(
+    ("tag", "media_type"), [("[draft]", None), ('["red", 1]', "text/plain"), ("red", "application/json")]
+)
 async def test_other_parts_stay_text(world, tag, media_type):
     image = (await upload_parts(world, [("tag", tag), ("key", "[1]")], media_type)).json()
 
@@ -77,7 +83,10 @@ async def test_other_parts_stay_text(world, tag, media_type):
 
 @pytest.mark.parametrize(
     ("text", "message"),
-    [*((text, "a list of strings") for text in ("[1]", '["a"', r'["\ud800"]')), ("[" + '"a",' * 20 + '"a"]', "21 items")],
+    [
+        *((text, "a list of strings") for text in ("[1]", '["a"', r'["\ud800"]')),
+        ("[" + '"a",' * 20 + '"a"]', "21 items"),
+    ],
 )
 async def test_a_bad_list_in_json_is_refused(world, text, message):
     response = await upload_parts(world, [("rendition", text)])
@@ -108,7 +117,8 @@ async def test_an_item_is_not_a_list_as_text(world, parts):
 
 
 @pytest.mark.parametrize(
-    ("name", "text", "items"), [("tags", '["a","b"]', ["a", "b"]), ("tags", "[a],b", ["[a]", "b"]), ("tags[]", '["a"]', ['["a"]'])]
+    ("name", "text", "items"),
+    [("tags", '["a","b"]', ["a", "b"]), ("tags", "[a],b", ["[a]", "b"]), ("tags[]", '["a"]', ['["a"]'])],
 )
 def test_a_list_as_text_for_cloudinary_is_signed_as_it_was_sent(name, text, items):
     fields = Fields()

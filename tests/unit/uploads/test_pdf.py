@@ -23,13 +23,20 @@ async def test_an_upload_is_measured_and_its_original_is_an_attachment(padding):
     async with office() as world:
         image = (await world.upload(PDF + bytes(padding), "manual.pdf", processing="resize:2000|format:gif")).json()
 
-        assert [image[name] for name in ("content_type", "width", "height", "pages")] == ["application/pdf", 794, 1123, 1000]
+        assert [image[name] for name in ("content_type", "width", "height", "pages")] == [
+            "application/pdf",
+            794,
+            1123,
+            1000,
+        ]
         assert world.measured == [Account("alice")]
         assert (await world.get(ORIGINAL, image["id"])).headers["Content-Disposition"].startswith("attachment")
         assert (await world.upload()).json()["pages"] is None
 
 
-@pytest.mark.parametrize(("content", "status", "detail"), [(LOCKED, 415, "password"), (SLOW, 413, "too long"), (PDF, 503, "")])
+@pytest.mark.parametrize(
+    ("content", "status", "detail"), [(LOCKED, 415, "password"), (SLOW, 413, "too long"), (PDF, 503, "")]
+)
 async def test_a_refusal_leaves_nothing_behind(content, status, detail):
     async with office() as world:
         world.is_down = status == 503
@@ -51,7 +58,11 @@ async def test_the_allowed_formats_name_pdf_where_it_is_taken(pdf):
     async with office(pdf=pdf) as world:
         world.origin.files["manual.pdf"] = other = b"8BPS" + bytes(100)
 
-        responses = await world.upload(other), await send(world, await ticket(world, pdf=pdf), other), await world.http.get(MANUAL)
+        responses = (
+            await world.upload(other),
+            await send(world, await ticket(world, pdf=pdf), other),
+            await world.http.get(MANUAL),
+        )
 
         assert [each.status_code for each in responses] == [415] * 3
         assert [each.json()["detail"].endswith(", PDF.") for each in responses] == [True, pdf, pdf]
@@ -86,7 +97,9 @@ async def test_measuring_uses_up_an_upload_even_if_the_file_is_refused():
     async with office() as world:
         url = await ticket(world, pdf=True, max_uploads=2)
 
-        responses = await asyncio.gather(*(send(world, url, LOCKED, {"Idempotency-Key": str(each)}) for each in range(5)))
+        responses = await asyncio.gather(
+            *(send(world, url, LOCKED, {"Idempotency-Key": str(each)}) for each in range(5))
+        )
 
         assert sorted(each.status_code for each in responses) == [410, 410, 410, 415, 415]
         assert world.measured == [Account("ticket holders of alice")] * 2
@@ -94,7 +107,8 @@ async def test_measuring_uses_up_an_upload_even_if_the_file_is_refused():
 
 async def test_a_holder_can_repeat_an_upload_after_an_outage_and_after_its_202():
     async with office() as world:
-        url, key = await ticket(world, pdf=True), {"Idempotency-Key": "a"}
+        url = await ticket(world, pdf=True)
+        key = {"Idempotency-Key": "a"}
         world.is_down = True
         assert (await send(world, url, PDF, key)).status_code == 503
         world.is_down = False

@@ -33,13 +33,17 @@ async def lost(world):
     return image["id"]
 
 
-@pytest.mark.parametrize("left", [None, OLD[:99], bytes(len(OLD)), OLD + b"x"], ids=["missing", "cut", "zeroed", "grown"])
+@pytest.mark.parametrize(
+    "left", [None, OLD[:99], bytes(len(OLD)), OLD + b"x"], ids=["missing", "cut", "zeroed", "grown"]
+)
 @pytest.mark.parametrize("way", ["image key", "replace", "idempotency key", "ticket", "direct"])
 async def test_a_repeated_upload_restores_the_original(world, way, left):
     upload = {
         "image key": partial(world.upload, OLD, key=KEY),
         "replace": partial(world.upload, OLD, key=KEY, replace="true"),
-        "idempotency key": partial(world.http.post, "/api/v1/images", headers=ALICE | ONCE, files={"image": ("a.jpg", OLD)}),
+        "idempotency key": partial(
+            world.http.post, "/api/v1/images", headers=ALICE | ONCE, files={"image": ("a.jpg", OLD)}
+        ),
         "ticket": partial(send, world, await ticket(world), OLD, ONCE),
         "direct": partial(directly, world, OLD, key=KEY),
     }[way]
@@ -83,7 +87,8 @@ async def test_pictures_that_failed_for_the_lost_original_are_made(world):
 
 
 async def test_a_deletion_meanwhile_leaves_no_file(world):
-    image_id, put = await lost(world), world.blobs.put
+    image_id = await lost(world)
+    put = world.blobs.put
 
     async def put_late(bucket, key, *file, **how):
         if key == image_id:
@@ -111,7 +116,8 @@ async def test_a_large_original_that_is_cut_is_refused_before_its_download_begin
 
 
 async def test_completing_a_direct_upload_again_finishes_its_restoration(world, monkeypatch):
-    image_id, upload = await lost(world), (await announce(world, OLD, key=KEY)).json()
+    image_id = await lost(world)
+    upload = (await announce(world, OLD, key=KEY)).json()
     await world.http.put(upload["upload"]["url"], content=OLD)
     complete = partial(world.http.post, upload["links"]["complete"], headers=ALICE)
     with monkeypatch.context() as outage:

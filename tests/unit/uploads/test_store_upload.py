@@ -66,7 +66,9 @@ async def test_an_upload_over_the_quota_leaves_nothing_and_can_be_sent_again(wor
     first = await submitted(world.ports, ALICE, upload, STALE, quota)
     another = dataclasses.replace(upload, idempotency_key="another key")
 
-    with pytest.raises(QuotaExceeded, match=r"You have stored 9 bytes of 13 bytes, and this picture needs up to 9 bytes"):
+    with pytest.raises(
+        QuotaExceeded, match=r"You have stored 9 bytes of 13 bytes, and this picture needs up to 9 bytes"
+    ):
         await submitted(world.ports, ALICE, another, STALE, quota)
 
     assert len(world.blobs.objects) == len(world.images.rows) == len(world.images.keys) == await world.waiting() == 1
@@ -95,7 +97,8 @@ async def test_a_row_that_was_committed_after_all_is_accepted(world: World, monk
 
 async def test_a_commit_that_comes_too_late_leaves_nothing(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     # given a database that does not respond in time, and yet has the statement
-    add, late = world.images.add, list[tuple[Any, ...]]()
+    add = world.images.add
+    late = list[tuple[Any, ...]]()
 
     async def hangs(*arguments: Any) -> None:
         late.append(arguments)
@@ -136,7 +139,9 @@ async def test_a_client_that_disconnects_midway_leaves_nothing(world: World, mon
     assert world.blobs.objects == {}
 
 
-async def test_an_upload_that_is_cancelled_during_the_write_leaves_nothing(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_upload_that_is_cancelled_during_the_write_leaves_nothing(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     put = world.blobs.put
     written = asyncio.Event()
 

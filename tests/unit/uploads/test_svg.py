@@ -18,7 +18,9 @@ POLICY = "default-src 'none'; style-src 'unsafe-inline'; img-src data:; sandbox"
 
 
 async def upload(world, processing):
-    response = await world.http.post("/upload", headers=ALICE, files={"image": ("logo.svg", LOGO)}, data={"processing": processing})
+    response = await world.http.post(
+        "/upload", headers=ALICE, files={"image": ("logo.svg", LOGO)}, data={"processing": processing}
+    )
     assert response.status_code == 202, response.text
     return UUID(response.json()["id"])
 

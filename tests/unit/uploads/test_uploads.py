@@ -119,7 +119,11 @@ async def test_every_path_and_field_name(world: World, path: str, field: str) ->
 
 
 async def test_form_fields_before_and_after_the_picture(world: World) -> None:
-    parts = [("priority", (None, b"high")), ("image", ("a.jpg", PICTURE)), ("processing", (None, b"grayscale|resize:32"))]
+    parts = [
+        ("priority", (None, b"high")),
+        ("image", ("a.jpg", PICTURE)),
+        ("processing", (None, b"grayscale|resize:32")),
+    ]
 
     response = await world.http.post("/upload", headers=ALICE, files=parts)
 
@@ -195,7 +199,9 @@ async def test_high_priority_can_be_kept_to_a_role() -> None:
         world.tokens.principals["vip-token"] = Principal(subject="carol", roles=frozenset({"user", "vip"}))
 
         async def upload(headers: dict[str, str], priority: str) -> httpx.Response:
-            return await world.http.post("/upload", headers=headers, files={"image": PICTURE}, data={"priority": priority})
+            return await world.http.post(
+                "/upload", headers=headers, files={"image": PICTURE}, data={"priority": priority}
+            )
 
         refused = await upload(ALICE, "high")
         assert slug(refused) == (403, "forbidden")
@@ -427,7 +433,13 @@ async def test_nothing_of_a_refused_upload_is_kept_while_its_response_is_sent(
 
 @pytest.mark.parametrize("position", [0, 2, 5])
 async def test_the_fields_of_uppy_and_dropzone_are_ignored(world, position):
-    texts = {"relativePath": "null", "name": "other.png", "processing": "flip", "type": "image/png", "fullPath": "a/cat.jpg"}
+    texts = {
+        "relativePath": "null",
+        "name": "other.png",
+        "processing": "flip",
+        "type": "image/png",
+        "fullPath": "a/cat.jpg",
+    }
     parts = [(name, (None, text)) for name, text in texts.items()]
     parts.insert(position, ("file", ("cat.jpg", PICTURE)))
 

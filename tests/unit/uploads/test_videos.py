@@ -1,4 +1,7 @@
-"""How videos and camera raw files come in and go out, on fakes. The decoders have their own tests."""
+"""How videos and camera raw files come in and go out, on fakes.
+
+The decoders have their own tests.
+"""
 
 import sys
 from contextlib import asynccontextmanager
@@ -27,9 +30,13 @@ FILM = "/s/shop/film.mp4"
 
 @asynccontextmanager
 async def cinema(**fields):
-    """`reply`: what a worker measures. `asked`: the processing of each render."""
+    """`reply`: what a worker measures.
+
+    `asked`: the processing of each render.
+    """
     async with shop(**fields) as world:
-        call, world.asked = world.ports.renders.call, []
+        call = world.ports.renders.call
+        world.asked = []
         world.reply = Measured(width=640, height=360, pages=None, duration=12.5)
         world.origin.files["film.mp4"] = MP4
 
@@ -67,9 +74,18 @@ async def test_a_video_has_a_duration_and_its_original_is_an_attachment():
     async with cinema() as world:
         image = (await world.upload(MP4, "film.mp4")).json()
 
-        assert [image[name] for name in ("content_type", "width", "duration", "pages")] == ["video/mp4", 640, 12.5, None]
+        assert [image[name] for name in ("content_type", "width", "duration", "pages")] == [
+            "video/mp4",
+            640,
+            12.5,
+            None,
+        ]
         assert image["frames"] is None
-        assert (await world.get(ORIGINAL, image["id"])).headers["Content-Disposition"].startswith('attachment; filename="film.mp4"')
+        assert (
+            (await world.get(ORIGINAL, image["id"]))
+            .headers["Content-Disposition"]
+            .startswith('attachment; filename="film.mp4"')
+        )
 
 
 @pytest.mark.parametrize(("content", "option"), [(MP4, "video"), (samples.DNG, "raw")], ids=["video", "raw"])
@@ -127,7 +143,8 @@ async def test_a_url_gets_the_video_or_a_poster_or_learns_which_kinds_have_one()
 
         for url in (f"{FILM}?fm=mp4", f"{FILM}?fm=MP4&w=9", "/s/shop/old.avi?t=3", "/s/shop/part.m4s?h=1"):
             assert (await world.http.get(url)).content == MP4
-        poster, refused = await world.http.get(f"{FILM}?video-thumbnail=auto"), await world.http.get("/s/shop/old.avi?w=160")
+        poster = await world.http.get(f"{FILM}?video-thumbnail=auto")
+        refused = await world.http.get("/s/shop/old.avi?w=160")
 
         assert (poster.status_code, poster.headers.get("Ignored-Parameters"), len(world.asked)) == (200, None, 1)
         assert (refused.status_code, "MP4" in refused.text) == (415, True)

@@ -18,12 +18,16 @@ from common.adapters.web.client import HttpWebClient, Lookup, is_public, look_up
 from common.adapters.web.owner_limits import LOOKUPS_AT_ONCE, Share
 from common.errors import AddressRefused, NoResponse
 
-PUBLIC, PRIVATE = "93.184.216.34", "10.0.0.7"
+PUBLIC = "93.184.216.34"
+PRIVATE = "10.0.0.7"
 URL = "https://example.com/hook"
 
 
 class Network(httpcore.AsyncMockBackend):
-    """Returns 204 at every address. `connected`: the addresses that were called."""
+    """Returns 204 at every address.
+
+    `connected`: the addresses that were called.
+    """
 
     def __init__(self, *unreachable: str) -> None:
         super().__init__([b"HTTP/1.1 204 No Content\r\n\r\n"])
@@ -48,7 +52,9 @@ class Network(httpcore.AsyncMockBackend):
 def no_tls() -> Iterator[None]:
     """The network here has none, and reading the CAs takes longer than any of these tests."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("common.adapters.web.client.trusting_also", Mock(return_value=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)))
+        patch.setattr(
+            "common.adapters.web.client.trusting_also", Mock(return_value=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
+        )
         patch.setattr("common.adapters.web.client.start_tls", AsyncMock(side_effect=lambda below, *_: below))
         yield
 
@@ -148,7 +154,9 @@ async def test_an_address_is_refused_as_it_is_written(url: str, reason: str) -> 
             web.check(url)
 
 
-@pytest.mark.parametrize("url", [URL, "https://example.com:8443/a?b=c", "https://bücher.example/", f"https://{PUBLIC}/"])
+@pytest.mark.parametrize(
+    "url", [URL, "https://example.com:8443/a?b=c", "https://bücher.example/", f"https://{PUBLIC}/"]
+)
 async def test_public_names_are_allowed(url: str) -> None:
     async with client(Network(), dns()) as web:
         web.check(url)
@@ -264,7 +272,9 @@ async def test_a_call_leaves_no_lookup_behind() -> None:
     assert may_end.is_set()
 
 
-async def test_one_chunk_of_an_owners_responses_is_read_per_event_loop_iteration(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_one_chunk_of_an_owners_responses_is_read_per_event_loop_iteration(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     # given twenty calls whose responses begin at the same moment
     reads, all_read = 0, asyncio.Event()
 

@@ -1,6 +1,9 @@
-"""Reads a credit in EXIF, XMP and IPTC. An XMP packet's size is checked before a tree is built from it.
+"""Reads a credit in EXIF, XMP and IPTC.
 
-Sources: TIFF 6.0, section 8; XMP, part 1, 8.3 (Dublin Core); IPTC IIM 4.2, chapter 6; IPTC Photo Metadata Standard; PLUS LDF.
+An XMP packet's size is checked before a tree is built from it.
+
+Sources: TIFF 6.0, section 8; XMP, part 1, 8.3 (Dublin Core); IPTC IIM 4.2, chapter 6; IPTC Photo Metadata Standard;
+PLUS LDF.
 """
 
 import codecs
@@ -27,8 +30,11 @@ _DEEPEST = 64
 _LONGEST_NAMESPACE_BYTES = 200
 # The encoding isn't known until the leftovers are cut off. Letters keep the structure and the offsets in any encoding.
 _TO_ASCII = bytes(range(128)) + (ascii_letters * 3)[:128].encode()
-ARTIST, COPYRIGHT, XMP_TAG = 315, 33432, 700
-DUBLIN_CORE, RDF = "http://purl.org/dc/elements/1.1/", "http://www.w3.org/1999/02/22-rdf-syntax-ns#"
+ARTIST = 315
+COPYRIGHT = 33432
+XMP_TAG = 700
+DUBLIN_CORE = "http://purl.org/dc/elements/1.1/"
+RDF = "http://www.w3.org/1999/02/22-rdf-syntax-ns#"
 PLUS = "http://ns.useplus.org/ldf/xmp/1.0/"
 # The prefix, namespace and name of each simple text in XMP, by its field in Credit.
 XMP_TEXTS = {
@@ -37,10 +43,16 @@ XMP_TEXTS = {
     "source_type": ("Iptc4xmpExt", "http://iptc.org/std/Iptc4xmpExt/2008-02-29/", "DigitalSourceType"),
 }
 # With these, each block of metadata fits into one segment of a JPEG.
-_MAX_AUTHORS, _LONGEST_NAME, _LONGEST_NOTICE, _LONGEST_TEXT, _MAX_LICENSORS = 20, 300, 2000, 1000, 3
+_MAX_AUTHORS = 20
+_LONGEST_NAME = 300
+_LONGEST_NOTICE = 2000
+_LONGEST_TEXT = 1000
+_MAX_LICENSORS = 3
 _LONGEST_FIELD_BYTES = 4 * _LONGEST_NOTICE
 _WINDOWS_AUTHOR = 0x9C9D
-_BY_LINE, _CREDIT_LINE, _NOTICE = (2, 80), (2, 110), (2, 116)
+_BY_LINE = (2, 80)
+_CREDIT_LINE = (2, 110)
+_NOTICE = (2, 116)
 _LANGUAGE = "{http://www.w3.org/XML/1998/namespace}lang"
 _NO_TEXT = re.compile("[\x00-\x09\x0b-\x1f\x7f-\x9f\ufeff\ufffe\uffff]+")
 
@@ -50,9 +62,12 @@ class _RootEnded(Exception):
 
 
 def _xml_of(packet: bytes) -> bytes:
-    """Returns the packet up to the end of its root element. Programs that overwrite a longer packet leave its rest behind that.
+    """Returns the packet up to the end of its root element.
 
-    Raises ValueError if the packet is over a limit or has a DOCTYPE, and ExpatError if it is damaged."""
+    Programs that overwrite a longer packet leave its rest behind that.
+
+    Raises ValueError if the packet is over a limit or has a DOCTYPE, and ExpatError if it is damaged.
+    """
     packet = packet[max(0, packet.find(b"<")) :].replace(b"\0", b"")
     if packet.count(b"<") + packet.count(b"=") > _MAX_TAGS_AND_ATTRIBUTES:
         raise ValueError("too many tags and attributes")
@@ -74,7 +89,9 @@ def _xml_of(packet: bytes) -> bytes:
             end = packet.find(b">", parser.CurrentByteIndex) + 1
             raise _RootEnded
 
-    parser.StartElementHandler, parser.EndElementHandler, parser.StartDoctypeDeclHandler = enter, leave, _refuse_doctype
+    parser.StartElementHandler = enter
+    parser.EndElementHandler = leave
+    parser.StartDoctypeDeclHandler = _refuse_doctype
     with suppress(_RootEnded):
         parser.Parse(packet.translate(_TO_ASCII), True)
     return packet[:end]
@@ -86,9 +103,12 @@ def _refuse_doctype(*declaration: object) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Credit:
-    """False if it says nothing. `licence` is an address. So is `source_type`, which labels a generated picture.
+    """False if it says nothing.
 
-    `licensor_urls`: the pages where the picture can be licensed."""
+    `licence` is an address. So is `source_type`, which labels a generated picture.
+
+    `licensor_urls`: the pages where the picture can be licensed.
+    """
 
     authors: tuple[str, ...] = ()
     notice: str = ""
@@ -109,7 +129,10 @@ def credit_of(
     source_type: Iterable[str] = (),
     licensor_urls: Iterable[str] = (),
 ) -> Credit:
-    """Takes all authors and licensors, and the first of the others. Cameras fill unused fields with spaces or zeros."""
+    """Takes all authors and licensors, and the first of the others.
+
+    Cameras fill unused fields with spaces or zeros.
+    """
     names = dict.fromkeys(filter(None, (_tidy(name, _LONGEST_NAME) for name in authors)))
     urls = [*dict.fromkeys(filter(None, (_address([url]) for url in licensor_urls)))][:_MAX_LICENSORS]
     return Credit(
@@ -144,11 +167,19 @@ def text_of(raw: bytes, errors: str = "ignore") -> str:
 
 
 def in_exif(exif: bytes) -> Credit:
-    """Also takes a TIFF file. Raises UnsupportedMedia."""
+    """Also takes a TIFF file.
+
+    Raises UnsupportedMedia.
+    """
     directory = Directory(FileBytes(Format.TIFF, exif.removeprefix(PREFIX), Limits()))
-    artist, of_windows, notice = (directory.content(tag, _LONGEST_FIELD_BYTES) for tag in (ARTIST, _WINDOWS_AUTHOR, COPYRIGHT))
+    artist, of_windows, notice = (
+        directory.content(tag, _LONGEST_FIELD_BYTES) for tag in (ARTIST, _WINDOWS_AUTHOR, COPYRIGHT)
+    )
     # Cameras leave other data behind the zero that ends a text. Only the copyright has a second part, the editor's.
-    authors = text_of(artist.partition(b"\0")[0]).strip() or codecs.utf_16_le_decode(of_windows, "ignore")[0].partition("\0")[0]
+    authors = (
+        text_of(artist.partition(b"\0")[0]).strip()
+        or codecs.utf_16_le_decode(of_windows, "ignore")[0].partition("\0")[0]
+    )
     return credit_of(authors.split(";"), [text_of(b" ".join(notice.split(b"\0")[:2]))])
 
 
@@ -160,7 +191,9 @@ def in_xmp(xmp: bytes) -> Credit:
     own = _own_descriptions(root)
     texts = {field: _values(own, f"{{{namespace}}}{name}") for field, (_, namespace, name) in XMP_TEXTS.items()}
     # A structure's fields are elements or attributes, of a list's item or of a description in it.
-    licensors = [part for description in own for field in description.findall(f"{{{PLUS}}}Licensor") for part in field.iter()]
+    licensors = [
+        part for description in own for field in description.findall(f"{{{PLUS}}}Licensor") for part in field.iter()
+    ]
     texts["licensor_urls"] = _values(licensors, f"{{{PLUS}}}LicensorURL")
     return credit_of(_values(own, f"{{{DUBLIN_CORE}}}creator"), _values(own, f"{{{DUBLIN_CORE}}}rights"), **texts)
 

@@ -20,11 +20,15 @@ from common.formats.jpeg import SCAN, find_marker
 from common.formats.tiff_directory import Directory
 from worker.imaging.credit.fields import XMP_TAG, XMP_TEXTS, Credit, credit_of, in_exif, in_iptc, in_xmp, text_of
 
-XMP_IN_JPEG, XMP_IN_PNG, XMP_IN_GIF = b"http://ns.adobe.com/xap/1.0/\0", b"XML:com.adobe.xmp", b"!\xff\x0bXMP DataXMP"
-_MAX_BLOCKS, _LONGEST_BLOCK_BYTES = 16, 4 << 20
+XMP_IN_JPEG = b"http://ns.adobe.com/xap/1.0/\0"
+XMP_IN_PNG = b"XML:com.adobe.xmp"
+XMP_IN_GIF = b"!\xff\x0bXMP DataXMP"
+_MAX_BLOCKS = 16
+_LONGEST_BLOCK_BYTES = 4 << 20
 # Each reader gets only one block that is longer than this: a few kilobytes of a PNG can unpack to many of them.
 _USUAL_BLOCK_BYTES = 64 << 10
-_IPTC_TAG, _PHOTOSHOP_TAG = 33723, 34377
+_IPTC_TAG = 33723
+_PHOTOSHOP_TAG = 34377
 _DAMAGE = UnsupportedMedia, ParseError, ExpatError, zlib.error, ValueError
 
 Reader = Callable[[bytes], Credit]
@@ -32,12 +36,17 @@ Blocks = Iterator[tuple[Reader, bytes]]
 
 
 def read_credit(data: bytes, kind: Format) -> Credit:
-    """Returns a file's credit. Damaged metadata say nothing, and never fail a picture."""
+    """Returns a file's credit.
+
+    Damaged metadata say nothing, and never fail a picture.
+    """
     # XMP comes first, because programs often replace letters outside ASCII in the others.
     found: dict[Reader, list[Credit]] = {in_xmp: [], in_exif: [], in_iptc: [], _author: [], _notice: []}
     had_long_block: set[Reader] = set()
     with suppress(*_DAMAGE):
-        for reader, block in islice(_BLOCKS[kind](FileBytes(kind, data, Limits())), _MAX_BLOCKS) if kind in _BLOCKS else ():
+        for reader, block in (
+            islice(_BLOCKS[kind](FileBytes(kind, data, Limits())), _MAX_BLOCKS) if kind in _BLOCKS else ()
+        ):
             if len(block) > _USUAL_BLOCK_BYTES:
                 if reader in had_long_block:
                     continue
@@ -47,7 +56,9 @@ def read_credit(data: bytes, kind: Format) -> Credit:
     ranked = [credit for each in found.values() for credit in each]
     texts = {field: [getattr(each, field) for each in ranked] for field in XMP_TEXTS}
     texts["licensor_urls"] = [url for each in ranked for url in each.licensor_urls]
-    return credit_of(next((each.authors for each in ranked if each.authors), ()), (each.notice for each in ranked), **texts)
+    return credit_of(
+        next((each.authors for each in ranked if each.authors), ()), (each.notice for each in ranked), **texts
+    )
 
 
 def _author(text: bytes) -> Credit:
@@ -68,7 +79,12 @@ def _of_jpeg(file: FileBytes) -> Blocks:
         yield from ((reader, segment[len(start) :]) for start, reader in starts.items() if segment.startswith(start))
 
 
-_PNG_TEXTS: dict[bytes, Reader] = {XMP_IN_PNG.lower(): in_xmp, b"author": _author, b"artist": _author, b"copyright": _notice}
+_PNG_TEXTS: dict[bytes, Reader] = {
+    XMP_IN_PNG.lower(): in_xmp,
+    b"author": _author,
+    b"artist": _author,
+    b"copyright": _notice,
+}
 # ImageMagick and GIMP write these: a name, a length, and the bytes in hexadecimal.
 _PNG_PROFILES: dict[bytes, Reader] = {
     b"raw profile type exif": in_exif,

@@ -15,20 +15,28 @@ from worker.imaging.credit.reading import XMP_IN_GIF, XMP_IN_JPEG, XMP_IN_PNG
 from worker.imaging.encoding.profile_tag import extended_webp, split_webp
 
 _EMPTY_TIFF = b"MM\0*\0\0\0\x08" + bytes(6)
-_BYTES, _TEXT = 1, 2
+_BYTES = 1
+_TEXT = 2
 _PNG_HEADER_BYTES = 33
-_WEBP_HAS_EXIF, _WEBP_HAS_XMP = 0x08, 0x04
+_WEBP_HAS_EXIF = 0x08
+_WEBP_HAS_XMP = 0x04
 # Readers take the XMP's bytes for lengths of blocks. Wherever they land in this, it leads them to its end.
 _GIF_RAMP = bytes([1, *range(255, -1, -1), 0])
 
 
 def avif_metadata(credit: Credit) -> dict[str, bytes]:
-    """Returns the options for the AVIF encoder. A finished AVIF is full of offsets, so nothing can simply be put in."""
+    """Returns the options for the AVIF encoder.
+
+    A finished AVIF is full of offsets, so nothing can simply be put in.
+    """
     return {"exif": _exif(credit), "xmp": _xmp(credit)} if credit else {}
 
 
 def with_credit(content: bytes, kind: Format, size: Size, credit: Credit) -> bytes:
-    """Returns a file of our own encoders with the credit. A BMP has no place for it; for AVIF, see `avif_metadata`."""
+    """Returns a file of our own encoders with the credit.
+
+    A BMP has no place for it; for AVIF, see `avif_metadata`.
+    """
     match kind if credit else None:
         case Format.JPEG:
             return _in_jpeg(content, credit)
@@ -84,23 +92,33 @@ def _exif(credit: Credit) -> bytes:
 
 
 def _fields(credit: Credit) -> dict[int, bytes]:
-    return {tag: text.encode() + b"\0" for tag, text in ((ARTIST, "; ".join(credit.authors)), (COPYRIGHT, credit.notice)) if text}
+    return {
+        tag: text.encode() + b"\0"
+        for tag, text in ((ARTIST, "; ".join(credit.authors)), (COPYRIGHT, credit.notice))
+        if text
+    }
 
 
 def _with_fields(tiff: bytes, fields: dict[int, bytes]) -> bytes:
-    """Appends a directory with the old fields and these, so that nothing moves. Pillow would write `?` for all but ASCII."""
+    """Appends a directory with the old fields and these, so that nothing moves.
+
+    Pillow would write `?` for all but ASCII.
+    """
     order = "<" if tiff.startswith(b"II") else ">"
     (old,) = struct.unpack_from(f"{order}I", tiff, 4)
     (count,) = struct.unpack_from(f"{order}H", tiff, old)
     entries = list(struct.iter_unpack(f"{order}HHI4s", tiff[old + 2 : old + 2 + 12 * count]))
     body = _even(tiff[8:]) if count else b""
-    start, values = 8 + len(body), b""
+    start = 8 + len(body)
+    values = b""
     end = start + 2 + 12 * (count + len(fields)) + 4
     for tag, value in fields.items():
         value_or_offset = value if len(value) <= 4 else struct.pack(f"{order}I", end + len(values))
         entries.append((tag, _BYTES if tag == XMP_TAG else _TEXT, len(value), value_or_offset))
         values += _even(value)
-    directory = struct.pack(f"{order}H", len(entries)) + b"".join(struct.pack(f"{order}HHI4s", *each) for each in sorted(entries))
+    directory = struct.pack(f"{order}H", len(entries)) + b"".join(
+        struct.pack(f"{order}HHI4s", *each) for each in sorted(entries)
+    )
     return b"".join((tiff[:4], struct.pack(f"{order}I", start), body, directory, bytes(4), values))
 
 
@@ -117,10 +135,16 @@ def _in_jpeg(content: bytes, credit: Credit) -> bytes:
 
 
 def _in_png(content: bytes, credit: Credit) -> bytes:
-    texts = {XMP_IN_PNG: _xmp(credit), b"Author": "; ".join(credit.authors).encode(), b"Copyright": credit.notice.encode()}
+    texts = {
+        XMP_IN_PNG: _xmp(credit),
+        b"Author": "; ".join(credit.authors).encode(),
+        b"Copyright": credit.notice.encode(),
+    }
     chunks = [chunk_of(b"iTXt", keyword, bytes(5), text) for keyword, text in texts.items() if text]
     exif = _exif(credit)
-    return b"".join((content[:_PNG_HEADER_BYTES], exif and chunk_of(b"eXIf", exif), *chunks, content[_PNG_HEADER_BYTES:]))
+    return b"".join(
+        (content[:_PNG_HEADER_BYTES], exif and chunk_of(b"eXIf", exif), *chunks, content[_PNG_HEADER_BYTES:])
+    )
 
 
 def _in_webp(content: bytes, size: Size, credit: Credit) -> bytes:

@@ -1,4 +1,6 @@
-"""Decodes a file to a whole picture, upright and in 8-bit sRGB. Nobody ever gets half a picture: a damaged file is refused.
+"""Decodes a file to a whole picture, upright and in 8-bit sRGB.
+
+Nobody ever gets half a picture: a damaged file is refused.
 
 The modules in common.formats read the headers. The decoders here turn a header and a file into pixels.
 """
@@ -22,16 +24,22 @@ from worker.imaging.decoding.picture import Frame
 DECODERS: dict[Format, Callable[..., Iterator[Frame]]] = {
     kind: resolve_name(kind.traits.decoder) for kind in Format if kind.traits.decoder and not kind.traits.is_measured
 }
-"""Each takes the file, its header, and the processing, so that it decodes no more than the processing needs. If that
-`keeps_gamut`, the frames are in Display P3; worker/imaging/gamut.py leaves it set only for files with wide colours."""
+"""Each takes the file, its header, and the processing, so that it decodes no more than the processing needs.
+
+If that `keeps_gamut`, the frames are in Display P3; worker/imaging/gamut.py leaves it set only for files with wide
+colours.
+"""
 # Their decoders also take `is_quick`.
 _QUICK_FORMATS = (Format.JPEG, Format.WEBP, Format.TIFF)
 
 
 def decode(data: bytes, processing: Processing, limits: Limits) -> tuple[Header, Iterator[Frame]]:
-    """Returns the header and the frames, which are decoded one by one, as they are used. Do both within `damage_is_refused`.
+    """Returns the header and the frames, which are decoded one by one, as they are used.
 
-    If the processing begins with a resize, a still picture may already have the size after it. Takes no SVG."""
+    Do both within `damage_is_refused`.
+
+    If the processing begins with a resize, a still picture may already have the size after it. Takes no SVG.
+    """
     header = checked_header(data, processing, limits)
     return header, frames_of(data, header, processing)
 
@@ -44,7 +52,10 @@ def checked_header(data: bytes, processing: Processing, limits: Limits) -> Heade
 
 
 def frames_of(data: bytes, header: Header, processing: Processing, *, is_quick: bool = False) -> Iterator[Frame]:
-    """Returns the frames. `is_quick`: some decoders save time."""
+    """Returns the frames.
+
+    `is_quick`: some decoders save time.
+    """
     if is_quick and header.kind in _QUICK_FORMATS:
         return DECODERS[header.kind](data, header, processing, is_quick=True)
     return DECODERS[header.kind](data, header, processing)
@@ -52,8 +63,10 @@ def frames_of(data: bytes, header: Header, processing: Processing, *, is_quick: 
 
 @contextmanager
 def damage_is_refused() -> Iterator[None]:
-    """Turns what decoding raises for a damaged file, or for one over a limit, into PictureRefused. MemoryError passes. Any other
-    exception is an error in this program, and says nothing about the file."""
+    """Turns what decoding raises for a damaged file, or for one over a limit, into PictureRefused.
+
+    MemoryError passes. Any other exception is an error in this program, and says nothing about the file.
+    """
     try:
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")  # about metadata, which are stripped anyway

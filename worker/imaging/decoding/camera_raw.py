@@ -1,7 +1,7 @@
 """Decodes a camera's raw file with rawpy (LibRaw): its embedded picture if that is large enough, else the sensor's data.
 
-The library is an extra, so only `load` and the functions import it. Source: LibRaw's "Data structures" (`flip`, `pixel_aspect`).
-A DNG's default crop is ignored, so edges that other programs hide may show.
+The library is an extra, so only `load` and the functions import it. Source: LibRaw's "Data structures" (`flip`,
+`pixel_aspect`). A DNG's default crop is ignored, so edges that other programs hide may show.
 """
 
 from __future__ import annotations
@@ -45,7 +45,10 @@ _UNKNOWN = "The raw file is damaged, or its camera or compression isn't supporte
 
 @dataclass(frozen=True, slots=True)
 class _Source:
-    """The embedded picture or the sensor's data. `size` is that of the result of `decode`, which isn't upright yet."""
+    """The embedded picture or the sensor's data.
+
+    `size` is that of the result of `decode`, which isn't upright yet.
+    """
 
     size: Size
     orientation: int
@@ -53,20 +56,29 @@ class _Source:
 
 
 def load() -> None:
-    """Imports rawpy. Does nothing without the extra."""
+    """Imports rawpy.
+
+    Does nothing without the extra.
+    """
     os.environ["OMP_NUM_THREADS"] = "1"  # OpenMP reads it once, when it is loaded
     with suppress(ImportError):
         import_module("rawpy")
 
 
 def measure(data: bytes, limits: Limits) -> tuple[Size, float | None]:
-    """Returns the upright size, and no duration. Doesn't read the sensor's data. Raises PictureRefused."""
+    """Returns the upright size, and no duration.
+
+    Doesn't read the sensor's data. Raises PictureRefused.
+    """
     with _open_source(data, limits) as source:
         return upright(source.size, source.orientation), None
 
 
 def picture(data: bytes, limits: Limits, second: float | None = None) -> Image.Image:
-    """Returns the upright picture in sRGB, with the measured size and no metadata. Ignores `second`. Raises PictureRefused."""
+    """Returns the upright picture in sRGB, with the measured size and no metadata.
+
+    Ignores `second`. Raises PictureRefused.
+    """
     with _open_source(data, limits) as source:
         return turned_upright(source.decode(), source.orientation)
 
@@ -88,19 +100,25 @@ def _open_source(data: bytes, limits: Limits) -> Iterator[_Source]:
     except rawpy.LibRawUnsufficientMemoryError as error:
         raise MemoryError from error
     except rawpy.LibRawTooBigError as error:
-        raise PictureRefused(FailureCode.LIMIT_EXCEEDED, "The raw file has too many pixels. Export a smaller JPEG.") from error
+        raise PictureRefused(
+            FailureCode.LIMIT_EXCEEDED, "The raw file has too many pixels. Export a smaller JPEG."
+        ) from error
     except (rawpy.LibRawError, OSError) as error:
         raise PictureRefused(FailureCode.CORRUPT_IMAGE, _UNKNOWN) from error
 
 
 def _check_size(size: Size, limits: Limits) -> None:
     if size[0] * size[1] > limits.pixels:
-        detail = f"The raw file has {size[0]} × {size[1]} pixels; {limits.pixels} in all are allowed. Export a smaller JPEG."
+        detail = (
+            f"The raw file has {size[0]} × {size[1]} pixels; {limits.pixels} in all are allowed. Export a smaller JPEG."
+        )
         raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail)
 
 
 def _sensor(raw: RawPy, data: bytes, embedded: _Source | None, limits: Limits) -> _Source:
-    width, height, aspect = raw.sizes.width, raw.sizes.height, raw.sizes.pixel_aspect
+    width = raw.sizes.width
+    height = raw.sizes.height
+    aspect = raw.sizes.pixel_aspect
     size = (width, int(height / aspect + 0.5)) if 0 < aspect < 1 else (int(width * max(1, aspect) + 0.5), height)
 
     def decode() -> Image.Image:
@@ -128,7 +146,9 @@ def _mean_level(image: Image.Image) -> float:
 
 def _exposure_for(raw: RawPy, level: float) -> float:
     """Returns the factor for the light that gives the developed picture this mean level."""
-    draft = raw.postprocess(use_camera_wb=True, half_size=True, no_auto_bright=True, gamma=(1, 1), output_bps=16, user_flip=0)
+    draft = raw.postprocess(
+        use_camera_wb=True, half_size=True, no_auto_bright=True, gamma=(1, 1), output_bps=16, user_flip=0
+    )
     step = max(1, max(draft.shape) // _SAMPLE_SIDE)
 
     def level_at(exposure: float) -> float:
@@ -140,7 +160,10 @@ def _exposure_for(raw: RawPy, level: float) -> float:
 
 
 def _develop(raw: RawPy, size: Size, exposure: float | None) -> Image.Image:
-    """Develops the sensor's data. Without an `exposure`, LibRaw brightens them, because cameras expose raw data dark."""
+    """Develops the sensor's data.
+
+    Without an `exposure`, LibRaw brightens them, because cameras expose raw data dark.
+    """
     import rawpy
 
     pixels = raw.postprocess(

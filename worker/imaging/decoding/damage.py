@@ -5,8 +5,8 @@ import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-# How libraries report that they ran out of memory: Pillow, libheif, libwebp (encoding errors 1 and 2, and 0 if it happens while it
-# compresses transparency), and libavif, which gives no other reason.
+# How libraries report that they ran out of memory: Pillow, libheif, libwebp (encoding errors 1 and 2, and 0 if it
+# happens while it compresses transparency), and libavif, which gives no other reason.
 _OUT_OF_MEMORY = re.compile(
     r"out of memory|decoder error -9\b|Allocating \d+ bytes failed|^encoding error [012]\b|WebPEncodingError: [12]\b"
     r"|^could not create encoder|Encoding of \w+ planes failed",
@@ -15,8 +15,10 @@ _OUT_OF_MEMORY = re.compile(
 
 
 def check_memory(size_bytes: int) -> None:
-    """Raises MemoryError if this many bytes aren't free. Some libraries report damage when they run out of memory, so this comes
-    first."""
+    """Raises MemoryError if this many bytes aren't free.
+
+    Some libraries report damage when they run out of memory, so this comes first.
+    """
     try:
         mmap.mmap(-1, max(1, size_bytes)).close()
     except OSError:
@@ -40,7 +42,10 @@ def lack_of_memory_is_told() -> Iterator[None]:
 
 @contextmanager
 def errors_as_damage() -> Iterator[None]:
-    """Turns what a library's decoder raises for a broken file into Damaged. Wrap it around that call, and nothing else."""
+    """Turns what a library's decoder raises for a broken file into Damaged.
+
+    Wrap it around that call, and nothing else.
+    """
     try:
         with lack_of_memory_is_told():
             yield

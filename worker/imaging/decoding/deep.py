@@ -27,9 +27,13 @@ def deep_profile(profile: Profile | None, *, is_gray: bool) -> Profile | None:
 @lru_cache(maxsize=2)
 def _linear_light(profile: Profile) -> Any:
     """Returns the light of each 16-bit level, or None unless the profile is linear."""
-    grays = Image.frombytes("L", (256, 1), bytes(range(256))).convert("L" if profile.profile.xcolor_space == "GRAY" else "RGB")
+    grays = Image.frombytes("L", (256, 1), bytes(range(256))).convert(
+        "L" if profile.profile.xcolor_space == "GRAY" else "RGB"
+    )
     with suppress(ImageCms.PyCMSError):
-        shown = ImageCms.profileToProfile(grays, profile, profile.target, outputMode="RGB", flags=ImageCms.Flags.NOOPTIMIZE)
+        shown = ImageCms.profileToProfile(
+            grays, profile, profile.target, outputMode="RGB", flags=ImageCms.Flags.NOOPTIMIZE
+        )
         linear = np.linspace(0, 1, 65536, dtype=np.float32)
         level = linear ** (1 / 2.2)  # a PNG's gamma of 1, as `with_gamma` reads it
         for light in (linear, np.where(level <= 0.04045, level / 12.92, ((level + 0.055) / 1.055) ** 2.4)):
@@ -39,9 +43,13 @@ def _linear_light(profile: Profile) -> Any:
 
 
 def from_deep(samples: Any, profile: Profile) -> Image.Image:
-    """Converts 16-bit rows, columns and channels to the target of a `deep_profile`. A second or fourth channel is alpha."""
+    """Converts 16-bit rows, columns and channels to the target of a `deep_profile`.
+
+    A second or fourth channel is alpha.
+    """
     height, width, channels = samples.shape
-    image, rows = Image.new(("L", "LA", "RGB", "RGBA")[channels - 1], (width, height)), max(1, _STRIP_PIXELS // width)
+    image = Image.new(("L", "LA", "RGB", "RGBA")[channels - 1], (width, height))
+    rows = max(1, _STRIP_PIXELS // width)
     for top in range(0, height, rows):
         signal = samples[top : top + rows, :, [0, 0, 0] if channels < 3 else slice(3)]
         if profile.hdr_numbers:

@@ -1,4 +1,7 @@
-"""Finds the ICC profile that describes a file's colours. Only libjxl can find that of a JPEG XL (see jxl.py)."""
+"""Finds the ICC profile that describes a file's colours.
+
+Only libjxl can find that of a JPEG XL (see jxl.py).
+"""
 
 from common.domain.processing import Processing
 from common.formats import tiff
@@ -44,8 +47,13 @@ def embedded_profile(data: bytes, header: Header) -> bytes | None:
 
 
 def _joined_pieces(data: bytes, header: JpegHeader) -> bytes | None:
-    """A JPEG's profile comes in numbered pieces. Source: ICC.1:2022, annex B.4."""
+    """A JPEG's profile comes in numbered pieces.
+
+    Source: ICC.1:2022, annex B.4.
+    """
     pieces = sorted(data[start:end] for start, end in header.profile_pieces)
-    if not pieces or [piece[:2] for piece in pieces] != [bytes((number, len(pieces))) for number in range(1, len(pieces) + 1)]:
+    if not pieces or [piece[:2] for piece in pieces] != [
+        bytes((number, len(pieces))) for number in range(1, len(pieces) + 1)
+    ]:
         return None
     return b"".join(piece[2:] for piece in pieces)

@@ -1,7 +1,7 @@
 """Decodes faxes of group 3 or 4, or in modified Huffman coding, as scanners and fax machines put them into TIFFs.
 
-If rows are missing, libtiff makes them up, or leaves there what was in memory, and reports nothing. Checking the rows before it
-decodes them isn't enough, because it takes some unusual codes for fewer rows.
+If rows are missing, libtiff makes them up, or leaves there what was in memory, and reports nothing. Checking the rows
+before it decodes them isn't enough, because it takes some unusual codes for fewer rows.
 Sources: ITU-T T.4, tables 2 and 3 and section 4.2, and T.6, table 1; TIFF 6.0, sections 10 and 11.
 """
 
@@ -13,8 +13,8 @@ from common.formats import Size
 from common.formats.tiff import FAX_3, FAX_4, MODIFIED_HUFFMAN
 from worker.imaging.decoding.damage import Damaged
 
-# Codes for runs of 0 to 63 pixels, and then for runs of 64, 128 and so on. After one of the latter, another code says how many
-# pixels to add.
+# Codes for runs of 0 to 63 pixels, and then for runs of 64, 128 and so on. After one of the latter, another code says
+# how many pixels to add.
 _WHITE = """
 00110101 000111 0111 1000 1011 1100 1110 1111 10011 10100 00111 01000 001000 000011 110100 110101 101010 101011 0100111 0001100
 0001000 0010111 0000011 0000100 0101000 0101011 0010011 0100100 0011000 00000010 00000011 00011010 00011011 00010010 00010011
@@ -39,17 +39,31 @@ _EITHER = """
 00000001000 00000001100 00000001101 000000010010 000000010011 000000010100 000000010101 000000010110 000000010111 000000011100
 000000011101 000000011110 000000011111
 """
-# How a row differs from the one above. A number: the next change of colour is so many pixels to the right of the one above. _RUNS:
-# two runs follow. _PASS: the next two changes above have no counterpart here.
-_RUNS, _PASS = 8, 9
+# How a row differs from the one above. A number: the next change of colour is so many pixels to the right of the one
+# above. _RUNS: two runs follow. _PASS: the next two changes above have no counterpart here.
+_RUNS = 8
+_PASS = 9
 _END_OF_LINE_ZEROS = 11
 # Rows. One by one, they would take several times as long.
 _DRAWN_AT_ONCE = 64
-_BESIDE = {"1": 0, "011": 1, "000011": 2, "0000011": 3, "010": -1, "000010": -2, "0000010": -3, "001": _RUNS, "0001": _PASS}
+_BESIDE = {
+    "1": 0,
+    "011": 1,
+    "000011": 2,
+    "0000011": 3,
+    "010": -1,
+    "000010": -2,
+    "0000010": -3,
+    "001": _RUNS,
+    "0001": _PASS,
+}
 _LONGEST = 13
 
 Codes = list[tuple[int, int]]
-"""For each value of thirteen bits: the length of the code that they begin with, and its meaning. Length 0: it is no code."""
+"""For each value of thirteen bits: the length of the code that they begin with, and its meaning.
+
+Length 0: it is no code.
+"""
 
 
 def _looked_up(codes: dict[str, int]) -> Codes:
@@ -68,8 +82,10 @@ def _run_lengths(colour: str) -> Codes:
 
 
 def _all_within(byte: int) -> list[tuple[int, int]]:
-    """Returns the codes that a byte contains: where each ends, and what it means. Most codes are short, and reading several at once
-    takes half the time."""
+    """Returns the codes that a byte contains: where each ends, and what it means.
+
+    Most codes are short, and reading several at once takes half the time.
+    """
     found: Codes = []
     end = 0
     while True:
@@ -82,14 +98,18 @@ def _all_within(byte: int) -> list[tuple[int, int]]:
             return found
 
 
-_BIT, _BESIDE_CODES = _looked_up({"0": 0, "1": 1}), _looked_up(_BESIDE)
+_BIT = _looked_up({"0": 0, "1": 1})
+_BESIDE_CODES = _looked_up(_BESIDE)
 _RUN_LENGTHS = (_run_lengths(_WHITE), _run_lengths(_BLACK))
 _WITHIN = [_all_within(byte) for byte in range(256)]
 
 
 def decode_fax(data: bytes, size: Size, *, compression: int, has_tags: bool = False) -> bytes:
-    """Returns the rows with a bit for each pixel, which is 1 for black. Each row begins with a new byte. Raises Damaged if a row is
-    missing or makes no sense. `has_tags`: in group 3, a bit before each row says whether its codes refer to the row above."""
+    """Returns the rows with a bit for each pixel, which is 1 for black.
+
+    Each row begins with a new byte. Raises Damaged if a row is missing or makes no sense. `has_tags`: in group 3, a bit
+    before each row says whether its codes refer to the row above.
+    """
     width, height = size
     reader = _Reader(data, width)
     row: list[int] = []
@@ -124,7 +144,10 @@ def _drawn(rows: list[list[int]], width: int) -> bytes:
 
 
 class _Reader:
-    """Reads row after row. A row is the list of positions where its colour changes, and begins with white."""
+    """Reads row after row.
+
+    A row is the list of positions where its colour changes, and begins with white.
+    """
 
     def __init__(self, data: bytes, width: int) -> None:
         self._data = data + bytes(3)
@@ -134,7 +157,10 @@ class _Reader:
         """In bits."""
 
     def _next(self) -> int:
-        """Returns the next thirteen bits. Behind the end there are zeros."""
+        """Returns the next thirteen bits.
+
+        Behind the end there are zeros.
+        """
         start = self._at >> 3
         return int.from_bytes(self._data[start : start + 3], "big") >> 11 - (self._at & 7) & 0x1FFF
 
@@ -160,8 +186,12 @@ class _Reader:
         self._at += -self._at % 8
 
     def skip_end_of_line(self) -> None:
-        """Skips eleven or more zeros and a one. Some writers leave them out."""
-        start, zeros = self._at, 0
+        """Skips eleven or more zeros and a one.
+
+        Some writers leave them out.
+        """
+        start = self._at
+        zeros = 0
         while not self.bit():
             zeros += 1
         if zeros < _END_OF_LINE_ZEROS:
@@ -179,13 +209,15 @@ class _Reader:
     def row_below(self, above: list[int]) -> list[int]:
         """Reads the next row, whose codes refer to the row `above`.
 
-        `index`: the next change above that goes the same way as the next one here, to black or back to white."""
+        `index`: the next change above that goes the same way as the next one here, to black or back to white.
+        """
         width = self._width
         above = [*above, width, width, width]
         row: list[int] = []
         at = index = 0
         while at < width:
-            start, codes = self._at, _WITHIN[self._next() >> _LONGEST - 8]
+            start = self._at
+            codes = _WITHIN[self._next() >> _LONGEST - 8]
             if not codes or start >= self._end:
                 raise Damaged("a row of the fax is missing, or makes no sense")
             for end, beside in codes:

@@ -1,8 +1,10 @@
-"""Puts the frames of a GIF or an APNG together to whole pictures. The file stores only the part of a frame that changes.
+"""Puts the frames of a GIF or an APNG together to whole pictures.
+
+The file stores only the part of a frame that changes.
 
 All pictures of an animation have one mode, without an alpha channel if nothing can be transparent in any of them.
-Sources: GIF89a, section 23; PNG (third edition), section 11.3.2. Where they are silent, this does what browsers do: the canvas is
-transparent at first and wherever a frame was cleared, and what lies beyond it is cut off.
+Sources: GIF89a, section 23; PNG (third edition), section 11.3.2. Where they are silent, this does what browsers do: the
+canvas is transparent at first and wherever a frame was cleared, and what lies beyond it is cut off.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -16,9 +18,13 @@ from worker.imaging.decoding.picture import Frame
 from worker.imaging.kernels import composited
 
 
-def composed(size: Size, mode: str, stored: Sequence[StoredFrame], decode: Callable[[Any], Image.Image]) -> Iterator[Frame]:
-    """Yields the whole pictures. `mode`: L or RGB, the mode of all frames, with or without alpha. `decode` returns the pixels of a
-    stored frame."""
+def composed(
+    size: Size, mode: str, stored: Sequence[StoredFrame], decode: Callable[[Any], Image.Image]
+) -> Iterator[Frame]:
+    """Yields the whole pictures.
+
+    `mode`: L or RGB, the mode of all frames, with or without alpha. `decode` returns the pixels of a stored frame.
+    """
     first = decode(stored[0])
     canvas = Image.new(mode if _stays_opaque(size, first, stored) else f"{mode}A", size)
     image: Image.Image | None = first

@@ -1,4 +1,6 @@
-"""Decodes GIF, still and animated. Pillow decodes each frame from a file of its own; frame_compositing.py puts them together.
+"""Decodes GIF, still and animated.
+
+Pillow decodes each frame from a file of its own; frame_compositing.py puts them together.
 
 Source: GIF89a specification, sections 18 to 27.
 """
@@ -18,7 +20,8 @@ from worker.imaging.decoding.damage import errors_as_damage
 from worker.imaging.decoding.frame_compositing import composed
 from worker.imaging.decoding.picture import Frame
 
-_HAS_COLOURS, _IS_INTERLACED = 0x80, 0x40
+_HAS_COLOURS = 0x80
+_IS_INTERLACED = 0x40
 _END = b"\0;"
 
 
@@ -34,8 +37,12 @@ def _decoded(data: bytes, frame: GifFrame) -> Image.Image:
     table = _HAS_COLOURS | (len(colours) // 3).bit_length() - 2 if colours else 0
     screen = struct.pack("<6sHHBBB", b"GIF89a", right - left, bottom - top, table, 0, 0)
     control = b"\x21\xf9\x04" + frame.control + b"\0"
-    descriptor = struct.pack("<cHHHHB", b",", 0, 0, right - left, bottom - top, _IS_INTERLACED if frame.is_interlaced else 0)
+    descriptor = struct.pack(
+        "<cHHHHB", b",", 0, 0, right - left, bottom - top, _IS_INTERLACED if frame.is_interlaced else 0
+    )
     with errors_as_damage():
-        picture = GifImageFile(io.BytesIO(b"".join((screen, colours, control, descriptor, data[slice(*frame.pixels[0])], _END))))
+        picture = GifImageFile(
+            io.BytesIO(b"".join((screen, colours, control, descriptor, data[slice(*frame.pixels[0])], _END)))
+        )
         picture.load()
     return to_target(picture, None)

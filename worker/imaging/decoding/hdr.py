@@ -1,4 +1,6 @@
-"""Maps PQ or HLG to sRGB or Display P3. A pixel's three channels are dimmed alike, so bright colours keep their hue and saturation.
+"""Maps PQ or HLG to sRGB or Display P3.
+
+A pixel's three channels are dimmed alike, so bright colours keep their hue and saturation.
 
 Source: ITU-R BT.2100, table 5 (HLG applies its gamma to the luminance).
 """
@@ -11,7 +13,8 @@ from PIL import Image
 
 from worker.imaging.decoding.icc_profiles import HLG, below_white, hlg_luminance, matrix_to_target, pq_luminance
 
-_HLG_GAMMA, _LUMINANCE = 1.2, (0.2627, 0.6780, 0.0593)
+_HLG_GAMMA = 1.2
+_LUMINANCE = (0.2627, 0.6780, 0.0593)
 # The last index of the tables. Video has at most 12 bits.
 _TOP = 4095
 # A strip's floats fit into the processor's cache.
@@ -29,10 +32,14 @@ def tone_map_in_place(image: Image.Image, primaries: int, transfer: int, *, to_p
 
 
 def tone_mapped(signal: Any, primaries: int, transfer: int, *, to_p3: bool = False) -> Image.Image:
-    """Converts an array of 16-bit RGB or RGBA. `primaries` and `transfer` are numbers of ITU-T H.273."""
+    """Converts an array of 16-bit RGB or RGBA.
+
+    `primaries` and `transfer` are numbers of ITU-T H.273.
+    """
     is_hlg = transfer == HLG
     to_light, compressed, to_level = _tables(is_hlg)
-    matrix, result = matrix_to_target(primaries, to_p3=to_p3).tolist(), np.empty(signal.shape, np.uint8)
+    matrix = matrix_to_target(primaries, to_p3=to_p3).tolist()
+    result = np.empty(signal.shape, np.uint8)
     result[..., 3:] = signal[..., 3:] >> 8
     rows = max(1, _STRIP_PIXELS // signal.shape[1])
     for top in range(0, len(signal), rows):
@@ -63,4 +70,6 @@ def _tables(is_hlg: bool) -> tuple[Any, Any, Any]:
 
 def srgb_levels(light: Any) -> Any:
     """Turns an array of light from 0 to 1 into 8 bits."""
-    return (255 * np.where(light <= 0.0031308, 12.92 * light, 1.055 * light ** (1 / 2.4) - 0.055)).round().astype(np.uint8)
+    return (
+        (255 * np.where(light <= 0.0031308, 12.92 * light, 1.055 * light ** (1 / 2.4) - 0.055)).round().astype(np.uint8)
+    )

@@ -1,12 +1,13 @@
 """Decodes HEIC with libheif, and AVIF with libavif: the file's main picture or frames, with tiles, transparency, and 10 or 12 bits.
 
-If coded pixels are missing, or the memory for them, both libraries make up the rest and report nothing. So this checks first that
-everything is there.
+If coded pixels are missing, or the memory for them, both libraries make up the rest and report nothing. So this checks
+first that everything is there.
 
-libheif reads beyond its memory if the parts of a file contradict each other. So it never sees the file that was uploaded. It gets
-one tile at a time, in a file that is written here.
+libheif reads beyond its memory if the parts of a file contradict each other. So it never sees the file that was
+uploaded. It gets one tile at a time, in a file that is written here.
 
-If a library refuses a whole file, the error says why. Sending such a file again wouldn't help, so it isn't called damaged.
+If a library refuses a whole file, the error says why. Sending such a file again wouldn't help, so it isn't called
+damaged.
 """
 
 import struct
@@ -43,7 +44,12 @@ _CAUSES = {
     "BMFF parsing failed": "its header has a part that the decoder doesn't accept",
     "Security limit exceeded": "a part of it is larger than the decoder allows",
 }
-_NO_CONVERSION = ("Reformat failed", "Conversion from YUV failed", "Unsupported color conversion", "Unknown NCLX matrix")
+_NO_CONVERSION = (
+    "Reformat failed",
+    "Conversion from YUV failed",
+    "Unsupported color conversion",
+    "Unknown NCLX matrix",
+)
 # Source: ITU-T H.273, table 4.
 _MATRICES = {
     0: "RGB with subsampling",
@@ -58,14 +64,20 @@ _MATRICES = {
 }
 _LONGEST_AVIF_SIDE = 32_768
 # libde265 knows the profiles up to the range extensions. Source: ITU-T H.265, annex A.
-_LAST_PROFILE, _PROFILE_AT, _PROFILE = 4, 1, 0x1F
-# For the decoders' own planes, with 16 bits a sample and three samples a pixel, and for a second picture during conversion.
+_LAST_PROFILE = 4
+_PROFILE_AT = 1
+_PROFILE = 0x1F
+# For the decoders' own planes, with 16 bits a sample and three samples a pixel, and for a second picture during
+# conversion.
 _BYTES_PER_PIXEL = 12
-# Where HEVC's settings say how colours are sampled: the byte, and the bits in it. 0 is gray, 1 is halved. Source: ISO/IEC 14496-15,
-# 8.3.3.1.
-_SAMPLING_AT, _SAMPLING, _HALVED = 16, 3, 1
+# Where HEVC's settings say how colours are sampled: the byte, and the bits in it. 0 is gray, 1 is halved. Source:
+# ISO/IEC 14496-15, 8.3.3.1.
+_SAMPLING_AT = 16
+_SAMPLING = 3
+_HALVED = 1
 # Where they say how many bits more than 8 a sample has.
-_DEPTH_AT, _DEPTH = 17, 7
+_DEPTH_AT = 17
+_DEPTH = 7
 # The first kind of HEVC unit that has no pixels. Source: ITU-T H.265, table 7-1.
 _WITHOUT_PIXELS = 32
 # Transparency uses all levels, whatever its coding says: sRGB, the matrix of BT.601, and the full range.
@@ -79,14 +91,20 @@ def _causes_are_named(data: bytes, header: HeifHeader) -> Iterator[None]:
         yield
     except Damaged as error:
         if error.__cause__ and (cause := _cause(data, header, str(error))):
-            detail = f"The {header.kind.name} file can't be decoded: {cause}. Save it as JPEG, PNG or WebP and send that."
+            detail = (
+                f"The {header.kind.name} file can't be decoded: {cause}. Save it as JPEG, PNG or WebP and send that."
+            )
             raise UnsupportedMedia(detail) from error
         raise
 
 
 def _cause(data: bytes, header: HeifHeader, said: str) -> str | None:
     if any(words in said for words in _NO_CONVERSION):
-        coding = "an unusual matrix" if header.matrix is None else _MATRICES.get(header.matrix, f"matrix {header.matrix} of H.273")
+        coding = (
+            "an unusual matrix"
+            if header.matrix is None
+            else _MATRICES.get(header.matrix, f"matrix {header.matrix} of H.273")
+        )
         return f"the coding of its colours ({coding}) is not supported"
     if header.odd_alpha:
         return f"its transparency {header.odd_alpha}"
@@ -119,7 +137,10 @@ def decode_heif(data: bytes, header: HeifHeader, processing: Processing) -> Iter
 
 
 def _decoded_deep(data: bytes, header: HeifHeader, profile: Profile) -> Image.Image | None:
-    """Returns a picture of 10 or 12 bits, converted, cut out and upright. Returns None for others."""
+    """Returns a picture of 10 or 12 bits, converted, cut out and upright.
+
+    Returns None for others.
+    """
     if header.layers:
         is_deep = all(data[tile.settings[0] + _DEPTH_AT] & _DEPTH in (2, 4) for tile in header.layers[0].tiles)
         return _decoded_heic(data, header, profile) if is_deep and not header.is_premultiplied else None
@@ -127,7 +148,11 @@ def _decoded_deep(data: bytes, header: HeifHeader, profile: Profile) -> Image.Im
     with errors_as_damage():
         samples = deep_samples(data, header.coded_size, mode=open_decoder(data)[3])
     left, top, right, bottom = header.part
-    return None if samples is None else turned_upright(from_deep(samples[top:bottom, left:right], profile), header.orientation)
+    return (
+        None
+        if samples is None
+        else turned_upright(from_deep(samples[top:bottom, left:right], profile), header.orientation)
+    )
 
 
 def _decoded_heic(data: bytes, header: HeifHeader, deep: Profile | None = None) -> Image.Image:
@@ -142,7 +167,9 @@ def _decoded_heic(data: bytes, header: HeifHeader, deep: Profile | None = None) 
     return Image.merge(mode + ("a" if header.is_premultiplied else "A"), (*image.split(), alpha)).convert(mode + "A")
 
 
-def _put_together(data: bytes, layer: Layer, mode: str, code_points: bytes | None, deep: Profile | None = None) -> Image.Image:
+def _put_together(
+    data: bytes, layer: Layer, mode: str, code_points: bytes | None, deep: Profile | None = None
+) -> Image.Image:
     (left, top, right, bottom), (width, height) = layer.part, layer.tile_size
     image = Image.new(mode, (right - left, bottom - top))
     for number, tile in enumerate(layer.tiles):
@@ -153,10 +180,13 @@ def _put_together(data: bytes, layer: Layer, mode: str, code_points: bytes | Non
 
 
 def _file_of(data: bytes, tile: Tile, size: Size, code_points: bytes | None) -> bytes:
-    """Returns a HEIC file with this tile as its only item. Source: ISO/IEC 14496-12, 8.11.
+    """Returns a HEIC file with this tile as its only item.
 
-    For a gray picture, pillow_heif trusts the depth that the file claims, and overwrites other memory if that is wrong. Pictures
-    with colours it requests in a fixed layout. So this file claims to have colours."""
+    Source: ISO/IEC 14496-12, 8.11.
+
+    For a gray picture, pillow_heif trusts the depth that the file claims, and overwrites other memory if that is wrong.
+    Pictures with colours it requests in a fixed layout. So this file claims to have colours.
+    """
     coded = b"".join(data[start:end] for start, end in tile.coded)
     _check_units(coded)
     settings = bytearray(data[slice(*tile.settings)])
@@ -187,15 +217,22 @@ def _box(name: bytes, *contents: bytes) -> bytes:
 
 
 def _check_units(coded: bytes) -> None:
-    """Raises Damaged if the coded pixels break HEVC's rules: each unit begins with its length, doesn't end with a zero, and never
-    has three zeros in a row. What is missing after a broken download is all zeros.
+    """Raises Damaged if the coded pixels break HEVC's rules: each unit begins with its length, doesn't end with a zero, and never has three zeros in a row.
 
-    Source: ITU-T H.265, section 7.4.2."""
-    position, has_pixels = 0, False
+    What is missing after a broken download is all zeros.
+
+    Source: ITU-T H.265, section 7.4.2.
+    """
+    position = 0
+    has_pixels = False
     while position < len(coded):
         start = position + 4
         position = start + int.from_bytes(coded[position:start], "big")
-        if not start + 2 < position <= len(coded) or not coded[position - 1] or coded.find(b"\0\0\0", start, position) != -1:
+        if (
+            not start + 2 < position <= len(coded)
+            or not coded[position - 1]
+            or coded.find(b"\0\0\0", start, position) != -1
+        ):
             raise Damaged("some of its coded pixels are missing")
         has_pixels |= coded[start] >> 1 < _WITHOUT_PIXELS
     if not has_pixels:

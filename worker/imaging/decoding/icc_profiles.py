@@ -1,9 +1,9 @@
 """Makes ICC profiles for files that describe their colours by a few numbers and have no profile, and for results in Display P3.
 
 Light that is brighter than white is compressed: white surfaces stay nearly white, and lights keep some of their shape.
-Sources: ITU-T H.273 (numbers of primaries and transfer characteristics); ITU-R BT.2100, tables 4 and 5 (PQ, HLG), and BT.2408 (203
-cd/m² is white); ICC.1:2022, sections 7 (file), 10.6 and 10.18 (curves), 10.15 (texts) and annex E (adaptation);
-Adobe RGB (1998), 4.3.
+Sources: ITU-T H.273 (numbers of primaries and transfer characteristics); ITU-R BT.2100, tables 4 and 5 (PQ, HLG), and
+BT.2408 (203 cd/m² is white); ICC.1:2022, sections 7 (file), 10.6 and 10.18 (curves), 10.15 (texts) and annex E
+(adaptation); Adobe RGB (1998), 4.3.
 """
 
 import struct
@@ -30,18 +30,22 @@ _PRIMARIES = {
     11: ((0.680, 0.320), (0.265, 0.690), (0.150, 0.060), (0.314, 0.351)),
     12: ((0.680, 0.320), (0.265, 0.690), (0.150, 0.060), _D65),
 }
-PQ, HLG = 16, 18
+PQ = 16
+HLG = 18
 # The content of the tag `cicp` begins with these bytes.
 _CICP = b"cicp" + bytes(4)
 # In cd/m²: white, the brightest light that a screen shows, and the brightest that PQ can describe.
-_WHITE, _PEAK, _PQ_PEAK = 203, 1000, 10_000
+_WHITE = 203
+_PEAK = 1000
+_PQ_PEAK = 10_000
 # Up to this part of white, light isn't compressed.
 _KNEE = 0.5
 # Enough for each of the 256 levels to have a point of its own.
 _CURVE_POINTS = 4 * 255 + 1
 _LONGEST_PROFILE = 4 << 20
 # A PNG's gamma beyond these limits makes no sense, and is ignored.
-_LEAST_GAMMA, _MAX_GAMMA = 0.1, 10
+_LEAST_GAMMA = 0.1
+_MAX_GAMMA = 10
 # sRGB's curve as a profile's function of type 3: the exponent, and a to d.
 _SRGB_CURVE = (2.4, 1 / 1.055, 0.055 / 1.055, 1 / 12.92, 0.04045)
 # A profile needs a date. It is fixed, so that the same picture gives the same bytes.
@@ -52,9 +56,17 @@ _BRADFORD = ((0.8951, 0.2664, -0.1614), (-0.7502, 1.7135, 0.0367), (0.0389, -0.0
 
 @lru_cache(maxsize=16)
 def numbered(primaries: int, transfer: int) -> bytes:
-    """Returns the profile for primaries and transfer characteristics as ITU-T H.273 numbers them. Unknown numbers mean sRGB. So do
-    the curves of cameras, because screens show them like it."""
-    curves = {4: _power(2.2), 5: _power(2.8), 8: _power(1), PQ: _compressed(pq_luminance), HLG: _compressed(hlg_luminance)}
+    """Returns the profile for primaries and transfer characteristics as ITU-T H.273 numbers them.
+
+    Unknown numbers mean sRGB. So do the curves of cameras, because screens show them like it.
+    """
+    curves = {
+        4: _power(2.2),
+        5: _power(2.8),
+        8: _power(1),
+        PQ: _compressed(pq_luminance),
+        HLG: _compressed(hlg_luminance),
+    }
     primaries = primaries if primaries in _PRIMARIES else 1
     tags = [(b"cicp", _CICP + bytes((primaries, transfer, 0, 1)))] if transfer in (PQ, HLG) else []
     return _profile(_PRIMARIES.get(primaries, SRGB), curves.get(transfer, _srgb), *tags)
@@ -68,8 +80,10 @@ def hdr_numbers(profile: bytes) -> tuple[int, int] | None:
 
 @lru_cache(maxsize=16)
 def with_gamma(gamma: float, points: tuple[Point, ...] = SRGB) -> bytes:
-    """Returns the profile for a PNG's gamma, which says that levels are light to the power of `gamma`. Programs write 1/2.2 and
-    mean sRGB's curve, so others are taken relative to that."""
+    """Returns the profile for a PNG's gamma, which says that levels are light to the power of `gamma`.
+
+    Programs write 1/2.2 and mean sRGB's curve, so others are taken relative to that.
+    """
     return _profile(points, lambda level: _srgb(level ** (1 / (2.2 * gamma))))
 
 
@@ -80,7 +94,10 @@ def adobe_rgb() -> bytes:
 
 @lru_cache(maxsize=1)
 def display_p3() -> bytes:
-    """Returns the profile that results carry. It is small, and has all the tags that ICC.1 requires."""
+    """Returns the profile that results carry.
+
+    It is small, and has all the tags that ICC.1 requires.
+    """
     return _file(
         _PRIMARIES[12],
         b"para" + struct.pack(">4xH2x", 3) + _fixed(_SRGB_CURVE),
@@ -97,10 +114,12 @@ def matrix_to_target(primaries: int, *, to_p3: bool) -> Any:
 
 
 def profile_of_png(chunks: Mapping[bytes, bytes]) -> bytes | None:
-    """Returns a profile of a PNG's colours, or None for sRGB. If several chunks describe them, the most exact one counts. `chunks`:
-    contents by name.
+    """Returns a profile of a PNG's colours, or None for sRGB.
 
-    Source: PNG (third edition), section 4.3 and 11.3.2."""
+    If several chunks describe them, the most exact one counts. `chunks`: contents by name.
+
+    Source: PNG (third edition), section 4.3 and 11.3.2.
+    """
     cicp, gamma, points = (chunks.get(name, b"") for name in (b"cICP", b"gAMA", b"cHRM"))
     if len(cicp) == 4 and not cicp[2]:
         return numbered(cicp[0], cicp[1])
@@ -121,7 +140,10 @@ def profile_of_png(chunks: Mapping[bytes, bytes]) -> bytes | None:
 
 
 def _inflated_profile(chunk: bytes) -> bytes | None:
-    """Returns the profile in the chunk iCCP, or None if it is broken or larger than any honest one. Source: section 11.3.2.3."""
+    """Returns the profile in the chunk iCCP, or None if it is broken or larger than any honest one.
+
+    Source: section 11.3.2.3.
+    """
     _, _, packed = chunk.partition(b"\0")
     inflater = zlib.decompressobj()
     try:
@@ -149,7 +171,9 @@ def pq_luminance(level: float) -> float:
 
 
 def hlg_luminance(level: float) -> float:
-    light = level**2 / 3 if level <= 0.5 else (2.718281828459045 ** ((level - 0.55991073) / 0.17883277) + 0.28466892) / 12
+    light = (
+        level**2 / 3 if level <= 0.5 else (2.718281828459045 ** ((level - 0.55991073) / 0.17883277) + 0.28466892) / 12
+    )
     return float(_PEAK * light**1.2)
 
 
@@ -158,7 +182,8 @@ def below_white(luminance: float) -> float:
     light = min(luminance, _PEAK) / _WHITE
     if light <= _KNEE:
         return light
-    above, peak = (light - _KNEE) / (1 - _KNEE), (_PEAK / _WHITE - _KNEE) / (1 - _KNEE)
+    above = (light - _KNEE) / (1 - _KNEE)
+    peak = (_PEAK / _WHITE - _KNEE) / (1 - _KNEE)
     return _KNEE + (1 - _KNEE) * above * (1 + above / peak**2) / (1 + above)
 
 
@@ -169,15 +194,21 @@ def _profile(points: Sequence[Point], curve: Callable[[float], float], *more_tag
 
 
 def _file(points: Sequence[Point], curve: bytes, *more_tags: tuple[bytes, bytes]) -> bytes:
-    tags = [*more_tags, *((name, _xyz(column)) for name, column in zip((b"rXYZ", b"gXYZ", b"bXYZ"), _columns(points), strict=True))]
+    tags = [
+        *more_tags,
+        *((name, _xyz(column)) for name, column in zip((b"rXYZ", b"gXYZ", b"bXYZ"), _columns(points), strict=True)),
+    ]
     tags += [(b"wtpt", _xyz(_D50)), (b"rTRC", curve)]
-    at, table = 132 + 12 * (len(tags) + 2), []
+    at = 132 + 12 * (len(tags) + 2)
+    table = []
     for name, content in tags:
         table += [(name, at, len(content))]
         at += len(content)
     table += [(name, *table[-1][1:]) for name in (b"gTRC", b"bTRC")]
     directory = struct.pack(">I", len(table)) + b"".join(struct.pack(">4sII", *entry) for entry in table)
-    head = struct.pack(">I4xI4s4s4s6H4s28x12s", at, 0x04300000, b"mntr", b"RGB ", b"XYZ ", *_CREATED, b"acsp", _fixed(_D50))
+    head = struct.pack(
+        ">I4xI4s4s4s6H4s28x12s", at, 0x04300000, b"mntr", b"RGB ", b"XYZ ", *_CREATED, b"acsp", _fixed(_D50)
+    )
     return head.ljust(128, b"\0") + directory + b"".join(content for _, content in tags)
 
 
@@ -206,7 +237,10 @@ def _adaptation(white: Point) -> Any:
 
 
 def _columns(points: Sequence[Point]) -> Sequence[Sequence[float]]:
-    """Returns the light of full red, green and blue, as XYZ with a white of D50. Raises ValueError if they make no triangle."""
+    """Returns the light of full red, green and blue, as XYZ with a white of D50.
+
+    Raises ValueError if they make no triangle.
+    """
     if any(y <= 0 for _, y in points):
         raise ValueError("no colours")
     *primaries, white = map(_light, points)

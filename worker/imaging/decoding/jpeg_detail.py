@@ -1,4 +1,6 @@
-"""Chooses the scans of a progressive JPEG that a result doesn't need. Each scan costs a pass over all of a component's blocks.
+"""Chooses the scans of a progressive JPEG that a result doesn't need.
+
+Each scan costs a pass over all of a component's blocks.
 
 Source: ITU-T T.81, annexes B.2.4.1 (quantization tables) and G.1.1 (bands and bits of coefficients).
 """
@@ -11,8 +13,8 @@ from worker.imaging.decoding.jpeg_scans import Scan, Scans, max_sampling
 _QUANTIZATION = 0xDB
 # Damage inside a scan is noticed only by decoding it. Smaller pictures would save too little time to give that up.
 _LEAST_PIXELS = 1_000_000
-# The largest value of a bit that is left out, in levels, times the result's scale. At this limit, a photo loses up to one point
-# of SSIMULACRA2. At 3, small text loses nearly two.
+# The largest value of a bit that is left out, in levels, times the result's scale. At this limit, a photo loses up to
+# one point of SSIMULACRA2. At 3, small text loses nearly two.
 _MAX_ERROR = 1.9
 # A larger result shows higher frequencies, whose steps are coarser.
 _MAX_SCALE = 1 / 3
@@ -21,31 +23,43 @@ _VISIBLE = range(1, 6)
 
 
 def needless_scans(jpeg: bytes, scans: Scans, *, reduction: int, scale: float, is_luma_only: bool) -> set[Scan]:
-    """Returns the scans that can be left out. There are none if the file may be cut off, because only decoding can tell.
+    """Returns the scans that can be left out.
 
-    `reduction`: by how much libjpeg reduces the picture. `scale`: the result's size as a fraction of the picture's."""
+    There are none if the file may be cut off, because only decoding can tell.
+
+    `reduction`: by how much libjpeg reduces the picture. `scale`: the result's size as a fraction of the picture's.
+    """
     header = scans.header
     if not (header.is_progressive and scans.has_all_bits and header.size[0] * header.size[1] >= _LEAST_PIXELS):
         return set()
     if not is_gray_or_ycbcr(jpeg, header):
         return set()
     needless: set[Scan] = set()
-    steps, finest = _quantization_steps(jpeg, header), max_sampling(header)
+    steps = _quantization_steps(jpeg, header)
+    finest = max_sampling(header)
     for index, (name, sampling) in enumerate(header.samplings.items()):
         details = [scan for scan in scans.each if scan.has_details and scan.components == (name,)]
-        is_colour, is_block_one_pixel = index > 0, reduction == 8 and sampling == finest
+        is_colour = index > 0
+        is_block_one_pixel = reduction == 8 and sampling == finest
         if (is_colour and is_luma_only) or is_block_one_pixel:
             needless.update(details)
         elif scale <= _MAX_SCALE and name in steps:
             own_scale = scale * max(finest[0] / sampling[0], finest[1] / sampling[1])
             # From the last one, because each scan builds on the earlier ones.
-            while details and details[-1].is_refinement and 2 ** details[-1].lowest_bit * steps[name] * own_scale <= _MAX_ERROR:
+            while (
+                details
+                and details[-1].is_refinement
+                and 2 ** details[-1].lowest_bit * steps[name] * own_scale <= _MAX_ERROR
+            ):
                 needless.add(details.pop())
     return needless
 
 
 def _quantization_steps(jpeg: bytes, header: JpegHeader) -> dict[int, float]:
-    """Returns the mean step of each component's lowest frequencies. A component is missing if its table comes after a scan."""
+    """Returns the mean step of each component's lowest frequencies.
+
+    A component is missing if its table comes after a scan.
+    """
     tables = {}
     for marker, body in leading_segments(jpeg):
         at = 0

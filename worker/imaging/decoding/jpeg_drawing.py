@@ -11,12 +11,15 @@ from worker.imaging.decoding.jpeg_detail import needless_scans
 from worker.imaging.decoding.jpeg_scans import Scan, Scans, ceil_div, coefficient_bytes
 from worker.imaging.decoding.picture import pillows_decoder
 
-# By the number of components: the mode, and Pillow's raw mode. CMYK is stored inverted, as Adobe does and all others follow.
+# By the number of components: the mode, and Pillow's raw mode. CMYK is stored inverted, as Adobe does and all others
+# follow.
 MODES = {1: ("L", "L"), 3: ("RGB", "RGB"), 4: ("CMYK", "CMYK;I")}
 # As much as a decoder reads ahead: 64 bits.
-_PADDING, _ONE_MORE, _END = b"\xff\0" * 8, b"\xff\0", b"\xff\xd9"
-# Together with _PADDING, these begin with every combination of two bits. So they complete a code that was cut off in different
-# ways.
+_PADDING = b"\xff\0" * 8
+_ONE_MORE = b"\xff\0"
+_END = b"\xff\xd9"
+# Together with _PADDING, these begin with every combination of two bits. So they complete a code that was cut off in
+# different ways.
 _OTHER_PADDINGS = (bytes(8), b"\x55" * 8, b"\xaa" * 8)
 # Twice the height of a scan's largest unit.
 _LAST_ROWS = 64
@@ -35,26 +38,34 @@ def check_whole_jpeg(jpeg: bytes, header: JpegHeader) -> None:
 def draw_jpeg(
     jpeg: bytes, header: JpegHeader, image: Image.Image, raw_mode: str, reduction: int, scale: float | None = None
 ) -> None:
-    """Decodes a JPEG into `image`, at 1/`reduction` of its size. Raises Damaged if coded data end early.
+    """Decodes a JPEG into `image`, at 1/`reduction` of its size.
 
-    `scale`: the size that the picture will get, as a fraction. With it, scans that wouldn't show are neither decoded nor checked.
+    Raises Damaged if coded data end early.
 
-    If data are missing, libjpeg makes up the rest, with a warning that Pillow doesn't pass on. So this feeds it one stretch of data
-    at a time, with a few meaningless bytes in place of the marker at the end. After a whole stretch, libjpeg skips them and waits
-    for the marker. In a broken one, it takes them for data and waits for more. They are all ones, which is the longest code there
-    is."""
+    `scale`: the size that the picture will get, as a fraction. With it, scans that wouldn't show are neither decoded
+    nor checked.
+
+    If data are missing, libjpeg makes up the rest, with a warning that Pillow doesn't pass on. So this feeds it one
+    stretch of data at a time, with a few meaningless bytes in place of the marker at the end. After a whole stretch,
+    libjpeg skips them and waits for the marker. In a broken one, it takes them for data and waits for more. They are
+    all ones, which is the longest code there is.
+    """
     scans = Scans(jpeg, header)
     if scans.are_collected:
         check_memory(coefficient_bytes(header))
     if not scans.has_end:
         _check_last_bytes(jpeg, scans)
-    left_out = needless_scans(jpeg, scans, reduction=reduction, scale=scale, is_luma_only=raw_mode == "L") if scale else ()
+    left_out = (
+        needless_scans(jpeg, scans, reduction=reduction, scale=scale, is_luma_only=raw_mode == "L") if scale else ()
+    )
     _draw(jpeg, scans, image, raw_mode, reduction, _PADDING, left_out)
 
 
 def _check_last_bytes(jpeg: bytes, scans: Scans) -> None:
-    """Raises Damaged if the last bytes of coded data are missing in a file without an end marker. In that case, the picture's last
-    rows depend on which bytes take their place."""
+    """Raises Damaged if the last bytes of coded data are missing in a file without an end marker.
+
+    In that case, the picture's last rows depend on which bytes take their place.
+    """
     (width, height), (mode, raw_mode) = scans.header.size, MODES[len(scans.header.samplings)]
     endings = set()
     for padding in (_PADDING, *_OTHER_PADDINGS):
@@ -66,9 +77,17 @@ def _check_last_bytes(jpeg: bytes, scans: Scans) -> None:
 
 
 def _draw(
-    jpeg: bytes, scans: Scans, image: Image.Image, raw_mode: str, reduction: int, padding: bytes, left_out: Collection[Scan] = ()
+    jpeg: bytes,
+    scans: Scans,
+    image: Image.Image,
+    raw_mode: str,
+    reduction: int,
+    padding: bytes,
+    left_out: Collection[Scan] = (),
 ) -> None:
-    feed, view, position = Feed(pillows_decoder("jpeg", image, raw_mode, "", reduction, 0)), memoryview(jpeg), 0
+    feed = Feed(pillows_decoder("jpeg", image, raw_mode, "", reduction, 0))
+    view = memoryview(jpeg)
+    position = 0
     for scan in scans.each:
         if scan in left_out:
             feed.takes(view[position : scan.start])  # later scans may use its tables
@@ -87,10 +106,15 @@ def _draw(
 
 
 def _empty_scans(left_out: Collection[Scan]) -> bytes:
-    """Returns scans that announce all remaining bits, and have no data. Without them, libjpeg would guess the missing bits from the
-    neighbouring blocks, which takes longer than decoding them."""
+    """Returns scans that announce all remaining bits, and have no data.
+
+    Without them, libjpeg would guess the missing bits from the neighbouring blocks, which takes longer than decoding
+    them.
+    """
     names = {name for scan in left_out for name in scan.components}
-    return b"".join(_NO_RESTARTS + _ONLY_EMPTY_BLOCKS + b"\xff\xda\0\x08" + bytes((1, name, 0, 1, 63, 0)) for name in names)
+    return b"".join(
+        _NO_RESTARTS + _ONLY_EMPTY_BLOCKS + b"\xff\xda\0\x08" + bytes((1, name, 0, 1, 63, 0)) for name in names
+    )
 
 
 class Feed:
@@ -102,7 +126,10 @@ class Feed:
         """What the decoder hasn't used yet, and needs again together with more."""
 
     def takes(self, more: bytes | memoryview) -> bool:
-        """Gives the decoder more data. Returns whether the picture is complete."""
+        """Gives the decoder more data.
+
+        Returns whether the picture is complete.
+        """
         given = b"".join((self.rest, more)) if self.rest else more
         used, error = self._decoder.decode(given)
         if used < 0 and error < 0:

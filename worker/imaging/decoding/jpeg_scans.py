@@ -45,23 +45,35 @@ class Scan:
     start: int
     end: int
     stretches: list[int]
-    """Where each stretch of coded data ends. A stretch is the scan, or a part of it between two restarts."""
+    """Where each stretch of coded data ends.
+
+    A stretch is the scan, or a part of it between two restarts.
+    """
     components: tuple[int, ...]
     has_details: bool
-    """Whether a progressive scan has AC coefficients. If not, it has the blocks' mean levels."""
+    """Whether a progressive scan has AC coefficients.
+
+    If not, it has the blocks' mean levels.
+    """
     is_refinement: bool
     """Whether it adds one bit, `lowest_bit`, to the coefficients of earlier scans."""
     lowest_bit: int
 
 
 class Scans:
-    """What the scans of a whole JPEG are like. Reading them raises Damaged if part of the picture is missing."""
+    """What the scans of a whole JPEG are like.
+
+    Reading them raises Damaged if part of the picture is missing.
+    """
 
     def __init__(self, jpeg: bytes, header: JpegHeader) -> None:
         self.header = header
         self.each: list[Scan] = []
         self.has_end = True
-        """Whether a marker follows the last stretch. If not, it may have been cut off."""
+        """Whether a marker follows the last stretch.
+
+        If not, it may have been cut off.
+        """
         self._jpeg = jpeg
         self._interval = header.restart_interval
         # For each component, how many low bits of each coefficient are missing; -1 if all of it is.
@@ -112,7 +124,8 @@ class Scans:
         """Reads a scan, and returns where its coded data end."""
         if not header or not header[0] or len(header) != 4 + 2 * header[0]:
             raise Damaged("a scan header of the wrong length")
-        names, (first, last, bits) = list(header[1:-3:2]), header[-3:]
+        names = list(header[1:-3:2])
+        (first, last, bits) = header[-3:]
         if last > 63 or not self._missing.keys() >= set(names):
             raise Damaged("a scan header that makes no sense")
         for name in names:
@@ -134,11 +147,17 @@ class Scans:
         return end
 
     def _mark(self, name: int, first: int, last: int, high: int, low: int) -> None:
-        """Records what a scan contains. A progressive scan has a band of coefficients down to bit `low`: all bits above it, or only
-        those below bit `high` if that isn't 0."""
+        """Records what a scan contains.
+
+        A progressive scan has a band of coefficients down to bit `low`: all bits above it, or only those below bit
+        `high` if that isn't 0.
+        """
         missing = self._missing[name]
         if not self.header.is_progressive:
-            first, last, high, low = 0, 63, 0, 0
+            first = 0
+            last = 63
+            high = 0
+            low = 0
         if high and any(bits != high for bits in missing[first : last + 1]):
             raise Damaged("a scan that a later one builds upon is missing")
         missing[first : last + 1] = [low] * (last + 1 - first)
@@ -150,17 +169,26 @@ class Scans:
         return end
 
     def _between_restarts(self, names: list[int], start: int, end: int) -> list[int]:
-        """Returns where each stretch between two restarts ends. Some scanners send more rows than they announce, which are left
-        out."""
+        """Returns where each stretch between two restarts ends.
+
+        Some scanners send more rows than they announce, which are left out.
+        """
         expected = ceil_div(self._units_of(names), self._interval)
-        found = [(match.start(), self._jpeg[match.end() - 1] & 7) for match in _RESTART.finditer(self._jpeg, start, end)][:expected]
+        found = [
+            (match.start(), self._jpeg[match.end() - 1] & 7) for match in _RESTART.finditer(self._jpeg, start, end)
+        ][:expected]
         # A marker behind the last row only ends the data, so its number doesn't matter.
-        if len(found) < expected - 1 or any(number != index % 8 for index, (_, number) in enumerate(found[: expected - 1])):
+        if len(found) < expected - 1 or any(
+            number != index % 8 for index, (_, number) in enumerate(found[: expected - 1])
+        ):
             raise Damaged("restarts are missing or out of order")
         return [self._without_fill(start, position) for position, _ in found] + [end] * (expected - len(found))
 
     def _units_of(self, names: list[int]) -> int:
-        """Returns how many units a scan has. If it has several components, each unit contains all of them, else one block."""
+        """Returns how many units a scan has.
+
+        If it has several components, each unit contains all of them, else one block.
+        """
         across, down = _units(self.header)
         if len(names) == 1:
             (width, height), (max_across, max_down) = self.header.size, max_sampling(self.header)
@@ -170,8 +198,11 @@ class Scans:
         return across * down
 
     def _is_complete(self) -> bool:
-        """Returns whether the whole picture has come. An encoder may leave out the lowest bits of coefficients. But if the end is
-        missing, these may have been cut off."""
+        """Returns whether the whole picture has come.
+
+        An encoder may leave out the lowest bits of coefficients. But if the end is missing, these may have been cut
+        off.
+        """
         missing = set[int]().union(*self._missing.values())
         return min(missing) >= 0 and (self.has_end or not any(missing))
 

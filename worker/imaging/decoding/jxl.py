@@ -27,13 +27,24 @@ from worker.imaging.decoding.hdr import srgb_levels
 from worker.imaging.decoding.icc_profiles import numbered
 from worker.imaging.decoding.picture import Frame, still
 
-_NEEDS_BUFFER, _COLOURS_KNOWN, _FRAME_DONE = 5, 0x100, 0x1000
-_OF_ORIGINAL, _OF_PIXELS = 0, 1  # which profile
-UINT8, UINT16 = 2, 3
+_NEEDS_BUFFER = 5
+_COLOURS_KNOWN = 0x100
+_FRAME_DONE = 0x1000
+# which profile
+_OF_ORIGINAL = 0
+_OF_PIXELS = 1
+UINT8 = 2
+UINT16 = 3
 _BLACK = 4  # a kind of extra channel
 # Primaries, white points and curves, mostly as ITU-T H.273 numbers them.
-_CUSTOM, _P3, _DISPLAY_P3, _D65 = 2, 11, 12, 1
-_LINEAR, _SRGB, _PQ, _HLG = 8, 13, 16, 18
+_CUSTOM = 2
+_P3 = 11
+_DISPLAY_P3 = 12
+_D65 = 1
+_LINEAR = 8
+_SRGB = 13
+_PQ = 16
+_HLG = 18
 # libjxl reports a lack of memory as it reports damage. A picture in layers takes about this much.
 _BYTES_PER_PIXEL = 32
 _LONGEST_PROFILE = 4 << 20
@@ -71,13 +82,19 @@ class Layout(Structure):
 
 
 def load() -> None:
-    """Loads what is installed. A fork server does this at its start, because the sandbox allows no file to be opened."""
+    """Loads what is installed.
+
+    A fork server does this at its start, because the sandbox allows no file to be opened.
+    """
     with suppress(PictureRefused):
         libjxl()
 
 
 def codec() -> Any:
-    """Returns the one module of imagecodecs that is used. Raises PictureRefused if it isn't installed."""
+    """Returns the one module of imagecodecs that is used.
+
+    Raises PictureRefused if it isn't installed.
+    """
     try:
         return import_module("imagecodecs._jpegxl")
     except (ImportError, OSError) as error:
@@ -105,7 +122,10 @@ def decode_jxl(data: bytes, header: Header, processing: Processing) -> Iterator[
 
 
 def original_profile(data: bytes, header: Header) -> bytes | None:
-    """Returns the profile of the picture from which the file was made. Decodes no pixels."""
+    """Returns the profile of the picture from which the file was made.
+
+    Decodes no pixels.
+    """
     with closing(_Decoder(header.size)) as decoder:
         decoder.read_header(data)
         return decoder.profile(_OF_ORIGINAL)
@@ -122,7 +142,8 @@ def standard_colours(*, is_gray: bool = False, is_p3: bool = False) -> Structure
 
 class _Decoder:
     def __init__(self, size: Size) -> None:
-        self._size, self._library = size, libjxl()
+        self._size = size
+        self._library = libjxl()
         self._handle = c_void_p(self._library.JxlDecoderCreate(None))
         if not self._handle:
             raise MemoryError
@@ -152,7 +173,9 @@ class _Decoder:
         self._expect(_NEEDS_BUFFER, "ProcessInput")
         mode = ("L" if info.colour_channels == 1 else "RGB") + ("A" if info.alpha_bits else "")
         may_be_deep &= info.depth_and_light[0] > 8
-        deep = deep_profile(profile_in(profile, to_p3=to_p3), is_gray=info.colour_channels == 1) if may_be_deep else None
+        deep = (
+            deep_profile(profile_in(profile, to_p3=to_p3), is_gray=info.colour_channels == 1) if may_be_deep else None
+        )
         pixels = self._buffer("SetImageOutBuffer", len(mode), is_deep=is_linear or bool(deep))
         black_at = next((index for index in range(info.extra_channels) if self._kind_of_channel(index) == _BLACK), None)
         black = None if black_at is None else self._buffer("SetExtraChannelBuffer", 1, black_at)
@@ -179,7 +202,9 @@ class _Decoder:
         if is_numbered and colours.transfer in (_PQ, _HLG):
             return numbered(primaries, colours.transfer), False
         if not info.uses_original_profile:  # stored in libjxl's own colours, which it converts to any others
-            self._expect(0, "SetPreferredColorProfile", byref(standard_colours(is_gray=info.colour_channels == 1, is_p3=to_p3)))
+            self._expect(
+                0, "SetPreferredColorProfile", byref(standard_colours(is_gray=info.colour_channels == 1, is_p3=to_p3))
+            )
             return None, False
         if is_numbered and colours.transfer in (_LINEAR, _SRGB) and colours.white == _D65 and primaries != _CUSTOM:
             return numbered(primaries, _SRGB), colours.transfer == _LINEAR

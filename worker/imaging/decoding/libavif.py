@@ -1,7 +1,7 @@
 """Calls the libavif that Pillow brings.
 
-Importing this also lets Pillow save AVIF. It uses Pillow's private module, which takes arguments by position only. The public one
-looks through all of a file's EXIF, however large, and needs all frames of an animation at once.
+Importing this also lets Pillow save AVIF. It uses Pillow's private module, which takes arguments by position only. The
+public one looks through all of a file's EXIF, however large, and needs all frames of an animation at once.
 """
 
 from ctypes import CDLL, POINTER, Structure, byref, c_size_t, c_uint32, c_void_p
@@ -27,7 +27,10 @@ class _Rgb(Structure):
 
 
 def deep_samples(data: bytes, size: Size, mode: str) -> Any:
-    """Returns a still picture as 16-bit samples, which Pillow can't. Returns None if it has 8 bits, or if libavif fails."""
+    """Returns a still picture as 16-bit samples, which Pillow can't.
+
+    Returns None if it has 8 bits, or if libavif fails.
+    """
     if not hasattr(_library, "avifDecoderCreate") or not _avif.libavif_version.startswith("1."):
         return None
     _library.avifDecoderCreate.restype = POINTER(_Decoder)
@@ -37,7 +40,11 @@ def deep_samples(data: bytes, size: Size, mode: str) -> Any:
         decoder.contents.strict_flags = 0  # `open_decoder` has accepted the file
         if _library.avifDecoderSetIOMemory(decoder, data, c_size_t(len(data))) or _library.avifDecoderParse(decoder):
             return None
-        if decoder.contents.image[2] == 8 or _library.avifDecoderNextImage(decoder) or tuple(decoder.contents.image[:2]) != size:
+        if (
+            decoder.contents.image[2] == 8
+            or _library.avifDecoderNextImage(decoder)
+            or tuple(decoder.contents.image[:2]) != size
+        ):
             return None
         has_alpha = mode.endswith("A")
         samples = np.zeros((size[1], size[0], 3 + has_alpha), np.uint16)
@@ -65,7 +72,13 @@ class AnimationEncoder:
     """Encodes frames that have the size and mode of `first`, one at a time."""
 
     def __init__(
-        self, first: Image.Image, quality: int, speed: int, exif: bytes = b"", xmp: bytes = b"", icc_profile: bytes = b""
+        self,
+        first: Image.Image,
+        quality: int,
+        speed: int,
+        exif: bytes = b"",
+        xmp: bytes = b"",
+        icc_profile: bytes = b"",
     ) -> None:
         arguments = {
             "subsampling": "4:0:0" if first.mode == "L" else "4:2:0",

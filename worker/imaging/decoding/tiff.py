@@ -1,7 +1,7 @@
 """Decodes TIFF with Pillow's reader and libtiff.
 
-If a strip ends early, libtiff may fill it up, or leave there what was in memory, perhaps of another picture. So it only gets strips
-and tiles that are known to be whole, and no faxes. With LZW and PackBits, it reports missing bytes itself.
+If a strip ends early, libtiff may fill it up, or leave there what was in memory, perhaps of another picture. So it only
+gets strips and tiles that are known to be whole, and no faxes. With LZW and PackBits, it reports missing bytes itself.
 """
 
 import io
@@ -35,7 +35,8 @@ from worker.imaging.steps.resampling import quickly_resampled
 # Turns off Pillow's limit, because common.formats checks the service's own.
 Image.MAX_IMAGE_PIXELS = None
 
-# The fields that say what the bits of a pixel mean, and how many numbers each has. Orientation and profile are applied here.
+# The fields that say what the bits of a pixel mean, and how many numbers each has. Orientation and profile are applied
+# here.
 _FIELDS = {
     tiff.PHOTOMETRIC: 1,
     tiff.SAMPLES: 1,
@@ -59,7 +60,9 @@ _MAX_BLOCK = 8
 
 def decode_tiff(data: bytes, header: TiffHeader, processing: Processing, *, is_quick: bool = False) -> Iterator[Frame]:
     """`is_quick`: an opaque picture first shrinks by taking the means of blocks, which is a little less exact."""
-    image, profile, number = None, profile_for(data, header, processing), header.directory.number
+    image = None
+    profile = profile_for(data, header, processing)
+    number = header.directory.number
     kind = number(tiff.PHOTOMETRIC, tiff.WHITE_IS_ZERO)
     with suppress(MemoryError):
         if (
@@ -91,7 +94,10 @@ def _decoded(data: bytes, header: TiffHeader, profile: Profile | None, *, is_dee
 
 
 def _expect_native_order(picture: TiffImageFile) -> None:
-    """libtiff has put the bytes of each sample in this machine's order. With 32 bits, Pillow would swap them again."""
+    """libtiff has put the bytes of each sample in this machine's order.
+
+    With 32 bits, Pillow would swap them again.
+    """
     arguments: Any = picture.tile[0].args
     picture.tile = [picture.tile[0]._replace(args=(_NATIVE[picture.mode], *arguments[1:]))]
 
@@ -111,16 +117,24 @@ def _converted(picture: Image.Image, header: TiffHeader, profile: Profile | None
 
 
 def _is_deep_negative(header: TiffHeader) -> bool:
-    """Returns whether zero is white in samples of more than 8 bits. Pillow doesn't invert those."""
+    """Returns whether zero is white in samples of more than 8 bits.
+
+    Pillow doesn't invert those.
+    """
     number = header.directory.number
     return number(tiff.PHOTOMETRIC, tiff.WHITE_IS_ZERO) == tiff.WHITE_IS_ZERO and number(tiff.BITS, 1) > 8
 
 
 def _for_libtiff(data: bytes, header: TiffHeader, pieces: Sequence[bytes | memoryview], *, as_gray: bool) -> bytes:
-    """Returns a TIFF of these strips or tiles. Its directory has only numbers that were read here: libtiff ignores some fields with
-    more numbers than they should have, and would decode something else than what was checked. And in the first directory, Pillow
-    would read all fields, and could run out of memory for a comment."""
-    directory, at, offsets = header.directory, 8, []
+    """Returns a TIFF of these strips or tiles.
+
+    Its directory has only numbers that were read here: libtiff ignores some fields with more numbers than they should
+    have, and would decode something else than what was checked. And in the first directory, Pillow would read all
+    fields, and could run out of memory for a comment.
+    """
+    directory = header.directory
+    at = 8
+    offsets = []
     for piece in pieces:
         offsets.append(at)
         at += len(piece)
@@ -144,7 +158,8 @@ def _for_libtiff(data: bytes, header: TiffHeader, pieces: Sequence[bytes | memor
         fields |= {tiff.STRIP_ROWS: header.piece[1:], tiff.STRIP_OFFSETS: tuple(offsets), tiff.STRIP_BYTES: lengths}
     if as_gray:
         fields |= fields_as_gray(header)
-    entries, lists = [], b""
+    entries = []
+    lists = b""
     for tag, numbers in sorted(fields.items()):
         packed = struct.pack(f"{directory.order}{len(numbers)}I", *numbers)
         if len(numbers) > 1:
@@ -157,8 +172,10 @@ def _for_libtiff(data: bytes, header: TiffHeader, pieces: Sequence[bytes | memor
 
 
 def _whole(piece: bytes | memoryview, header: TiffHeader, rows: int) -> bytes | memoryview:
-    """Returns a strip or tile that has `rows` rows, with the highest bit of each byte first. Raises Damaged, or zlib's error, if
-    some are missing."""
+    """Returns a strip or tile that has `rows` rows, with the highest bit of each byte first.
+
+    Raises Damaged, or zlib's error, if some are missing.
+    """
     if header.compression == tiff.JPEG:
         return _whole_jpeg(bytes(piece), header, rows)
     if header.directory.number(tiff.FILL_ORDER, 1) == _FROM_THE_LOWEST_BIT:
@@ -173,8 +190,10 @@ def _whole(piece: bytes | memoryview, header: TiffHeader, rows: int) -> bytes | 
 
 
 def _deflated_anew(piece: bytes | memoryview, expected_bytes: int) -> bytes:
-    """Returns exactly the expected pixels, deflated without compression, which takes no time. libtiff doesn't decode a strip
-    that contains more than it should."""
+    """Returns exactly the expected pixels, deflated without compression, which takes no time.
+
+    libtiff doesn't decode a strip that contains more than it should.
+    """
     inflater = zlib.decompressobj()
     pixels = inflater.decompress(piece, expected_bytes)
     if len(pixels) < expected_bytes:
@@ -184,9 +203,13 @@ def _deflated_anew(piece: bytes | memoryview, expected_bytes: int) -> bytes:
 
 
 def _whole_jpeg(piece: bytes, header: TiffHeader, rows: int) -> bytes:
-    """Returns the strip or tile together with its tables, which are in a field of the directory. Raises Damaged if it isn't whole.
+    """Returns the strip or tile together with its tables, which are in a field of the directory.
 
-    libtiff would read the tables by themselves. If their end is missing, it could find other pixels than those checked here."""
+    Raises Damaged if it isn't whole.
+
+    libtiff would read the tables by themselves. If their end is missing, it could find other pixels than those checked
+    here.
+    """
     tables = header.directory.content(tiff.JPEG_TABLES, _LONGEST_TABLES)
     jpeg = tables[:-2] + piece[2:] if tables else piece
     inner = read_jpeg(FileBytes(header.kind, jpeg, Limits()))
@@ -197,19 +220,29 @@ def _whole_jpeg(piece: bytes, header: TiffHeader, rows: int) -> bytes:
 
 
 def _from_lab(picture: Image.Image) -> Image.Image:
-    """Returns the picture in sRGB. Its white is taken to be D50. Source: TIFF 6.0, section 23."""
-    return ImageCms.buildTransform(ImageCms.createProfile("LAB"), ImageCms.createProfile("sRGB"), "LAB", "RGB").apply(picture)
+    """Returns the picture in sRGB.
+
+    Its white is taken to be D50. Source: TIFF 6.0, section 23.
+    """
+    return ImageCms.buildTransform(ImageCms.createProfile("LAB"), ImageCms.createProfile("sRGB"), "LAB", "RGB").apply(
+        picture
+    )
 
 
 def _from_32_bits(picture: Image.Image) -> Image.Image:
-    """Scales unsigned integers (mode I), or floats from 0 to 1 (mode F). Raises UnsupportedMedia for other floats, such as heights
-    or temperatures, because nothing says which of them is black."""
+    """Scales unsigned integers (mode I), or floats from 0 to 1 (mode F).
+
+    Raises UnsupportedMedia for other floats, such as heights or temperatures, because nothing says which of them is
+    black.
+    """
     gray = Image.new("L", picture.size)
     for top in range(0, picture.height, _ROWS_AT_ONCE):
         rows = picture.crop((0, top, picture.width, min(top + _ROWS_AT_ONCE, picture.height)))
         samples = np.frombuffer(rows.tobytes(), np.float32 if picture.mode == "F" else np.uint32)
         levels = (samples if picture.mode == "F" else samples / 0xFFFFFFFF) * 255 + 0.5
         if not 0 <= levels.min() <= levels.max() < 256:
-            raise UnsupportedMedia("A TIFF with levels outside 0 to 1 is not supported. Save it with 8 or 16 bits a sample.")
+            raise UnsupportedMedia(
+                "A TIFF with levels outside 0 to 1 is not supported. Save it with 8 or 16 bits a sample."
+            )
         gray.paste(Image.frombytes("L", rows.size, levels.astype(np.uint8).tobytes()), (0, top))
     return gray

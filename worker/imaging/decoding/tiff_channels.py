@@ -1,6 +1,7 @@
 """Takes the colours and the transparency from a TIFF with more than four channels, or a gray one with more than one, or a deep one.
 
-Pillow has no mode for most such pixels. So libtiff only decompresses them, as a gray picture with a pixel for each byte.
+Pillow has no mode for most such pixels. So libtiff only decompresses them, as a gray picture with a pixel for each
+byte.
 Source: TIFF 6.0, sections 14 (differences) and 18 (alpha).
 """
 
@@ -20,7 +21,10 @@ _PREDICTED = (tiff.LZW, tiff.DEFLATE, tiff.OLD_DEFLATE)
 
 
 def fields_as_gray(header: TiffHeader) -> dict[int, tuple[int, ...]]:
-    """Returns the fields that make each byte a gray pixel. Empty fields are to be left out."""
+    """Returns the fields that make each byte a gray pixel.
+
+    Empty fields are to be left out.
+    """
     return dict.fromkeys((tiff.SAMPLES, tiff.SAMPLE_FORMAT, tiff.EXTRA_SAMPLES, tiff.PREDICTOR), ()) | {
         tiff.PHOTOMETRIC: (tiff.BLACK_IS_ZERO,),
         tiff.BITS: (8,),
@@ -30,13 +34,17 @@ def fields_as_gray(header: TiffHeader) -> dict[int, tuple[int, ...]]:
 
 
 def from_gray(gray: Image.Image, header: TiffHeader, profile: Profile | None, *, is_deep: bool) -> Image.Image:
-    """Returns the picture as L or RGB, or as LA or RGBA with its first alpha channel. Closes `gray`, to free its memory."""
+    """Returns the picture as L or RGB, or as LA or RGBA with its first alpha channel.
+
+    Closes `gray`, to free its memory.
+    """
     photometric = header.directory.number(tiff.PHOTOMETRIC, tiff.WHITE_IS_ZERO)
     mode = {tiff.CMYK: "CMYK", tiff.RGB: "RGB"}.get(photometric, "L")
     extra = header.directory.number(tiff.SAMPLES, 1) - len(mode)
     kinds = (header.directory.numbers(tiff.EXTRA_SAMPLES, extra) or (tiff.ALPHA,)) if extra else ()
     alpha_at, alpha_kind = next(((at, kind) for at, kind in enumerate(kinds, len(mode)) if kind), (0, None))
-    colours, alpha = Image.new(mode, header.size), Image.new("L", header.size)
+    colours = Image.new(mode, header.size)
+    alpha = Image.new("L", header.size)
     rows = max(1, _BYTES_AT_ONCE // gray.width)
     for top in range(0, gray.height, rows):
         samples = _samples(gray.crop((0, top, gray.width, min(top + rows, gray.height))), header)
@@ -49,7 +57,9 @@ def from_gray(gray: Image.Image, header: TiffHeader, profile: Profile | None, *,
             colours.paste(_eight_bit(mode, samples[..., : len(mode)], scale), (0, top))
         alpha.paste(_eight_bit("L", samples[..., alpha_at], full), (0, top))
     gray.close()
-    image = to_target(ImageChops.invert(colours) if photometric == tiff.WHITE_IS_ZERO else colours, None if is_deep else profile)
+    image = to_target(
+        ImageChops.invert(colours) if photometric == tiff.WHITE_IS_ZERO else colours, None if is_deep else profile
+    )
     if alpha_kind:
         image.putalpha(alpha)
     return image
@@ -57,7 +67,8 @@ def from_gray(gray: Image.Image, header: TiffHeader, profile: Profile | None, *,
 
 def _samples(gray: Image.Image, header: TiffHeader) -> Any:
     """Returns an array of rows, columns and channels."""
-    directory, width = header.directory, header.size[0]
+    directory = header.directory
+    width = header.size[0]
     kind = f"u{directory.number(tiff.BITS) // 8}"
     samples = np.frombuffer(gray.tobytes(), directory.order + kind).astype(kind).reshape(gray.height, width, -1)
     if header.compression in _PREDICTED and directory.number(tiff.PREDICTOR, tiff.NO_PREDICTOR) == tiff.DIFFERENCES:

@@ -1,4 +1,6 @@
-"""Takes one frame of a video as a picture, with PyAV. The library is an extra, so only `load` and the functions import it.
+"""Takes one frame of a video as a picture, with PyAV.
+
+The library is an extra, so only `load` and the functions import it.
 
 A MOV's clean aperture (`clap`) is ignored, so edges that players hide may show.
 """
@@ -28,14 +30,20 @@ _LEAST_CONTRAST = 48
 
 
 def load() -> None:
-    """Imports PyAV, and the modules that it would import on first use. Does nothing without the extra."""
+    """Imports PyAV, and the modules that it would import on first use.
+
+    Does nothing without the extra.
+    """
     with suppress(ImportError):
         for name in ("av", "av.sidedata.sidedata", "av.subtitles.codeccontext", "av.subtitles.stream"):
             import_module(name)
 
 
 def measure(data: bytes, limits: Limits) -> tuple[Size, float | None]:
-    """Returns the upright size with square pixels, and the duration in seconds. Decodes the first frame. Raises PictureRefused."""
+    """Returns the upright size with square pixels, and the duration in seconds.
+
+    Decodes the first frame. Raises PictureRefused.
+    """
     with _open_track(data, limits) as track:
         return track.upright_size, track.duration()
 
@@ -43,7 +51,8 @@ def measure(data: bytes, limits: Limits) -> tuple[Size, float | None]:
 def picture(data: bytes, limits: Limits, second: float | None = None) -> Image.Image:
     """Returns the frame that is shown at `second`, or the last one, in sRGB and with the measured size.
 
-    Without `second`, it is the frame at 1 second, or a later one if that is blank. Raises PictureRefused."""
+    Without `second`, it is the frame at 1 second, or a later one if that is blank. Raises PictureRefused.
+    """
     with _open_track(data, limits) as track:
         frame = _default_frame(track) if second is None else track.frame_at(second)
         return to_picture(frame, track.pixel_aspect, track.size, track.orientation)

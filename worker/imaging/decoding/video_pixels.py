@@ -1,6 +1,7 @@
 """Turns a decoded video frame into an upright picture in sRGB with square pixels.
 
-Sources: ITU-T H.273 (numbers of matrices, primaries and transfer characteristics); ISO/IEC 14496-12, 6.2.2 (display matrix).
+Sources: ITU-T H.273 (numbers of matrices, primaries and transfer characteristics); ISO/IEC 14496-12, 6.2.2 (display
+matrix).
 """
 
 from __future__ import annotations
@@ -22,8 +23,11 @@ if TYPE_CHECKING:
 
 # RGB, BT.709, FCC, BT.601 twice, SMPTE 240M and BT.2020.
 _KNOWN_MATRICES = (0, 1, 4, 5, 6, 7, 9)
-_BT709, _BT2020, _SRGB_CURVE = 1, 9, 13
-_WIDE_PRIMARIES, _HDR_CURVES = (_BT2020, 11, 12), (PQ, HLG)
+_BT709 = 1
+_BT2020 = 9
+_SRGB_CURVE = 13
+_WIDE_PRIMARIES = (_BT2020, 11, 12)
+_HDR_CURVES = (PQ, HLG)
 # EXIF's orientation, by whether the matrix swaps the axes, and whether it then reverses x and y.
 _ORIENTATIONS = {
     (False, False, False): 1,
@@ -39,7 +43,10 @@ _SAMPLE_SIDE = 64
 
 
 def orientation_of(frame: VideoFrame) -> int:
-    """Returns the display matrix as EXIF's orientation. PyAV's `rotation` would take a mirrored video for a rotated one."""
+    """Returns the display matrix as EXIF's orientation.
+
+    PyAV's `rotation` would take a mirrored video for a rotated one.
+    """
     matrix = frame.side_data.get("DISPLAYMATRIX")
     if matrix is None:
         return 1
@@ -48,7 +55,10 @@ def orientation_of(frame: VideoFrame) -> int:
 
 
 def square_size(frame: VideoFrame, pixel_aspect: Fraction) -> Size:
-    """Returns the frame's size with square pixels. The height stays."""
+    """Returns the frame's size with square pixels.
+
+    The height stays.
+    """
     return max(1, round(frame.width * pixel_aspect)), frame.height
 
 
@@ -61,7 +71,10 @@ def contrast(frame: VideoFrame) -> int:
 
 
 def to_picture(frame: VideoFrame, pixel_aspect: Fraction, size: Size, orientation: int) -> Image.Image:
-    """`size` is the video's before it is turned. A frame of another shape is fitted into it between black bars, as players do."""
+    """`size` is the video's before it is turned.
+
+    A frame of another shape is fitted into it between black bars, as players do.
+    """
     width, height = square_size(frame, pixel_aspect)
     scale = min(size[0] / width, size[1] / height)
     image = _to_srgb(frame, (max(1, round(width * scale)), max(1, round(height * scale))))
@@ -73,7 +86,8 @@ def to_picture(frame: VideoFrame, pixel_aspect: Fraction, size: Size, orientatio
 
 
 def _bars(inner: Size, outer: Size) -> tuple[int, int, int, int]:
-    across, down = outer[0] - inner[0], outer[1] - inner[1]
+    across = outer[0] - inner[0]
+    down = outer[1] - inner[1]
     return across // 2, down // 2, across - across // 2, down - down // 2
 
 
@@ -85,11 +99,16 @@ def _to_rgb(frame: VideoFrame, size: Size, method: str, *, is_deep: bool = False
     flags = Interpolation[method] | Interpolation.ACCURATE_RND | Interpolation.FULL_CHR_H_INT
     opaque, transparent = ("rgb48le", "rgba64le") if is_deep else ("rgb24", "rgba")
     layout = transparent if len(frame.format.components) == 4 else opaque
-    return frame.reformat(*size, layout, src_colorspace=_guessed_matrix(frame), interpolation=flags, threads=1).to_ndarray()
+    return frame.reformat(
+        *size, layout, src_colorspace=_guessed_matrix(frame), interpolation=flags, threads=1
+    ).to_ndarray()
 
 
 def _guessed_matrix(frame: VideoFrame) -> str | None:
-    """Returns None if the frame names its matrix. Players take an unmarked HD video for BT.709, where FFmpeg takes BT.601."""
+    """Returns None if the frame names its matrix.
+
+    Players take an unmarked HD video for BT.709, where FFmpeg takes BT.601.
+    """
     if frame.colorspace in _KNOWN_MATRICES:
         return None
     if frame.color_primaries == _BT2020 or frame.color_trc in _HDR_CURVES:
@@ -98,7 +117,10 @@ def _guessed_matrix(frame: VideoFrame) -> str | None:
 
 
 def _to_srgb(frame: VideoFrame, size: Size) -> Image.Image:
-    """Converts HDR and wide colours. Screens show all other video as if it were sRGB."""
+    """Converts HDR and wide colours.
+
+    Screens show all other video as if it were sRGB.
+    """
     is_wide = frame.color_primaries in _WIDE_PRIMARIES
     primaries = frame.color_primaries if is_wide or frame.color_primaries == _BT709 else _BT2020
     if frame.color_trc in _HDR_CURVES:

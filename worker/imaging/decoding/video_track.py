@@ -22,10 +22,12 @@ _DECODERS = ("h264", "hevc", "vp8", "vp9", "libdav1d", "prores", "mpeg4", "mpeg2
 # FFmpeg's own decoders ignore the transparency that WebM stores beside each frame.
 _ALPHA_DECODERS = {"vp8": "libvpx", "vp9": "libvpx-vp9"}
 # One picture may cost this many decoded pixels: 1,200 frames of 1080p, or 300 of 4K. A small frame counts as 640 × 360.
-_MAX_DECODED_PIXELS, _LEAST_FRAME_PIXELS = 2_500_000_000, 640 * 360
+_MAX_DECODED_PIXELS = 2_500_000_000
+_LEAST_FRAME_PIXELS = 640 * 360
 # Decoders round a frame's sides up before they compare it with `max_pixels`.
 _ALIGNMENT = 128
-# A seek can land on a key frame that is shown too late, or whose neighbours need earlier frames. Then the next one starts earlier.
+# A seek can land on a key frame that is shown too late, or whose neighbours need earlier frames. Then the next one
+# starts earlier.
 _SECONDS_BEFORE = (0, 2, 12)
 # Later than the end of any video.
 _END_SECOND = 10_000_000
@@ -33,12 +35,17 @@ _MAX_TIMED_PACKETS = 100_000
 
 
 class Track:
-    """A file's main video track. Its first frame sets `size` (square pixels, not yet upright) and `orientation`, and is at 0 s.
+    """A file's main video track.
 
-    Raises PictureRefused or FFmpegError, and so do its methods."""
+    Its first frame sets `size` (square pixels, not yet upright) and `orientation`, and is at 0 s.
+
+    Raises PictureRefused or FFmpegError, and so do its methods.
+    """
 
     def __init__(self, container: InputContainer, limits: Limits) -> None:
-        self._container, self._limits, self._stream = container, limits, _main_stream(container)
+        self._container = container
+        self._limits = limits
+        self._stream = _main_stream(container)
         self._time_base = self._stream.time_base or Fraction(1, 1000)
         self._pixels_left = _MAX_DECODED_PIXELS
         self._first_key_time: int | None = None
@@ -56,7 +63,8 @@ class Track:
             raise damaged()
         self._start = first.pts or 0
         self.pixel_aspect = self._stream.sample_aspect_ratio or decoder.sample_aspect_ratio or Fraction(1)
-        self.size, self.orientation = square_size(first, self.pixel_aspect), orientation_of(first)
+        self.size = square_size(first, self.pixel_aspect)
+        self.orientation = orientation_of(first)
         self._check_size(self.size)
         self._decoder = _alpha_decoder(self._stream, max_pixels) or decoder
 
@@ -65,14 +73,19 @@ class Track:
         return upright(self.size, self.orientation)
 
     def duration(self) -> float:
-        """Returns seconds. A browser's recording doesn't state them, so its last frame does."""
+        """Returns seconds.
+
+        A browser's recording doesn't state them, so its last frame does.
+        """
         if ticks := self._stream.duration:
             return max(0.0, float(ticks * self._time_base))
         if microseconds := self._container.duration:
             return max(0.0, float(microseconds) / 1e6 - float(self._start * self._time_base))
         self._container.seek(self._timestamp(_END_SECOND), stream=self._stream)
         packets = islice(self._container.demux(self._stream), _MAX_TIMED_PACKETS)
-        end = max((packet.pts + (packet.duration or 0) for packet in packets if packet.pts is not None), default=self._start)
+        end = max(
+            (packet.pts + (packet.duration or 0) for packet in packets if packet.pts is not None), default=self._start
+        )
         return max(0.0, float((end - self._start) * self._time_base))
 
     def frame_at(self, second: float) -> VideoFrame:
@@ -92,13 +105,17 @@ class Track:
                 continue
         if frame := self._search(self._start, wanted):
             return frame
-        # With intra-refresh, a picture builds up over many frames. So the first whole one may come after further key frames.
+        # With intra-refresh, a picture builds up over many frames. So the first whole one may come after further key
+        # frames.
         if self._first_key_time is not None and (frame := self._search(self._first_key_time, wanted)):
             return frame
         raise damaged()
 
     def _search(self, start: int, wanted: int) -> VideoFrame | None:
-        """Decodes from the key frame before `start`. Returns None if that leads to no whole frame."""
+        """Decodes from the key frame before `start`.
+
+        Returns None if that leads to no whole frame.
+        """
         self._container.seek(start, stream=self._stream)
         self._decoder.flush_buffers()  # a seek flushes only the stream's own decoder
         shown = None
@@ -114,14 +131,19 @@ class Track:
         return shown
 
     def _frames(self) -> Iterator[VideoFrame]:
-        """Yields frames from the current place on. If those before the first key frame can't be decoded, it skips them."""
+        """Yields frames from the current place on.
+
+        If those before the first key frame can't be decoded, it skips them.
+        """
         import av
 
         has_key_frame = has_failed = False
         for packet in self._container.demux(self._stream):
             self._pixels_left -= max(_LEAST_FRAME_PIXELS, self._decoder.width * self._decoder.height)
             if self._pixels_left < 0:
-                detail = "That frame is too far from a key frame. Choose an earlier second, or export with more key frames."
+                detail = (
+                    "That frame is too far from a key frame. Choose an earlier second, or export with more key frames."
+                )
                 raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail)
             if not packet.size and packet.pts is not None:
                 continue  # it repeats a frame, but would tell the decoder that the video has ended
@@ -135,8 +157,10 @@ class Track:
             except av.error.InvalidDataError:
                 if has_key_frame:
                     raise
-                self._decoder.flush_buffers()  # or HEVC would try frames that follow the key frame but need earlier ones
-                frames, has_failed = [], True
+                # or HEVC would try frames that follow the key frame but need earlier ones
+                self._decoder.flush_buffers()
+                frames = []
+                has_failed = True
             finally:  # if the size is why the decoder failed, say so
                 self._check_size((self._decoder.width, self._decoder.height))
             yield from frames
@@ -166,15 +190,22 @@ def _alpha_decoder(stream: VideoStream, max_pixels: str) -> VideoCodecContext | 
 
 
 def _main_stream(container: InputContainer) -> VideoStream:
-    """Returns the first video track, preferring one that is marked as the default. FFmpeg then skips all other tracks."""
+    """Returns the first video track, preferring one that is marked as the default.
+
+    FFmpeg then skips all other tracks.
+    """
     from av.stream import Discard, Disposition
 
     videos = [stream for stream in container.streams.video if not stream.disposition & Disposition.attached_pic]
     if not videos:
-        raise PictureRefused(FailureCode.CORRUPT_IMAGE, "The file has no video track. Send a video, or its cover as a picture.")
+        raise PictureRefused(
+            FailureCode.CORRUPT_IMAGE, "The file has no video track. Send a video, or its cover as a picture."
+        )
     main = max(videos, key=lambda stream: bool(stream.disposition & Disposition.default))
     if main.codec_context is None or main.codec_context.name not in _DECODERS:
-        raise PictureRefused(FailureCode.CORRUPT_IMAGE, "The video's codec isn't supported. Export it as H.264, HEVC, VP9 or AV1.")
+        raise PictureRefused(
+            FailureCode.CORRUPT_IMAGE, "The video's codec isn't supported. Export it as H.264, HEVC, VP9 or AV1."
+        )
     for stream in container.streams:
         if stream.index != main.index:
             stream.discard = Discard.all

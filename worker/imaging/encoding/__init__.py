@@ -1,8 +1,8 @@
 """Encodes pictures in every format, without the original's metadata.
 
-Keeps alpha if the format has it (in a GIF, all or nothing), and otherwise puts the picture on white. Never writes the colours that
-full transparency hides. Several frames become an animation if the format has animations. Takes the frames one by one, so that
-only a few are in memory.
+Keeps alpha if the format has it (in a GIF, all or nothing), and otherwise puts the picture on white. Never writes the
+colours that full transparency hides. Several frames become an animation if the format has animations. Takes the frames
+one by one, so that only a few are in memory.
 """
 
 import io
@@ -46,19 +46,23 @@ def encode(
 ) -> bytes:
     """Returns the encoded file.
 
-    `count`: how many of the frames to take. All have the same mode: L, LA, RGB or RGBA. `loops`: how often an animation is shown, 0
-    for ever. `quality`: for the formats that lose something. `background`: the colour under transparent parts, as RRGGBB;
-    by default they stay transparent, or become white if the format can't keep them. `avif_metadata`: `exif` and `xmp`.
+    `count`: how many of the frames to take. All have the same mode: L, LA, RGB or RGBA. `loops`: how often an animation
+    is shown, 0 for ever. `quality`: for the formats that lose something. `background`: the colour under transparent
+    parts, as RRGGBB; by default they stay transparent, or become white if the format can't keep them. `avif_metadata`:
+    `exif` and `xmp`.
     `is_quick`: a still AVIF is encoded faster, and becomes a little larger, and a JPEG gets optimized codes.
     `is_lossless`: WebP and JPEG XL ignore the quality.
-    `passes`: how often the caller may encode this picture within the render's time limit. `is_p3`: an AVIF or a JPEG XL says
-    that its colours are Display P3; for other formats, see `with_p3_profile`."""
+    `passes`: how often the caller may encode this picture within the render's time limit. `is_p3`: an AVIF or a JPEG XL
+    says that its colours are Display P3; for other formats, see `with_p3_profile`.
+    """
     output = io.BytesIO()
     avif_options = (avif_metadata or {}) | ({"icc_profile": display_p3()} if is_p3 else {})
     below = colour_below(kind, background)
     # An animated WebP spreads the colours later, in the part of each frame that it writes.
     spreads = not is_lossless and (kind in (Format.AVIF, Format.JXL) or (kind is Format.WEBP and count == 1))
-    prepare = partial(flattened, colour=f"#{below}") if below else with_colours_spread if spreads else without_hidden_colours
+    prepare = (
+        partial(flattened, colour=f"#{below}") if below else with_colours_spread if spreads else without_hidden_colours
+    )
     prepared = map(partial(_prepared, prepare), islice(frames, count))
     with lack_of_memory_is_told():
         match kind:

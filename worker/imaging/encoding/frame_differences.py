@@ -1,4 +1,7 @@
-"""Finds what changes from one frame of an animation to the next. A mask is a gray picture in which 255 means yes, and 0 no."""
+"""Finds what changes from one frame of an animation to the next.
+
+A mask is a gray picture in which 255 means yes, and 0 no.
+"""
 
 from functools import reduce
 
@@ -8,11 +11,15 @@ from common.formats.header import Box
 
 # No format has an empty frame.
 ONE_PIXEL = (0, 0, 1, 1)
-_TOO_SHORT_MS, _INSTEAD_MS = 10, 100
+_TOO_SHORT_MS = 10
+_INSTEAD_MS = 100
 
 
 def shown_ms(duration_ms: int) -> int:
-    """Returns how long browsers show a frame. They take a duration of 10 ms or less for 100 ms."""
+    """Returns how long browsers show a frame.
+
+    They take a duration of 10 ms or less for 100 ms.
+    """
     return _INSTEAD_MS if duration_ms <= _TOO_SHORT_MS else duration_ms
 
 
@@ -37,8 +44,10 @@ def share(mask: Image.Image) -> float:
 
 
 def with_holes(image: Image.Image, mask: Image.Image) -> Image.Image | None:
-    """Returns the pixels in the mask on a transparent ground, to be drawn over the frame before. Returns None if one of them isn't
-    opaque, because the frame before would show through it."""
+    """Returns the pixels in the mask on a transparent ground, to be drawn over the frame before.
+
+    Returns None if one of them isn't opaque, because the frame before would show through it.
+    """
     layer = Image.new(image.mode.removesuffix("A") + "A", image.size)
     layer.paste(image.convert(layer.mode), mask=mask)
     return None if image.mode == layer.mode and changed_box(layer.getchannel("A"), mask) else layer

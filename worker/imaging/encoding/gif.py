@@ -1,9 +1,12 @@
-"""Encodes GIF, still and animated. A pixel is either opaque or transparent. A frame has only the pixels that change: the others are
-holes, through which the frames before show.
+"""Encodes GIF, still and animated.
 
-Up to 256 colours (255 beside transparency) stay exactly as they are; palette.py deals with more. Gray stays as it is, unless it has
-all 256 levels and transparency: then the lightest two become one.
-Source: GIF89a specification, sections 18 to 26. Netscape's extension says how often an animation is shown after the first time.
+A pixel is either opaque or transparent. A frame has only the pixels that change: the others are holes, through which
+the frames before show.
+
+Up to 256 colours (255 beside transparency) stay exactly as they are; palette.py deals with more. Gray stays as it is,
+unless it has all 256 levels and transparency: then the lightest two become one.
+Source: GIF89a specification, sections 18 to 26. Netscape's extension says how often an animation is shown after the
+first time.
 """
 
 import io
@@ -19,26 +22,40 @@ from common.formats import Size
 from common.formats.header import Box
 from worker.imaging.decoding.picture import Frame
 from worker.imaging.encoding.frame_differences import ONE_PIXEL, above, changed_box, distance, shown_ms
-from worker.imaging.encoding.palette import MAX_COLOURS, Palette, approximated, chosen_palette, colours_in, looked_up, table_of
+from worker.imaging.encoding.palette import (
+    MAX_COLOURS,
+    Palette,
+    approximated,
+    chosen_palette,
+    colours_in,
+    looked_up,
+    table_of,
+)
 from worker.imaging.encoding.preparation import has_alpha
 
 _LEVELS: Palette = [(level,) * 3 for level in range(256)]
 _HIDDEN_UP_TO = 127
-_HAS_TABLE, _EIGHT_BITS = 0x80, 0x70
-_KEEP, _CLEAR = 1, 2
+_HAS_TABLE = 0x80
+_EIGHT_BITS = 0x70
+_KEEP = 1
+_CLEAR = 2
 _MAX_FIELD = 65_535
 # Browsers show a shorter frame for a tenth of a second.
 _SHORTEST_MS = 20
 # For changes that have too many colours to be exact. A full palette would take about 7 % more bytes.
 _MOVING_COLOURS = 191
-# For a change of fewer pixels, a full palette takes about as many bytes as they do. With high effort, it gets a small one, if the
-# frame has too many colours to be exact anyway.
-_SMALL_CHANGE, _FEW_COLOURS = 2000, 63
+# For a change of fewer pixels, a full palette takes about as many bytes as they do. With high effort, it gets a small
+# one, if the frame has too many colours to be exact anyway.
+_SMALL_CHANGE = 2000
+_FEW_COLOURS = 63
 
 
 @dataclass(frozen=True, slots=True)
 class _Patch:
-    """The rectangle that a frame draws. `hole`: the transparent index, which may be the one after the palette's last."""
+    """The rectangle that a frame draws.
+
+    `hole`: the transparent index, which may be the one after the palette's last.
+    """
 
     indices: Image.Image
     palette: Palette
@@ -65,13 +82,18 @@ class _Patch:
         return bytes([self.bits]) + self.indices.tobytes("gif", "L", self.bits) + b"\0"
 
     def runs(self) -> int:
-        """Counts the runs of equal pixels in every eighth row. That is a quick measure of the compressed size."""
+        """Counts the runs of equal pixels in every eighth row.
+
+        That is a quick measure of the compressed size.
+        """
         rows = self.indices.resize((self.indices.width, -(-self.indices.height // 8)), Image.Resampling.NEAREST)
         return sum(ImageChops.difference(rows, rows.crop((1, 0, rows.width + 1, rows.height))).histogram()[1:])
 
 
 def write_gif(output: io.BytesIO, frames: Iterator[Frame], count: int, loops: int, effort: Effort) -> None:
-    screen, size, blocks = _Screen(effort, moves=count > 1), (0, 0), []
+    screen = _Screen(effort, moves=count > 1)
+    size = (0, 0)
+    blocks = []
     for frame, vanishing in _with_vanishing(_timed(frames, count)):
         box, patch = screen.draw(frame.image, vanishing)
         size = frame.image.size
@@ -79,15 +101,21 @@ def write_gif(output: io.BytesIO, frames: Iterator[Frame], count: int, loops: in
             flags = (_CLEAR if vanishing else _KEEP) << 2 | (patch.hole is not None)
             blocks.append(struct.pack("<3sBHBx", b"\x21\xf9\x04", flags, frame.duration_ms // 10, patch.hole or 0))
         table = b"" if patch.palette is screen.common else _table(patch.palette, patch.bits)
-        blocks.append(struct.pack("<cHHHHB", b",", *box[:2], *patch.indices.size, _HAS_TABLE | patch.bits - 1 if table else 0))
+        blocks.append(
+            struct.pack("<cHHHHB", b",", *box[:2], *patch.indices.size, _HAS_TABLE | patch.bits - 1 if table else 0)
+        )
         blocks += table, patch.compressed()
     output.writelines((_head(size, screen.common, loops if count > 1 else 1), *blocks, b";"))
 
 
 def _timed(frames: Iterator[Frame], count: int) -> Iterator[Frame]:
-    """Yields the frames with durations in whole hundredths of a second. The next frames make up for rounding.
+    """Yields the frames with durations in whole hundredths of a second.
 
-    Browsers show at most 50 frames a second, so some shorter frames are left out. The first and the last one always stay."""
+    The next frames make up for rounding.
+
+    Browsers show at most 50 frames a second, so some shorter frames are left out. The first and the last one always
+    stay.
+    """
     due_ms = 0
     for number, frame in enumerate(frames):
         duration_ms = min(frame.duration_ms, 10 * _MAX_FIELD) if count > 1 else 0
@@ -106,7 +134,11 @@ def _timed(frames: Iterator[Frame], count: int) -> Iterator[Frame]:
 def _head(size: Size, palette: Palette, loops: int) -> bytes:
     bits = min(max(3, len(palette)), 255).bit_length()  # with an index for the hole
     screen = struct.pack("<6sHHB2x", b"GIF89a", *size, _HAS_TABLE | _EIGHT_BITS | bits - 1)
-    again = b"" if loops == 1 else b"\x21\xff\x0bNETSCAPE2.0\x03\x01" + struct.pack("<HB", min(max(0, loops - 1), _MAX_FIELD), 0)
+    again = (
+        b""
+        if loops == 1
+        else b"\x21\xff\x0bNETSCAPE2.0\x03\x01" + struct.pack("<HB", min(max(0, loops - 1), _MAX_FIELD), 0)
+    )
     return screen + _table(palette, bits) + again
 
 
@@ -115,7 +147,10 @@ def _table(palette: Palette, bits: int) -> bytes:
 
 
 def _with_vanishing(frames: Iterator[Frame]) -> Iterator[tuple[Frame, Box | None]]:
-    """Yields each frame with the rectangle around its pixels that are transparent in the next one. Only clearing removes them."""
+    """Yields each frame with the rectangle around its pixels that are transparent in the next one.
+
+    Only clearing removes them.
+    """
     held: Frame | None = None
     first: Image.Image | None = None
     for frame in frames:
@@ -124,7 +159,8 @@ def _with_vanishing(frames: Iterator[Frame]) -> Iterator[tuple[Frame, Box | None
             continue
         if held:
             yield held, ImageChops.subtract(_visible(held.image), _visible(frame.image)).getbbox()
-        held, first = frame, first or _visible(frame.image)
+        held = frame
+        first = first or _visible(frame.image)
     if held and first:  # some viewers don't clear the screen between two rounds
         yield held, ImageChops.subtract(_visible(held.image), first).getbbox()
 
@@ -136,19 +172,25 @@ def _visible(image: Image.Image) -> Image.Image:
 class _Screen:
     """Remembers what the frames so far were meant to show, and what they show with their palettes.
 
-    `common`: the file's own palette. Frames add their colours to it while they fit, which saves them a palette each."""
+    `common`: the file's own palette. Frames add their colours to it while they fit, which saves them a palette each.
+    """
 
     def __init__(self, effort: Effort, *, moves: bool) -> None:
-        self._effort, self._moves = effort, moves
+        self._effort = effort
+        self._moves = moves
         self._meant: Image.Image | None = None
         self._shown: Image.Image | None = None
         self._may_lose_more = False
         self.common: Palette = []
 
     def draw(self, image: Image.Image, vanishing: Box | None) -> tuple[Box, _Patch]:
-        """Returns what turns the screen into the picture. With `vanishing`, the patch covers that too, and is cleared later."""
+        """Returns what turns the screen into the picture.
+
+        With `vanishing`, the patch covers that too, and is cleared later.
+        """
         if self._meant is None:
-            box, visible = (0, 0, *image.size), _visible(image)
+            box = (0, 0, *image.size)
+            visible = _visible(image)
             patch = self._indexed(image, visible, visible)[0].within(visible)
             self.common = patch.palette
             self._shown = patch.colours() if self._moves and patch.palette is not _LEVELS else None
@@ -182,7 +224,9 @@ class _Screen:
             self._shown.paste(colours, box, mask)
         return best
 
-    def _indexed(self, image: Image.Image, needed: Image.Image, visible: Image.Image) -> tuple[_Patch, Image.Image, bool]:
+    def _indexed(
+        self, image: Image.Image, needed: Image.Image, visible: Image.Image
+    ) -> tuple[_Patch, Image.Image, bool]:
         """Returns a patch without holes, a mask of where it is right, which covers `needed`, and whether it is exact there."""
         is_opaque = not has_alpha(image) or visible.getextrema()[0] == 255
         wants_hole = not is_opaque or self._meant is not None or (self._moves and has_alpha(image))
@@ -197,13 +241,20 @@ class _Screen:
             self.common += sorted({*own} - {*self.common})
             own = self.common
         elif self._may_lose_more and needed.histogram()[255] < _SMALL_CHANGE:
-            own, max_colours = colours_in(colours, _FEW_COLOURS, needed), _FEW_COLOURS
+            own = colours_in(colours, _FEW_COLOURS, needed)
+            max_colours = _FEW_COLOURS
         palette = own or chosen_palette(colours, max_colours, needed, self._effort)
         indices, exact = looked_up(colours, palette)
         if own is None:
-            indices = Image.composite(indices, approximated(colours, palette, ImageChops.subtract(needed, exact)), exact)
+            indices = Image.composite(
+                indices, approximated(colours, palette, ImageChops.subtract(needed, exact)), exact
+            )
         hole = len(palette) if wants_hole and len(palette) < MAX_COLOURS else None
-        return _Patch(indices, palette, hole), ImageChops.lighter(needed, ImageChops.darker(exact, visible)), own is not None
+        return (
+            _Patch(indices, palette, hole),
+            ImageChops.lighter(needed, ImageChops.darker(exact, visible)),
+            own is not None,
+        )
 
 
 def _gray_changes(before: Image.Image, image: Image.Image) -> _Patch:
@@ -221,8 +272,13 @@ def _gray_changes(before: Image.Image, image: Image.Image) -> _Patch:
     return _Patch(image, _LEVELS)
 
 
-def _gray(levels: Image.Image, needed: Image.Image, visible: Image.Image, *, wants_hole: bool) -> tuple[_Patch, Image.Image]:
-    """Levels are their own indices. A level that no needed pixel has becomes the hole."""
+def _gray(
+    levels: Image.Image, needed: Image.Image, visible: Image.Image, *, wants_hole: bool
+) -> tuple[_Patch, Image.Image]:
+    """Levels are their own indices.
+
+    A level that no needed pixel has becomes the hole.
+    """
     if wants_hole and 0 in (counts := levels.histogram(needed)):
         return _Patch(levels, _LEVELS, counts.index(0)), visible
     if visible.getextrema()[0]:

@@ -1,6 +1,7 @@
 """Tells graphics from photos, and says whether a render can afford the slower encoders that suit them.
 
-A graphic is a screenshot, a chart, a logo or a page of text. `scripts/bench bytes` measures these encoders on screenshots.
+A graphic is a screenshot, a chart, a logo or a page of text. `scripts/bench bytes` measures these encoders on
+screenshots.
 """
 
 import signal
@@ -12,16 +13,22 @@ from PIL import Image
 from worker.imaging.decoding.damage import check_memory
 from worker.imaging.encoding.frame_differences import distance
 
-_EVERY_ROW, _MIN_ROWS, _MAX_ROWS = 16, 4, 64
+_EVERY_ROW = 16
+_MIN_ROWS = 4
+_MAX_ROWS = 64
 # Shares of the pixels that differ from their left neighbour. Between the two, the edges decide.
-_SURELY_GRAPHIC, _SURELY_PHOTO = 0.1, 0.5
+_SURELY_GRAPHIC = 0.1
+_SURELY_PHOTO = 0.5
 # A sky or a white backdrop is flat too. But in a photo, few of the differences are as large as an edge's.
-_EDGE_LEVELS, _MIN_EDGES = 32, 1 / 6
+_EDGE_LEVELS = 32
+_MIN_EDGES = 1 / 6
 
 
 class Demand(NamedTuple):
-    """The most that an encoder takes: CPU seconds for a megapixel that is flat, further seconds for one that is all detail, and
-    memory. The times are about twice those of a slow server."""
+    """The most that an encoder takes: CPU seconds for a megapixel that is flat, further seconds for one that is all detail, and memory.
+
+    The times are about twice those of a slow server.
+    """
 
     flat_seconds: float
     detail_seconds: float
@@ -51,8 +58,12 @@ def has_memory(size_bytes: int) -> bool:
 
 
 def _detail_of_graphic(image: Image.Image) -> float | None:
-    """Returns the share of pixels that differ from their left neighbour, or None for a photo. Looks at a few rows only."""
-    width, height = image.width, min(_MIN_ROWS + image.height // _EVERY_ROW, _MAX_ROWS)
+    """Returns the share of pixels that differ from their left neighbour, or None for a photo.
+
+    Looks at a few rows only.
+    """
+    width = image.width
+    height = min(_MIN_ROWS + image.height // _EVERY_ROW, _MAX_ROWS)
     if width == 1:
         return None
     rows = image.resize((width, height), Image.Resampling.NEAREST)
@@ -64,5 +75,8 @@ def _detail_of_graphic(image: Image.Image) -> float | None:
 
 
 def _seconds_left() -> float:
-    """Reads the timer that ends a render process (see worker/pool/render_process.py). Other processes have none."""
+    """Reads the timer that ends a render process (see worker/pool/render_process.py).
+
+    Other processes have none.
+    """
     return signal.getitimer(signal.ITIMER_PROF)[0] or inf

@@ -1,4 +1,6 @@
-"""Encodes a JPEG XL in Display P3. imagecodecs always says sRGB, so this calls the libjxl that it has loaded.
+"""Encodes a JPEG XL in Display P3.
+
+imagecodecs always says sRGB, so this calls the libjxl that it has loaded.
 
 Source: libjxl's `jxl/encode.h`.
 """
@@ -9,13 +11,19 @@ from typing import Any
 from worker.imaging.decoding.jxl import UINT8, Info, Layout, libjxl, standard_colours
 
 _EFFORT = 0  # the number of that setting
-_FAILED, _HAS_MORE = 1, 2
+_FAILED = 1
+_HAS_MORE = 2
 _PIECE_BYTES = 1 << 16
 
 
 def encode_in_p3(pixels: Any, quality: int | None, effort: int) -> bytes:
-    """`pixels`: an array of RGB or RGBA. `quality`: None loses nothing. Raises MemoryError, the only cause for libjxl to fail."""
-    library, info, (height, width, channels) = libjxl(), Info(), pixels.shape
+    """`pixels`: an array of RGB or RGBA.
+
+    `quality`: None loses nothing. Raises MemoryError, the only cause for libjxl to fail.
+    """
+    library = libjxl()
+    info = Info()
+    (height, width, channels) = pixels.shape
     library.JxlEncoderCreate.restype = library.JxlEncoderFrameSettingsCreate.restype = c_void_p
     library.JxlEncoderDistanceFromQuality.restype = c_float
 
@@ -27,7 +35,9 @@ def encode_in_p3(pixels: Any, quality: int | None, effort: int) -> bytes:
     library.JxlEncoderInitBasicInfo(byref(info))
     info.size[:], info.uses_original_profile = (width, height), quality is None
     info.extra_channels, info.alpha_bits = (1, 8) if channels == len("RGBA") else (0, 0)
-    encoder, pieces, status = c_void_p(call("Create", None)), [], _HAS_MORE
+    encoder = c_void_p(call("Create", None))
+    pieces = []
+    status = _HAS_MORE
     try:
         call("SetBasicInfo", encoder, byref(info))
         call("SetColorEncoding", encoder, byref(standard_colours(is_p3=True)))
@@ -37,7 +47,13 @@ def encode_in_p3(pixels: Any, quality: int | None, effort: int) -> bytes:
             call("SetFrameLossless", frame, 1)
         else:
             call("SetFrameDistance", frame, c_float(library.JxlEncoderDistanceFromQuality(c_float(quality))))
-        call("AddImageFrame", frame, byref(Layout(channels, UINT8)), c_void_p(pixels.ctypes.data), c_size_t(pixels.nbytes))
+        call(
+            "AddImageFrame",
+            frame,
+            byref(Layout(channels, UINT8)),
+            c_void_p(pixels.ctypes.data),
+            c_size_t(pixels.nbytes),
+        )
         library.JxlEncoderCloseInput(encoder)
         piece = create_string_buffer(_PIECE_BYTES)
         while status == _HAS_MORE:

@@ -1,4 +1,6 @@
-"""Writes a resized PNG with a new palette. Resizing mixes new colours, which can multiply the bytes of a file with a palette.
+"""Writes a resized PNG with a new palette.
+
+Resizing mixes new colours, which can multiply the bytes of a file with a palette.
 
 Thin lines and letters consist of those mixed colours, so the original's palette won't do.
 """
@@ -11,18 +13,26 @@ from common.formats.png import SIGNATURE, chunk_of
 from worker.imaging.encoding.palette import MAX_COLOURS, strips
 from worker.imaging.encoding.png import with_palette
 
-_AT_ONCE, _CANDIDATES = 4096, 16_384
+_AT_ONCE = 4096
+_CANDIDATES = 16_384
 # Squared distances between colours: one that nobody notices, and the most for the mean pixel and for any pixel.
-_UNNOTICED, _MAX_MEAN_ERROR, _MAX_ERROR = 10**2, 8**2, 48**2
+_UNNOTICED = 10**2
+_MAX_MEAN_ERROR = 8**2
+_MAX_ERROR = 48**2
 # A colour with this share of the pixels stays exact.
 _FLAT_SHARE = 0.005
 
 
 def with_new_palette(image: Image.Image, effort: Effort) -> bytes | None:
-    """Returns the picture as a PNG with a palette, or None if that would change its look. It may not hide colours."""
+    """Returns the picture as a PNG with a palette, or None if that would change its look.
+
+    It may not hide colours.
+    """
     palette = _chosen(image)
     known = _seen(palette)
-    indices, squares, total = Image.new("L", image.size), (known**2).sum(axis=1), 0.0
+    indices = Image.new("L", image.size)
+    squares = (known**2).sum(axis=1)
+    total = 0.0
     for box in strips(image):
         colours, positions = np.unique(_packed(image.crop(box)), return_inverse=True)
         rows = _seen(colours)
@@ -39,16 +49,20 @@ def with_new_palette(image: Image.Image, effort: Effort) -> bytes | None:
 
 def _chosen(image: Image.Image) -> np.ndarray:
     """Returns the colours of flat areas, and then always the colour that is missed most, until none is or the palette is full."""
-    colours, counts = np.empty(0, "<u4"), np.empty(0, np.intp)
+    colours = np.empty(0, "<u4")
+    counts = np.empty(0, np.intp)
     for box in strips(image):
         more, often = np.unique(_packed(image.crop(box)), return_counts=True)
         colours, positions = np.unique(np.concatenate([colours, more]), return_inverse=True)
         counts = np.bincount(positions, np.concatenate([counts, often]))
         order = np.argsort(-counts, kind="stable")
         kept = np.concatenate([order[:MAX_COLOURS], order[MAX_COLOURS :: len(order) // _CANDIDATES + 1]])
-        colours, counts = colours[kept], counts[kept]
+        colours = colours[kept]
+        counts = counts[kept]
     flat = max(1, int((counts >= _FLAT_SHARE * image.width * image.height).sum()))
-    channels, weights, errors = _seen(colours).T.copy(), np.sqrt(counts), np.full(len(colours), np.inf)
+    channels = _seen(colours).T.copy()
+    weights = np.sqrt(counts)
+    errors = np.full(len(colours), np.inf)
     chosen: list[int] = []
     while len(chosen) < flat or (len(chosen) < MAX_COLOURS and errors.max() > _UNNOTICED):
         chosen.append(len(chosen) if len(chosen) < flat else int((errors * weights).argmax()))

@@ -1,7 +1,7 @@
 """Chooses a palette for a picture, and turns its pixels into indices.
 
-Pillow's own way shifts the colours of flat areas, so that white becomes 252, and dithers text. libimagequant does better, but is
-under the GPL.
+Pillow's own way shifts the colours of flat areas, so that white becomes 252, and dithers text. libimagequant does
+better, but is under the GPL.
 """
 
 from collections.abc import Callable, Iterator
@@ -21,7 +21,8 @@ _STRIP_PIXELS = 1 << 19
 _SAMPLE_PIXELS = 12_000
 # A colour is flat where four pixels in a row have it. It stays exact if that is so in this share of the picture. Such
 # colours get up to a quarter of the palette.
-_FLAT_RUN, _FLAT_SHARE = 4, 0.001
+_FLAT_RUN = 4
+_FLAT_SHARE = 0.001
 # A palette is large enough once the mean squared error of the other pixels is this small.
 _SMALL_ERROR = 10
 # How much the eye minds an error in red, green and blue.
@@ -33,8 +34,8 @@ _ROUNDS = {Effort.NORMAL: 1, Effort.HIGH: 8}
 _SMOOTH = 1
 # From so many pixels on, a table of all possible colours pays.
 _MANY_PIXELS = 50_000
-# For a hash table of a palette. About every second size has no collisions. But colours can be chosen to collide in thousands of
-# sizes, so after these a slower binary search takes over.
+# For a hash table of a palette. About every second size has no collisions. But colours can be chosen to collide in
+# thousands of sizes, so after these a slower binary search takes over.
 _TABLE_SIZES = range(60_001, 60_017, 2)
 
 
@@ -59,11 +60,14 @@ def colours_in(image: Image.Image, max_colours: int, mask: Image.Image | None = 
 
 
 def looked_up(image: Image.Image, palette: Palette) -> tuple[Image.Image, Image.Image]:
-    """Returns the indices of an RGB or RGBA picture, and a mask of the pixels that have exactly a colour of the palette. The
-    indices of the others mean nothing."""
+    """Returns the indices of an RGB or RGBA picture, and a mask of the pixels that have exactly a colour of the palette.
+
+    The indices of the others mean nothing.
+    """
     keys = np.array([int.from_bytes(bytes(colour), "little") for colour in palette], np.uint32)
     find = _finder(keys)
-    indices, exact = Image.new("L", image.size), Image.new("L", image.size)
+    indices = Image.new("L", image.size)
+    exact = Image.new("L", image.size)
     for box in strips(image):
         pixels = _packed(image.crop(box))
         found = find(pixels)
@@ -91,10 +95,14 @@ def _packed(image: Image.Image) -> Any:
 
 
 def chosen_palette(image: Image.Image, max_colours: int, mask: Image.Image, effort: Effort) -> Palette:
-    """Returns at most so many colours for the pixels of an RGB picture within the mask. Flat areas keep theirs exactly."""
+    """Returns at most so many colours for the pixels of an RGB picture within the mask.
+
+    Flat areas keep theirs exactly.
+    """
     masked = mask.histogram()[255]
     step = max(1, masked // _SAMPLE_PIXELS)
-    samples, flats = [], []
+    samples = []
+    flats = []
     for box in strips(image):
         pixels = _packed(image.crop(box))[np.asarray(mask.crop(box)) > 0]
         # Uneven steps, or the sample could miss all but a few columns.
@@ -112,7 +120,9 @@ def chosen_palette(image: Image.Image, max_colours: int, mask: Image.Image, effo
         others = _sample_without(image, mask, flat)
     colours, counts = np.unique(others, return_counts=True)
     means = (
-        _means(_channels(colours).astype(float), counts**_WEIGHT, max_colours - len(flat), _ROUNDS[effort]) if len(colours) else []
+        _means(_channels(colours).astype(float), counts**_WEIGHT, max_colours - len(flat), _ROUNDS[effort])
+        if len(colours)
+        else []
     )
     return sorted({tuple(colour) for colour in (*_channels(flat).T.tolist(), *means)})
 
@@ -129,13 +139,18 @@ def _channels(packed: Any) -> Any:
 
 
 def _means(colours: Any, weights: Any, max_colours: int, rounds: int) -> Any:
-    """Returns the mean colours of at most so many groups. Each pass halves the groups with the largest squared error, across the
-    channel in which they vary most. Then come so many rounds of k-means."""
+    """Returns the mean colours of at most so many groups.
+
+    Each pass halves the groups with the largest squared error, across the channel in which they vary most. Then come so
+    many rounds of k-means.
+    """
     moments = [weights, *(colours * weights), *(colours**2 * weights)]
-    groups, positions = np.zeros(len(weights), np.intp), np.arange(len(weights))
+    groups = np.zeros(len(weights), np.intp)
+    positions = np.arange(len(weights))
     while True:
         sums = np.array([np.bincount(groups, moment) for moment in moments])
-        means, made = sums[1:4] / sums[0], sums.shape[1]
+        means = sums[1:4] / sums[0]
+        made = sums.shape[1]
         spread = (sums[4:] - means * sums[1:4]) * np.array(_EYE)[:, None]
         errors = spread.sum(axis=0)
         if made == max_colours or errors.sum() <= _SMALL_ERROR * sums[0].sum():
@@ -153,7 +168,10 @@ def _means(colours: Any, weights: Any, max_colours: int, rounds: int) -> Any:
 
 
 def _nearest(colours: Any, palette: Any) -> Any:
-    """Returns the index of the nearest colour for each. Both have three rows of whole numbers, so the sums are exact everywhere."""
+    """Returns the index of the nearest colour for each.
+
+    Both have three rows of whole numbers, so the sums are exact everywhere.
+    """
     # The squared distance, less the square of the colour itself, as one product.
     weighed = palette * np.array(_EYE)[:, None]
     factors = np.vstack([-2 * weighed, (weighed * palette).sum(axis=0)]).astype(np.float32)
@@ -164,15 +182,18 @@ def _nearest(colours: Any, palette: Any) -> Any:
 def approximated(image: Image.Image, palette: Palette, mask: Image.Image) -> Image.Image:
     """Returns the indices of colours that are near those of an RGB picture, within the mask.
 
-    In smooth areas, every second pixel makes up for its neighbours' error, which is like its own. Such a fixed pattern compresses
-    better than error diffusion, and doesn't flicker in an animation."""
-    colours, indices = np.array(palette, np.int16).T, Image.new("L", image.size)
+    In smooth areas, every second pixel makes up for its neighbours' error, which is like its own. Such a fixed pattern
+    compresses better than error diffusion, and doesn't flicker in an animation.
+    """
+    colours = np.array(palette, np.int16).T
+    indices = Image.new("L", image.size)
     for box in strips(image):
         masked = np.asarray(mask.crop(box)) > 0
         if not masked.any():
             continue
         part = image.crop(box)
-        pixels, found = _packed(part), np.zeros(masked.shape, np.uint8)
+        pixels = _packed(part)
+        found = np.zeros(masked.shape, np.uint8)
         found[masked] = _nearest_to_pixels(pixels[masked], colours)
         dithered = masked & (np.asarray(_smooth(part)) > 0)
         dithered[box[1] % 2 :: 2, ::2] = dithered[1 - box[1] % 2 :: 2, 1::2] = False

@@ -1,7 +1,9 @@
-"""Encodes PNG, still and animated, without loss. A frame contains only what differs from the frame before.
+"""Encodes PNG, still and animated, without loss.
 
-Filters make photos a third smaller, but text and drawings larger, so each picture tries both ways. libdeflate compresses as well as
-zlib in a third of the time. Source: PNG (third edition), sections 9, 11.2 and 11.3.
+A frame contains only what differs from the frame before.
+
+Filters make photos a third smaller, but text and drawings larger, so each picture tries both ways. libdeflate
+compresses as well as zlib in a third of the time. Source: PNG (third edition), sections 9, 11.2 and 11.3.
 """
 
 import io
@@ -23,12 +25,15 @@ from worker.imaging.encoding.palette import MAX_COLOURS, colours_in, looked_up, 
 from worker.imaging.encoding.preparation import has_alpha
 
 _COLOUR_TYPES = {"L": png.GRAY, "LA": png.GRAY_ALPHA, "RGB": png.COLOUR, "RGBA": png.COLOUR_ALPHA}
-_LEVELS, _ZLIB_LEVELS = {Effort.NORMAL: 4, Effort.HIGH: 10}, {Effort.NORMAL: 3, Effort.HIGH: 7}
+_LEVELS = {Effort.NORMAL: 4, Effort.HIGH: 10}
+_ZLIB_LEVELS = {Effort.NORMAL: 3, Effort.HIGH: 7}
 # libdeflate needs all rows and its result in memory at once. Larger pictures go through zlib, strip by strip.
 _MAX_PIXELS_AT_ONCE = 16_000_000
 # Filters are tried on a band of so many rows out of every so many.
-_TRIED_ROWS, _TRIED_EVERY = 12, 160
-# Programs handle plain colours more easily. So by default, a palette has to save this many bytes, or fewer in a small picture.
+_TRIED_ROWS = 12
+_TRIED_EVERY = 160
+# Programs handle plain colours more easily. So by default, a palette has to save this many bytes, or fewer in a small
+# picture.
 _WORTH_A_PALETTE = {Effort.NORMAL: 4096, Effort.HIGH: 0}
 # With more levels, an index takes as many bits as a level.
 _MAX_GRAYS = 16
@@ -94,18 +99,25 @@ def _filters_help(image: Image.Image, effort: Effort) -> bool:
 
 
 def _plain_rows(image: Image.Image, box: Box) -> bytes:
-    """Each row begins with its filter, which is 0 here. Pillow pads rows with zeros at their end."""
+    """Each row begins with its filter, which is 0 here.
+
+    Pillow pads rows with zeros at their end.
+    """
     return b"\0" + image.crop(box).tobytes("raw", image.mode, image.width * len(image.mode) + 1)[:-1]
 
 
 def _filtered_rows(image: Image.Image, box: Box) -> bytes:
-    """Pillow's encoder chooses a filter for each row, and compresses nothing at level 0. It needs the row above the first, too."""
+    """Pillow's encoder chooses a filter for each row, and compresses nothing at level 0.
+
+    It needs the row above the first, too.
+    """
     stored = image.crop((0, box[1] - 1, *box[2:])).tobytes("zip", image.mode, False, 0)
     return zlib.decompress(stored)[image.width * len(image.mode) + 1 :]
 
 
 def write_apng(output: io.BytesIO, frames: Iterator[Frame], count: int, loops: int, effort: Effort) -> None:
-    before, mode = next(frames), ""
+    before = next(frames)
+    mode = ""
     for number, frame in enumerate(frames):
         box = changed_box(before.image, frame.image) or ONE_PIXEL
         part = frame.image.crop(box)
@@ -119,8 +131,12 @@ def write_apng(output: io.BytesIO, frames: Iterator[Frame], count: int, loops: i
             output.write(_control(0, (0, 0, *before.image.size), before.duration_ms, _REPLACE))
             output.write(chunk_of(b"IDAT", _compressed(before.image.convert(mode), effort)))
         layer = with_holes(part, changed) if mode.endswith("A") and share(changed) < _SPARSE else None
-        output.write(_control(2 * number + 1, box, frame.duration_ms, _OVER if layer or mode != part.mode else _REPLACE))
-        output.write(chunk_of(b"fdAT", struct.pack(">I", 2 * number + 2), _compressed(layer or part.convert(mode), effort)))
+        output.write(
+            _control(2 * number + 1, box, frame.duration_ms, _OVER if layer or mode != part.mode else _REPLACE)
+        )
+        output.write(
+            chunk_of(b"fdAT", struct.pack(">I", 2 * number + 2), _compressed(layer or part.convert(mode), effort))
+        )
         before = frame
     output.write(chunk_of(b"IEND"))
 

@@ -4,7 +4,8 @@ from PIL import Image, ImageColor
 
 from worker.imaging.encoding.frame_differences import above
 
-# Colours spread in blocks of 2, 8 and 16 pixels. Larger blocks take fewer bytes, and the black beyond them is too far away to show.
+# Colours spread in blocks of 2, 8 and 16 pixels. Larger blocks take fewer bytes, and the black beyond them is too far
+# away to show.
 _SPREAD_FACTORS = (2, 4, 2)
 
 
@@ -31,7 +32,8 @@ def without_hidden_colours(image: Image.Image) -> Image.Image:
 def with_colours_spread(image: Image.Image) -> Image.Image:
     """Returns the picture with the colours of nearby visible pixels under full transparency.
 
-    For lossy formats. They mix the colours of neighbours, so black there would give the visible pixels a gray rim."""
+    For lossy formats. They mix the colours of neighbours, so black there would give the visible pixels a gray rim.
+    """
     if not has_alpha(image) or (alpha := image.getchannel("A")).getextrema()[0]:
         return bare(image)
     spread = _filled(image, above(alpha), _SPREAD_FACTORS)
@@ -56,7 +58,8 @@ def _grown(image: Image.Image) -> Image.Image:
     """Makes the visible pixels opaque, and copies them onto their transparent neighbours."""
     image.putalpha(above(image.getchannel("A")))
     for x, y in ((1, 0), (0, 1)):
-        before, visible = image.copy(), image.getchannel("A")
+        before = image.copy()
+        visible = image.getchannel("A")
         for step in (-1, 1, 0):
             image.paste(before, (step * x, step * y), visible)
     return image

@@ -11,14 +11,20 @@ from common.formats.webp import riff_chunk
 from worker.imaging.decoding.icc_profiles import display_p3
 
 _PNG_HEADER_BYTES = 33
-_WEBP_HAS_ALPHA, _WEBP_HAS_PROFILE = 0x10, 0x20
+_WEBP_HAS_ALPHA = 0x10
+_WEBP_HAS_PROFILE = 0x20
 
 
 def with_p3_profile(content: bytes, kind: Format, size: Size) -> bytes:
-    """Returns a JPEG, PNG or WebP of our own encoders with the profile. The encoders of AVIF and JPEG XL write it themselves."""
+    """Returns a JPEG, PNG or WebP of our own encoders with the profile.
+
+    The encoders of AVIF and JPEG XL write it themselves.
+    """
     match kind:
         case Format.JPEG:
-            at, piece = 4 + int.from_bytes(content[4:6]), b"ICC_PROFILE\0\1\1" + display_p3()  # after JFIF's segment
+            # after JFIF's segment
+            at = 4 + int.from_bytes(content[4:6])
+            piece = b"ICC_PROFILE\0\1\1" + display_p3()
             return b"".join((content[:at], b"\xff\xe2", (len(piece) + 2).to_bytes(2), piece, content[at:]))
         case Format.PNG:
             chunk = chunk_of(b"iCCP", b"Display P3\0\0", zlib.compress(display_p3()))

@@ -5,7 +5,8 @@ import io
 from PIL import Image, TiffImagePlugin
 
 # Stores the differences between neighbouring pixels, which compress better. Source: TIFF 6.0, section 14.
-_PREDICTOR, _HORIZONTAL = 317, 2
+_PREDICTOR = 317
+_HORIZONTAL = 2
 _HEADER_BYTES = 8
 
 

@@ -1,7 +1,10 @@
-"""Encodes animated WebP. A frame has only the blocks that change, and equal frames in a row become one.
+"""Encodes animated WebP.
 
-libwebp compresses each frame, but its encoder of animations isn't used. That compares a frame with the one before and overlooks
-small differences, so it loses a slow fade unless it often writes a whole frame. Source: RFC 9649, section 2.7.
+A frame has only the blocks that change, and equal frames in a row become one.
+
+libwebp compresses each frame, but its encoder of animations isn't used. That compares a frame with the one before and
+overlooks small differences, so it loses a slow fade unless it often writes a whole frame. Source: RFC 9649, section
+2.7.
 """
 
 import io
@@ -16,7 +19,15 @@ from common.domain.encoder_effort import Effort
 from common.formats.header import Box
 from common.formats.webp import riff_chunk
 from worker.imaging.decoding.picture import Frame
-from worker.imaging.encoding.frame_differences import ONE_PIXEL, above, changed_box, distance, share, shown_ms, with_holes
+from worker.imaging.encoding.frame_differences import (
+    ONE_PIXEL,
+    above,
+    changed_box,
+    distance,
+    share,
+    shown_ms,
+    with_holes,
+)
 from worker.imaging.encoding.preparation import has_alpha, with_colours_spread
 
 # With 6, a frame with holes takes ten times as long.
@@ -25,15 +36,20 @@ _METHODS = {Effort.NORMAL: 2, Effort.HIGH: 5}
 _LOSSLESS = {Effort.NORMAL: {"method": 1, "quality": 20}, Effort.HIGH: {"method": 4, "quality": 60}}
 # Text and drawings may be smaller without loss. That is tried for frames with at most so many colours.
 _FEW_COLOURS = {Effort.NORMAL: 255, Effort.HIGH: 4096}
-# What lossy coding smears stays within blocks of this size. They are replaced as a whole, so that nothing leaves a trace.
+# What lossy coding smears stays within blocks of this size. They are replaced as a whole, so that nothing leaves a
+# trace.
 _BLOCK = 8
 # Holes save bytes if less than this share of a frame's rectangle changes.
 _SPARSE = 0.8
-_MOVES, _HAS_ALPHA, _REPLACES = 0x02, 0x10, 0x02
-_RIFF_BYTES, _VP8X_BYTES = 12, 18
+_MOVES = 0x02
+_HAS_ALPHA = 0x10
+_REPLACES = 0x02
+_RIFF_BYTES = 12
+_VP8X_BYTES = 18
 _MAX_LOOPS = 65_535
 # In milliseconds: of one frame, 24 bits, and of the clock in libwebp's decoder.
-_MAX_FIELD, _MAX_IN_ALL = (1 << 24) - 1, (1 << 31) - 1
+_MAX_FIELD = (1 << 24) - 1
+_MAX_IN_ALL = (1 << 31) - 1
 
 
 @dataclass(slots=True)
@@ -55,15 +71,22 @@ def write_animated_webp(
     """Without a quality, nothing is lost."""
     patches: list[_Patch] = []
     sent: Image.Image | None = None
-    flags, checksum = _MOVES, 0
+    flags = _MOVES
+    checksum = 0
     for frame in frames:
-        image, duration_ms = frame.image, min(frame.duration_ms, _MAX_FIELD, _MAX_IN_ALL // count)
-        before, checksum = checksum, zlib.crc32(image.tobytes())
+        image = frame.image
+        duration_ms = min(frame.duration_ms, _MAX_FIELD, _MAX_IN_ALL // count)
+        before = checksum
+        checksum = zlib.crc32(image.tobytes())
         if sent is None:
-            sent, patch = image.copy(), _Patch((0, 0, *image.size), _smallest(image, quality, effort))
+            sent = image.copy()
+            patch = _Patch((0, 0, *image.size), _smallest(image, quality, effort))
         elif changes := _changes(sent, image, quality, effort):
             patch = changes
-        elif checksum == before and (together_ms := shown_ms(patches[-1].duration_ms) + shown_ms(duration_ms)) <= _MAX_FIELD:
+        elif (
+            checksum == before
+            and (together_ms := shown_ms(patches[-1].duration_ms) + shown_ms(duration_ms)) <= _MAX_FIELD
+        ):
             patches[-1].duration_ms = together_ms
             continue
         else:
@@ -94,12 +117,12 @@ def _changes(sent: Image.Image, image: Image.Image, quality: int | None, effort:
 
 
 def _changed_blocks(sent: Image.Image, image: Image.Image, tolerance: int) -> tuple[Box, Image.Image] | None:
-    """Returns the rectangle around the blocks in which a colour differs by more than the tolerance, or alpha at all, and their
-    mask."""
+    """Returns the rectangle around the blocks in which a colour differs by more than the tolerance, or alpha at all, and their mask."""
     box = changed_box(sent, image)
     if box is None:
         return None
-    left, top = box[0] - box[0] % _BLOCK, box[1] - box[1] % _BLOCK
+    left = box[0] - box[0] % _BLOCK
+    top = box[1] - box[1] % _BLOCK
     old, new = (each.crop((left, top, *box[2:])) for each in (sent, image))
     changed = above(distance(old, new), tolerance)
     if has_alpha(image):

@@ -16,18 +16,23 @@ from common.runtime.face_models import FILES
 from worker.imaging.faces import Face
 from worker.imaging.faces.tflite import Array, Model
 
-FAR, NEAR = "face_detection_full_range_sparse.tflite", "face_detection_short_range.tflite"
-# For each grid of a detector's outputs: its cells a side, and the boxes in a cell. Source: MediaPipe's face_detection_*.pbtxt.
+FAR = "face_detection_full_range_sparse.tflite"
+NEAR = "face_detection_short_range.tflite"
+# For each grid of a detector's outputs: its cells a side, and the boxes in a cell. Source: MediaPipe's
+# face_detection_*.pbtxt.
 _GRIDS = {FAR: [(48, 1)], NEAR: [(16, 2), (8, 6)]}
 # The minimum score of a proposal, of the mean of both detectors, and of the short-range detector alone.
 # They were tuned on 150 photos. The labelled faces were from WIDER FACE, by Yang, Luo, Loy and Tang.
-_PROPOSED, _AGREED, _ALONE = 0.3, 0.6, 0.8
+_PROPOSED = 0.3
+_AGREED = 0.6
+_ALONE = 0.8
 # For hiding faces, a false alarm is better than a miss. This was tuned on 70 other photos of that set.
 _POSSIBLE = 0.27
 # In a close-up, a box with a lower score doesn't count.
 _CONSIDERED = 0.1
 # At most this many proposals get a close-up, for one face and for a group. That bounds the time.
-_LOOKS, _GROUP_LOOKS = 3, 8
+_LOOKS = 3
+_GROUP_LOOKS = 8
 _MAX_GROUP = 100
 # A close-up is this many faces wide.
 _LOOK_WIDTH = 2.5
@@ -42,7 +47,10 @@ _BELOW = 128, 128, 128
 
 
 class _Square(NamedTuple):
-    """A square of the picture. Its centre and its side are in pixels."""
+    """A square of the picture.
+
+    Its centre and its side are in pixels.
+    """
 
     x: float
     y: float
@@ -55,7 +63,10 @@ class _Square(NamedTuple):
 
 
 class Detector:
-    """Holds both networks. Creating it reads their files; a search opens no file and imports nothing."""
+    """Holds both networks.
+
+    Creating it reads their files; a search opens no file and imports nothing.
+    """
 
     def __init__(self, folder: Path) -> None:
         self._models: dict[str, Model] = {}
@@ -68,20 +79,28 @@ class Detector:
 
     def largest(self, image: Image.Image) -> Face | None:
         """Returns the largest face in an upright picture."""
-        face = next((face for face in self._in_whole(FAR, image, _PROPOSED)[:_LOOKS] if self._is_confirmed(image, face)), None)
+        face = next(
+            (face for face in self._in_whole(FAR, image, _PROPOSED)[:_LOOKS] if self._is_confirmed(image, face)), None
+        )
         # The full-range detector misses some close-ups.
         face = face or next(iter(self._in_whole(NEAR, image, _ALONE)), None)
         return face.face if face else None
 
     def group(self, image: Image.Image) -> list[Face]:
-        """Returns the faces in an upright picture. In a crowd, the smaller ones count by the full-range detector's score alone."""
+        """Returns the faces in an upright picture.
+
+        In a crowd, the smaller ones count by the full-range detector's score alone.
+        """
         proposed = self._in_whole(FAR, image, _PROPOSED)[:_MAX_GROUP]
         found = [face for face in proposed[:_GROUP_LOOKS] if self._is_confirmed(image, face)]
         found += [face for face in proposed[_GROUP_LOOKS:] if face.score >= _AGREED]
         return [each.face for each in found or self._in_whole(NEAR, image, _ALONE)[:_MAX_GROUP]]
 
     def possible(self, image: Image.Image) -> list[Face]:
-        """Returns all that may be a face in an upright picture. It searches squares of several sizes."""
+        """Returns all that may be a face in an upright picture.
+
+        It searches squares of several sizes.
+        """
         tiles = [_Square(*tile) for tile in search_tiles(image.size)]
         found = [self._boxes(FAR, image, tile, _POSSIBLE) for tile in tiles]
         # The full-range detector misses some close-ups.
@@ -95,16 +114,22 @@ class Detector:
 
     def _is_confirmed(self, image: Image.Image, face: _Square) -> bool:
         close = self._faces(NEAR, image, face._replace(size=_LOOK_WIDTH * face.size), _CONSIDERED)
-        second = max((each.score for each in close if hypot(each.x - face.x, each.y - face.y) < face.size / 2), default=0)
+        second = max(
+            (each.score for each in close if hypot(each.x - face.x, each.y - face.y) < face.size / 2), default=0
+        )
         return (face.score + second) / 2 >= _AGREED
 
     def _faces(self, name: str, image: Image.Image, area: _Square, least: float) -> Iterator[_Square]:
-        """Yields the faces that a detector sees in an area with at least that score. Overlapping boxes give their mean."""
+        """Yields the faces that a detector sees in an area with at least that score.
+
+        Overlapping boxes give their mean.
+        """
         return _merged(self._boxes(name, image, area, least))
 
     def _boxes(self, name: str, image: Image.Image, area: _Square, least: float) -> Array:
         """Returns a row for each box with at least that score: its middle, its side and its score."""
-        model, corner = self._models[name], (area.x - area.size / 2, area.y - area.size / 2)
+        model = self._models[name]
+        corner = (area.x - area.size / 2, area.y - area.size / 2)
         pixels = np.asarray(_cut(image, *corner, area.size, model.side), np.float32)
         if (pixels == pixels[0, 0]).all():
             return np.empty((0, 4))
@@ -120,7 +145,8 @@ def _merged(found: Array) -> Iterator[_Square]:
     """Yields the mean of each group of overlapping boxes, with its best score."""
     while len(found):
         best = found[found[:, 3].argmax()]
-        starts, ends = found[:, :2] - found[:, 2:3] / 2, found[:, :2] + found[:, 2:3] / 2
+        starts = found[:, :2] - found[:, 2:3] / 2
+        ends = found[:, :2] + found[:, 2:3] / 2
         sides = np.minimum(ends, best[:2] + best[2] / 2) - np.maximum(starts, best[:2] - best[2] / 2)
         shared = np.maximum(sides, 0).prod(1)
         same = shared > _SAME * (found[:, 2] ** 2 + best[2] ** 2 - shared)
@@ -135,7 +161,10 @@ def _anchors(cells: int, boxes: int) -> Array:
 
 
 def _cut(image: Image.Image, left: float, top: float, width: float, side: int) -> Image.Image:
-    """Returns a square of the picture in RGB, with `side` pixels a side. Black lies around the picture."""
+    """Returns a square of the picture in RGB, with `side` pixels a side.
+
+    Black lies around the picture.
+    """
     square = Image.new("RGB" if image.mode != "L" else "L", (_SAMPLES * side,) * 2)
     scale = square.width / width
     # `resize` can't leave the picture.

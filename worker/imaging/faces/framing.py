@@ -18,9 +18,12 @@ class Closeup(Resize):
 
 
 def framed(step: Resize, image: Image.Image, size: Size) -> Resize:
-    """Returns a closeup in place of `fill:face` or `fill:faces`, or `fill:auto` if there is no face. Any other step stays.
+    """Returns a closeup in place of `fill:face` or `fill:faces`, or `fill:auto` if there is no face.
 
-    `size` is that of the picture that the step gets. `image` shows all of that picture, at any size."""
+    Any other step stays.
+
+    `size` is that of the picture that the step gets. `image` shows all of that picture, at any size.
+    """
     if not step.needs_faces:
         return step
     target = step.size_after(size)
@@ -30,7 +33,8 @@ def framed(step: Resize, image: Image.Image, size: Size) -> Resize:
         middle, closer = [face.x, face.y], max(1, (min(scale, 1) if step.down else scale) / covering)
     elif step.keeps_faces and (group := faces.all_faces(image)):
         kept = [target[axis] / covering * image.size[axis] / size[axis] for axis in (0, 1)]
-        middle, closer = [_middle([(each[axis], each.size) for each in group], kept[axis], image.size[axis]) for axis in (0, 1)], 1
+        middle = [_middle([(each[axis], each.size) for each in group], kept[axis], image.size[axis]) for axis in (0, 1)]
+        closer = 1
     else:
         return step.without_faces()
     x, y = (Decimal(min(max(at / side, 0), 1)) for at, side in zip(middle, image.size, strict=True))
@@ -40,7 +44,8 @@ def framed(step: Resize, image: Image.Image, size: Size) -> Resize:
 def _middle(group: list[tuple[float, float]], kept: float, side: int) -> float:
     """Returns the middle of the part of a side that has the most whole faces, and among such parts the largest faces.
 
-    `group` has each face's middle along that side, and its size. `kept` is the part's length."""
+    `group` has each face's middle along that side, and its size. `kept` is the part's length.
+    """
     spans = [(max(at - size / 2, 0), min(at + size / 2, side)) for at, size in group]
     parts = ([(start, end) for start, end in spans if first <= start and end <= first + kept] for first, _ in spans)
     best = max(parts, key=lambda part: (len(part), sum(end - start for start, end in part)))

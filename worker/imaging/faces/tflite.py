@@ -13,8 +13,18 @@ from numpy.typing import NDArray
 
 Array = NDArray[Any]
 
-ADD, CONCATENATE, CONVOLVE, DEPTHWISE, DEPTH_TO_SPACE, DEQUANTIZE = 0, 2, 3, 4, 5, 6
-MAX_POOL, RELU, RESHAPE, RESIZE, PAD, DENSIFY = 17, 19, 22, 23, 34, 124
+ADD = 0
+CONCATENATE = 2
+CONVOLVE = 3
+DEPTHWISE = 4
+DEPTH_TO_SPACE = 5
+DEQUANTIZE = 6
+MAX_POOL = 17
+RELU = 19
+RESHAPE = 22
+RESIZE = 23
+PAD = 34
+DENSIFY = 124
 _TYPES = {0: "<f4", 1: "<f2", 2: "<i4"}
 _INDEX_TYPES = {1: "<i4", 2: "<u2", 3: "u1"}
 # The field of an operator's options that says whether ReLU follows.
@@ -22,7 +32,10 @@ _ACTIVATION = {ADD: 0, CONVOLVE: 3, DEPTHWISE: 4}
 
 
 class _Table:
-    """A table of a FlatBuffer. `at` is the position of the offset that points to it."""
+    """A table of a FlatBuffer.
+
+    `at` is the position of the offset that points to it.
+    """
 
     def __init__(self, data: bytes, at: int) -> None:
         self._data = data
@@ -62,9 +75,12 @@ class Model:
 
     def __init__(self, data: bytes) -> None:
         root = _Table(data, 0)
-        graph, buffers = root.tables(2)[0], root.tables(4)
-        codes, tensors = [max(each.number(0, "b"), each.number(3)) for each in root.tables(1)], graph.tables(0)
-        self._input, self._outputs = int(graph.array(1)[0]), graph.array(2).tolist()
+        graph = root.tables(2)[0]
+        buffers = root.tables(4)
+        codes = [max(each.number(0, "b"), each.number(3)) for each in root.tables(1)]
+        tensors = graph.tables(0)
+        self._input = int(graph.array(1)[0])
+        self._outputs = graph.array(2).tolist()
         self.side = int(tensors[self._input].array(0)[1])
         self._constants: dict[int, Array] = {}
         self._steps: list[tuple[int, list[int], int, list[int], int, bool]] = []
@@ -72,17 +88,23 @@ class Model:
             if (raw := buffers[tensor.number(2)].array(0, "u1")).size:
                 self._constants[number] = raw.view(_TYPES[tensor.number(1, "b")])
         for operator in graph.tables(3):
-            code, inputs, output = codes[operator.number(0)], operator.array(1).tolist(), int(operator.array(2)[0])
+            code = codes[operator.number(0)]
+            inputs = operator.array(1).tolist()
+            output = int(operator.array(2)[0])
             shape = tensors[output].array(0).tolist()
             if code == DENSIFY:
                 self._constants[output] = _dense(self._constants[inputs[0]], tensors[inputs[0]].table(6), shape)
             elif code == DEQUANTIZE:
                 self._constants[output] = self._constants[inputs[0]].astype(np.float32).reshape(shape)
             else:
-                has_relu = code == RELU or (code in _ACTIVATION and operator.table(4).number(_ACTIVATION[code], "b") == 1)
+                has_relu = code == RELU or (
+                    code in _ACTIVATION and operator.table(4).number(_ACTIVATION[code], "b") == 1
+                )
                 stride = operator.table(4).number(1) if code in {CONVOLVE, DEPTHWISE} else 1
                 self._steps.append((code, inputs, output, shape[1:], stride, has_relu))
-        self._last_use = {each: number for number, step in enumerate(self._steps) for each in step[1] if each not in self._outputs}
+        self._last_use = {
+            each: number for number, step in enumerate(self._steps) for each in step[1] if each not in self._outputs
+        }
 
     def __call__(self, pixels: Array) -> list[Array]:
         """Returns the network's outputs for rows of RGB pixels from -1 to 1."""
@@ -97,9 +119,14 @@ class Model:
 
 
 def _dense(values: Array, sparsity: _Table, shape: list[int]) -> Array:
-    """Returns a sparse tensor with its zeros. Only its last dimension is sparse."""
+    """Returns a sparse tensor with its zeros.
+
+    Only its last dimension is sparse.
+    """
     last = sparsity.tables(2)[-1]
-    ends, columns = (last.table(field + 1).array(0, _INDEX_TYPES[last.number(field, "B")]).astype(int) for field in (2, 4))
+    ends, columns = (
+        last.table(field + 1).array(0, _INDEX_TYPES[last.number(field, "B")]).astype(int) for field in (2, 4)
+    )
     dense = np.zeros((len(ends) - 1, shape[-1]), values.dtype)
     dense[np.repeat(np.arange(len(dense)), np.diff(ends)), columns] = values
     return dense
@@ -115,7 +142,9 @@ def _operate(code: int, inputs: list[Array], shape: list[int], stride: int) -> A
     elif code == PAD:
         result = _padded(first, others[0][2::2].tolist(), shape)
     elif code == MAX_POOL:
-        result = np.maximum(np.maximum(first[::2, ::2], first[::2, 1::2]), np.maximum(first[1::2, ::2], first[1::2, 1::2]))
+        result = np.maximum(
+            np.maximum(first[::2, ::2], first[::2, 1::2]), np.maximum(first[1::2, ::2], first[1::2, 1::2])
+        )
     elif code == RESIZE:
         result = _doubled(_doubled(first).swapaxes(0, 1)).swapaxes(0, 1)
     elif code == DEPTH_TO_SPACE:
@@ -130,7 +159,9 @@ def _operate(code: int, inputs: list[Array], shape: list[int], stride: int) -> A
     return result.reshape(shape)
 
 
-def _convolved(values: Array, kernel: Array, bias: Array, shape: list[int], stride: int, *, is_depthwise: bool) -> Array:
+def _convolved(
+    values: Array, kernel: Array, bias: Array, shape: list[int], stride: int, *, is_depthwise: bool
+) -> Array:
     windows = _windows(values, kernel.shape[1], stride, shape)
     sums: Array
     if is_depthwise:
@@ -150,11 +181,16 @@ def _padded(values: Array, before: list[int], shape: list[int]) -> Array:
 
 
 def _windows(values: Array, side: int, stride: int, shape: list[int]) -> Array:
-    """Returns the square of inputs for each output. It pads as far as the output's shape needs."""
+    """Returns the square of inputs for each output.
+
+    It pads as far as the output's shape needs.
+    """
     if (lack := (shape[0] - 1) * stride + side - len(values)) > 0:
         values = _padded(values, [lack // 2, lack // 2, 0], [len(values) + lack, len(values) + lack, values.shape[2]])
     down, across, deep = values.strides
-    return as_strided(values, (*shape[:2], side, side, values.shape[2]), (down * stride, across * stride, down, across, deep))
+    return as_strided(
+        values, (*shape[:2], side, side, values.shape[2]), (down * stride, across * stride, down, across, deep)
+    )
 
 
 def _doubled(values: Array) -> Array:

@@ -14,7 +14,10 @@ _STAMP = (ctypes.c_ushort * 6)(*b"Stamp")
 
 
 def annotations_of(page: Any, *subtypes: int) -> Iterator[Any]:
-    """Yields the page's annotations of those subtypes. Each is closed when the next is asked for."""
+    """Yields the page's annotations of those subtypes.
+
+    Each is closed when the next is asked for.
+    """
     library = pdfium()
     for index in range(library.FPDFPage_GetAnnotCount(page)):
         if annotation := library.FPDFPage_GetAnnot(page, index):
@@ -34,17 +37,27 @@ def show_unknown_fields(page: Any, forms: Any) -> None:
 
 
 def cover_redactions(bitmap: Any, canvas: Size, page: Any, box: Box) -> None:
-    """Fills each redaction's rectangle with black. `box`: where the whole page lies, in the canvas's pixels.
+    """Fills each redaction's rectangle with black.
 
-    A redaction's own appearance doesn't count, because that is usually only a frame around the secret."""
-    library, rectangle = pdfium(), pdfium().FS_RECTF()
+    `box`: where the whole page lies, in the canvas's pixels.
+
+    A redaction's own appearance doesn't count, because that is usually only a frame around the secret.
+    """
+    library = pdfium()
+    rectangle = pdfium().FS_RECTF()
 
     def pixel_at(x: float, y: float) -> tuple[int, int]:
-        across, down = ctypes.c_int(), ctypes.c_int()
+        across = ctypes.c_int()
+        down = ctypes.c_int()
         library.FPDF_PageToDevice(page, *box[:2], box[2] - box[0], box[3] - box[1], 0, x, y, across, down)
         return min(max(across.value, 0), canvas[0]), min(max(down.value, 0), canvas[1])
 
     for redaction in annotations_of(page, library.FPDF_ANNOT_REDACT):
         if library.FPDFAnnot_GetRect(redaction, rectangle):
-            (x, y), (other_x, other_y) = pixel_at(rectangle.left, rectangle.top), pixel_at(rectangle.right, rectangle.bottom)
-            library.FPDFBitmap_FillRect(bitmap, min(x, other_x), min(y, other_y), abs(x - other_x), abs(y - other_y), _BLACK)
+            (x, y), (other_x, other_y) = (
+                pixel_at(rectangle.left, rectangle.top),
+                pixel_at(rectangle.right, rectangle.bottom),
+            )
+            library.FPDFBitmap_FillRect(
+                bitmap, min(x, other_x), min(y, other_y), abs(x - other_x), abs(y - other_y), _BLACK
+            )

@@ -1,7 +1,8 @@
 """Loads PDFium, and gives it substitutes for the fonts that a PDF doesn't embed.
 
-A fork server only imports the library, because the sandbox allows no file to be opened. A render process starts it when needed.
-PDFium has the 14 standard fonts built in, and imitates other Latin ones. It gets the rest from the files that are mapped already.
+A fork server only imports the library, because the sandbox allows no file to be opened. A render process starts it when
+needed. PDFium has the 14 standard fonts built in, and imitates other Latin ones. It gets the rest from the files that
+are mapped already.
 
 This uses pypdfium2's plain bindings. Its classes take longer to import, and would start the library in every worker.
 """
@@ -22,7 +23,9 @@ from worker.imaging.text import fonts
 _WHOLE_FILE = 0
 _BOLD = 600
 # The platform and encoding of a font's map of letters.
-_MAC_ROMAN, _MAC_UNINTERPRETED, _UNICODE = b"\0\1\0\0", b"\0\1\0\x20", b"\0\3\0\1"
+_MAC_ROMAN = b"\0\1\0\0"
+_MAC_UNINTERPRETED = b"\0\1\0\x20"
+_UNICODE = b"\0\3\0\1"
 
 Chooser = Callable[[FontRequest], fonts.FontFile | None]
 """Returns the file for a font that isn't embedded, or None to leave the choice to PDFium."""
@@ -43,7 +46,10 @@ def load() -> Any:
 
 @cache
 def pdfium() -> Any:
-    """Returns the bindings of the started library. Raises PictureRefused if it isn't installed."""
+    """Returns the bindings of the started library.
+
+    Raises PictureRefused if it isn't installed.
+    """
     if (library := load()) is None:
         detail = "This installation can't draw PDF, because the package pypdfium2 is missing. Ask the operator to install it."
         raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail, lacking=abilities.PDFIUM)
@@ -54,9 +60,16 @@ def pdfium() -> Any:
 
 @cache
 def _font_callbacks(library: Any) -> Any:
-    """Returns the callbacks that give PDFium fonts. The cache keeps them alive, since PDFium holds only their address."""
+    """Returns the callbacks that give PDFium fonts.
+
+    The cache keeps them alive, since PDFium holds only their address.
+    """
     callbacks = library.FPDF_SYSFONTINFO(version=1)
-    functions: dict[str, Callable[..., int]] = {"MapFont": _map_font, "GetFontData": _font_data, "GetFaceName": _face_name}
+    functions: dict[str, Callable[..., int]] = {
+        "MapFont": _map_font,
+        "GetFontData": _font_data,
+        "GetFaceName": _face_name,
+    }
     for field, prototype in library.FPDF_SYSFONTINFO._fields_:
         if field in functions:
             setattr(callbacks, field, prototype(partial(_guarded, functions[field])))
@@ -74,13 +87,19 @@ def choosing_fonts(chooser: Chooser) -> Iterator[None]:
 
 
 def raise_font_error() -> None:
-    """Re-raises a font callback's exception, such as MemoryError, if there was one. Otherwise the page would lack its text."""
+    """Re-raises a font callback's exception, such as MemoryError, if there was one.
+
+    Otherwise the page would lack its text.
+    """
     if _errors:
         raise _errors.pop()
 
 
 def _guarded(callback: Callable[..., int], *arguments: Any) -> int:
-    """Runs a callback, and saves its exception for later. Otherwise ctypes would give PDFium an arbitrary number."""
+    """Runs a callback, and saves its exception for later.
+
+    Otherwise ctypes would give PDFium an arbitrary number.
+    """
     try:
         return callback(*arguments)
     except Exception as error:  # noqa: BLE001 - `raise_font_error` raises it
@@ -100,29 +119,43 @@ def _map_font(_callbacks: Any, weight: int, is_italic: int, charset: int, _pitch
 
 
 def _font_data(_callbacks: Any, handle: int, table: int, buffer: Any, capacity: int) -> int:
-    """Gives PDFium a font's file. Offers no single table, so PDFium takes the first font of a collection."""
+    """Gives PDFium a font's file.
+
+    Offers no single table, so PDFium takes the first font of a collection.
+    """
     return _copy(_content(_offered[handle - 1]), buffer, capacity) if table == _WHOLE_FILE else 0
 
 
 def _face_name(_callbacks: Any, handle: int, buffer: Any, capacity: int) -> int:
-    """Gives PDFium a font's name. PDFium keeps one copy of a font for each name."""
+    """Gives PDFium a font's name.
+
+    PDFium keeps one copy of a font for each name.
+    """
     return _copy(b"font %d\0" % handle, buffer, capacity)
 
 
 @lru_cache(maxsize=1)
 def _content(file: fonts.FontFile) -> bytes:
-    """Returns a font's bytes. They are cached, because PDFium asks for the length first, and then for the bytes."""
+    """Returns a font's bytes.
+
+    They are cached, because PDFium asks for the length first, and then for the bytes.
+    """
     return _without_mac_letters(bytes(file.blob.data))
 
 
 def _without_mac_letters(font: bytes) -> bytes:
-    """Hides a font's map for Mac Roman if it has one for Unicode. PDFium would prefer it to the encoding that the PDF gives.
+    """Hides a font's map for Mac Roman if it has one for Unicode.
 
-    Source: OpenType 1.9, "Table directory" and "cmap". The bytes of a collection or a damaged file stay as they are."""
+    PDFium would prefer it to the encoding that the PDF gives.
+
+    Source: OpenType 1.9, "Table directory" and "cmap". The bytes of a collection or a damaged file stay as they are.
+    """
     entries = (font[at : at + 16] for at in range(12, 12 + 16 * int.from_bytes(font[4:6]), 16))
     if (start := next((int.from_bytes(entry[8:12]) for entry in entries if entry.startswith(b"cmap")), None)) is None:
         return font
-    maps = {font[at : at + 4]: at for at in range(start + 4, start + 4 + 8 * int.from_bytes(font[start + 2 : start + 4]), 8)}
+    maps = {
+        font[at : at + 4]: at for at in range(start + 4, start + 4 + 8 * int.from_bytes(font[start + 2 : start + 4]), 8)
+    }
     if _MAC_ROMAN not in maps or _UNICODE not in maps:
         return font
     return font[: maps[_MAC_ROMAN]] + _MAC_UNINTERPRETED + font[maps[_MAC_ROMAN] + 4 :]

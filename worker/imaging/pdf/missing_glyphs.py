@@ -21,19 +21,24 @@ class LetterSurvey:
     """Looks at a page that was loaded with the fonts of `file_for`.
 
     `letters_by_family`: all letters that the page shows in each such font, by the font's `family_of`.
-    `has_chosen`: the page has got one of those fonts, so it must be loaded again before it is drawn."""
+    `has_chosen`: the page has got one of those fonts, so it must be loaded again before it is drawn.
+    """
 
     def __init__(self) -> None:
         self.letters_by_family: dict[str, set[str]] = {}
         self.has_chosen = False
 
     def file_for(self, _font: FontRequest) -> fonts.FontFile | None:
-        """Returns a font that draws a box for a letter that it lacks. PDFium doesn't report a text that has no width."""
+        """Returns a font that draws a box for a letter that it lacks.
+
+        PDFium doesn't report a text that has no width.
+        """
         self.has_chosen = True
         return fonts.file_named(fonts.FAMILY)
 
     def read(self, page: Any, forms: Any) -> None:
-        library, letters = pdfium(), defaultdict[str, set[str]](set)
+        library = pdfium()
+        letters = defaultdict[str, set[str]](set)
         for text_object, text in chain(_on_page(page) if self.has_chosen else (), _in_annotations(page, forms)):
             if (font := library.FPDFTextObj_GetFont(text_object)) and not library.FPDFFont_GetIsEmbedded(font):
                 name = ctypes.create_string_buffer(_MAX_NAME_BYTES)
@@ -43,7 +48,10 @@ class LetterSurvey:
 
 
 def _on_page(page: Any) -> Iterator[tuple[Any, str]]:
-    """Yields each text object with its characters. Yields nothing if the built-in fonts have them all, which is quick to see."""
+    """Yields each text object with its characters.
+
+    Yields nothing if the built-in fonts have them all, which is quick to see.
+    """
     library = pdfium()
     if not (text := library.FPDFText_LoadPage(page)):
         return
@@ -55,7 +63,10 @@ def _on_page(page: Any) -> Iterator[tuple[Any, str]]:
             for _, run in groupby(range(count), lambda index: bytes(library.FPDFText_GetTextObject(text, index))):
                 indices = list(run)
                 codes = {library.FPDFText_GetUnicode(text, index) for index in indices}
-                yield library.FPDFText_GetTextObject(text, indices[0]), "".join(chr(min(code, sys.maxunicode)) for code in codes)
+                yield (
+                    library.FPDFText_GetTextObject(text, indices[0]),
+                    "".join(chr(min(code, sys.maxunicode)) for code in codes),
+                )
     finally:
         library.FPDFText_ClosePage(text)
 
@@ -76,7 +87,11 @@ def _in_annotations(page: Any, forms: Any) -> Iterator[tuple[Any, str]]:
 
 def _decoded(buffer: Any, size_bytes: int) -> str:
     """PDFium leaves a buffer that is too small untouched, and returns the size that it needs."""
-    return ctypes.string_at(buffer, size_bytes).decode("utf-16-le", "ignore") if 0 < size_bytes <= ctypes.sizeof(buffer) else ""
+    return (
+        ctypes.string_at(buffer, size_bytes).decode("utf-16-le", "ignore")
+        if 0 < size_bytes <= ctypes.sizeof(buffer)
+        else ""
+    )
 
 
 def _needs_substitute(text: str) -> bool:

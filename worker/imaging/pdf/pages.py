@@ -1,7 +1,7 @@
 """Opens a PDF, and measures or draws one of its pages.
 
-Only a file that can't be opened is `corrupt-image`, which concerns all its renditions. A page's fault is `limit-exceeded`.
-Scripts never run: the library gets no JavaScript platform, and no action of the document is started.
+Only a file that can't be opened is `corrupt-image`, which concerns all its renditions. A page's fault is
+`limit-exceeded`. Scripts never run: the library gets no JavaScript platform, and no action of the document is started.
 A page that sets `UserUnit` keeps its shape, but its size is given without that factor.
 """
 
@@ -40,10 +40,14 @@ _WHITE = 0xFFFFFFFF
 
 
 def measure_page(data: bytes, number: int) -> Measured:
-    """Returns the size of a page as it is shown, without reading what is on it. Raises PictureRefused."""
+    """Returns the size of a page as it is shown, without reading what is on it.
+
+    Raises PictureRefused.
+    """
     library = pdfium()
     with _opened(data) as document:
-        pages, points = library.FPDF_GetPageCount(document), library.FS_SIZEF()
+        pages = library.FPDF_GetPageCount(document)
+        points = library.FS_SIZEF()
         if pages < 1:
             raise PictureRefused(FailureCode.CORRUPT_IMAGE, "The PDF has no page. Save it anew, and send that.")
         if number > pages:
@@ -58,9 +62,13 @@ def measure_page(data: bytes, number: int) -> Measured:
 
 
 def draw_page(data: bytes, number: int, size: Size, view: View) -> Image.Image:
-    """Returns the view of a page of that size, on white. Raises PictureRefused and MemoryError.
+    """Returns the view of a page of that size, on white.
 
-    PDFium draws no line thinner than a pixel, which would darken a thumbnail. So that is drawn at the page's size, and reduced."""
+    Raises PictureRefused and MemoryError.
+
+    PDFium draws no line thinner than a pixel, which would darken a thumbnail. So that is drawn at the page's size, and
+    reduced.
+    """
     a, b, _, d, e, _ = view.transform
     width, height = view.size
     scale = max(abs(a + b), abs(d + e))
@@ -72,11 +80,17 @@ def draw_page(data: bytes, number: int, size: Size, view: View) -> Image.Image:
 
 
 def _turned(data: bytes, number: int, size: Size, view: View) -> Image.Image:
-    """PDFium draws forms only into an upright box. So the page is drawn upright, and its pixels are turned."""
+    """PDFium draws forms only into an upright box.
+
+    So the page is drawn upright, and its pixels are turned.
+    """
     a, b, c, d, e, f = view.transform
     is_transposed = a == 0
-    (width, height), across, left, down, top = (view.size[::-1], d, f, b, c) if is_transposed else (view.size, a, c, e, f)
-    left, top = width - left if across < 0 else left, height - top if down < 0 else top
+    (width, height), across, left, down, top = (
+        (view.size[::-1], d, f, b, c) if is_transposed else (view.size, a, c, e, f)
+    )
+    left = width - left if across < 0 else left
+    top = height - top if down < 0 else top
     box = round(left), round(top), round(left + abs(across) * size[0]), round(top + abs(down) * size[1])
     if max(box[2] - box[0], box[3] - box[1]) > _MAX_ENLARGED_SIDE:
         detail = "The page can't be enlarged so much. Crop a larger part, or ask for a smaller picture."
@@ -89,7 +103,10 @@ def _turned(data: bytes, number: int, size: Size, view: View) -> Image.Image:
 
 
 def _drawn(data: bytes, number: int, canvas: Size, box: Box) -> Image.Image:
-    """Draws the page on a canvas. `box`: where the whole page lies, in the canvas's pixels."""
+    """Draws the page on a canvas.
+
+    `box`: where the whole page lies, in the canvas's pixels.
+    """
     check_memory(canvas[0] * canvas[1] * _BYTES_A_PIXEL)
     # PDFium chooses a font's file when it loads the page, before the letters are known. So such a page is loaded twice.
     survey = LetterSurvey()
@@ -105,7 +122,8 @@ def _drawn(data: bytes, number: int, canvas: Size, box: Box) -> Image.Image:
 
 
 def _pixels(page: Any, forms: Any, canvas: Size, box: Box) -> bytearray:
-    library, (width, height) = pdfium(), canvas
+    library = pdfium()
+    (width, height) = canvas
     pixels = bytearray(width * height * 4)
     address = (ctypes.c_ubyte * len(pixels)).from_buffer(pixels)
     if not (bitmap := library.FPDFBitmap_CreateEx(width, height, library.FPDFBitmap_BGRx, address, width * 4)):
@@ -113,7 +131,13 @@ def _pixels(page: Any, forms: Any, canvas: Size, box: Box) -> bytearray:
     try:
         show_unknown_fields(page, forms)
         library.FPDFBitmap_FillRect(bitmap, 0, 0, width, height, _WHITE)
-        placement = *box[:2], box[2] - box[0], box[3] - box[1], 0, library.FPDF_ANNOT | library.FPDF_RENDER_LIMITEDIMAGECACHE
+        placement = (
+            *box[:2],
+            box[2] - box[0],
+            box[3] - box[1],
+            0,
+            library.FPDF_ANNOT | library.FPDF_RENDER_LIMITEDIMAGECACHE,
+        )
         library.FPDF_RenderPageBitmap(bitmap, page, *placement)
         if forms:
             library.FPDF_FFLDraw(forms, bitmap, page, *placement)
@@ -125,7 +149,10 @@ def _pixels(page: Any, forms: Any, canvas: Size, box: Box) -> bytearray:
 
 @contextmanager
 def _loaded(data: bytes, number: int) -> Iterator[tuple[Any, Any]]:
-    """Yields a page, and the environment that draws its fields. A page may have fields although the document lists none."""
+    """Yields a page, and the environment that draws its fields.
+
+    A page may have fields although the document lists none.
+    """
     library = pdfium()
     callbacks = library.FPDF_FORMFILLINFO(version=2)
     # Closing these in another order leaks memory, or crashes.
@@ -159,4 +186,6 @@ def _opened(data: bytes) -> Iterator[Any]:
 
 
 def _damaged_page(number: int) -> PictureRefused:
-    return PictureRefused(FailureCode.LIMIT_EXCEEDED, f"Page {number} of the PDF is damaged. Save the PDF anew, and send that.")
+    return PictureRefused(
+        FailureCode.LIMIT_EXCEEDED, f"Page {number} of the PDF is damaged. Save the PDF anew, and send that."
+    )

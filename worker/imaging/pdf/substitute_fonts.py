@@ -1,4 +1,7 @@
-"""Chooses the substitute for a font which a PDF doesn't embed. PDFium takes one file for all letters of a font."""
+"""Chooses the substitute for a font which a PDF doesn't embed.
+
+PDFium takes one file for all letters of a font.
+"""
 
 import re
 from collections.abc import Iterator
@@ -7,9 +10,13 @@ from typing import NamedTuple
 from worker.imaging.text import fonts
 
 BUILT_IN = frozenset(bytes(range(32, 256)).decode("cp1252", "ignore") + "ıŁłˇ˘˙˚˛˝⁄−ﬁﬂ")
-"""The letters of PDFium's own fonts. Source: ISO 32000-1, D.2, the Latin character set."""
+"""The letters of PDFium's own fonts.
 
-# A letter of each character set: Japanese, Korean, simplified and traditional Chinese. Source: PDFium's fpdf_sysfontinfo.h.
+Source: ISO 32000-1, D.2, the Latin character set.
+"""
+
+# A letter of each character set: Japanese, Korean, simplified and traditional Chinese. Source: PDFium's
+# fpdf_sysfontinfo.h.
 _EAST_ASIAN = {128: "あ", 129: "한", 134: "这", 136: "體"}
 # PDFium has its own substitutes for these.
 _SYMBOLS = ("symbol", "wingdings", "webdings")
@@ -22,7 +29,12 @@ _TWINS = {
     "courier": ("Cour", "CourierNew", "CourierNewPSMT", "LiberationMono", "Cousine", "NotoSansMono", "DejaVuSansMono"),
 }
 # How the names of files end for upright, bold, italic, and both.
-_STYLES = (("",), ("-Bold", "Bold", "bd"), ("-Italic", "-It", "Italic", "i"), ("-BoldItalic", "-BoldIt", "BoldItalic", "bi"))
+_STYLES = (
+    ("",),
+    ("-Bold", "Bold", "bd"),
+    ("-Italic", "-It", "Italic", "i"),
+    ("-BoldItalic", "-BoldIt", "BoldItalic", "bi"),
+)
 _MAX_SEARCHES = 8
 
 
@@ -43,7 +55,10 @@ def family_of(name: str) -> str:
 
 
 def file_for(letters_by_family: dict[str, set[str]], font: FontRequest) -> fonts.FontFile | None:
-    """Returns the font's substitute, or None for a built-in one. `letters_by_family`: for the fonts that need more letters."""
+    """Returns the font's substitute, or None for a built-in one.
+
+    `letters_by_family`: for the fonts that need more letters.
+    """
     if letter := _EAST_ASIAN.get(font.charset):
         return fonts.file_with(letter)
     family = family_of(font.name)
@@ -54,17 +69,26 @@ def file_for(letters_by_family: dict[str, set[str]], font: FontRequest) -> fonts
 
 def _file_with_most(letters: set[str], font: FontRequest) -> fonts.FontFile | None:
     """Returns None if no file has more of the letters than the built-in fonts."""
-    best, most = None, len(letters & BUILT_IN)
+    best = None
+    most = len(letters & BUILT_IN)
     for file in _candidates(font.name, letters, _STYLES[font.is_bold + 2 * font.is_italic]):
-        if file and file.fonts and (count := sum(bool(file.fonts[0].get_nominal_glyph(ord(each))) for each in letters)) > most:
-            best, most = file, count
+        if (
+            file
+            and file.fonts
+            and (count := sum(bool(file.fonts[0].get_nominal_glyph(ord(each))) for each in letters)) > most
+        ):
+            best = file
+            most = count
         if most == len(letters):
             break
     return best
 
 
 def _candidates(name: str, letters: set[str], endings: tuple[str, ...]) -> Iterator[fonts.FontFile | None]:
-    """Yields the best first. The bundled font comes before the system's, which may be so wide that letters overlap."""
+    """Yields the best first.
+
+    The bundled font comes before the system's, which may be so wide that letters overlap.
+    """
     yield fonts.file_named(name)
     for stem in (*_TWINS.get(family_of(name), ()), fonts.FAMILY):
         for ending in (*endings, ""):

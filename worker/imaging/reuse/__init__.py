@@ -26,19 +26,32 @@ from worker.imaging.reuse.jpeg import bare_jpeg
 from worker.imaging.reuse.png import bare_png
 from worker.imaging.reuse.webp import bare_webp
 
-_MAX_GROWTH, _MAX_EXTRA_BYTES = 1.05, 200
+_MAX_GROWTH = 1.05
+_MAX_EXTRA_BYTES = 200
 _NO_CREDIT = Credit()
 # The caller has an encoded picture to fall back on, so neither an odd file nor a lack of memory may fail the render.
-_REFUSALS = (NotReusable, Damaged, UnsupportedMedia, TooLarge, LookupError, ValueError, MemoryError, struct.error, zlib.error)
+_REFUSALS = (
+    NotReusable,
+    Damaged,
+    UnsupportedMedia,
+    TooLarge,
+    LookupError,
+    ValueError,
+    MemoryError,
+    struct.error,
+    zlib.error,
+)
 
 
 def bare_original(data: bytes, header: Header, image: Image.Image, credit: Credit = _NO_CREDIT) -> bytes | None:
-    """Returns a still JPEG, PNG, WebP or AVIF with its compressed pixels, the credit, and nothing else. Without the credit, the
-    result has at most 1.05 times the original's bytes, plus 200.
+    """Returns a still JPEG, PNG, WebP or AVIF with its compressed pixels, the credit, and nothing else.
 
-    `image` is the whole picture, which must have been decoded from `data` without a fault. Returns None for any other file, for
-    one that must be turned or converted to sRGB, for one whose data hold pixels that the picture doesn't show, and for a
-    transparent palette with fewer than 8 bits a pixel."""
+    Without the credit, the result has at most 1.05 times the original's bytes, plus 200.
+
+    `image` is the whole picture, which must have been decoded from `data` without a fault. Returns None for any other
+    file, for one that must be turned or converted to sRGB, for one whose data hold pixels that the picture doesn't
+    show, and for a transparent palette with fewer than 8 bits a pixel.
+    """
     try:
         require(header.frames == 1 and header.orientation == 1 and image.size == header.size)
         require(profile_in(embedded_profile(data, header)) is None)

@@ -6,22 +6,32 @@ Source: AV1 Bitstream & Decoding Process Specification, 4.10.5 (lengths), 5.3 (u
 from common.formats import Size
 from worker.imaging.reuse.checks import require
 
-_SEQUENCE_HEADER, _FRAME_HEADER, _TILE_GROUP, _FRAME = 1, 3, 4, 6
+_SEQUENCE_HEADER = 1
+_FRAME_HEADER = 3
+_TILE_GROUP = 4
+_FRAME = 6
 # Temporal delimiters, metadata and padding.
 _DROPPED = (2, 5, 15)
-_HAS_EXTENSION, _HAS_LENGTH = 4, 2
-_MAX_UNITS, _MAX_SEQUENCE_HEADER_BYTES, _MAX_LENGTH_BYTES = 64, 24, 8
+_HAS_EXTENSION = 4
+_HAS_LENGTH = 2
+_MAX_UNITS = 64
+_MAX_SEQUENCE_HEADER_BYTES = 24
+_MAX_LENGTH_BYTES = 8
 
 Unit = tuple[int, bytes]
 """Its type and its contents."""
 
 
 def picture_units(stream: bytes, size: Size) -> list[Unit]:
-    """Returns the sequence header and the frame. Raises NotReusable unless there is exactly one frame, and it has this size."""
+    """Returns the sequence header and the frame.
+
+    Raises NotReusable unless there is exactly one frame, and it has this size.
+    """
     units: list[Unit] = []
     at = 0
     while at < len(stream):
-        first, at = stream[at], at + 1
+        first = stream[at]
+        at = at + 1
         require(len(units) < _MAX_UNITS and not first & _HAS_EXTENSION)  # an extension belongs to a picture in layers
         length, at = _length(stream, at) if first & _HAS_LENGTH else (len(stream) - at, at)
         units.append((first >> 3, stream[at : at + length]))
@@ -54,7 +64,8 @@ def _length(stream: bytes, at: int) -> tuple[int, int]:
 
 
 def _frame_size(sequence_header: bytes) -> Size:
-    bits, left = int.from_bytes(sequence_header), 8 * len(sequence_header)
+    bits = int.from_bytes(sequence_header)
+    left = 8 * len(sequence_header)
 
     def take(count: int) -> int:
         nonlocal left
@@ -65,12 +76,15 @@ def _frame_size(sequence_header: bytes) -> Size:
     if is_reduced:
         take(5)  # the level
     else:
-        has_timing, has_delays, more_operating_points = take(1), take(1), take(5)
+        has_timing = take(1)
+        has_delays = take(1)
+        more_operating_points = take(5)
         require(not has_timing and not more_operating_points)
         take(12)  # the layers
         if take(5) > 7:  # high levels have a tier
             take(1)
         if has_delays and take(1):
             take(4)
-    width_bits, height_bits = take(4) + 1, take(4) + 1
+    width_bits = take(4) + 1
+    height_bits = take(4) + 1
     return take(width_bits) + 1, take(height_bits) + 1

@@ -19,12 +19,14 @@ from worker.imaging.credit.writing import avif_metadata
 from worker.imaging.reuse.av1 import picture_units, stream_of
 from worker.imaging.reuse.checks import SPARE_BYTES, decoded, hides_colours, require, shows
 
-_CODED, _GRID = b"av01", b"grid"
+_CODED = b"av01"
+_GRID = b"grid"
 _METADATA = (b"Exif", b"mime", b"uri ")
 _ALPHA = bytes(4) + b"urn:mpeg:mpegB:cicp:systems:auxiliary:alpha\0"
 _MAX_ITEMS = 1024
 # An item names its properties in seven bits, and the eighth says that a reader must understand the property.
-_MAX_PROPERTIES, _ESSENTIAL = 127, 0x80
+_MAX_PROPERTIES = 127
+_ESSENTIAL = 0x80
 
 _Reference = tuple[bytes, int, tuple[int, ...]]
 """Its kind, the item that it belongs to, and the items that it names."""
@@ -40,8 +42,11 @@ class _Item:
 
 
 def bare_avif(data: bytes, header: HeifHeader, image: Image.Image, credit: Credit) -> tuple[bytes, bytes]:
-    """Returns the file without the credit, and with it. Raises NotReusable for a crop, for further pictures, for bytes behind a
-    frame, and for colours under full transparency. Premultiplied colours are refused too, because the decoder blanks those."""
+    """Returns the file without the credit, and with it.
+
+    Raises NotReusable for a crop, for further pictures, for bytes behind a frame, and for colours under full
+    transparency. Premultiplied colours are refused too, because the decoder blanks those.
+    """
     require(not header.is_premultiplied and not hides_colours(image, is_lossy=True))
     file = FileBytes(header.kind, data, Limits())
     require(read_track(Span(file, 0, len(data))) is None)
@@ -57,7 +62,10 @@ def bare_avif(data: bytes, header: HeifHeader, image: Image.Image, credit: Credi
 
 
 def _pictures(file: FileBytes) -> tuple[list[_Item], list[_Reference]]:
-    """Returns the main picture, its transparency and their tiles, and the references between them. Items count from 1."""
+    """Returns the main picture, its transparency and their tiles, and the references between them.
+
+    Items count from 1.
+    """
     boxes = heif_boxes.inside_meta(Span(file, 0, file.size))
     kinds = {item: kind for item, kind in heif_boxes.kinds(boxes[b"iinf"]) if kind not in _METADATA}
     extents = dict(heif_boxes.item_extents(boxes[b"iloc"], boxes.get(b"idat")))
@@ -65,13 +73,19 @@ def _pictures(file: FileBytes) -> tuple[list[_Item], list[_Reference]]:
     references = list(heif_boxes.references(boxes[b"iref"])) if b"iref" in boxes else []
     main = boxes[b"pitm"].number(4 if boxes[b"pitm"].versioned()[0] else 2)
     alphas = [of for name, of, to in references if name == b"auxl" and to == (main,)]
-    tiles = {of: to for name, of, to in references if name == b"dimg" and of in (main, *alphas[:1]) and kinds.get(of) == _GRID}
+    tiles = {
+        of: to
+        for name, of, to in references
+        if name == b"dimg" and of in (main, *alphas[:1]) and kinds.get(of) == _GRID
+    }
     order = [main, *alphas, *(tile for to in tiles.values() for tile in to)]
     require(len(alphas) <= 1 and len(order) <= _MAX_ITEMS and sorted(order) == sorted(kinds))
-    require(sum(max(0, end - start) for item in order for start, end in extents[item]) <= file.size)  # items may overlap
+    # items may overlap
+    require(sum(max(0, end - start) for item in order for start, end in extents[item]) <= file.size)
     items = []
     for item in order:
-        content, size = b"".join(file.content[start:end] for start, end in extents[item]), _size(properties[item])
+        content = b"".join(file.content[start:end] for start, end in extents[item])
+        size = _size(properties[item])
         require(heif_boxes.shown(properties[item], size) == ((0, 0, *size), 1))
         kept = _kept(properties[item], is_alpha=item in alphas)
         if item in tiles:
@@ -107,8 +121,12 @@ def _kept(properties: Properties, *, is_alpha: bool) -> tuple[bytes, ...]:
 
 
 def _grid(layout: bytes, size: Size, tile_size: Size) -> bytes:
-    """Returns a grid's layout. Raises NotReusable if its tiles reach beyond the picture."""
-    rows, columns = layout[2] + 1, layout[3] + 1
+    """Returns a grid's layout.
+
+    Raises NotReusable if its tiles reach beyond the picture.
+    """
+    rows = layout[2] + 1
+    columns = layout[3] + 1
     require(size == (columns * tile_size[0], rows * tile_size[1]))
     return struct.pack(">xBBBII", 1, rows - 1, columns - 1, *size)
 
@@ -128,17 +146,22 @@ def _file_of(items: list[_Item], references: list[_Reference]) -> bytes:
     """Returns a file that shows the first item."""
     listed = list(dict.fromkeys(box for item in items for box in item.properties))
     require(len(listed) <= _MAX_PROPERTIES)
-    entries, assigned = [], []
+    entries = []
+    assigned = []
     for number, item in enumerate(items, 1):
         content_type = b"application/rdf+xml\0" if item.kind == b"mime" else b""
         entries.append(_box(b"infe", struct.pack(">B3xH2x4sx", 2, number, item.kind), content_type))
-        if indexes := bytes(listed.index(box) + 1 | (_ESSENTIAL if box[4:8] == b"av1C" else 0) for box in item.properties):
+        if indexes := bytes(
+            listed.index(box) + 1 | (_ESSENTIAL if box[4:8] == b"av1C" else 0) for box in item.properties
+        ):
             assigned.append(struct.pack(">HB", number, len(indexes)) + indexes)
     links = [_box(name, struct.pack(f">HH{len(to)}H", of, len(to), *to)) for name, of, to in references]
 
     def head(contents_at: int) -> bytes:
         starts = accumulate((len(item.content) for item in items), initial=contents_at)
-        places = (struct.pack(">H2xHII", number, 1, next(starts), len(item.content)) for number, item in enumerate(items, 1))
+        places = (
+            struct.pack(">H2xHII", number, 1, next(starts), len(item.content)) for number, item in enumerate(items, 1)
+        )
         return _box(b"ftyp", b"avif", bytes(4), b"avifmif1miaf") + _box(
             b"meta",
             bytes(4),

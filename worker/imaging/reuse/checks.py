@@ -10,9 +10,14 @@ from worker.imaging.decoding import frames_of
 from worker.imaging.decoding.damage import Damaged
 
 SPARE_BYTES = 16
-"""Encoders end a stream with a few bytes that no decoder needs. A stream that decodes without this many holds something else."""
-# Lossy coding smears visible colours this many pixels into a transparent area, and makes a plain one vary by this many levels.
-_SMEARED_PIXELS, _NOISE_LEVELS = 3, 24
+"""Encoders end a stream with a few bytes that no decoder needs.
+
+A stream that decodes without this many holds something else.
+"""
+# Lossy coding smears visible colours this many pixels into a transparent area, and makes a plain one vary by this many
+# levels.
+_SMEARED_PIXELS = 3
+_NOISE_LEVELS = 24
 
 
 class NotReusable(Exception):
@@ -38,10 +43,15 @@ def hides_colours(image: Image.Image, *, is_lossy: bool) -> bool:
 
 
 def decoded(content: bytes, size: Size) -> Image.Image | None:
-    """Returns the picture in a file, or None if it is damaged. `size` is the largest that it may have."""
+    """Returns the picture in a file, or None if it is damaged.
+
+    `size` is the largest that it may have.
+    """
     pixels = size[0] * size[1]
     try:
-        return next(frames_of(content, read_header(content, Limits(pixels=pixels, total_pixels=pixels)), Processing())).image
+        return next(
+            frames_of(content, read_header(content, Limits(pixels=pixels, total_pixels=pixels)), Processing())
+        ).image
     except (Damaged, UnsupportedMedia):
         return None
 
@@ -53,4 +63,6 @@ def shows(content: bytes, image: Image.Image) -> bool:
         return False
     if found.mode != image.mode:
         found, image = found.convert("RGBA"), image.convert("RGBA")
-    return not any(any(counts[1:]) for counts in map(Image.Image.histogram, ImageChops.difference(found, image).split()))
+    return not any(
+        any(counts[1:]) for counts in map(Image.Image.histogram, ImageChops.difference(found, image).split())
+    )

@@ -15,10 +15,13 @@ from worker.imaging.reuse.checks import require
 from worker.imaging.reuse.jpeg_edges import END, QUANTIZATION_TABLES, RESTARTS, Piece, check_edges
 
 _START = b"\xff\xd8"
-_HUFFMAN_TABLES, _APP0, _APP14 = 0xC4, 0xE0, 0xEE
+_HUFFMAN_TABLES = 0xC4
+_APP0 = 0xE0
+_APP14 = 0xEE
 _COPIED = (*FRAMES, _HUFFMAN_TABLES, QUANTIZATION_TABLES, RESTART_INTERVAL, SCAN)
 _DROPPED = (*range(0xE0, 0xF0), 0xFE)
-# This and JFIF say whether the components are YCbCr or RGB. Both are written anew, because JFIF may contain a thumbnail.
+# This and JFIF say whether the components are YCbCr or RGB. Both are written anew, because JFIF may contain a
+# thumbnail.
 _ADOBE_BEFORE_TRANSFORM = b"\xff\xee\0\x0eAdobe\0\x64\0\0\0\0"
 _MAX_SEGMENTS = 2000
 # libjpeg reads this far ahead, so it can't tell whether it needs a stretch's last bytes.
@@ -28,9 +31,12 @@ _READ_AHEAD_BYTES = 8
 def bare_jpeg(data: bytes, header: JpegHeader) -> bytes:
     """Returns the file without its metadata.
 
-    Raises NotReusable for CMYK, and for scans or edge blocks that hold more than the picture needs."""
+    Raises NotReusable for CMYK, and for scans or edge blocks that hold more than the picture needs.
+    """
     require(len(header.samplings) in (1, 3))
-    jfif, adobe, pieces = b"", b"", []
+    jfif = b""
+    adobe = b""
+    pieces = []
     sent: set[tuple[int, int, int]] = set()
     for marker, segment, coded in _pieces(data, header):
         if marker in _COPIED or marker in RESTARTS:
@@ -38,7 +44,9 @@ def bare_jpeg(data: bytes, header: JpegHeader) -> bytes:
         if marker == SCAN:
             # A scan that is sent again would replace another picture.
             first, last, bits = segment[-3:] if header.is_progressive else (0, 63, 0)
-            parts = {(name, coefficient, bits >> 4) for name in segment[5:-3:2] for coefficient in range(first, last + 1)}
+            parts = {
+                (name, coefficient, bits >> 4) for name in segment[5:-3:2] for coefficient in range(first, last + 1)
+            }
             require(sent.isdisjoint(parts))
             sent |= parts
         elif marker == _APP0 and not sent and segment[4:9] == b"JFIF\0" and len(segment) >= len(JFIF):
@@ -55,7 +63,8 @@ def bare_jpeg(data: bytes, header: JpegHeader) -> bytes:
 
 def _pieces(data: bytes, header: JpegHeader) -> Iterator[tuple[int, bytes, bytes]]:
     """Yields each marker up to the end of the last scan, with its whole segment and the coded data that follow it."""
-    at, segments = len(_START), 0
+    at = len(_START)
+    segments = 0
     ends = [end for scan in Scans(data, header).each for end in scan.stretches]
     for end in ends:
         while True:
@@ -75,10 +84,15 @@ def _pieces(data: bytes, header: JpegHeader) -> Iterator[tuple[int, bytes, bytes
 
 
 def _check_all_is_needed(pieces: list[Piece], header: JpegHeader) -> None:
-    """Raises NotReusable if libjpeg finishes a stretch of coded data before its last byte. The rest may be more rows, or a file.
+    """Raises NotReusable if libjpeg finishes a stretch of coded data before its last byte.
 
-    As `draw_jpeg` explains, a decoder that has finished skips what it gets, and one that hasn't keeps it."""
-    image = Image.new("L" if len(header.samplings) == 1 else "RGB", (ceil_div(header.size[0], 8), ceil_div(header.size[1], 8)))
+    The rest may be more rows, or a file.
+
+    As `draw_jpeg` explains, a decoder that has finished skips what it gets, and one that hasn't keeps it.
+    """
+    image = Image.new(
+        "L" if len(header.samplings) == 1 else "RGB", (ceil_div(header.size[0], 8), ceil_div(header.size[1], 8))
+    )
     feed = Feed(pillows_decoder("jpeg", image, image.mode, "", 8, 0))
     waiting: list[bytes] = []
     for segment, coded in pieces:
@@ -96,5 +110,8 @@ def _check_all_is_needed(pieces: list[Piece], header: JpegHeader) -> None:
 
 
 def _previous(coded: bytes, at: int) -> int:
-    """Returns where the coded byte before `at` begins. 0xFF takes two bytes."""
+    """Returns where the coded byte before `at` begins.
+
+    0xFF takes two bytes.
+    """
     return at - 2 if coded[at - 2] == 0xFF else at - 1

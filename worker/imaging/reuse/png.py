@@ -25,13 +25,16 @@ def bare_png(data: bytes, header: PngHeader, image: Image.Image) -> bytes:
     """Raises NotReusable for surplus rows, and for colours under full transparency."""
     require(not hides_colours(image, is_lossy=False))
     numbers = struct.pack(">IIBBBBB", *header.size, header.depth, header.colour_type, 0, 0, header.is_interlaced)
-    head, tail = png.SIGNATURE + chunk_of(b"IHDR", numbers), chunk_of(b"IDAT", _stream(data, header)) + chunk_of(b"IEND")
+    head = png.SIGNATURE + chunk_of(b"IHDR", numbers)
+    tail = chunk_of(b"IDAT", _stream(data, header)) + chunk_of(b"IEND")
     transparency = data[slice(*header.chunks.get(b"tRNS", (0, 0)))]
     if header.colour_type == png.PALETTE:
         palette = data[slice(*header.chunks[b"PLTE"])]
         with errors_as_damage():
             counts = PngImageFile(io.BytesIO(head + chunk_of(b"PLTE", palette) + tail)).histogram()
-        return head + _used_colours(palette, transparency, {index for index, count in enumerate(counts) if count}) + tail
+        return (
+            head + _used_colours(palette, transparency, {index for index, count in enumerate(counts) if count}) + tail
+        )
     if transparency and header.colour_type in _KEY_LAYOUTS:
         require(max(struct.unpack(_KEY_LAYOUTS[header.colour_type], transparency)) < 1 << header.depth)
         return head + chunk_of(b"tRNS", transparency) + tail
@@ -39,9 +42,14 @@ def bare_png(data: bytes, header: PngHeader, image: Image.Image) -> bytes:
 
 
 def _stream(data: bytes, header: PngHeader) -> bytes:
-    """Returns the zlib stream without the bytes behind it. It must be whole, and contain exactly the picture's rows."""
+    """Returns the zlib stream without the bytes behind it.
+
+    It must be whole, and contain exactly the picture's rows.
+    """
     stream = b"".join(data[start:end] for start, end in header.stored_frames[0].pixels)
-    inflater, missing, at = zlib.decompressobj(), row_bytes(header, header.size), 0
+    inflater = zlib.decompressobj()
+    missing = row_bytes(header, header.size)
+    at = 0
     while not inflater.eof and at < len(stream) and missing >= 0:
         piece = stream[at : at + _INFLATED_AT_ONCE]
         missing -= len(inflater.decompress(piece))
@@ -51,7 +59,10 @@ def _stream(data: bytes, header: PngHeader) -> bytes:
 
 
 def _used_colours(palette: bytes, transparency: bytes, used: set[int]) -> bytes:
-    """Returns the chunks PLTE and tRNS. Entries that no pixel uses become black, because they may be left from another picture."""
+    """Returns the chunks PLTE and tRNS.
+
+    Entries that no pixel uses become black, because they may be left from another picture.
+    """
     entries = range(max(used) + 1)
     alphas = transparency.ljust(len(entries), b"\xff")
     # Two transparent entries can draw a picture even if their colours are the same.

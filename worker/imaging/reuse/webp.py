@@ -11,14 +11,16 @@ from common.formats.webp import WebpHeader, chunks_between, riff_chunk
 from worker.imaging.encoding.profile_tag import extended_webp
 from worker.imaging.reuse.checks import SPARE_BYTES, decoded, hides_colours, require, shows
 
-_LOSSY, _LOSSLESS, _ALPHA, _FRAME = b"VP8 ", b"VP8L", b"ALPH", b"ANMF"
+_LOSSY = b"VP8 "
+_LOSSLESS = b"VP8L"
+_ALPHA = b"ALPH"
+_FRAME = b"ANMF"
 _FIRST_CHUNK_AT = 12
 _HAS_ALPHA = 0x10
 
 
 def bare_webp(data: bytes, header: WebpHeader, image: Image.Image) -> bytes:
-    """Raises NotReusable for a second picture, for bytes behind a stream inside its chunk, and for colours under full
-    transparency."""
+    """Raises NotReusable for a second picture, for bytes behind a stream inside its chunk, and for colours under full transparency."""
     found = chunks_between(FileBytes(header.kind, data, Limits()), _FIRST_CHUNK_AT, header.end)
     chunks = [(name, data[start:end]) for name, start, end in found if name in (_LOSSY, _LOSSLESS, _ALPHA, _FRAME)]
     require([name for name, _ in chunks] in ([_LOSSY], [_LOSSLESS], [_ALPHA, _LOSSY]))

@@ -18,10 +18,12 @@ _SHORTEST = 1e-6
 
 def overlaid(image: Image.Image, step: Overlay) -> Image.Image:
     """Returns a picture in colour, or the same one if it has nothing to lay the colour under."""
-    has_alpha, colour = image.mode.endswith("A"), f"#{step.colour[:6]}"
+    has_alpha = image.mode.endswith("A")
+    colour = f"#{step.colour[:6]}"
     if step.blend == UNDER and not has_alpha:
         return image
-    result, opacity = image.convert("RGBA" if has_alpha else "RGB"), _opacity(step, image.size)
+    result = image.convert("RGBA" if has_alpha else "RGB")
+    opacity = _opacity(step, image.size)
     if has_alpha and step.blend != KEEP_ALPHA:
         layer = Image.new("RGBA", image.size, colour)
         layer.putalpha(opacity)
@@ -37,13 +39,15 @@ def _opacity(step: Overlay, size: Size) -> Image.Image:
     full = int(step.colour[6:], 16)
     if step.degrees is None:
         return Image.new("L", size, full)
-    across, down = -math.sin(math.radians(step.degrees)), math.cos(math.radians(step.degrees))
+    across = -math.sin(math.radians(step.degrees))
+    down = math.cos(math.radians(step.degrees))
     length = abs(size[0] * across) + abs(size[1] * down)
     x, y = (
         (np.arange(side, dtype=np.float32) + 0.5 - side / 2) * (share / length)
         for side, share in zip(size, (across, down), strict=True)
     )
-    mask, span = np.empty(size[::-1], np.uint8), float(step.stop - step.start) or _SHORTEST
+    mask = np.empty(size[::-1], np.uint8)
+    span = float(step.stop - step.start) or _SHORTEST
     for top in range(0, size[1], _ROWS_AT_ONCE):
         along = (y[top : top + _ROWS_AT_ONCE, None] + x + (0.5 - float(step.start))) / span
         mask[top : top + _ROWS_AT_ONCE] = np.rint(np.clip(along, 0, 1) * full)

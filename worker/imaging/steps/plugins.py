@@ -12,7 +12,10 @@ _LOAD_ERRORS: dict[str, BaseException] = {}
 
 
 def prepare_plugins() -> None:
-    """Calls each plugin's `load`. The fork server calls this before it forks."""
+    """Calls each plugin's `load`.
+
+    The fork server calls this before it forks.
+    """
     load_plugins()
     for step in plugin_steps():
         try:
@@ -22,11 +25,14 @@ def prepare_plugins() -> None:
 
 
 def draw_with_plugin(image: Image.Image, step: PluginStep, size: Size) -> Image.Image:
-    """Applies a plugin's step to one frame, and checks the result. Raises PluginFailed, or MemoryError."""
+    """Applies a plugin's step to one frame, and checks the result.
+
+    Raises PluginFailed, or MemoryError.
+    """
     if cause := _LOAD_ERRORS.get(step.name):
         raise step.failure(f"load raised {cause!r}") from cause
-    # The picture is copied in both directions: an animation's next frame may build on the picture, and a plugin may return one that
-    # it keeps. The copy can also be written to, which a result of the kernels can't.
+    # The picture is copied in both directions: an animation's next frame may build on the picture, and a plugin may
+    # return one that it keeps. The copy can also be written to, which a result of the kernels can't.
     given = image.convert("RGBA" if image.mode.endswith("A") else "RGB")
     try:
         result = step.declared.draw(given, **step.values)
@@ -49,8 +55,10 @@ def draw_with_plugin(image: Image.Image, step: PluginStep, size: Size) -> Image.
 def _with_right_alpha(result: Image.Image, before: Image.Image, step: PluginStep) -> Image.Image:
     """Keeps the picture's alpha, and lets a plugin add alpha only if it declares that.
 
-    The gateway has chosen the format by that declaration."""
-    had_alpha, has_alpha = before.mode.endswith("A"), result.mode.endswith("A")
+    The gateway has chosen the format by that declaration.
+    """
+    had_alpha = before.mode.endswith("A")
+    has_alpha = result.mode.endswith("A")
     if had_alpha and not has_alpha:
         if result.size != before.size:
             raise step.failure("draw must keep the picture's alpha if it changes the size")

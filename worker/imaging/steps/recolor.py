@@ -1,4 +1,7 @@
-"""Draws the step `recolor`. The matrices of `sepia` and `hue` are those of CSS (W3C, Filter Effects Module Level 1)."""
+"""Draws the step `recolor`.
+
+The matrices of `sepia` and `hue` are those of CSS (W3C, Filter Effects Module Level 1).
+"""
 
 import math
 
@@ -39,12 +42,18 @@ def recolored(image: Image.Image, step: Recolor) -> Image.Image:
 
 
 def with_levels(image: Image.Image, levels: list[int]) -> Image.Image:
-    """Looks up each colour channel's value in 256 levels. Doesn't change alpha."""
+    """Looks up each colour channel's value in 256 levels.
+
+    Doesn't change alpha.
+    """
     return image.point([level for band in image.getbands() for level in (range(256) if band == "A" else levels)])
 
 
 def with_matrix(image: Image.Image, rows: NDArray[np.float64]) -> Image.Image:
-    """Returns RGB or RGBA. `rows`: for each channel, what it takes from red, green and blue, and a constant."""
+    """Returns RGB or RGBA.
+
+    `rows`: for each channel, what it takes from red, green and blue, and a constant.
+    """
     colours = image if image.mode == "RGB" else image.convert("RGB")
     result = colours.convert("RGB", tuple(map(float, rows.flat)))
     if image.mode.endswith("A"):

@@ -12,14 +12,19 @@ from worker.imaging.kernels import composited, converted
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LoadedMark(Watermark):
-    """The step with its mark (see worker/imaging/watermark_files.py). `pixels` returns that in mode LA or RGBA, with the step's
-    opacity, and as large as fits into a box."""
+    """The step with its mark (see worker/imaging/watermark_files.py).
+
+    `pixels` returns that in mode LA or RGBA, with the step's opacity, and as large as fits into a box.
+    """
 
     pixels: Callable[[Size], Image.Image]
 
 
 def marked(image: Image.Image, step: LoadedMark) -> Image.Image:
-    """Returns a new picture. It has alpha if `image` has, and colours if that or the mark has."""
+    """Returns a new picture.
+
+    It has alpha if `image` has, and colours if that or the mark has.
+    """
     mark = step.pixels(step.box(image.size))
     if step.placement:
         mark, left, top = _layer(mark, image.size, *step.placement.starts(image.size, mark.size))
@@ -34,9 +39,12 @@ def marked(image: Image.Image, step: LoadedMark) -> Image.Image:
 
 def _layer(mark: Image.Image, size: Size, lefts: range, tops: range) -> tuple[Image.Image, int, int]:
     """Returns all copies of the mark as one picture, cut to what lies within `size`, and its left and top edge."""
-    left, top = max(0, lefts[0]), max(0, tops[0])
-    width, height = max(1, min(size[0], lefts[-1] + mark.width) - left), max(1, min(size[1], tops[-1] + mark.height) - top)
-    row, layer = Image.new(mark.mode, (width, mark.height)), Image.new(mark.mode, (width, height))
+    left = max(0, lefts[0])
+    top = max(0, tops[0])
+    width = max(1, min(size[0], lefts[-1] + mark.width) - left)
+    height = max(1, min(size[1], tops[-1] + mark.height) - top)
+    row = Image.new(mark.mode, (width, mark.height))
+    layer = Image.new(mark.mode, (width, height))
     for start in lefts:
         row.paste(mark, (start - left, 0))
     for start in tops:

@@ -1,7 +1,7 @@
 """Chooses what `fill:auto` keeps: people first, else what stands out, else the middle.
 
-It looks at a small copy of the picture, so it costs about the same at any size. Each cell of the copy gets a worth, and the crop
-slides to where it keeps the most. `scripts/bench crops` measures the result.
+It looks at a small copy of the picture, so it costs about the same at any size. Each cell of the copy gets a worth, and
+the crop slides to where it keeps the most. `scripts/bench crops` measures the result.
 """
 
 from collections.abc import Iterable
@@ -21,8 +21,10 @@ _WORTHS = 18, 2, 1
 _CONTRAST_WORTH = 0.3
 # Every cell is worth this much, so that a speck doesn't move the crop.
 _LEAST_WORTH = 0.0005
-# A cell whose pixels differ from their neighbours by less than the first is smooth. From the second on, it counts fully.
-_SMOOTH, _DETAILED = 0.002, 0.008
+# A cell whose pixels differ from their neighbours by less than the first is smooth. From the second on, it counts
+# fully.
+_SMOOTH = 0.002
+_DETAILED = 0.008
 # So much less counts at the crop's edge than in its middle, which leaves space around the subject.
 _EDGE_LOSS = 0.9
 # A crop loses this share of its worth, times its distance from the middle as a fraction of the side.
@@ -33,7 +35,10 @@ _SAMPLES = 3
 
 
 def focus_of(frames: Iterable[Image.Image], size: Size) -> Point:
-    """Returns the focal point for a crop with the shape of `size`. The first frame that isn't blank decides."""
+    """Returns the focal point for a crop with the shape of `size`.
+
+    The first frame that isn't blank decides.
+    """
     for image in frames:
         # The share of the width that stays. If it is over 1, the height is cut instead.
         share = size[0] * image.height / (size[1] * image.width)
@@ -47,12 +52,17 @@ def focus_of(frames: Iterable[Image.Image], size: Size) -> Point:
 
 
 def _small_copy(image: Image.Image) -> Array:
-    """Returns planes of red, green, blue and alpha, from 0 to 1. Gray lies under what is transparent."""
+    """Returns planes of red, green, blue and alpha, from 0 to 1.
+
+    Gray lies under what is transparent.
+    """
     scale = sqrt(PIXELS / (image.width * image.height))
     across, down = (min(max(round(side * scale / CELL), 2), PIXELS // CELL**2 // 2) for side in image.size)
     # Not the kernels' resize, so that every installation chooses the same focus.
     samples = image.resize((across * CELL * _SAMPLES, down * CELL * _SAMPLES), Image.Resampling.NEAREST)
-    planes: Array = np.asarray(samples.reduce(_SAMPLES).convert("RGBA")).transpose(2, 0, 1).astype(np.float32, order="C") / 255
+    planes: Array = (
+        np.asarray(samples.reduce(_SAMPLES).convert("RGBA")).transpose(2, 0, 1).astype(np.float32, order="C") / 255
+    )
     planes[:3] = 0.5 + (planes[:3] - 0.5) * planes[3]
     return planes
 
@@ -63,7 +73,8 @@ def _worth(planes: Array) -> "Array | None":
     bends = np.zeros_like(planes[0])
     neighbours = planes[:, :-2, 1:-1] + planes[:, 2:, 1:-1] + planes[:, 1:-1, :-2] + planes[:, 1:-1, 2:]
     bends[1:-1, 1:-1] = abs(planes[:, 1:-1, 1:-1] - neighbours / 4).max(axis=0)
-    roughness, colours = _cells(bends), _cells(planes)
+    roughness = _cells(bends)
+    colours = _cells(planes)
     # numpy's own median imports a module, which a render can't.
     usual = np.sort(colours.reshape(4, -1))[:, roughness.size // 2]
     contrast = abs(colours - usual[:, None, None]).max(axis=0)
@@ -79,12 +90,17 @@ def _worth(planes: Array) -> "Array | None":
 def _cells(planes: Array) -> Array:
     """Returns the mean of each cell."""
     *others, height, width = planes.shape
-    means: Array = planes.reshape(*others, height // CELL, CELL, width // CELL, CELL).sum(axis=-3).sum(axis=-1) / CELL**2
+    means: Array = (
+        planes.reshape(*others, height // CELL, CELL, width // CELL, CELL).sum(axis=-3).sum(axis=-1) / CELL**2
+    )
     return means
 
 
 def _best_position(worth: Array, share: float) -> Decimal:
-    """Takes the worth of the cells along one side, and the share of that side that stays. Returns a fraction of the side."""
+    """Takes the worth of the cells along one side, and the share of that side that stays.
+
+    Returns a fraction of the side.
+    """
     positions = np.arange(_POSITIONS + 1) / _POSITIONS
     along = np.interp(positions, (np.arange(len(worth)) + 0.5) / len(worth), worth)
     reach = max(1, round(share / 2 * _POSITIONS))

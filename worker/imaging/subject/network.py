@@ -1,7 +1,7 @@
 """A small convolutional network that says where a picture has heads, people and other things.
 
-bench/peers/fit_subjects.py fits its weights on photos of PASCAL VOC 2007, and writes weights.bin: for each layer its kernel (row,
-column, input, output) and then its bias, as little-endian 16-bit floats.
+bench/peers/fit_subjects.py fits its weights on photos of PASCAL VOC 2007, and writes weights.bin: for each layer its
+kernel (row, column, input, output) and then its bias, as little-endian 16-bit floats.
 """
 
 from functools import cache
@@ -17,7 +17,10 @@ Array: TypeAlias = "NDArray[Any]"
 
 
 class Convolution(NamedTuple):
-    """A convolution of 3 × 3. It is followed by ReLU, unless it is the last one."""
+    """A convolution of 3 × 3.
+
+    It is followed by ReLU, unless it is the last one.
+    """
 
     inputs: int
     outputs: int
@@ -55,7 +58,10 @@ def load_weights() -> bytes:
 
 
 def likelihoods(pixels: Array) -> Array:
-    """Takes rows of RGB pixels from 0 to 1. Returns rows of cells with how likely it shows a head, a person, and any thing."""
+    """Takes rows of RGB pixels from 0 to 1.
+
+    Returns rows of cells with how likely it shows a head, a person, and any thing.
+    """
     *hidden, last = _fitted_layers()
     values = pixels - 0.5
     for layer, weights in hidden:
@@ -74,7 +80,8 @@ def _fitted_layers() -> list[tuple[Convolution, Array]]:
 
 
 def _convolved(values: Array, layer: Convolution, weights: Array) -> Array:
-    reach, stride = layer.dilation, layer.stride
+    reach = layer.dilation
+    stride = layer.stride
     padded = np.zeros((values.shape[0] + 2 * reach, values.shape[1] + 2 * reach, layer.inputs), np.float32)
     padded[reach:-reach, reach:-reach] = values
     windows = np.lib.stride_tricks.sliding_window_view(padded, (2 * reach + 1, 2 * reach + 1, layer.inputs))

@@ -1,1 +1,4 @@
-"""Draws SVG files with resvg, and cleans them. Both begin with a document that refers to nothing outside itself."""
+"""Draws SVG files with resvg, and cleans them.
+
+Both begin with a document that refers to nothing outside itself.
+"""

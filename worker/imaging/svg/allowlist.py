@@ -1,4 +1,6 @@
-"""Lists the elements and attributes that stay in a cleaned SVG. None of them runs code, and only `href`, `src` and CSS name files.
+"""Lists the elements and attributes that stay in a cleaned SVG.
+
+None of them runs code, and only `href`, `src` and CSS name files.
 
 Sources: SVG 2, appendices F to H; Filter Effects 1; SVG Animations 2; HTML, sections 4 and 15; MathML Core.
 """
@@ -39,7 +41,10 @@ HTML_WITHOUT_TEXT = _names(
     """,
     HTML,
 )
-"""These go with all that is in them. Any other HTML element that isn't allowed leaves its text."""
+"""These go with all that is in them.
+
+Any other HTML element that isn't allowed leaves its text.
+"""
 
 ATTRIBUTES = _names(
     # Of any element

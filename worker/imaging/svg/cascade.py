@@ -1,4 +1,7 @@
-"""Applies an SVG's CSS, and writes the result into attributes. resvg lacks most selectors, `@media` and variables."""
+"""Applies an SVG's CSS, and writes the result into attributes.
+
+resvg lacks most selectors, `@media` and variables.
+"""
 
 import re
 from collections.abc import Mapping
@@ -51,11 +54,15 @@ _TRANSFORM_ATTRIBUTES = {
     "pattern": "patternTransform",
 }
 _SCHEME = "color-scheme"
-_MAX_VARIABLE_DEPTH, _MAX_DEPTH = 16, 250
+_MAX_VARIABLE_DEPTH = 16
+_MAX_DEPTH = 250
 
 
 def apply_styles(root: Element, viewport: Viewport, work: Work) -> dict[Element, Style]:
-    """Replaces the style sheets with attributes, and returns each element's style. Raises TooLarge or PictureRefused."""
+    """Replaces the style sheets with attributes, and returns each element's style.
+
+    Raises TooLarge or PictureRefused.
+    """
     cascade = _Cascade(root, Rules(root, viewport, work).declared(_ATTRIBUTES), work)
     for element, style in cascade.styles.items():
         element.attrib.pop("style", None)
@@ -69,7 +76,8 @@ def apply_styles(root: Element, viewport: Viewport, work: Work) -> dict[Element,
 class _Cascade:
     def __init__(self, root: Element, declared: dict[Element, Declared], work: Work) -> None:
         self.styles: dict[Element, Style] = {}
-        self._declared, self._work = declared, work
+        self._declared = declared
+        self._work = work
         self._values: dict[tuple[str, str, bool], str | None] = {}
         self._named = {f"#{element.get('id')}": element for element in reversed(declared) if "id" in element.attrib}
         self._has_variables = any("var(" in values[-1] for each in declared.values() for values in each.values())
@@ -84,7 +92,9 @@ class _Cascade:
     def _visit(self, element: Element, inherited: Mapping[str, str], path: tuple[str, ...]) -> None:
         """Applies the styles to an element and its descendants.
 
-        `inherited`: the variables and the colour scheme. `path`: for each element above, the target that it uses, if any."""
+        `inherited`: the variables and the colour scheme. `path`: for each element above, the target that it uses, if
+        any.
+        """
         if len(path) > _MAX_DEPTH:
             raise TooLarge(f"The SVG's `use` elements are nested more than {_MAX_DEPTH} levels deep. Simplify it.")
         declared = self._declared[element]
@@ -115,7 +125,8 @@ class _Cascade:
         if not own:
             return inherited
         self._work.spend(len(own) + len(inherited) // 16)
-        variables, depth = dict(inherited), 0
+        variables = dict(inherited)
+        depth = 0
 
         def lookup(name: str) -> str | None:
             nonlocal depth
@@ -123,7 +134,9 @@ class _Cascade:
                 variables.pop(name, None)  # so a variable in a cycle is missing
                 depth += 1
                 if depth > _MAX_VARIABLE_DEPTH:
-                    raise TooLarge(f"The SVG's CSS variables are nested more than {_MAX_VARIABLE_DEPTH} levels deep. Simplify it.")
+                    raise TooLarge(
+                        f"The SVG's CSS variables are nested more than {_MAX_VARIABLE_DEPTH} levels deep. Simplify it."
+                    )
                 result = with_variables(value, lookup, self._work) if "var(" in value.lower() else value
                 depth -= 1
                 if result is not None and result != "initial":
@@ -136,7 +149,8 @@ class _Cascade:
 
     def _style(self, element: Element, declared: Declared, variables: Mapping[str, str]) -> Style:
         style: Style = {}
-        is_html, geometry = element.tag.startswith(HTML), _GEOMETRY.get(element.tag, ())
+        is_html = element.tag.startswith(HTML)
+        geometry = _GEOMETRY.get(element.tag, ())
         for name, values in declared.items():
             if name in _READ or name in geometry or (is_html and not name.startswith("--")):
                 try:
@@ -148,8 +162,12 @@ class _Cascade:
         return font_longhands(style.pop("font"), self._work) | style if "font" in style else style
 
     def _value(self, name: str, values: list[str], variables: Mapping[str, str]) -> str:
-        """Returns the last value that can be read, or an empty text. Raises Unsupported if only a browser can read one."""
-        schemes, unsupported = variables.get(_SCHEME, "")[:100], False
+        """Returns the last value that can be read, or an empty text.
+
+        Raises Unsupported if only a browser can read one.
+        """
+        schemes = variables.get(_SCHEME, "")[:100]
+        unsupported = False
         dark = "dark" in schemes and "light" not in schemes
         for given in reversed(values):
             self._work.spend(len(given) // 64)

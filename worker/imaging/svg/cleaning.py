@@ -1,7 +1,7 @@
 """Makes the file of `format:svg`: without scripts, metadata and references to other files.
 
-The file is also harmless when pasted into a web page. It has no comment and no CDATA, and each `<` in a text or a value is
-escaped. So an HTML parser can find no other tags and attributes in it than an XML parser does.
+The file is also harmless when pasted into a web page. It has no comment and no CDATA, and each `<` in a text or a value
+is escaped. So an HTML parser can find no other tags and attributes in it than an XML parser does.
 """
 
 import re
@@ -23,7 +23,10 @@ _ONLY_TEXT = ("style", "title", "desc", f"{HTML}style")
 
 
 def cleaned(data: bytes, limits: Limits) -> bytes:
-    """Returns the SVG without scripts, metadata and references to other files. Raises UnsupportedMedia or TooLarge."""
+    """Returns the SVG without scripts, metadata and references to other files.
+
+    Raises UnsupportedMedia or TooLarge.
+    """
     return _cleaned(read_document(data, limits, _cleaned, without_metadata))
 
 
@@ -54,7 +57,10 @@ def _stays(element: Element) -> bool:
 
 
 def _is_harmless(animation: Element) -> bool:
-    """Whether an animation may stay. It can set any attribute, even one that cleaning has checked or removed."""
+    """Whether an animation may stay.
+
+    It can set any attribute, even one that cleaning has checked or removed.
+    """
     target = animation.get("attributeName")
     if target in ("href", "xlink:href"):
         values = ";".join(animation.get(name, "") for name in ("from", "to", "by", "values")).split(";")
@@ -63,7 +69,10 @@ def _is_harmless(animation: Element) -> bool:
 
 
 def _written(element: Element, outer_prefix: str | None) -> Iterator[str]:
-    """Yields the element's XML. Declares each namespace as the default one, because an HTML parser knows no prefixes."""
+    """Yields the element's XML.
+
+    Declares each namespace as the default one, because an HTML parser knows no prefixes.
+    """
     name = element.tag.rpartition(":")[2]
     prefix = element.tag.removesuffix(name)
     attributes = ({} if prefix == outer_prefix else {"xmlns": NAMESPACES[prefix]}) | element.attrib

@@ -1,4 +1,7 @@
-"""Draws CSS's `conic-gradient()`, which SVG lacks, as thin wedges. Figma exports its angular gradients so."""
+"""Draws CSS's `conic-gradient()`, which SVG lacks, as thin wedges.
+
+Figma exports its angular gradients so.
+"""
 
 import math
 from itertools import pairwise
@@ -14,11 +17,15 @@ _STEPS_A_WEDGE = 100
 
 
 def conic_gradient(value: str, width: float, height: float, work: Work) -> Element:
-    """Returns a group that fills a box of that size. Raises Unsupported for another kind of background."""
+    """Returns a group that fills a box of that size.
+
+    Raises Unsupported for another kind of background.
+    """
     tokens = words(tokens_of(value, work))
     if len(tokens) != 1 or getattr(tokens[0], "lower_name", "") != "conic-gradient":
         raise Unsupported("a background picture")
-    parts, start = split_at_commas(tokens[0].arguments), 0.0
+    parts = split_at_commas(tokens[0].arguments)
+    start = 0.0
     if len(parts[0]) == 2 and getattr(parts[0][0], "lower_value", "") == "from":
         start = _degrees(parts.pop(0)[1])
     # Smoothed edges would let the background shine through between the wedges.
@@ -27,7 +34,8 @@ def conic_gradient(value: str, width: float, height: float, work: Work) -> Eleme
     corners = sorted((angle - start) % 360 for angle in (diagonal, 180 - diagonal, 180 + diagonal, -diagonal))
 
     def on_edge(degrees: float) -> str:
-        across, up = math.sin(math.radians(start + degrees)), math.cos(math.radians(start + degrees))
+        across = math.sin(math.radians(start + degrees))
+        up = math.cos(math.radians(start + degrees))
         radius = min(width / (abs(across) or 1e-9), height / (abs(up) or 1e-9)) / 2
         return f"{width / 2 + radius * across:.6g} {height / 2 - radius * up:.6g}"
 
@@ -54,7 +62,10 @@ def _degrees(token: Token) -> float:
 
 
 def _stops(parts: list[list[Token]]) -> list[tuple[float, Rgba]]:
-    """Returns angles and colours that cover the whole circle. Stops without an angle are spread evenly."""
+    """Returns angles and colours that cover the whole circle.
+
+    Stops without an angle are spread evenly.
+    """
     colours: list[Rgba] = []
     known: dict[int, float] = {}
     for part in parts:
@@ -70,7 +81,9 @@ def _stops(parts: list[list[Token]]) -> list[tuple[float, Rgba]]:
     angles = [known[0]]
     for before, after in pairwise(sorted(known)):
         first = angles[-1]
-        angles += [first + max(known[after] - first, 0) * step / (after - before) for step in range(1, after - before + 1)]
+        angles += [
+            first + max(known[after] - first, 0) * step / (after - before) for step in range(1, after - before + 1)
+        ]
     return [(min(angles[0], 0), colours[0]), *zip(angles, colours, strict=True), (max(angles[-1], 360), colours[-1])]
 
 

@@ -13,14 +13,18 @@ Token = Any
 """A node of tinycss2, which has no types."""
 
 # A step takes about half a microsecond.
-_MAX_STEPS, _STEPS_A_CHARACTER = 10_000_000, 3
+_MAX_STEPS = 10_000_000
+_STEPS_A_CHARACTER = 3
 _MAX_DEPTH = 32
 # Embedded fonts are most of many style sheets, and aren't used.
 _EMBEDDED = re.compile(r"""url\(\s*+(?:"data:[^"]*+"|'data:[^']*+'|data:[^()]*+)\s*+\)""", re.IGNORECASE)
 
 
 class Unsupported(Exception):
-    """A browser draws this, but the service can't. The argument names it, if the caller can't."""
+    """A browser draws this, but the service can't.
+
+    The argument names it, if the caller can't.
+    """
 
 
 def refusal(what: str) -> PictureRefused:
@@ -36,10 +40,15 @@ class Work:
         self._left = _MAX_STEPS
 
     def spend(self, steps: int) -> None:
-        """Counts steps before they are taken. Raises TooLarge if there are too many."""
+        """Counts steps before they are taken.
+
+        Raises TooLarge if there are too many.
+        """
         self._left -= steps
         if self._left < 0:
-            raise TooLarge("The SVG's CSS or HTML is too complex to draw. Export it with plain attributes, or ask for format:svg.")
+            raise TooLarge(
+                "The SVG's CSS or HTML is too complex to draw. Export it with plain attributes, or ask for format:svg."
+            )
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +59,10 @@ class Declaration:
 
 
 def tokens_of(css: str, work: Work) -> list[Token]:
-    """Parses CSS into tokens. Raises TooLarge if the text is too long or too deeply nested."""
+    """Parses CSS into tokens.
+
+    Raises TooLarge if the text is too long or too deeply nested.
+    """
     css = _EMBEDDED.sub("url(data:)", css)
     work.spend(20 + len(css) * _STEPS_A_CHARACTER)
     try:
@@ -86,7 +98,10 @@ def split_at_commas(tokens: list[Token]) -> list[list[Token]]:
 
 
 def text_of(tokens: list[Token]) -> str:
-    """Writes tokens as CSS. Returns an empty text if they have a syntax error that can't be written."""
+    """Writes tokens as CSS.
+
+    Returns an empty text if they have a syntax error that can't be written.
+    """
     try:
         return str(tinycss2.serialize(tokens)).strip()
     except TypeError:
@@ -94,7 +109,10 @@ def text_of(tokens: list[Token]) -> str:
 
 
 def declarations_in(nodes: list[Token]) -> list[Declaration]:
-    """Returns the declarations among a block's parsed contents. Shorthands that drawing needs become their longhands."""
+    """Returns the declarations among a block's parsed contents.
+
+    Shorthands that drawing needs become their longhands.
+    """
     return [
         Declaration(name, value, node.important)
         for node in nodes
@@ -128,11 +146,17 @@ def _font(tokens: list[Token]) -> dict[str, str]:
         word = text_of([token]).lower()
         if word == "inherit":
             return dict.fromkeys((*found, "font-size", "font-family"), word)
-        if token.type in ("dimension", "percentage") or word.endswith(("small", "medium", "large", "smaller", "larger")):
+        if token.type in ("dimension", "percentage") or word.endswith(
+            ("small", "medium", "large", "smaller", "larger")
+        ):
             families = tokens[at + 1 :]
             if len(families) > 2 and families[0] == "/":
                 found["line-height"], families = text_of(families[1:2]), families[2:]
-            return found | {"font-size": word, "font-family": " ".join(text_of([each]) for each in families)} if families else {}
+            return (
+                found | {"font-size": word, "font-family": " ".join(text_of([each]) for each in families)}
+                if families
+                else {}
+            )
         if word in ("italic", "oblique"):
             found["font-style"] = word
         elif word == "small-caps":

@@ -27,13 +27,20 @@ _MAX_FEATURE_LENGTH = 100
 
 
 def media_applies(queries: list[Token], viewport: Viewport) -> bool:
-    """Says whether one of the media queries holds. An empty list holds."""
+    """Says whether one of the media queries holds.
+
+    An empty list holds.
+    """
     return any(holds(query, lambda feature: _has(feature, viewport)) for query in split_at_commas(queries))
 
 
 def holds(condition: list[Token], test: Callable[[str], bool]) -> bool:
-    """Evaluates `not`, `and` and `or`. `test` gets the text between each of the innermost parentheses."""
-    results, keywords = [], set()
+    """Evaluates `not`, `and` and `or`.
+
+    `test` gets the text between each of the innermost parentheses.
+    """
+    results = []
+    keywords = set()
     for token in words(condition):
         if token.type == "() block":
             nested = any(each.type == "() block" for each in token.content)
@@ -54,13 +61,24 @@ def _has(feature: str, viewport: Viewport) -> bool:
     if keyword := (_KEYWORDS | {"orientation": "landscape" if width > height else "portrait"}).get(name):
         return keyword == wanted if wanted else keyword not in ("none", "no-preference")
     if wanted:
-        feature = name.removeprefix("min-").removeprefix("max-") + {"min-": ">=", "max-": "<="}.get(name[:4], "=") + wanted
-    known = {"width": width, "height": height, "aspect-ratio": width / height, "resolution": 1, "device-pixel-ratio": 1, "color": 8}
+        feature = (
+            name.removeprefix("min-").removeprefix("max-") + {"min-": ">=", "max-": "<="}.get(name[:4], "=") + wanted
+        )
+    known = {
+        "width": width,
+        "height": height,
+        "aspect-ratio": width / height,
+        "resolution": 1,
+        "device-pixel-ratio": 1,
+        "color": 8,
+    }
     parts = re.split(r"([<>]=?|=)", feature)
     numbers = [number for part in parts[::2] if (number := known.get(part, _quantity(part))) is not None]
     if len(numbers) != len(parts[::2]):
         return False
-    return all(_COMPARISONS[sign](left, right) for sign, left, right in zip(parts[1::2], numbers, numbers[1:], strict=False))
+    return all(
+        _COMPARISONS[sign](left, right) for sign, left, right in zip(parts[1::2], numbers, numbers[1:], strict=False)
+    )
 
 
 def _quantity(text: str) -> float | None:

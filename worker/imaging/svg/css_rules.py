@@ -15,7 +15,10 @@ from worker.imaging.svg.css_values import COLOURS, for_resvg
 from worker.imaging.svg.document import HTML
 
 Declared = dict[str, list[str]]
-"""The values of each property. The last one wins, and those before it are its fallbacks."""
+"""The values of each property.
+
+The last one wins, and those before it are its fallbacks.
+"""
 
 _ONE_DECLARATION = re.compile(r"""(?:"[^"]*+"|'[^']*+'|\([^()]*+\)|[^;])++""")
 _STEPS_A_SELECTOR = 300
@@ -28,7 +31,8 @@ class _Node(cssselect2.ElementWrapper):  # type: ignore[misc]  # cssselect2 has 
 
     def __init__(self, etree_element: Element, parent: "_Node | None", *arguments: Any, **options: Any) -> None:
         super().__init__(etree_element, parent, *arguments, **options)
-        self.local_name, self.namespace_url = etree_element.tag.removeprefix(HTML), ""
+        self.local_name = etree_element.tag.removeprefix(HTML)
+        self.namespace_url = ""
         if parent is not None:
             self.work = parent.work
             self.work.spend(5)
@@ -49,24 +53,38 @@ class _Node(cssselect2.ElementWrapper):  # type: ignore[misc]  # cssselect2 has 
 
 
 class Rules:
-    """The style sheets of a document. All methods raise TooLarge if they take too much work."""
+    """The style sheets of a document.
+
+    All methods raise TooLarge if they take too much work.
+    """
 
     def __init__(self, root: Element, viewport: Viewport, work: Work) -> None:
-        self._root, self._viewport, self._work = root, viewport, work
+        self._root = root
+        self._viewport = viewport
+        self._work = work
         self._matcher = cssselect2.Matcher()
         self._inline: dict[str, list[Declaration]] = {}
         for sheet in root.iter():
-            is_css = sheet.tag in ("style", f"{HTML}style") and sheet.get("type", "").strip().lower() in ("", "text/css")
+            is_css = sheet.tag in ("style", f"{HTML}style") and sheet.get("type", "").strip().lower() in (
+                "",
+                "text/css",
+            )
             if is_css and media_applies(tokens_of(sheet.get("media", ""), work), viewport):
                 self._add(tinycss2.parse_stylesheet(tokens_of(sheet.text or "", work)), "", layered=False)
 
     def declared(self, attributes: frozenset[str]) -> dict[Element, Declared]:
-        """Returns what is declared for each element. `attributes`: those that count as properties."""
+        """Returns what is declared for each element.
+
+        `attributes`: those that count as properties.
+        """
         top = _Node.from_xml_root(self._root)
         top.work = self._work
         if not self._matcher.order:
             return {element: self._of(element, [], attributes) for element in self._root.iter()}
-        return {node.etree_element: self._of(node.etree_element, self._matching(node), attributes) for node in top.iter_subtree()}
+        return {
+            node.etree_element: self._of(node.etree_element, self._matching(node), attributes)
+            for node in top.iter_subtree()
+        }
 
     def _matching(self, node: _Node) -> list[Declaration]:
         rules = sorted((payload for *_, payload in self._matcher.match(node)), key=lambda rule: not rule[0])
@@ -85,16 +103,23 @@ class Rules:
         return declared
 
     def _add(self, nodes: list[Token], selectors: str, *, layered: bool) -> None:
-        """Adds the contents of a sheet or a block. `selectors`: those of the rule around them, if there is one."""
+        """Adds the contents of a sheet or a block.
+
+        `selectors`: those of the rule around them, if there is one.
+        """
         if selectors and (declarations := declarations_in(nodes)):
             for selector in self._compiled(selectors):
                 self._matcher.add_selector(selector, (layered, declarations))
         for node in nodes:
             if node.type == "qualified-rule":
-                self._add(tinycss2.parse_blocks_contents(node.content), self._nested(node.prelude, selectors), layered=layered)
+                self._add(
+                    tinycss2.parse_blocks_contents(node.content), self._nested(node.prelude, selectors), layered=layered
+                )
             elif node.type == "at-rule" and node.content and self._applies(node):
                 self._add(
-                    tinycss2.parse_blocks_contents(node.content), selectors, layered=layered or node.lower_at_keyword == "layer"
+                    tinycss2.parse_blocks_contents(node.content),
+                    selectors,
+                    layered=layered or node.lower_at_keyword == "layer",
                 )
 
     def _nested(self, prelude: list[Token], outer: str) -> str:
@@ -109,23 +134,40 @@ class Rules:
         if rule.lower_at_keyword == "media":
             return media_applies(rule.prelude, self._viewport)
         return (
-            holds(rule.prelude, self._supports) if rule.lower_at_keyword == "supports" else bool(rule.lower_at_keyword == "layer")
+            holds(rule.prelude, self._supports)
+            if rule.lower_at_keyword == "supports"
+            else bool(rule.lower_at_keyword == "layer")
         )
 
     def _supports(self, declaration: str) -> bool:
         name, _, value = (part.strip() for part in declaration.partition(":"))
         with suppress(Unsupported):
-            return for_resvg(name, value, self._work) is not None if name in COLOURS else not name.startswith(("-moz-", "-ms-"))
+            return (
+                for_resvg(name, value, self._work) is not None
+                if name in COLOURS
+                else not name.startswith(("-moz-", "-ms-"))
+            )
         return False
 
     def _compiled(self, selectors: str) -> list[Any]:
-        """Compiles a rule's selectors. As in a browser, one invalid selector voids its rule."""
+        """Compiles a rule's selectors.
+
+        As in a browser, one invalid selector voids its rule.
+        """
         self._work.spend((selectors.count(",") + 1) * _STEPS_A_SELECTOR)
         try:
             compiled = cssselect2.compile_selector_list(tokens_of(selectors, self._work))
-        except (cssselect2.SelectorError, NotImplementedError, SyntaxError, RecursionError, AttributeError, StopIteration):
+        except (
+            cssselect2.SelectorError,
+            NotImplementedError,
+            SyntaxError,
+            RecursionError,
+            AttributeError,
+            StopIteration,
+        ):
             return []
-        steps, counts_siblings = 2 + len(selectors) // len(compiled) // 20, selectors.lower().count("-of-type")
+        steps = 2 + len(selectors) // len(compiled) // 20
+        counts_siblings = selectors.lower().count("-of-type")
 
         def counted(test: Any) -> Any:
             def run(node: _Node) -> Any:

@@ -27,7 +27,10 @@ _MAX_VALUE_LENGTH = 100_000
 
 
 def with_variables(value: str, lookup: Callable[[str], str | None], work: Work) -> str | None:
-    """Replaces each `var()`. Returns None if a variable is missing and has no fallback."""
+    """Replaces each `var()`.
+
+    Returns None if a variable is missing and has no fallback.
+    """
 
     def replaced(tokens: list[Token]) -> str:
         return "".join(map(replaced_token, tokens))
@@ -54,7 +57,8 @@ def with_variables(value: str, lookup: Callable[[str], str | None], work: Work) 
 def for_resvg(name: str, value: str, work: Work, *, dark: bool = False) -> str | None:
     """Returns the value in a notation that resvg reads, or None if a browser would ignore it.
 
-    Raises Unsupported if a browser would draw something that resvg can't."""
+    Raises Unsupported if a browser would draw something that resvg can't.
+    """
     if name not in COLOURS and "(" not in value:
         return (value.lower() if value.lower() in _KEYWORDS else value) or None
     if name in ("clip-path", "mask") and _SHAPES.search(value.lower()):
@@ -104,10 +108,14 @@ def _plain(token: Token, dark: bool) -> str:
 
 
 def _transform(token: Token) -> str | None:
-    """Rewrites a CSS transform in the attribute's notation, which has no units. resvg reads no other."""
+    """Rewrites a CSS transform in the attribute's notation, which has no units.
+
+    resvg reads no other.
+    """
     if token.type != "function":
         return None
-    name, numbers = token.lower_name, []
+    name = token.lower_name
+    numbers = []
     for argument in (each for part in split_at_commas(token.arguments) for each in part):
         number, unit = _quantity(argument)
         if unit == "%" and name.startswith("scale"):
@@ -116,19 +124,25 @@ def _transform(token: Token) -> str | None:
             raise Unsupported
         numbers.append(f"{number:.9g}")
     if name in ("translate3d", "scale3d"):
-        name, numbers = name[:-2], numbers[:2]
+        name = name[:-2]
+        numbers = numbers[:2]
     if name not in _TRANSFORMS:
         raise Unsupported
     return _TRANSFORMS[name].format(" ".join(numbers))
 
 
 def _quantity(token: Token) -> tuple[float, str]:
-    """Returns a number and its unit. Raises Unsupported for a sum of different units, which depends on the layout."""
+    """Returns a number and its unit.
+
+    Raises Unsupported for a sum of different units, which depends on the layout.
+    """
     if token.type in ("number", "percentage"):
         return token.value, "%" if token.type == "percentage" else ""
     if token.type == "dimension":
         unit = token.lower_unit
-        return token.value * (PIXELS | DEGREES).get(unit, 1), "px" if unit in PIXELS else "deg" if unit in DEGREES else unit
+        return token.value * (PIXELS | DEGREES).get(
+            unit, 1
+        ), "px" if unit in PIXELS else "deg" if unit in DEGREES else unit
     name = getattr(token, "lower_name", "calc")
     parts = [_sum(part) for part in split_at_commas(inside(token))]
     if name not in ("calc", "min", "max", "clamp") or len({unit for _, unit in parts}) != 1:

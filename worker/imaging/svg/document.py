@@ -24,14 +24,19 @@ RewritePicture = Callable[[bytes, Header], bytes]
 NAMESPACE = "http://www.w3.org/2000/svg"
 XHTML = "http://www.w3.org/1999/xhtml"
 HTML = "html:"
-"""Starts the name of each HTML element, such as `html:div`. They stay only inside a `foreignObject`."""
+"""Starts the name of each HTML element, such as `html:div`.
+
+They stay only inside a `foreignObject`.
+"""
 MATH = "math:"
 """Does the same for MathML."""
 NAMESPACES = {"": NAMESPACE, HTML: XHTML, MATH: "http://www.w3.org/1998/Math/MathML"}
 _PREFIXES = {namespace: prefix for prefix, namespace in NAMESPACES.items()}
-_XLINK, _XML = "http://www.w3.org/1999/xlink", "http://www.w3.org/XML/1998/namespace"
+_XLINK = "http://www.w3.org/1999/xlink"
+_XML = "http://www.w3.org/XML/1998/namespace"
 MAX_ELEMENTS = 200_000
-_MAX_DEPTH, _MAX_EMBEDDING = 200, 3
+_MAX_DEPTH = 200
+_MAX_EMBEDDING = 3
 # Entities may add this many characters to a file.
 _MAX_EXPANSION = 1_000_000
 _DECLARED_ENCODING = re.compile(rb"""\s*<\?xml[^>]*encoding\s*=\s*["']([\w.-]+)""")
@@ -42,11 +47,17 @@ _LEFT_OUT = ("script", "metadata", "html:script", "math:annotation")
 # Attributes whose values are names or words, which may look like CSS.
 _NOT_CSS = re.compile(r"id|class|href|src|result|in2?|alt|title|content|(?:aria|data)-.*")
 _FRAGMENT = re.compile(r"#[\w.-]{0,200}\Z")
-_TOO_MANY = f"The SVG has more than {MAX_ELEMENTS} elements, counting each copy that `use` makes. Simplify it, or send a PNG."
+_TOO_MANY = (
+    f"The SVG has more than {MAX_ELEMENTS} elements, counting each copy that `use` makes. Simplify it, or send a PNG."
+)
 
 
-def read_document(data: bytes, limits: Limits, rewrite: Rewrite, rewrite_picture: RewritePicture | None = None) -> Element:
-    """Parses an SVG, and returns its root. SVG's names have no namespace, and other programs' elements are gone.
+def read_document(
+    data: bytes, limits: Limits, rewrite: Rewrite, rewrite_picture: RewritePicture | None = None
+) -> Element:
+    """Parses an SVG, and returns its root.
+
+    SVG's names have no namespace, and other programs' elements are gone.
 
     Raises UnsupportedMedia or TooLarge.
     """
@@ -60,7 +71,10 @@ def written(root: Element) -> str:
 
 
 def keep_children(parent: Element, stays: Callable[[Element], bool]) -> None:
-    """Removes the other children. The text after them stays."""
+    """Removes the other children.
+
+    The text after them stays.
+    """
     kept: list[Element] = []
     texts = [[parent.text or ""]]
     for child in parent:
@@ -78,12 +92,18 @@ class _Reader:
     """Reads a file and the files in it, which share the limits."""
 
     def __init__(self, limits: Limits, rewrite: Rewrite, rewrite_picture: RewritePicture | None) -> None:
-        self._limits, self._rewrite, self._rewrite_picture = limits, rewrite, rewrite_picture
-        self._elements, self._pixels, self._level = 0, 0, 0
+        self._limits = limits
+        self._rewrite = rewrite
+        self._rewrite_picture = rewrite_picture
+        self._elements = 0
+        self._pixels = 0
+        self._level = 0
 
     def read(self, data: bytes) -> Element:
         if self._level > _MAX_EMBEDDING:
-            raise TooLarge(f"The SVG has other SVGs in it, more than {_MAX_EMBEDDING} levels deep. Merge them into one.")
+            raise TooLarge(
+                f"The SVG has other SVGs in it, more than {_MAX_EMBEDDING} levels deep. Merge them into one."
+            )
         root = parsed(data)
         if root.tag != "svg":
             raise UnsupportedMedia(f'The SVG has a wrong namespace. Give its root element xmlns="{NAMESPACE}".')
@@ -127,10 +147,15 @@ class _Reader:
         content = _content_of(url)
         if font := _FONTS.get(content[:4]):
             return f"data:font/{font};base64,{base64.b64encode(content).decode()}"
-        return self._embedded(content, url) if (kind := sniff(content[:SNIFFED_BYTES])) and not kind.needs_extra else None
+        return (
+            self._embedded(content, url) if (kind := sniff(content[:SNIFFED_BYTES])) and not kind.needs_extra else None
+        )
 
     def _embedded(self, content: bytes, url: str) -> str:
-        """Returns the picture's new URL. resvg would decode a picture of any size, and leave out one that it can't read."""
+        """Returns the picture's new URL.
+
+        resvg would decode a picture of any size, and leave out one that it can't read.
+        """
         try:
             header = read_header(content, self._limits)
         except (TooLarge, UnsupportedMedia) as error:
@@ -157,7 +182,9 @@ class _Builder:
 
     def __init__(self, characters: int) -> None:
         self.tree = TreeBuilder()
-        self._characters, self._elements, self._depth = characters, 0, 0
+        self._characters = characters
+        self._elements = 0
+        self._depth = 0
 
     def start(self, name: str, given: dict[str, str]) -> None:
         self._spend(sum(map(len, given.values())))
@@ -193,18 +220,28 @@ def _short(name: str) -> str:
 
 
 def parsed(data: bytes) -> Element:
-    """Returns the root. An element of another namespace has a space in its name. expat reads no external entity."""
+    """Returns the root.
+
+    An element of another namespace has a space in its name. expat reads no external entity.
+    """
     text = _decoded(data)
     # HTML needs no declaration of `xlink`, so files that were cut from a page often lack it.
     if "xlink:" in text and "xmlns:xlink" not in text:
         text = re.sub(r"<svg(?=\s)", f'<svg xmlns:xlink="{_XLINK}"', text)
-    builder, parser = _Builder(len(data) + _MAX_EXPANSION), expat.ParserCreate(namespace_separator=" ")
+    builder = _Builder(len(data) + _MAX_EXPANSION)
+    parser = expat.ParserCreate(namespace_separator=" ")
     parser.buffer_text = True
-    parser.StartElementHandler, parser.EndElementHandler, parser.CharacterDataHandler = builder.start, builder.end, builder.text
+    parser.StartElementHandler, parser.EndElementHandler, parser.CharacterDataHandler = (
+        builder.start,
+        builder.end,
+        builder.text,
+    )
     try:
         parser.Parse(text, True)
     except expat.ExpatError as error:
-        raise UnsupportedMedia(f"The SVG is damaged or cut off ({error}). Send the whole file, as well-formed XML.") from error
+        raise UnsupportedMedia(
+            f"The SVG is damaged or cut off ({error}). Send the whole file, as well-formed XML."
+        ) from error
     return builder.tree.close()
 
 
@@ -223,14 +260,18 @@ def _prune(parent: Element) -> None:
     """Removes what isn't drawn."""
     takes_html = parent.tag == "foreignObject" or ":" in parent.tag
     keep_children(
-        parent, lambda child: " " not in child.tag and child.tag not in _LEFT_OUT and (takes_html or ":" not in child.tag)
+        parent,
+        lambda child: " " not in child.tag and child.tag not in _LEFT_OUT and (takes_html or ":" not in child.tag),
     )
     for child in parent:
         _prune(child)
 
 
 def _count(root: Element) -> int:
-    """Returns the number of elements with the copies that `use` makes. A `use` of itself makes none."""
+    """Returns the number of elements with the copies that `use` makes.
+
+    A `use` of itself makes none.
+    """
     named = {f"#{element.get('id')}": element for element in root.iter() if "id" in element.attrib}
     counts: dict[Element, int] = {}
 
@@ -240,14 +281,19 @@ def _count(root: Element) -> int:
         if element not in counts:
             counts[element] = 0
             used = named.get(element.get("href", "").strip()) if element.tag == "use" else None
-            counts[element] = 1 + sum(count(each, depth + 1) for each in (element if used is None else (used, *element)))
+            counts[element] = 1 + sum(
+                count(each, depth + 1) for each in (element if used is None else (used, *element))
+            )
         return counts[element]
 
     return count(root, 0)
 
 
 def _content_of(url: str) -> bytes:
-    """Decodes a `data:` URL. Any other has no content. Source: RFC 2397."""
+    """Decodes a `data:` URL.
+
+    Any other has no content. Source: RFC 2397.
+    """
     if url[:5].lower() != "data:":
         return b""
     head, _, body = _FRAGMENT.sub("", url).partition(",")
@@ -255,4 +301,6 @@ def _content_of(url: str) -> bytes:
     try:
         return base64.b64decode(content + b"==") if head.lower().rstrip().endswith("base64") else content
     except binascii.Error as error:
-        raise UnsupportedMedia("A picture in the SVG is damaged: it isn't valid Base64. Export the SVG again.") from error
+        raise UnsupportedMedia(
+            "A picture in the SVG is damaged: it isn't valid Base64. Export the SVG again."
+        ) from error

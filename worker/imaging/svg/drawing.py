@@ -26,12 +26,16 @@ from worker.imaging.vector_steps import View, draw_vector
 # resvg's picture, its copy without premultiplied alpha, and the PNG.
 _BYTES_A_PIXEL = 12
 # A canvas that is larger than the result may have this many pixels: at the first attempt, and after resvg has failed.
-_CHEAP_CANVAS, _LARGEST_CANVAS = 1_000_000, 16_000_000
+_CHEAP_CANVAS = 1_000_000
+_LARGEST_CANVAS = 16_000_000
 
 
 @dataclass(frozen=True, slots=True)
 class _Lettering:
-    """The text that needs fonts, in an SVG and its nested SVGs. `families` has the values of `font-family`."""
+    """The text that needs fonts, in an SVG and its nested SVGs.
+
+    `families` has the values of `font-family`.
+    """
 
     families: set[str] = field(default_factory=set)
     characters: set[str] = field(default_factory=set)
@@ -43,7 +47,10 @@ class _Lettering:
 
 
 class Drawing:
-    """An SVG of the size that its header gives. Creating it raises UnsupportedMedia, TooLarge or PictureRefused."""
+    """An SVG of the size that its header gives.
+
+    Creating it raises UnsupportedMedia, TooLarge or PictureRefused.
+    """
 
     def __init__(self, data: bytes, size: Size, limits: Limits) -> None:
         lettering = _Lettering()
@@ -58,14 +65,18 @@ class Drawing:
             self._tree = resvg().usvg.Tree.from_str(text, options)
 
     def carried_out(self, processing: Processing) -> Image.Image:
-        """Returns the picture after all steps. Raises PictureRefused."""
+        """Returns the picture after all steps.
+
+        Raises PictureRefused.
+        """
         return draw_vector(self._drawn, self._size, processing)
 
     def _drawn(self, view: View) -> Image.Image:
         """Draws the view, on a larger canvas if its filters need one.
 
-        resvg cuts off a filter's region far outside the canvas, and then misplaces the result or panics. So a drawing with
-        filters gets a canvas that holds all of it, if that is cheap, and a larger one after a failure."""
+        resvg cuts off a filter's region far outside the canvas, and then misplaces the result or panics. So a drawing
+        with filters gets a canvas that holds all of it, if that is cheap, and a larger one after a failure.
+        """
         own = (0, 0, *view.size)
         if self._has_deep_layers:
             own = canvas_for_layers(own, view.around(self._size, 0))
@@ -102,7 +113,10 @@ def _pixels(box: Box) -> int:
 
 
 def _set_size(root: Element, size: Size) -> float:
-    """Gives the root the size in whole pixels. Returns how many pixels a unit of the drawing has."""
+    """Gives the root the size in whole pixels.
+
+    Returns how many pixels a unit of the drawing has.
+    """
     root.set("width", str(size[0]))
     root.set("height", str(size[1]))
     box = numbers(root.get("viewBox", ""))[2:]

@@ -1,4 +1,6 @@
-"""Removes the metadata of a picture in an SVG. Its pixels aren't coded again, and its orientation and colour profile stay.
+"""Removes the metadata of a picture in an SVG.
+
+Its pixels aren't coded again, and its orientation and colour profile stay.
 
 Only the parts that decide how a picture looks are copied. The modules in common.formats name the sources.
 """
@@ -14,20 +16,33 @@ from common.formats.jpeg import SCAN, JpegHeader, find_marker, with_jfif
 from common.formats.png import SIGNATURE, chunk_of
 from common.formats.webp import riff_chunk
 
-_APP0, _APP1, _APP2, _APP14, _COMMENT, _END = 0xE0, 0xE1, 0xE2, 0xEE, 0xFE, 0xD9
+_APP0 = 0xE0
+_APP1 = 0xE1
+_APP2 = 0xE2
+_APP14 = 0xEE
+_COMMENT = 0xFE
+_END = 0xD9
 _WITHOUT_LENGTH = (0x01, *range(0xD0, 0xD9))
 _END_OF_SCAN = re.compile(rb"\xff[^\x00\xd0-\xd7\xff]|\Z")
 _PNG_CHUNKS = b"IHDR PLTE tRNS cICP iCCP sRGB gAMA cHRM sBIT mDCV cLLI acTL fcTL IDAT fdAT".split()
 _WEBP_PIXELS = (b"VP8 ", b"VP8L", b"ALPH")
-_WEBP_HAS_EXIF, _WEBP_HAS_XMP = 0x08, 0x04
+_WEBP_HAS_EXIF = 0x08
+_WEBP_HAS_XMP = 0x04
 _WEBP_FRAME_HEADER_BYTES = 16
 # A frame's timing, the number of loops in two forms, and the colour profile.
 _GIF_EXTENSIONS = (b"!\xf9", b"!\xff\x0bNETSCAPE2.0", b"!\xff\x0bANIMEXTS1.0", b"!\xff\x0bICCRGBG1012")
 
 
 def without_metadata(content: bytes, header: Header) -> bytes:
-    """Returns a JPEG, PNG, WebP or GIF without its metadata. The caller must have read its header."""
-    exif = b"" if header.orientation == 1 else b"MM\0*" + struct.pack(">IHHHIHHI", 8, 1, 0x0112, 3, 1, header.orientation, 0, 0)
+    """Returns a JPEG, PNG, WebP or GIF without its metadata.
+
+    The caller must have read its header.
+    """
+    exif = (
+        b""
+        if header.orientation == 1
+        else b"MM\0*" + struct.pack(">IHHHIHHI", 8, 1, 0x0112, 3, 1, header.orientation, 0, 0)
+    )
     match header:
         case JpegHeader():
             return with_jfif(b"".join(_jpeg(content, exif)), header, len(content))
@@ -51,7 +66,8 @@ def _jpeg(content: bytes, exif: bytes) -> Iterator[bytes]:
         if marker == _APP0 and body.startswith(b"JFIF\0"):
             body = body[:12] + bytes(2)  # without a thumbnail
         elif marker == _APP1 and body.startswith(PREFIX) and exif:
-            body, exif = PREFIX + exif, b""
+            body = PREFIX + exif
+            exif = b""
         elif marker == _APP14 and body.startswith(b"Adobe"):
             body = body[:12]  # says how the colours are coded
         elif _APP0 <= marker <= _COMMENT and not (marker == _APP2 and body.startswith(b"ICC_PROFILE\0")):

@@ -17,8 +17,17 @@ MAX_SECONDS = 10
 # Further octaves of noise change no pixel.
 _MAX_OCTAVES = 12
 # What resvg 0.2.0 takes for each pixel of a filter's region, in nanoseconds, rounded down.
-_PRIMITIVES = {"feGaussianBlur": 50, "feDropShadow": 80, "feDiffuseLighting": 40, "feSpecularLighting": 60, "feFlood": 1}
-_OTHER_PRIMITIVE, _OCTAVE, _KERNEL_ENTRY, _MORPHOLOGY_READ = 8, 60, 5, 1.5
+_PRIMITIVES = {
+    "feGaussianBlur": 50,
+    "feDropShadow": 80,
+    "feDiffuseLighting": 40,
+    "feSpecularLighting": 60,
+    "feFlood": 1,
+}
+_OTHER_PRIMITIVE = 8
+_OCTAVE = 60
+_KERNEL_ENTRY = 5
+_MORPHOLOGY_READ = 1.5
 # resvg cuts a region off at five times the canvas's width and height.
 _MAX_CANVASES = 25
 _SCALING = re.compile(r"(matrix|scale)\s*+\(([^()]{1,300}+)\)")
@@ -26,9 +35,12 @@ _SCALING = re.compile(r"(matrix|scale)\s*+\(([^()]{1,300}+)\)")
 
 @dataclass(frozen=True, slots=True)
 class _Use:
-    """A filter on one element. Areas are in pixels at the SVG's own size, and `region` is None if it isn't known.
+    """A filter on one element.
 
-    `nanoseconds` are for each pixel, without feMorphology. `window`: the area that all feMorphology read for a pixel."""
+    Areas are in pixels at the SVG's own size, and `region` is None if it isn't known.
+
+    `nanoseconds` are for each pixel, without feMorphology. `window`: the area that all feMorphology read for a pixel.
+    """
 
     region: float | None
     nanoseconds: float
@@ -40,7 +52,10 @@ class _Use:
 
 
 class FilterCost:
-    """The filters of a document without cycles. `scale`: how many pixels a unit of the drawing has."""
+    """The filters of a document without cycles.
+
+    `scale`: how many pixels a unit of the drawing has.
+    """
 
     def __init__(self, root: Element, scale: float) -> None:
         self._named = by_id(root)
@@ -50,20 +65,28 @@ class FilterCost:
         for child in root if self._costs else ():
             self._collect(child, scale * scale)
         # The root, a style sheet, a mask, a pattern or a nested drawing may use the others.
-        texts = (text for element in root.iter() for text in (element.get("filter"), element.get("style"), element.text))
+        texts = (
+            text for element in root.iter() for text in (element.get("filter"), element.get("style"), element.text)
+        )
         used = {name for text in texts if text for name in named_in(text)} if self._unseen else set()
         for element in self._unseen:
             if element.get("id") in used:
                 self._add(element, None, scale * scale)
 
     def seconds(self, zoom: float, canvas: int) -> float:
-        """Estimates the filters' time. `zoom`: the factor by which areas are enlarged. `canvas`: how many pixels are drawn."""
+        """Estimates the filters' time.
+
+        `zoom`: the factor by which areas are enlarged. `canvas`: how many pixels are drawn.
+        """
         known = sum(count * use.seconds(zoom, canvas) for use, count in self._uses.items() if use.region is not None)
         # One of the elements of unknown size may fill the picture, but hardly all of them.
         return known + max((use.seconds(zoom, canvas) for use in self._uses if use.region is None), default=0)
 
     def check(self, zoom: float, canvas: int) -> None:
-        """Checks the estimated time. Raises PictureRefused if it is more than MAX_SECONDS."""
+        """Checks the estimated time.
+
+        Raises PictureRefused if it is more than MAX_SECONDS.
+        """
         seconds = self.seconds(zoom, canvas)
         if seconds > MAX_SECONDS:
             raise PictureRefused(
@@ -73,7 +96,10 @@ class FilterCost:
             )
 
     def _collect(self, element: Element, area: float) -> None:
-        """Records the filters that an element and its descendants use. `area`: how many pixels a square unit has."""
+        """Records the filters that an element and its descendants use.
+
+        `area`: how many pixels a square unit has.
+        """
         if element.tag in (*DEFINITIONS, "svg") or element.get("display") == "none":
             return
         area *= _area_factor(element.get("transform", ""))

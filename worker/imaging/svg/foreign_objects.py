@@ -1,4 +1,6 @@
-"""Replaces each `foreignObject` with SVG, because resvg draws no HTML. Diagram tools write their labels so.
+"""Replaces each `foreignObject` with SVG, because resvg draws no HTML.
+
+Diagram tools write their labels so.
 
 This knows nested blocks with styled text, which may be aligned by a flexbox or a table cell. Anything else is refused.
 """
@@ -16,7 +18,9 @@ from worker.imaging.svg.document import HTML, XHTML
 from worker.imaging.svg.label_lines import BREAK, Font, Run, length, set_lines
 
 _SIDES = ("top", "right", "bottom", "left")
-_BLOCK, _BOLD, _ITALIC = {"display": "block"}, {"font-weight": "bold"}, {"font-style": "italic"}
+_BLOCK = {"display": "block"}
+_BOLD = {"font-weight": "bold"}
+_ITALIC = {"font-style": "italic"}
 # The elements that can be drawn, with a browser's own styles. Source: HTML, section 15.3.
 _TAGS: dict[str, Style] = {
     **{name: {} for name in ("span", "font", "a", "label", "br", "code")},
@@ -38,11 +42,31 @@ _TAGS: dict[str, Style] = {
 _BLOCKS = ("block", "flex", "inline-flex", "table", "table-cell", "flow-root")
 # Properties that change the picture, unless they have one of the values below.
 _NOT_DRAWN = (
-    *("border", "border-style", "box-shadow", "text-shadow", "text-transform", "transform", "filter", "float", "writing-mode"),
+    *(
+        "border",
+        "border-style",
+        "box-shadow",
+        "text-shadow",
+        "text-transform",
+        "transform",
+        "filter",
+        "float",
+        "writing-mode",
+    ),
     *("mask", "mask-image", "clip-path", "top", "left", "right", "bottom", *(f"border-{side}" for side in _SIDES)),
 )
 _NEUTRAL = ("", "none", "0", "0px", "auto", "horizontal-tb", *RESETS)
-_SHARES = {"center": 0.5, "middle": 0.5, "right": 1, "end": 1, "flex-end": 1, "bottom": 1, "left": 0, "start": 0, "flex-start": 0}
+_SHARES = {
+    "center": 0.5,
+    "middle": 0.5,
+    "right": 1,
+    "end": 1,
+    "flex-end": 1,
+    "bottom": 1,
+    "left": 0,
+    "start": 0,
+    "flex-start": 0,
+}
 _FONT_FIELDS = {
     "font-family": "family",
     "font-weight": "weight",
@@ -54,13 +78,15 @@ _FONT_FIELDS = {
 }
 # HTML doesn't use these properties of the SVG around it.
 _RESET = {"stroke": "none", "fill-opacity": "1"}
-_STEPS_A_CHARACTER, _STEPS_AN_ELEMENT = 4, 200
+_STEPS_A_CHARACTER = 4
+_STEPS_AN_ELEMENT = 200
 
 
 def replace_foreign_objects(root: Element, styles: dict[Element, Style], viewport: Viewport, work: Work) -> None:
     """Replaces each `foreignObject` with SVG.
 
-    If its HTML can't be drawn, the next child of a `switch` is used. Without one, this raises PictureRefused."""
+    If its HTML can't be drawn, the next child of a `switch` is used. Without one, this raises PictureRefused.
+    """
     layout = _Layout(styles, work)
 
     def visit(parent: Element, font: Font) -> None:
@@ -107,12 +133,17 @@ def _background(style: Style) -> str:
 
 class _Layout:
     def __init__(self, styles: dict[Element, Style], work: Work) -> None:
-        self._styles, self._work = styles, work
+        self._styles = styles
+        self._work = work
 
     def replace(self, foreign: Element, font: Font, viewport: Viewport) -> None:
-        """Turns the element into a group. Raises Unsupported, and then leaves it as it is."""
+        """Turns the element into a group.
+
+        Raises Unsupported, and then leaves it as it is.
+        """
         width, height = (
-            length(foreign.get(name, ""), font.size, whole) or 0 for name, whole in zip(("width", "height"), viewport, strict=True)
+            length(foreign.get(name, ""), font.size, whole) or 0
+            for name, whole in zip(("width", "height"), viewport, strict=True)
         )
         clips = foreign.get("overflow") not in ("visible", "auto")
         box = Element("svg", _RESET | {"x": foreign.get("x", "0"), "y": foreign.get("y", "0")})
@@ -121,12 +152,15 @@ class _Layout:
             self._flow(foreign, font, box, width, height)
         # Clipping takes a layer, and a gradient is within its box anyway.
         box.set("overflow", "hidden" if clips and box.find(".//text") is not None else "visible")
-        foreign.tag, foreign.text, foreign[:] = "g", None, [box]
+        foreign.tag = "g"
+        foreign.text = None
+        foreign[:] = [box]
         foreign.attrib.pop("requiredExtensions", None)
 
     def _style(self, element: Element) -> Style:
         self._work.spend(_STEPS_AN_ELEMENT)
-        name, own = element.tag.removeprefix(HTML), self._styles[element]
+        name = element.tag.removeprefix(HTML)
+        own = self._styles[element]
         if own.get("display") == "none":
             return own
         if name not in _TAGS or name == element.tag:
@@ -134,7 +168,9 @@ class _Layout:
         old = {"color": element.get("color"), "font-family": element.get("face"), "text-align": element.get("align")}
         style = _TAGS[name] | {key: value for key, value in old.items() if value} | own
         # Figma writes an empty box for a background blur, which a browser's `img` doesn't show either.
-        is_empty = not (len(element) or (element.text or "").strip() or _background(style) or "background-image" in style)
+        is_empty = not (
+            len(element) or (element.text or "").strip() or _background(style) or "background-image" in style
+        )
         for key in _NOT_DRAWN:
             if style.get(key, "") not in _NEUTRAL and not (is_empty and key == "clip-path"):
                 raise Unsupported(f"the style `{key}`")
@@ -154,14 +190,18 @@ class _Layout:
             elif child.tag == f"{HTML}br":
                 yield BREAK, font
             elif display != "none":
-                yield from self._contents(child, replace(_inherited(font, style), background=_background(style) or font.background))
+                yield from self._contents(
+                    child, replace(_inherited(font, style), background=_background(style) or font.background)
+                )
             yield child.tail or "", font
 
     def _flow(
         self, parent: Element, font: Font, group: Element, width: float, height: float | None, *, flex: bool = False
     ) -> float:
         """Draws an element's contents from the top left of `group`, and returns their height."""
-        y, margin, blocks = 0.0, 0.0, 0
+        y = 0.0
+        margin = 0.0
+        blocks = 0
         runs: list[Run] = []
         for content, inherited in (*self._contents(parent, font), (None, font)):
             if isinstance(content, str):
@@ -169,7 +209,9 @@ class _Layout:
                 runs.append((content, inherited))
                 continue
             if lines := set_lines(runs, font, group, (0, y + margin, width)):
-                y, margin, blocks = y + margin + lines, 0, blocks + 1
+                y = y + margin + lines
+                margin = 0
+                blocks = blocks + 1
             runs = []
             if content is not None:
                 y, margin = self._block(content, inherited, group, (y, margin), (width, height), shrinks=flex)
@@ -188,26 +230,36 @@ class _Layout:
         *,
         shrinks: bool,
     ) -> tuple[float, float]:
-        """Draws a block below a bottom edge and its margin, and returns its own. `shrinks`: it is only as wide as its text."""
+        """Draws a block below a bottom edge and its margin, and returns its own.
+
+        `shrinks`: it is only as wide as its text.
+        """
         style = self._style(element)
         font, display, background = _inherited(font, style), style.get("display", ""), _background(style)
         margin, padding = (
-            [length(style.get(f"{kind}-{side}", ""), font.size, outer[0]) or 0 for side in _SIDES] for kind in ("margin", "padding")
+            [length(style.get(f"{kind}-{side}", ""), font.size, outer[0]) or 0 for side in _SIDES]
+            for kind in ("margin", "padding")
         )
-        across, down = padding[1] + padding[3], padding[0] + padding[2]
-        width, height = length(style.get("width", ""), font.size, outer[0]), length(style.get("height", ""), font.size, outer[1])
+        across = padding[1] + padding[3]
+        down = padding[0] + padding[2]
+        width = length(style.get("width", ""), font.size, outer[0])
+        height = length(style.get("height", ""), font.size, outer[1])
         if style.get("box-sizing") == "border-box":
-            width, height = width and max(width - across, 0), height and max(height - down, 0)
+            width = width and max(width - across, 0)
+            height = height and max(height - down, 0)
         if width is None:
             width = outer[0] - margin[1] - margin[3] - across
             if shrinks or display == "inline-block":
-                font, background = replace(font, background=background or font.background), ""
-        flex, share = display.endswith("flex"), 0.0
+                font = replace(font, background=background or font.background)
+                background = ""
+        flex = display.endswith("flex")
+        share = 0.0
         if flex:
             sides = ("justify-content", "align-items")[:: -1 if style.get("flex-direction") == "column" else 1]
             font, share = replace(font, align=_share(style.get(sides[0], ""))), _share(style.get(sides[1], ""))
         elif display == "table-cell":
-            height, share = outer[1] if height is None else height, _share(style.get("vertical-align", ""))
+            height = outer[1] if height is None else height
+            share = _share(style.get("vertical-align", ""))
         top = after[0] + max(after[1], margin[0]) + min(margin[0], 0)
         box = SubElement(parent, "g", transform=f"translate({margin[3]} {top})", opacity=style.get("opacity", "1"))
         if "visibility" in style:
@@ -217,7 +269,9 @@ class _Layout:
         height = used if height is None else height
         if background:
             radius = length(style.get("border-radius", ""), font.size, width) or 0
-            SubElement(box, "rect", width=str(width + across), height=str(height + down), rx=str(radius), fill=background)
+            SubElement(
+                box, "rect", width=str(width + across), height=str(height + down), rx=str(radius), fill=background
+            )
         if style.get("background-image", "") not in _NEUTRAL:
             box.append(conic_gradient(style["background-image"], width + across, height + down, self._work))
         contents.set("transform", f"translate({padding[3]} {padding[0] + (height - used) * share})")

@@ -19,7 +19,10 @@ _BASELINE = 0.34
 
 @dataclass(frozen=True, slots=True)
 class Font:
-    """What text inherits. `align`: 0 for left, 0.5 for the middle, 1 for right. `line_height`: as CSS writes it."""
+    """What text inherits.
+
+    `align`: 0 for left, 0.5 for the middle, 1 for right. `line_height`: as CSS writes it.
+    """
 
     size: float = 16
     family: str = "serif"
@@ -42,33 +45,52 @@ Run = tuple[str, Font]
 """Some text in one font."""
 
 BREAK = "\0"
-"""Stands for `br`. XML can't have this character."""
+"""Stands for `br`.
+
+XML can't have this character.
+"""
 
 
 def length(value: str, em: float, whole: float | None, unitless: float = 1) -> float | None:
-    """Returns a CSS length in pixels, or None if the text isn't a length. `whole`: the pixels of 100 %."""
+    """Returns a CSS length in pixels, or None if the text isn't a length.
+
+    `whole`: the pixels of 100 %.
+    """
     found = _LENGTH.fullmatch(value.strip().lower())
     factor = (PIXELS | {"": unitless, "em": em, "%": whole and whole / 100}).get(found[2]) if found else None
     return min(max(float(found[1]) * factor, -1e9), 1e9) if found and factor is not None else None
 
 
 def set_lines(runs: list[Run], block: Font, parent: Element, box: tuple[float, float, float]) -> float:
-    """Adds the text to `parent`, and returns its height. `box`: its left, top and width."""
+    """Adds the text to `parent`, and returns its height.
+
+    `box`: its left, top and width.
+    """
     left, top, max_width = box
     y = top
     for line in _wrapped(runs, max_width if block.white_space not in ("nowrap", "pre") else float("inf")):
         tallest = max((font for _, font in line), key=lambda font: font.height, default=block)
-        height, x = max(tallest.height, block.height), left + max_width * block.align
+        height = max(tallest.height, block.height)
+        x = left + max_width * block.align
         parts = [("".join(word for word, _ in words), font) for font, words in groupby(line, key=lambda word: word[1])]
         at = x - sum(_width(*part) for part in parts) * block.align
-        text = Element("text", {"x": str(x), "y": str(y + height / 2 + tallest.size * _BASELINE), "xml:space": "preserve"})
+        text = Element(
+            "text", {"x": str(x), "y": str(y + height / 2 + tallest.size * _BASELINE), "xml:space": "preserve"}
+        )
         text.set("text-anchor", _ANCHORS[block.align])
         for words, font in parts:
             width = _width(words, font)
             if font.background:
-                SubElement(parent, "rect", x=str(at), y=str(y), width=str(width), height=str(height), fill=font.background)
+                SubElement(
+                    parent, "rect", x=str(at), y=str(y), width=str(width), height=str(height), fill=font.background
+                )
             at += width
-            looks = {"font-size": str(font.size), "font-family": font.family, "font-weight": font.weight, "font-style": font.style}
+            looks = {
+                "font-size": str(font.size),
+                "font-family": font.family,
+                "font-weight": font.weight,
+                "font-style": font.style,
+            }
             SubElement(text, "tspan", looks | {"fill": font.colour, "text-decoration": font.decoration}).text = words
         parent.append(text)
         y += height
@@ -93,7 +115,9 @@ def _wrapped(runs: list[Run], max_width: float) -> list[list[Run]]:
             if word == " " and last in ("", " ") and not keeps_spaces:
                 continue
             width = _width(word, font)
-            may_break = word != " " and font.white_space != "nowrap" and (last[-1:] in (" ", "-") or last[-1:] >= "\u2e80")
+            may_break = (
+                word != " " and font.white_space != "nowrap" and (last[-1:] in (" ", "-") or last[-1:] >= "\u2e80")
+            )
             if word == "\n" or (may_break and used + width > max_width):
                 lines.append([])
                 used = 0

@@ -1,7 +1,8 @@
 """Works around resvg leaving out deeply nested layers, such as a translucent shape in two clipped groups.
 
-resvg 0.2.0 cuts each layer off at two canvases before its parent's corner, and three after it. From the third layer on, that loses
-what is visible if the drawing begins more than two canvases to the left or above, as it does in a small crop.
+resvg 0.2.0 cuts each layer off at two canvases before its parent's corner, and three after it. From the third layer on,
+that loses what is visible if the drawing begins more than two canvases to the left or above, as it does in a small
+crop.
 """
 
 import math
@@ -39,6 +40,7 @@ def has_deep_layers(root: Element) -> bool:
 def canvas_for_layers(view: Box, drawing: Box) -> Box:
     """Returns the view, extended to the left and up until the drawing begins at most one canvas before it.
 
-    The other canvas is spare, for shapes that reach beyond the drawing."""
+    The other canvas is spare, for shapes that reach beyond the drawing.
+    """
     left, top = (min(view[at], math.floor((drawing[at] + view[at + 2]) / 2)) for at in (0, 1))
     return left, top, view[2], view[3]

@@ -25,7 +25,10 @@ _CMYK_COMPONENTS = 4
 
 
 def prepare(root: Element, limits: Limits) -> None:
-    """Changes the tree in place, so that it has neither style sheets nor HTML. Raises TooLarge or PictureRefused."""
+    """Changes the tree in place, so that it has neither style sheets nor HTML.
+
+    Raises TooLarge or PictureRefused.
+    """
     work = Work()
     size, box = _viewports(root)
     replace_foreign_objects(root, apply_styles(root, size, work), box, work)
@@ -51,7 +54,8 @@ def _viewports(root: Element) -> tuple[Viewport, Viewport]:
 def _in_upright_srgb(url: str, limits: Limits) -> str:
     """Converts an embedded picture that resvg would draw wrongly: it knows no CMYK, colour profile or orientation.
 
-    Takes a `data:` URL that `read_document` has checked. Returns one with a still picture of the same format."""
+    Takes a `data:` URL that `read_document` has checked. Returns one with a still picture of the same format.
+    """
     head, _, body = url.partition(",")
     content = base64.b64decode(body)
     header = read_header(content, limits)

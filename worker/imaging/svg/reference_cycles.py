@@ -23,7 +23,10 @@ _MAX_DRAWN = 5_000_000
 
 
 def by_id(root: Element) -> dict[str, Element]:
-    """Returns the elements that have an id. If several share an id, the last one wins, as in resvg."""
+    """Returns the elements that have an id.
+
+    If several share an id, the last one wins, as in resvg.
+    """
     return {element.attrib["id"]: element for element in root.iter() if "id" in element.attrib}
 
 
@@ -33,7 +36,10 @@ def named_in(value: str) -> list[str]:
 
 
 def break_cycles(root: Element) -> None:
-    """Removes each reference that closes a cycle. Raises PictureRefused if references nest too deeply, or multiply too much."""
+    """Removes each reference that closes a cycle.
+
+    Raises PictureRefused if references nest too deeply, or multiply too much.
+    """
     _inherit(root, {})
     walk = _Walk(root)
     if walk.count(root) > _MAX_DRAWN:
@@ -45,7 +51,9 @@ def break_cycles(root: Element) -> None:
 
 def _inherit(element: Element, inherited: dict[str, str]) -> None:
     """Writes out the references that the content of a pattern, a marker or a mask inherits from the elements around it."""
-    inherited = inherited | {name: element.attrib[name] for name in _INHERITED if element.get(name, "inherit") != "inherit"}
+    inherited = inherited | {
+        name: element.attrib[name] for name in _INHERITED if element.get(name, "inherit") != "inherit"
+    }
     if element.tag in ("pattern", "marker", "mask"):
         element.attrib.update({name: value for name, value in inherited.items() if named_in(value)})
     for child in element:
@@ -100,7 +108,10 @@ def _remove(element: Element, attribute: str, name: str) -> None:
     if attribute == "href":
         del element.attrib[attribute]
     else:
-        element.set(attribute, _URL.sub(lambda found: "none" if found[1].strip() == name else found[0], element.attrib[attribute]))
+        element.set(
+            attribute,
+            _URL.sub(lambda found: "none" if found[1].strip() == name else found[0], element.attrib[attribute]),
+        )
 
 
 def _refusal(what: str) -> PictureRefused:

@@ -16,7 +16,8 @@ Embed = Callable[[str], str | None]
 NOWHERE = "url(#no-such-file)"
 """Takes the place of a reference to a file, so that a fallback after it applies."""
 
-_MAX_CHARACTERS, _MAX_DEPTH = 2_000_000, 50
+_MAX_CHARACTERS = 2_000_000
+_MAX_DEPTH = 50
 # These take a plain string for an address.
 _LOADING = ("image", "image-set", "-webkit-image-set", "src")
 # CSS without any of these names no file and has no comment. Most is like that, and needn't be parsed.
@@ -27,12 +28,15 @@ _PAYLOAD_NUMBER = re.compile(r"(?<=;base64,)_\d+_")
 # An escape can stand for characters that XML doesn't allow.
 _NOT_IN_XML = re.compile(r"[\x00-\x08\x0b\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 _ESCAPE = re.compile(r"\\.")
-# An HTML parser leaves `&lt;` in a style sheet as it is. Its semicolon would end the name, and the rest could be `url(`.
+# An HTML parser leaves `&lt;` in a style sheet as it is. Its semicolon would end the name, and the rest could be
+# `url(`.
 _MARKUP = {r"\&": r"\26 ", r"\<": r"\3c ", r"\>": r"\3e "}
 
 
 def without_references(css: str, embed: Embed) -> str:
-    """Returns the CSS without comments and imports. Its URLs are fragments, or come from `embed`.
+    """Returns the CSS without comments and imports.
+
+    Its URLs are fragments, or come from `embed`.
 
     Raises TooLarge or UnsupportedMedia.
     """
@@ -55,7 +59,9 @@ def without_references(css: str, embed: Embed) -> str:
     try:
         tokens = tinycss2.parse_component_value_list(css)
     except ValueError as error:
-        raise UnsupportedMedia("The SVG's CSS has a number or a name that can't be read. Export the SVG again.") from error
+        raise UnsupportedMedia(
+            "The SVG's CSS has a number or a name that can't be read. Export the SVG again."
+        ) from error
     text = tinycss2.serialize(_filtered(tokens, embed_whole, 0))
     return _NOT_IN_XML.sub("\ufffd", _ESCAPE.sub(lambda escape: _MARKUP.get(escape[0], escape[0]), text))
 
@@ -86,7 +92,9 @@ def _filtered(tokens: list[Any], embed: Embed, depth: int) -> Iterator[Any]:
 def _url_of(token: Any) -> str:
     if token.type == "url":
         return str(token.value)
-    return next((each.value.strip() for each in token.arguments if each.type == "string" and token.lower_name == "url"), "")
+    return next(
+        (each.value.strip() for each in token.arguments if each.type == "string" and token.lower_name == "url"), ""
+    )
 
 
 def _reference(url: str, embed: Embed) -> str:

@@ -1,4 +1,7 @@
-"""Loads resvg and the fonts. A fork server does this at its start, because the sandbox allows no file to be opened."""
+"""Loads resvg and the fonts.
+
+A fork server does this at its start, because the sandbox allows no file to be opened.
+"""
 
 import codecs
 from collections.abc import Iterable, Iterator
@@ -41,9 +44,7 @@ def resvg() -> Any:
     try:
         return import_module("resvg")
     except (ImportError, OSError) as error:
-        detail = (
-            "This installation can't draw SVG, because the package resvg is missing. Send a PNG, or ask the operator to install it."
-        )
+        detail = "This installation can't draw SVG, because the package resvg is missing. Send a PNG, or ask the operator to install it."
         # This code concerns one rendition, and doesn't call the file damaged.
         raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail, lacking=abilities.RESVG) from error
 
@@ -52,7 +53,9 @@ def resvg() -> Any:
 def refused_if_it_fails() -> Iterator[None]:
     """Turns resvg's error into PictureRefused.
 
-    The code is `limit-exceeded`, which concerns one rendition. A library that fails doesn't prove that the file is damaged."""
+    The code is `limit-exceeded`, which concerns one rendition. A library that fails doesn't prove that the file is
+    damaged.
+    """
     try:
         yield
     except BaseException as error:
@@ -65,7 +68,8 @@ def refused_if_it_fails() -> Iterator[None]:
 
 def resvg_options(font_files: Iterable[bytes] = ()) -> Any:
     options = resvg().usvg.Options.default()
-    options.font_family, options.font_size = fonts.FAMILY, _BROWSERS_FONT_SIZE
+    options.font_family = fonts.FAMILY
+    options.font_size = _BROWSERS_FONT_SIZE
     # resvg takes a fragment that names no element for a file's name. No file can be below this one.
     options.resources_dir = "/dev/null"
     for font in font_files:

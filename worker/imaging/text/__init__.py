@@ -1,1 +1,4 @@
-"""Draws the step `text`. HarfBuzz turns characters into outlines, and resvg fills them. So resvg never sees the characters."""
+"""Draws the step `text`.
+
+HarfBuzz turns characters into outlines, and resvg fills them. So resvg never sees the characters.
+"""

@@ -1,6 +1,7 @@
 """Says which parts of a paragraph run from the right, by ICU's implementation of Unicode Standard Annex 9.
 
-icu4py brings ICU along, but doesn't wrap these functions. So they are called through ICU's C interface. Source: ubidi.h.
+icu4py brings ICU along, but doesn't wrap these functions. So they are called through ICU's C interface. Source:
+ubidi.h.
 """
 
 from collections.abc import Sequence
@@ -17,9 +18,13 @@ _BY_FIRST_LETTER = 0xFE
 
 
 def _function(name: str, result: Any, *arguments: Any) -> Any:
-    """An extension's handle also finds the functions of the libraries that it loads. ICU's names end with its version."""
+    """An extension's handle also finds the functions of the libraries that it loads.
+
+    ICU's names end with its version.
+    """
     function = CDLL(breakers.__file__)[f"ubidi_{name}_{icu_version_info[0]}"]
-    function.restype, function.argtypes = result, arguments
+    function.restype = result
+    function.argtypes = arguments
     return function
 
 
@@ -31,11 +36,15 @@ _reorder = _function("reorderVisual", None, c_char_p, c_int32, POINTER(c_int32))
 
 
 def levels_of(paragraph: str) -> list[int]:
-    """Returns each character's level. Odd levels run from the right."""
+    """Returns each character's level.
+
+    Odd levels run from the right.
+    """
     # ICU counts in UTF-16, in the machine's byte order and without its mark.
     units = paragraph.encode("utf-16")[2:]
     *starts, length = accumulate((1 + (character > "\uffff") for character in paragraph), initial=0)
-    bidi, error = _open(), c_int()
+    bidi = _open()
+    error = c_int()
     try:
         _set_paragraph(bidi, units, length, _BY_FIRST_LETTER, None, byref(error))
         if error.value > 0:  # any text is valid, so only an allocation can fail

@@ -32,7 +32,10 @@ _LINE_HEIGHT = 1.25
 
 
 class _Strip(NamedTuple):
-    """A part of the drawn text. Its mode is LA if all of the text is gray, else RGBA."""
+    """A part of the drawn text.
+
+    Its mode is LA if all of the text is gray, else RGBA.
+    """
 
     pixels: Image.Image
     left: int
@@ -41,7 +44,10 @@ class _Strip(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _PreparedText(Text):
-    """`strips`, if given, caches the drawing for each picture size. `convert` changes the drawing's colours from sRGB."""
+    """`strips`, if given, caches the drawing for each picture size.
+
+    `convert` changes the drawing's colours from sRGB.
+    """
 
     strips: dict[Size, list[_Strip]] | None = field(default=None, compare=False)
     convert: Callable[[Image.Image], Image.Image] | None = None
@@ -59,9 +65,12 @@ def with_texts_kept(processing: Processing) -> Processing:
 
 
 def lettered(image: Image.Image, step: Text) -> Image.Image:
-    """Returns a new picture with the text drawn on it. Raises PictureRefused.
+    """Returns a new picture with the text drawn on it.
 
-    The result has alpha if `image` has. It is in colour if `image` or the text is."""
+    Raises PictureRefused.
+
+    The result has alpha if `image` has. It is in colour if `image` or the text is.
+    """
     strips: Iterable[_Strip] = _strips(step, image.size)
     if isinstance(step, _PreparedText) and step.strips is not None:
         strips = step.strips[image.size] = step.strips.get(image.size) or list(strips)
@@ -83,16 +92,22 @@ def lettered(image: Image.Image, step: Text) -> Image.Image:
 def _strips(step: Text, size: Size) -> Iterator[_Strip]:
     block, x, y = _placed(step, size)
     overhang = _OVERHANG * block.scale
-    left, right = max(0, math.floor(x - overhang)), min(size[0], math.ceil(x + block.width * block.scale + overhang))
-    top, bottom = max(0, math.floor(y - overhang)), min(size[1], math.ceil(y + block.height * block.scale + overhang))
+    left = max(0, math.floor(x - overhang))
+    right = min(size[0], math.ceil(x + block.width * block.scale + overhang))
+    top = max(0, math.floor(y - overhang))
+    bottom = min(size[1], math.ceil(y + block.height * block.scale + overhang))
     try:
         resvg = import_module("resvg")
     except (ImportError, OSError) as error:
-        detail = "This installation can't draw text, because the package resvg is missing. Ask the operator to install it."
+        detail = (
+            "This installation can't draw text, because the package resvg is missing. Ask the operator to install it."
+        )
         raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail, lacking=abilities.RESVG) from error
     markup = _markup(block, step)
     tree = resvg.usvg.Tree.from_str(markup, resvg.usvg.Options.default())
-    is_gray = "<image" not in markup and all(colour[:6] == colour[:2] * 3 for colour in (step.color, step.background or ""))
+    is_gray = "<image" not in markup and all(
+        colour[:6] == colour[:2] * 3 for colour in (step.color, step.background or "")
+    )
     rows = max(1, _STRIP_PIXELS // max(1, right - left))
     for start in range(top, bottom if right > left else top, rows):
         png = resvg.render(tree, (1, 0, x - left, 0, 1, y - start), bg_size=(right - left, min(rows, bottom - start)))
@@ -100,7 +115,10 @@ def _strips(step: Text, size: Size) -> Iterator[_Strip]:
 
 
 def _placed(step: Text, size: Size) -> tuple[Block, int, int]:
-    """Returns the text, and its left and top edge. Its middle is as near to `at` as `pad` allows."""
+    """Returns the text, and its left and top edge.
+
+    Its middle is as near to `at` as `pad` allows.
+    """
     font_size = step.size.pixels(size[0])
     # `pad` shrinks where it would leave no space for a line.
     pads = [min(step.pad.pixels(size[0]), (side - min(font_size * _LINE_HEIGHT, side / 2)) / 2) for side in size]
@@ -108,14 +126,20 @@ def _placed(step: Text, size: Size) -> tuple[Block, int, int]:
     block = laid_out(step, font_size, (min(width, step.width.pixels(size[0])) if step.width else width, height))
     x, y = (
         round(min(max(float(at) * side - part / 2, pad), side - pad - part))
-        for at, side, pad, part in zip(step.at, size, pads, (block.width * block.scale, block.height * block.scale), strict=True)
+        for at, side, pad, part in zip(
+            step.at, size, pads, (block.width * block.scale, block.height * block.scale), strict=True
+        )
     )
     return block, x, y
 
 
 def _markup(block: Block, step: Text) -> str:
-    """Returns an SVG in pixels. All outlines are one path, so that joined letters have no seams."""
-    outlines, parts = [], []
+    """Returns an SVG in pixels.
+
+    All outlines are one path, so that joined letters have no seams.
+    """
+    outlines = []
+    parts = []
     if step.background:
         width, height = (max(1, round(side * block.scale)) for side in (block.width, block.height))
         parts.append(f'<rect width="{width}" height="{height}" fill="#{step.background}"/>')
@@ -124,9 +148,13 @@ def _markup(block: Block, step: Text) -> str:
         if picture := pictures[glyph.font, glyph.id]:
             ink = glyph.font.get_glyph_extents(glyph.id)
             box = (glyph.x + ink.x_bearing, glyph.y - ink.y_bearing, ink.width, -ink.height)
-            place = " ".join(f'{name}="{n * block.scale:.2f}"' for name, n in zip(("x", "y", "width", "height"), box, strict=True))
+            place = " ".join(
+                f'{name}="{n * block.scale:.2f}"' for name, n in zip(("x", "y", "width", "height"), box, strict=True)
+            )
             opacity = int(step.color[6:] or "ff", 16) / 255
-            parts.append(f'<image {place} opacity="{opacity}" preserveAspectRatio="none" href="data:image/png;base64,{picture}"/>')
+            parts.append(
+                f'<image {place} opacity="{opacity}" preserveAspectRatio="none" href="data:image/png;base64,{picture}"/>'
+            )
         else:
             outlines.append(_outline(glyph, block.scale))
     parts.append(f'<path fill="#{step.color}" d="{"".join(outlines)}"/>')
@@ -135,7 +163,8 @@ def _markup(block: Block, step: Text) -> str:
 
 def _colour_picture(font: Font, glyph: int, scale: float) -> str | None:
     """Returns a colour glyph as a PNG in base64, or None for an ordinary glyph."""
-    face, ink = font.face, font.get_glyph_extents(glyph)
+    face = font.face
+    ink = font.get_glyph_extents(glyph)
     if not ink or ink.width <= 0 or ink.height >= 0:
         return None
     if face.has_color_png and (png := font.get_glyph_color_png(glyph).data):
@@ -165,7 +194,9 @@ def _outline(glyph: Glyph, scale: float) -> str:
     def noting(command: str) -> Callable[..., None]:
         def note(*given: float) -> None:  # x and y alternate, and last what `draw_glyph` passes on
             points = zip(given[:-1:2], given[1::2], strict=True)
-            commands.append(command + " ".join(f"{(glyph.x + x) * scale:.2f} {(glyph.y - y) * scale:.2f}" for x, y in points))
+            commands.append(
+                command + " ".join(f"{(glyph.x + x) * scale:.2f} {(glyph.y - y) * scale:.2f}" for x, y in points)
+            )
 
         return note
 

@@ -1,7 +1,8 @@
 """Finds fonts: the bundled one, those of FONTS_DIR, and the system's.
 
-The sandbox allows no file to be opened, so a fork server maps all font files into memory at its start. That reads nothing and keeps
-no file open. A render process reads a font only when a text needs it, and the files' names say which to try first.
+The sandbox allows no file to be opened, so a fork server maps all font files into memory at its start. That reads
+nothing and keeps no file open. A render process reads a font only when a text needs it, and the files' names say which
+to try first.
 """
 
 import os
@@ -28,7 +29,20 @@ _STYLES = ("Regular", "Bold", "It", "BoldIt")
 _MAX_FILES = 20_000
 _MAX_FACES_A_FILE = 64
 # Words in the names of files that make a poor substitute for another font.
-_UNUSUAL = ("italic", "oblique", "mono", "condensed", "light", "thin", "black", "medium", "semi", "extra", "display", "math")
+_UNUSUAL = (
+    "italic",
+    "oblique",
+    "mono",
+    "condensed",
+    "light",
+    "thin",
+    "black",
+    "medium",
+    "semi",
+    "extra",
+    "display",
+    "math",
+)
 _EAST_ASIAN = ("cjk", "wqy", "sourcehan", "pingfang", "hiragino")
 _EMOJI = ("emoji",)
 # The names that resvg uses for the generic families.
@@ -39,7 +53,8 @@ _GENERIC = {
     "cursive": "comic sans ms",
     "fantasy": "impact",
 }
-# An SVG gets at most this many fonts for characters that its own lack. The search ends after as many characters that no font has.
+# An SVG gets at most this many fonts for characters that its own lack. The search ends after as many characters that no
+# font has.
 _MAX_FALLBACK_FONTS = 16
 
 # A font of HarfBuzz.
@@ -48,7 +63,10 @@ Font = Any
 
 @dataclass(frozen=True, eq=False)
 class FontFile:
-    """A font file that is mapped into memory. `name` is in lower case."""
+    """A font file that is mapped into memory.
+
+    `name` is in lower case.
+    """
 
     name: str
     blob: Any
@@ -56,7 +74,10 @@ class FontFile:
 
     @cached_property
     def fonts(self) -> list[Font]:
-        """The fonts in the file. There are none if it isn't a font file."""
+        """The fonts in the file.
+
+        There are none if it isn't a font file.
+        """
         return [_font(hb.Face(self.blob, index)) for index in range(min(hb.Face(self.blob).count, _MAX_FACES_A_FILE))]
 
     @cached_property
@@ -70,12 +91,19 @@ _found: list[FontFile] = []
 
 
 def load(folder: str | None, system_folders: Iterable[str] = SYSTEM_FOLDERS) -> None:
-    """Maps the font files in the folders and below them. It skips files that can't be read."""
-    own, systems = font_paths([folder] if folder else []), font_paths(system_folders)
+    """Maps the font files in the folders and below them.
+
+    It skips files that can't be read.
+    """
+    own = font_paths([folder] if folder else [])
+    systems = font_paths(system_folders)
     _found[:] = _bundled()
-    for path, is_systems in islice(chain(((path, False) for path in own), ((path, True) for path in systems)), _MAX_FILES):
+    for path, is_systems in islice(
+        chain(((path, False) for path in own), ((path, True) for path in systems)), _MAX_FILES
+    ):
         with suppress(hb.HarfBuzzError, UnicodeError):
-            _found.append(FontFile(os.path.basename(path).lower(), hb.Blob.from_file_path(path), is_systems))  # noqa: PTH119  # faster
+            # faster
+            _found.append(FontFile(os.path.basename(path).lower(), hb.Blob.from_file_path(path), is_systems))  # noqa: PTH119
     _in_order.cache_clear()
 
 
@@ -84,10 +112,16 @@ def of_family(family: str | None, *, bold: bool) -> list[Font]:
     bundled = _bundled()[bold].fonts
     if family is None:
         return bundled
-    named = [font for file in _files() for font, names in zip(file.fonts, file.families, strict=True) if family.casefold() in names]
+    named = [
+        font
+        for file in _files()
+        for font, names in zip(file.fonts, file.families, strict=True)
+        if family.casefold() in names
+    ]
 
     def distance(font: Font) -> tuple[bool, float, float]:
-        tags, value = hb.StyleTag, font.get_style_value
+        tags = hb.StyleTag
+        value = font.get_style_value
         is_slanted = bool(value(tags.ITALIC) or value(tags.SLANT_ANGLE))
         return is_slanted, abs(value(tags.WIDTH) - 100), abs(value(tags.WEIGHT) - (700 if bold else 400))
 
@@ -95,7 +129,10 @@ def of_family(family: str | None, *, bold: bool) -> list[Font]:
 
 
 def font_for(letter: str, preferred: list[Font], *, bold: bool) -> Font | None:
-    """Returns a font that has all characters of a letter (a grapheme cluster). Emoji are in colour if a font has them so."""
+    """Returns a font that has all characters of a letter (a grapheme cluster).
+
+    Emoji are in colour if a font has them so.
+    """
     if _is_emoji(letter):
         for file in _in_order(_EMOJI, False):
             if "emoji" in file.name and (font := _having(letter, file.fonts)):
@@ -110,7 +147,8 @@ def files_for_svg(family_lists: Iterable[str], characters: Iterable[str]) -> Ite
     given = {name.strip(" '\"").casefold() for names in family_lists for name in names.split(",")}
     named = {FAMILY.casefold(), *(_GENERIC.get(name, name) for name in given)}
     chosen = [file for file in _files() if not file.is_systems and any(names & named for names in file.families)]
-    fonts, searches = list(_bundled()[0].fonts), 0
+    fonts = list(_bundled()[0].fonts)
+    searches = 0
     for character in sorted(set(characters)):
         if character.isprintable() and not _having(character, fonts):
             for file, font in islice(_fallback_fonts(character, False), 1):
@@ -127,13 +165,19 @@ def file_with(letter: str) -> FontFile | None:
 
 
 def file_named(postscript_name: str) -> FontFile | None:
-    """Returns the file that is named after the font, as in `NotoSans-Bold.ttf`. Opens no font."""
+    """Returns the file that is named after the font, as in `NotoSans-Bold.ttf`.
+
+    Opens no font.
+    """
     name = postscript_name.lower().replace(" ", "").replace(",", "-")
     return next((file for file in _files() if file.name.rpartition(".")[0] in (name, f"{name}-regular")), None)
 
 
 def script_of(character: str) -> str:
-    """Returns the first word of the character's name in lower case. For a letter that is its script, such as `arabic`."""
+    """Returns the first word of the character's name in lower case.
+
+    For a letter that is its script, such as `arabic`.
+    """
     return unicodedata.name(character, "unknown").partition(" ")[0].lower()
 
 
@@ -157,7 +201,10 @@ def _font(face: Any) -> Font:
 
 @lru_cache(maxsize=256)
 def _weighted(font: Font, bold: bool) -> Font:
-    """Returns the font in that weight. One that has no bold gets thicker outlines."""
+    """Returns the font in that weight.
+
+    One that has no bold gets thicker outlines.
+    """
     result = _font(font.face)
     if any(axis.tag == "wght" for axis in font.face.axis_infos):
         result.set_variations({"wght": 700 if bold else 400})
@@ -167,9 +214,14 @@ def _weighted(font: Font, bold: bool) -> Font:
 
 
 def _is_emoji(letter: str) -> bool:
-    """Whether it is usually shown in colour. U+FE0F asks for that, and U+FE0E for the opposite."""
+    """Whether it is usually shown in colour.
+
+    U+FE0F asks for that, and U+FE0E for the opposite.
+    """
     first = letter[0]
-    is_wide_symbol = first < "\u2c00" and unicodedata.east_asian_width(first) == "W" and unicodedata.category(first) == "So"
+    is_wide_symbol = (
+        first < "\u2c00" and unicodedata.east_asian_width(first) == "W" and unicodedata.category(first) == "So"
+    )
     return "\ufe0e" not in letter and (
         "\ufe0f" in letter or is_wide_symbol or any("\U0001f000" <= c < "\U0001fb00" for c in letter)
     )
@@ -178,7 +230,8 @@ def _is_emoji(letter: str) -> bool:
 def _having(letter: str, fonts: Iterable[Font]) -> Font | None:
     """Returns the first font that has the letter, if any.
 
-    It shapes the letter, because a font may compose it from parts, and needs no glyph for an invisible character."""
+    It shapes the letter, because a font may compose it from parts, and needs no glyph for an invisible character.
+    """
     for font in fonts:
         buffer = hb.Buffer()
         buffer.add_codepoints([ord(character) for character in letter])
@@ -192,7 +245,13 @@ def _having(letter: str, fonts: Iterable[Font]) -> Font | None:
 def _fallback_fonts(letter: str, bold: bool) -> Iterator[tuple[FontFile, Font]]:
     """Yields the fallback fonts that have the letter, the best first."""
     first = letter[0]
-    words = _EMOJI if _is_emoji(letter) else _EAST_ASIAN if unicodedata.east_asian_width(first) in "WFH" else (script_of(first),)
+    words = (
+        _EMOJI
+        if _is_emoji(letter)
+        else _EAST_ASIAN
+        if unicodedata.east_asian_width(first) in "WFH"
+        else (script_of(first),)
+    )
     for file in _in_order(words, bold):
         for font in file.fonts:
             if font.get_nominal_glyph(ord(first)) and _having(letter, [font]):
@@ -201,7 +260,10 @@ def _fallback_fonts(letter: str, bold: bool) -> Iterator[tuple[FontFile, Font]]:
 
 @lru_cache(maxsize=16)
 def _in_order(words: tuple[str, ...], bold: bool) -> list[FontFile]:
-    """Returns the files of FONTS_DIR and then the system's. In each group, those come first whose name has one of the words."""
+    """Returns the files of FONTS_DIR and then the system's.
+
+    In each group, those come first whose name has one of the words.
+    """
 
     def rank(file: FontFile) -> tuple[bool, ...]:
         has = file.name.__contains__

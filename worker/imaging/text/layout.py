@@ -1,4 +1,7 @@
-"""Turns a text into lines of glyphs that fit into a box. Lengths are in the fonts' units, unless they are said to be pixels."""
+"""Turns a text into lines of glyphs that fit into a box.
+
+Lengths are in the fonts' units, unless they are said to be pixels.
+"""
 
 import unicodedata
 from collections.abc import Iterator, Sequence
@@ -17,15 +20,20 @@ from worker.imaging.text.direction import from_the_left, levels_of
 from worker.imaging.text.fonts import EM, Font, font_for, of_family, script_of
 
 # A line's space above and below its baseline: the least, and the most that tall letters get.
-_ASCENT, _DESCENT = (950, 1300), (300, 600)
+_ASCENT = (950, 1300)
+_DESCENT = (300, 600)
 # Between the lines and the edge of their background: at the sides, and above and below.
 _INSET = 350, 150
-_SOFT_HYPHEN, _HYPHEN_WIDTH = "\xad", 350
+_SOFT_HYPHEN = "\xad"
+_HYPHEN_WIDTH = 350
 _HALVINGS = 16
 
 
 class Glyph(NamedTuple):
-    """A glyph and its position. `y` grows downwards."""
+    """A glyph and its position.
+
+    `y` grows downwards.
+    """
 
     font: Font
     id: int
@@ -35,7 +43,10 @@ class Glyph(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Block:
-    """A text that is laid out. `scale` is how many pixels a unit has."""
+    """A text that is laid out.
+
+    `scale` is how many pixels a unit has.
+    """
 
     glyphs: list[Glyph]
     width: float
@@ -45,7 +56,10 @@ class Block:
 
 @dataclass(slots=True)
 class _Letter:
-    """A grapheme cluster: one character to a reader. A line may end before one that `starts_word`."""
+    """A grapheme cluster: one character to a reader.
+
+    A line may end before one that `starts_word`.
+    """
 
     text: str
     font: Font
@@ -56,9 +70,12 @@ class _Letter:
 
 
 def laid_out(step: Text, size: float, box: tuple[float, float]) -> Block:
-    """Lays out the text in a font of `size` pixels. Shrinks the font if the text wouldn't fit into `box` pixels.
+    """Lays out the text in a font of `size` pixels.
 
-    Raises PictureRefused if no font has one of its characters."""
+    Shrinks the font if the text wouldn't fit into `box` pixels.
+
+    Raises PictureRefused if no font has one of its characters.
+    """
     bold = step.weight == "bold"
     preferred = of_family(step.font, bold=bold)
     paragraphs = [_letters(text, preferred, bold) for text in step.text.splitlines()]
@@ -88,7 +105,8 @@ def laid_out(step: Text, size: float, box: tuple[float, float]) -> Block:
     share = {"left": 0, "center": 0.5, "right": 1}[step.alignment]
     glyphs = [
         glyph._replace(
-            x=glyph.x + across + (width - 2 * across - own) * share, y=glyph.y + down + row * (ascent + descent) + ascent
+            x=glyph.x + across + (width - 2 * across - own) * share,
+            y=glyph.y + down + row * (ascent + descent) + ascent,
         )
         for row, (line, own) in enumerate(lines)
         for glyph in line
@@ -102,7 +120,8 @@ def _letters(paragraph: str, preferred: list[Font], bold: bool) -> list[_Letter]
     word_starts = set(accumulate(map(len, LineBreaker(paragraph, "und"))))
     levels = levels_of(paragraph)
     letters: list[_Letter] = []
-    offset, script = 0, ""
+    offset = 0
+    script = ""
     for cluster in CharacterBreaker(paragraph, "und"):
         script = script_of(cluster[0]) if cluster[0].isalpha() else script
         whole = font_for(cluster, preferred, bold=bold)
@@ -123,11 +142,16 @@ def _missing(character: str) -> PictureRefused:
 
 
 def _shaped(letters: Sequence[_Letter]) -> tuple[list[Glyph], float]:
-    """Returns the glyphs of one line, and its width. Also sets the width of each letter."""
+    """Returns the glyphs of one line, and its width.
+
+    Also sets the width of each letter.
+    """
     runs = [
-        (level, list(run)) for (level, _, _), run in groupby(letters, lambda letter: (letter.level, letter.font, letter.script))
+        (level, list(run))
+        for (level, _, _), run in groupby(letters, lambda letter: (letter.level, letter.font, letter.script))
     ]
-    glyphs, x = [], 0
+    glyphs = []
+    x = 0
     for run in from_the_left(runs):
         owners = [letter for letter in run for _ in letter.text]
         for letter in run:
@@ -147,14 +171,22 @@ def _shaped(letters: Sequence[_Letter]) -> tuple[list[Glyph], float]:
 
 def _ascent_and_descent(glyphs: list[Glyph]) -> tuple[float, float]:
     """Returns what the lines need above and below their baseline."""
-    inks = [(ink.y_bearing - glyph.y, ink.height) for glyph in glyphs if (ink := glyph.font.get_glyph_extents(glyph.id))]
-    above, below = max([_ASCENT[0], *(top for top, _ in inks)]), max([_DESCENT[0], *(-top - height for top, height in inks)])
+    inks = [
+        (ink.y_bearing - glyph.y, ink.height) for glyph in glyphs if (ink := glyph.font.get_glyph_extents(glyph.id))
+    ]
+    above = max([_ASCENT[0], *(top for top, _ in inks)])
+    below = max([_DESCENT[0], *(-top - height for top, height in inks)])
     return min(above, _ASCENT[1]), min(below, _DESCENT[1])
 
 
 def _wrapped(letters: Sequence[_Letter], width: float) -> Iterator[Sequence[_Letter]]:
-    """Yields lines without the spaces at their ends. Each has at least one letter, unless the paragraph is blank."""
-    start, word, used = 0, 0, 0.0
+    """Yields lines without the spaces at their ends.
+
+    Each has at least one letter, unless the paragraph is blank.
+    """
+    start = 0
+    word = 0
+    used = 0.0
     for index, letter in enumerate(letters):
         if letter.starts_word and (letters[index - 1].text != _SOFT_HYPHEN or used + _HYPHEN_WIDTH <= width):
             word = index
@@ -162,7 +194,8 @@ def _wrapped(letters: Sequence[_Letter], width: float) -> Iterator[Sequence[_Let
             end = word if word > start else index
             if line := _trimmed(letters[start:end]):
                 yield line
-            start, used = end, sum(each.width for each in letters[end:index])
+            start = end
+            used = sum(each.width for each in letters[end:index])
         used += letter.width
     yield _trimmed(letters[start:])
 

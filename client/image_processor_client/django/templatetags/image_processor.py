@@ -33,14 +33,20 @@ def img(
     text_options: str = "",
     **attributes: Any,
 ) -> str:
-    """Returns an `<img>` with a `srcset`, without a request. `file`: a field's file, or a name in the default storage.
+    """Returns an `<img>` with a `srcset`, without a request.
 
-    `widths`: those to offer, as in "400 800". `ratio` crops, as in "16:9". `parameters`: the source's, as in "q=60&crop=faces".
-    `text` is drawn on the picture, cut to 200 characters. `text_options`: those of the step, as in "size=6p:at=top-left".
-    All else becomes an attribute, with `-` for `_`. Returns nothing if there is no file."""
+    `file`: a field's file, or a name in the default storage.
+
+    `widths`: those to offer, as in "400 800". `ratio` crops, as in "16:9". `parameters`: the source's, as in
+    "q=60&crop=faces".
+    `text` is drawn on the picture, cut to 200 characters. `text_options`: those of the step, as in
+    "size=6p:at=top-left".
+    All else becomes an attribute, with `-` for `_`. Returns nothing if there is no file.
+    """
     if not file:
         return ""
-    storage, name = getattr(file, "storage", default_storage), str(file)
+    storage = getattr(file, "storage", default_storage)
+    name = str(file)
     if not isinstance(storage, ImageProcessorStorage) or storage.other_storage_of(name):
         # As in a project's tests, on a developer's machine, or for a format that the service lacks.
         return _element({"src": storage.url(name), "alt": alt or "", **attributes})
@@ -53,7 +59,8 @@ def img(
     if shape:
         options["ar"] = "{}:{}".format(*Fraction(shape).limit_denominator(1000).as_integer_ratio())
     widest, shape = _largest(file, shape)
-    width, height = _pixels(attributes.pop("width", None)), _pixels(attributes.pop("height", None))
+    width = _pixels(attributes.pop("width", None))
+    height = _pixels(attributes.pop("height", None))
     if shape and height and not width:
         width = max(1, round(height * shape))
     offered = sorted({min(each, widest or each) for each in _widths(widths, width)})
@@ -69,9 +76,14 @@ def img(
 
 
 def _largest(file: FieldFile | str, shape: float | None) -> tuple[int | None, float | None]:
-    """Returns the largest width, and width / height. Reads only the model's columns, because `file.width` downloads the file."""
+    """Returns the largest width, and width / height.
+
+    Reads only the model's columns, because `file.width` downloads the file.
+    """
     columns = (getattr(getattr(file, "field", None), name, None) for name in ("width_field", "height_field"))
-    width, height = (getattr(file.instance, column) if column and isinstance(file, FieldFile) else None for column in columns)
+    width, height = (
+        getattr(file.instance, column) if column and isinstance(file, FieldFile) else None for column in columns
+    )
     if not (width and height):
         return None, shape
     return (max(1, min(width, round(height * shape))), shape) if shape else (width, width / height)
@@ -80,25 +92,39 @@ def _largest(file: FieldFile | str, shape: float | None) -> tuple[int | None, fl
 def _widths(given: str | int | Iterable[int] | None, width: int | None) -> Iterable[int]:
     if not given:
         return (width, 2 * width) if width else WIDTHS
-    return [_pixels(each) or 1 for each in (re.findall(r"[^\s,]+", str(given)) if isinstance(given, str | int) else given)]
+    return [
+        _pixels(each) or 1 for each in (re.findall(r"[^\s,]+", str(given)) if isinstance(given, str | int) else given)
+    ]
 
 
 def _pixels(value: object) -> int | None:
     if value in (None, ""):
         return None
     if not (number := re.fullmatch(r"([1-9][0-9]{0,4})(?:px|w)?", str(value).strip())):
-        raise template.TemplateSyntaxError(f"In the tag img, width, height and widths are numbers of pixels. {value!r} isn't one.")
+        raise template.TemplateSyntaxError(
+            f"In the tag img, width, height and widths are numbers of pixels. {value!r} isn't one."
+        )
     return int(number[1])
 
 
 def _element(attributes: dict[str, Any]) -> str:
-    """True gives an attribute without a value. None and False leave it out."""
-    pairs = [(name.replace("_", "-"), value) for name, value in attributes.items() if value is not None and value is not False]
+    """True gives an attribute without a value.
+
+    None and False leave it out.
+    """
+    pairs = [
+        (name.replace("_", "-"), value)
+        for name, value in attributes.items()
+        if value is not None and value is not False
+    ]
     return format_html("<img{}>", format_html_join("", ' {}="{}"', ((name, _escaped(value)) for name, value in pairs)))
 
 
 def _escaped(value: object) -> str:
-    """Safe text, such as a literal in a template, keeps its entities. Its quotes still can't end the attribute."""
+    """Safe text, such as a literal in a template, keeps its entities.
+
+    Its quotes still can't end the attribute.
+    """
     if isinstance(value, SafeData):
         value = re.sub(r"&#?\w+;", lambda entity: html.unescape(entity[0]), str(value))
     return escape("" if value is True else value)

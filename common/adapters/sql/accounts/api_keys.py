@@ -1,4 +1,7 @@
-"""The rows of API keys. See ApiKeyStore in common/ports/api_key_store.py."""
+"""The rows of API keys.
+
+See ApiKeyStore in common/ports/api_key_store.py.
+"""
 
 from dataclasses import asdict
 from datetime import date

@@ -1,4 +1,7 @@
-"""The audit trail. See AuditLog in common/ports/audit_log.py."""
+"""The audit trail.
+
+See AuditLog in common/ports/audit_log.py.
+"""
 
 from collections.abc import Sequence
 from dataclasses import asdict
@@ -48,17 +51,27 @@ def _hash_filters(picture: str | None) -> list[dict[str, frozenset[str]]]:
 
 
 def _select_matches(filters: dict[str, frozenset[str]]) -> list[Select[Any]]:
-    """Returns queries that together find all matches. Each reads one range of an index: with IN, all matches would be sorted."""
-    # A target or a picture has few entries, so its index is the best. The concatenation hides the others from the planner.
+    """Returns queries that together find all matches.
+
+    Each reads one range of an index: with IN, all matches would be sorted.
+    """
+    # A target or a picture has few entries, so its index is the best. The concatenation hides the others from the
+    # planner.
     indexed = [name for name in filters if name not in ("account", "actor")][:1] or list(filters)
     others = [_A[name].concat("").in_(values) for name, values in filters.items() if name not in indexed]
     query = select(AUDIT_ENTRIES).where(*others).order_by(*(_A[name].desc() for name in (*indexed, "at", "id")))
-    choices = [[_A[name] == (LeadingKey(value) if name == indexed[0] else value) for value in filters[name]] for name in indexed]
+    choices = [
+        [_A[name] == (LeadingKey(value) if name == indexed[0] else value) for value in filters[name]]
+        for name in indexed
+    ]
     return [query.where(*conditions) for conditions in product(*choices)]
 
 
 def _in_period(only: AuditFilter, before: AuditPosition | None) -> list[ColumnElement[bool]]:
-    """Returns the conditions on the time. Only the earlier end is among them, because SQLite may search by either."""
+    """Returns the conditions on the time.
+
+    Only the earlier end is among them, because SQLite may search by either.
+    """
     conditions = [_A.at >= only.since] if only.since else []
     if before and (only.until is None or before[0] < only.until):
         conditions.append(tuple_(_A.at, _A.id) < tuple_(literal(before[0], _A.at.type), literal(before[1], _A.id.type)))

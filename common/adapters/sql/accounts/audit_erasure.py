@@ -21,13 +21,18 @@ def is_in_trail(account: str) -> ColumnElement[bool]:
 
 
 async def erase_entries(connection: AsyncConnection, account: str, limit: int) -> int:
-    """Removes up to `limit` entries about the account, or else hashes the actor of as many. Returns their number."""
+    """Removes up to `limit` entries about the account, or else hashes the actor of as many.
+
+    Returns their number.
+    """
     if ids := (await connection.scalars(_select_about(account).limit(limit))).all():
         await connection.execute(delete(AUDIT_ENTRIES).where(_A.id.in_(ids)))
         return len(ids)
     for query in _select_made_by(account):
         if rows := (await connection.execute(query.add_columns(_A.actor).limit(limit))).all():
-            await connection.execute(_RENAME, [{"of_id": row.id, "hashed": erased_actor(row.actor, account)} for row in rows])
+            await connection.execute(
+                _RENAME, [{"of_id": row.id, "hashed": erased_actor(row.actor, account)} for row in rows]
+            )
             return len(rows)
     return 0
 
@@ -45,5 +50,8 @@ def _select_made_by(account: str) -> tuple[Select[Any], Select[Any]]:
 
 
 def _select_by_index(column: ColumnElement[str], value: str) -> Select[Any]:
-    """Selects ids in the index's order. Without an order, PostgreSQL reads the whole table for a value that was once common."""
+    """Selects ids in the index's order.
+
+    Without an order, PostgreSQL reads the whole table for a value that was once common.
+    """
     return select(_A.id).where(column == LeadingKey(value)).order_by(column)

@@ -1,4 +1,7 @@
-"""The rows of issuers' keys. See IssuerKeyStore in common/ports/issuer.py."""
+"""The rows of issuers' keys.
+
+See IssuerKeyStore in common/ports/issuer.py.
+"""
 
 from collections.abc import Callable
 from datetime import timedelta
@@ -21,7 +24,9 @@ class SqlIssuerKeyStore:
     async def save(self, address: str, document: str, age: Callable[[], timedelta]) -> None:
         database = self._database
         async with database.connected() as connection:
-            new = database.insert(ISSUER_KEYS).values(address=address, document=document, fetched_at=database.after(-age()))
+            new = database.insert(ISSUER_KEYS).values(
+                address=address, document=document, fetched_at=database.after(-age())
+            )
             await connection.execute(
                 new.on_conflict_do_update(
                     index_elements=[_K.address],
@@ -31,7 +36,9 @@ class SqlIssuerKeyStore:
             )
 
     async def load(self, address: str, max_age: timedelta) -> str | None:
-        is_usable = (_K.fetched_at >= self._database.after(-max_age)) & (func.length(_K.document) <= MAX_DOCUMENT_CHARACTERS)
+        is_usable = (_K.fetched_at >= self._database.after(-max_age)) & (
+            func.length(_K.document) <= MAX_DOCUMENT_CHARACTERS
+        )
         found = await self._database.execute(select(_K.document).where(_K.address == address, is_usable))
         document: str | None = found.scalar()
         return document

@@ -1,4 +1,7 @@
-"""People's names. See NameStore in common/ports/name_store.py."""
+"""People's names.
+
+See NameStore in common/ports/name_store.py.
+"""
 
 import sys
 from collections.abc import Collection
@@ -14,7 +17,8 @@ from common.adapters.sql.index_order import LeadingKey
 from common.domain.erasure import KEEP_ERASURES_FOR
 from common.domain.names import KEEP_NAMES_FOR, fold_case
 
-_A, _N = AUDIT_ENTRIES.c, NAMES.c
+_A = AUDIT_ENTRIES.c
+_N = NAMES.c
 _CHECK_EVERY = timedelta(days=1)
 
 
@@ -34,7 +38,9 @@ class SqlNameStore:
         }
         row = select(literal(subject), *changed.values()).where(*not_erased)
         new = self._db.insert(NAMES).from_select(["subject", *changed], row)
-        storing = new.on_conflict_do_update(index_elements=[_N.subject], set_={each: new.excluded[each] for each in changed})
+        storing = new.on_conflict_do_update(
+            index_elements=[_N.subject], set_={each: new.excluded[each] for each in changed}
+        )
         return bool((await self._db.execute(storing)).rowcount)
 
     async def names_of(self, subjects: Collection[str]) -> dict[str, str]:
@@ -44,10 +50,16 @@ class SqlNameStore:
     async def find_names(self, beginning: str, limit: int) -> dict[str, str]:
         first = fold_case(beginning)
         matches = select(_N.subject, _N.name).where(_N.folded.between(first, first + chr(sys.maxunicode)))
-        return {row.subject: row.name for row in await self._db.scan(matches.order_by(_N.folded, _N.subject).limit(limit))}
+        return {
+            row.subject: row.name for row in await self._db.scan(matches.order_by(_N.folded, _N.subject).limit(limit))
+        }
 
     async def expire_names(self, now: datetime, limit: int) -> int:
-        due = (await self._db.scan(select(_N.subject).where(_N.due_at < now).order_by(_N.due_at).limit(limit))).scalars().all()
+        due = (
+            (await self._db.scan(select(_N.subject).where(_N.due_at < now).order_by(_N.due_at).limit(limit)))
+            .scalars()
+            .all()
+        )
         if due:
             is_still_due = _N.subject.in_(due) & (_N.due_at < now)
             await self._db.execute(delete(NAMES).where(is_still_due, _is_unused()))
@@ -59,7 +71,10 @@ class SqlNameStore:
 
 
 def _is_unused() -> ColumnElement[bool]:
-    """Returns the condition that no image or entry has the name's subject. With EXISTS, PostgreSQL may read the whole tables."""
+    """Returns the condition that no image or entry has the name's subject.
+
+    With EXISTS, PostgreSQL may read the whole tables.
+    """
     uses = (IMAGES.c.owner, _N.subject), (_A.account, _N.subject), (_A.actor, literal("user:") + _N.subject)
     firsts = (select(column).where(column == LeadingKey(value)).order_by(column).limit(1) for column, value in uses)
     return and_(*(first.correlate(NAMES).scalar_subquery().is_(None) for first in firsts))

@@ -1,4 +1,7 @@
-"""The rows of accounts' own quotas. See QuotaStore in common/ports/quota_store.py."""
+"""The rows of accounts' own quotas.
+
+See QuotaStore in common/ports/quota_store.py.
+"""
 
 import asyncio
 from collections.abc import Sequence
@@ -52,7 +55,9 @@ class SqlQuotaStore:
 
     async def _load(self, account: str | None) -> dict[str, int]:
         async def read() -> dict[str, int]:
-            statement, parameters = (self._first, {}) if account is None else (self._by_account, {"of_account": account})
+            statement, parameters = (
+                (self._first, {}) if account is None else (self._by_account, {"of_account": account})
+            )
             return {row["account"]: row["max_stored_bytes"] for row in await self._db.rows(statement, parameters)}
 
         return await self._cache.load(account, read, nullcontext(asyncio.Event()))

@@ -1,4 +1,7 @@
-"""Lists accounts, and removes their rows. See AccountStore in common/ports/account_store.py."""
+"""Lists accounts, and removes their rows.
+
+See AccountStore in common/ports/account_store.py.
+"""
 
 import json
 from collections.abc import Sequence
@@ -21,7 +24,9 @@ from common.domain.event import EventType
 from common.domain.job import Job
 from common.domain.ticket import Ticket
 
-_C, _D, _W = IMAGES.c, DELIVERIES.c, WEBHOOKS.c
+_C = IMAGES.c
+_D = DELIVERIES.c
+_W = WEBHOOKS.c
 _TELLS_OF_DELETION = _D.type.in_([EventType.IMAGE_DELETED, EventType.IMAGE_INVALIDATED])
 # Millions may wait for a dead receiver, too many for one transaction. The rest stop when the webhook goes.
 _MAX_CANCELLED_DELIVERIES = 20_000
@@ -62,11 +67,14 @@ class SqlAccountStore:
         return {row["account"]: row["began_at"] for row in await self._db.rows(self._erasures, {})}
 
     async def mark_images_deleted(self, account: str, limit: int, due_in: timedelta) -> list[list[Job]]:
-        # A range, so that only the owner's index has this order. With `=`, PostgreSQL may read all older images of others.
+        # A range, so that only the owner's index has this order. With `=`, PostgreSQL may read all older images of
+        # others.
         is_owned = _C.owner.between(account, account) if self._db.is_postgres else _C.owner == account
         firsts = select(_C.id).where(is_owned, IS_FIRST, ~_C.deleted, _is_erasing(account))
         async with self._db.transaction() as connection:
-            locked = await connection.scalars(firsts.order_by(_C.owner, _C.id).limit(limit).with_for_update(skip_locked=True))
+            locked = await connection.scalars(
+                firsts.order_by(_C.owner, _C.id).limit(limit).with_for_update(skip_locked=True)
+            )
             return await mark_many_deleted(self._db, connection, locked.all(), due_in)
 
     async def has_jobs(self, account: str) -> bool:
@@ -85,7 +93,9 @@ class SqlAccountStore:
 
     async def remove_records(self, account: str, limit: int) -> int:
         async with self._db.transaction() as connection:
-            if await connection.scalar(select(_is_erasing(account))) and (count := await erase_entries(connection, account, limit)):
+            if await connection.scalar(select(_is_erasing(account))) and (
+                count := await erase_entries(connection, account, limit)
+            ):
                 return count
         for table, condition in _records_of(account).items():
             # The search may read many rows, so it doesn't hold SQLite's write lock.
@@ -138,7 +148,10 @@ def _is_erasing(account: str) -> ColumnElement[bool]:
 
 
 def _records_of(account: str) -> dict[Table, ColumnElement[bool]]:
-    """Returns which rows `remove_records` removes, in its order. Triggers remove an image's tags and folders."""
+    """Returns which rows `remove_records` removes, in its order.
+
+    Triggers remove an image's tags and folders.
+    """
     is_for_others = _D.webhook_id.in_(select(_W.id).where(_W.owner != account))
     has_only_ids = _TELLS_OF_DELETION & (func.coalesce(_D.key_digests, "") == "")
     return {

@@ -1,4 +1,7 @@
-"""The columns of the tables for accounts. The revisions in migrations/ create the tables, with their constraints and indexes."""
+"""The columns of the tables for accounts.
+
+The revisions in migrations/ create the tables, with their constraints and indexes.
+"""
 
 from datetime import date, datetime
 from uuid import UUID
@@ -10,9 +13,13 @@ from common.adapters.sql.columns import UtcDateTime
 
 
 class TicketRow(SQLModel, table=True):
-    """A ticket or a direct upload. `image_ids` are separated by spaces.
+    """A ticket or a direct upload.
 
-    `filename` is that of a direct upload's file. For other tickets, it is a JSON object with the sent name of each image."""
+    `image_ids` are separated by spaces.
+
+    `filename` is that of a direct upload's file. For other tickets, it is a JSON object with the sent name of each
+    image.
+    """
 
     __tablename__ = "tickets"
 
@@ -29,7 +36,10 @@ class TicketRow(SQLModel, table=True):
 
 
 class IssuerKeysRow(SQLModel, table=True):
-    """The public keys that a gateway last fetched from `address`, as JSON. `fetched_at`: when that fetch began."""
+    """The public keys that a gateway last fetched from `address`, as JSON.
+
+    `fetched_at`: when that fetch began.
+    """
 
     __tablename__ = "issuer_keys"
 
@@ -39,7 +49,10 @@ class IssuerKeysRow(SQLModel, table=True):
 
 
 class ApiKeyRow(SQLModel, table=True):
-    """An API key. Revoking it deletes the row."""
+    """An API key.
+
+    Revoking it deletes the row.
+    """
 
     __tablename__ = "api_keys"
 
@@ -98,7 +111,10 @@ class AuditEntryRow(SQLModel, table=True):
 
 
 class NameRow(SQLModel, table=True):
-    """A person's name. `folded`: its form for searches. `due_at`: when upkeep checks whether it is still needed."""
+    """A person's name.
+
+    `folded`: its form for searches. `due_at`: when upkeep checks whether it is still needed.
+    """
 
     __tablename__ = "names"
 

@@ -1,4 +1,7 @@
-"""The rows of tickets. See TicketStore in common/ports/ticket_store.py."""
+"""The rows of tickets.
+
+See TicketStore in common/ports/ticket_store.py.
+"""
 
 import json
 from collections.abc import Callable
@@ -37,7 +40,9 @@ class SqlTicketStore:
             await lock_quota(connection, ticket.owner)
             if ticket.is_direct:
                 is_open = _T.sha256.is_not(None) & (_T.image_ids == "") & (_T.expires_at > self._db.current_time())
-                announced = await connection.scalar(select(func.sum(_T.max_bytes)).where(_T.owner == ticket.owner, is_open))
+                announced = await connection.scalar(
+                    select(func.sum(_T.max_bytes)).where(_T.owner == ticket.owner, is_open)
+                )
                 await check_quota(connection, ticket.owner, ticket.max_bytes, max_stored_bytes, int(announced or 0))
             await self._evict_old_tickets(connection, ticket, max_stored_bytes)
             await connection.execute(self._adding_ticket.statement, _to_row(ticket))
@@ -56,7 +61,9 @@ class SqlTicketStore:
         return to_ticket(row) if row else None
 
     async def ticket_with(self, secret_hash: str) -> Ticket | None:
-        return first_as(to_ticket, (await self._db.execute(select(TICKETS).where(_T.secret_hash == secret_hash))).mappings())
+        return first_as(
+            to_ticket, (await self._db.execute(select(TICKETS).where(_T.secret_hash == secret_hash))).mappings()
+        )
 
     async def reserve_upload(self, ticket_id: UUID, image_id: UUID, filename: str) -> None:
         async with self._db.transaction() as connection:
@@ -72,7 +79,10 @@ class SqlTicketStore:
 
 
 async def use_ticket(connection: AsyncConnection, ticket_id: UUID, image_id: UUID, filename: str) -> None:
-    """Counts the image. Other uploads with this ticket wait until the transaction ends. Raises TicketExpired."""
+    """Counts the image.
+
+    Other uploads with this ticket wait until the transaction ends. Raises TicketExpired.
+    """
     await _change_uses(connection, ticket_id, lambda ticket: ticket.used_for(image_id, filename))
 
 
@@ -81,11 +91,14 @@ async def _change_uses(connection: AsyncConnection, ticket_id: UUID, change: Cal
     if row is None:
         raise TicketExpired("This ticket has expired. Ask for a new ticket.")
     used = _to_row(change(to_ticket(row)))
-    await connection.execute(_CHANGE, {"of_ticket": ticket_id, "image_ids": used["image_ids"], "filename": used["filename"]})
+    await connection.execute(
+        _CHANGE, {"of_ticket": ticket_id, "image_ids": used["image_ids"], "filename": used["filename"]}
+    )
 
 
 async def _usage(connection: AsyncConnection, owner: str) -> TicketUsage:
-    # Terms are ASCII. PostgreSQL knows their bytes without reading them, and older versions of SQLite lack that function.
+    # Terms are ASCII. PostgreSQL knows their bytes without reading them, and older versions of SQLite lack that
+    # function.
     length = func.octet_length if connection.dialect.name == "postgresql" else func.length
     tickets, terms_bytes = (
         await connection.execute(select(func.count(), func.sum(length(_T.terms))).where(_T.owner == owner))
@@ -107,7 +120,9 @@ def _to_row(ticket: Ticket) -> dict[str, Any]:
 
 
 def to_ticket(row: Row) -> Ticket:
-    values = {column.name: row[column.name] for column in _T} | {"image_ids": tuple(map(UUID, row["image_ids"].split()))}
+    values = {column.name: row[column.name] for column in _T} | {
+        "image_ids": tuple(map(UUID, row["image_ids"].split()))
+    }
     if row["sha256"] is None:
         names = json.loads(values.pop("filename") or "{}")
         values["sent_names"] = {UUID(image_id): name for image_id, name in names.items()}

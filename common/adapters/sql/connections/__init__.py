@@ -1,1 +1,4 @@
-"""Connections to PostgreSQL and SQLite, and the ways to execute a statement. Begin with database.py."""
+"""Connections to PostgreSQL and SQLite, and the ways to execute a statement.
+
+Begin with database.py.
+"""

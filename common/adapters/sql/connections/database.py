@@ -2,10 +2,12 @@
 
 The clock is PostgreSQL's. With SQLite, it is this process's.
 
-SQLite has connections for three kinds of work, so that none waits for another: prepared lookups, which links need; scans, whose
-time may grow with the tables; and everything else, including all writes. On PostgreSQL, they share one pool.
+SQLite has connections for three kinds of work, so that none waits for another: prepared lookups, which links need;
+scans, whose time may grow with the tables; and everything else, including all writes. On PostgreSQL, they share one
+pool.
 
-A write that isn't `durable` doesn't wait for the disk. A power failure may undo it, whole, until a later durable write commits.
+A write that isn't `durable` doesn't wait for the disk. A power failure may undo it, whole, until a later durable write
+commits.
 
 Every write passes `check_writer`, except those on a bare connection from `connected`.
 """
@@ -36,13 +38,17 @@ SQLITE_SCANS_AT_ONCE = 4
 
 class _CurrentTime(BindParameter[datetime]):
     """A class of its own, because SQLAlchemy's cache of statements doesn't tell a parameter with a function from one with a value.
-    If a statement had been compiled with a fixed time in this place, it would get NULL there."""
+
+    If a statement had been compiled with a fixed time in this place, it would get NULL there.
+    """
 
     inherit_cache = True
 
 
 class Database:
-    """Executes statements. Choose the method by the kind of work:
+    """Executes statements.
+
+    Choose the method by the kind of work:
 
     | work                                                  | one statement | several       |
     |-------------------------------------------------------|---------------|---------------|
@@ -52,7 +58,8 @@ class Database:
 
     `connected` lends a bare connection, on which each statement commits by itself.
 
-    `url` is `postgresql://…` or `sqlite:///PATH`. `time_limit_seconds` is the limit of one call, including connecting."""
+    `url` is `postgresql://…` or `sqlite:///PATH`. `time_limit_seconds` is the limit of one call, including connecting.
+    """
 
     def __init__(self, url: str, pool_size: int, time_limit_seconds: float, ca_file: Path | None = None) -> None:
         self._engine = open_engine(url, pool_size, time_limit_seconds, ca_file)
@@ -69,7 +76,9 @@ class Database:
         )
         self._before_close: list[Callable[[], Awaitable[None]]] = []
         # PostgreSQL's `now` is when the transaction began, but a request's age is taken at the check.
-        began_at = func.statement_timestamp() + bindparam("due_in", type_=Interval()) if self.is_postgres else self.due()
+        began_at = (
+            func.statement_timestamp() + bindparam("due_in", type_=Interval()) if self.is_postgres else self.due()
+        )
         self._erased = self.prepared(select_erased(began_at))
 
     async def check_writer(self, connection: AsyncConnection | None = None) -> None:
@@ -120,7 +129,9 @@ class Database:
     def prepared(self, statement: Statement) -> PreparedStatement:
         return PreparedStatement(statement, self._engine.dialect)
 
-    async def rows(self, statement: PreparedStatement, parameters: Parameters, *, durable: bool = True) -> Sequence[Row]:
+    async def rows(
+        self, statement: PreparedStatement, parameters: Parameters, *, durable: bool = True
+    ) -> Sequence[Row]:
         """Executes a statement whose time doesn't grow with the tables, as a transaction of its own."""
         if not statement.statement.is_select:
             await self.check_writer()
@@ -129,21 +140,29 @@ class Database:
                 return await self._calls.rows(statement, parameters, durable=durable)
 
     async def run(self, script: Script[T], *, durable: bool = True) -> T:
-        """Executes the script's statements as one transaction, and returns its result. This costs less than `transaction`."""
+        """Executes the script's statements as one transaction, and returns its result.
+
+        This costs less than `transaction`.
+        """
         await self.check_writer()
         with translated(self.time_limit_seconds):
             async with asyncio.timeout(self.time_limit_seconds):
                 return await self._calls.run(script, durable=durable)
 
     async def execute(self, statement: Executable, parameters: dict[str, Any] | None = None) -> CursorResult[Any]:
-        """Executes a statement as a transaction of its own. A SELECT may be repeated, so it must not write."""
+        """Executes a statement as a transaction of its own.
+
+        A SELECT may be repeated, so it must not write.
+        """
         return await self._execute(statement, parameters, is_scan=False)
 
     async def scan(self, statement: Executable) -> CursorResult[Any]:
         """Executes a statement that only reads, and may read many rows."""
         return await self._execute(statement, None, is_scan=True)
 
-    async def _execute(self, statement: Executable, parameters: dict[str, Any] | None, *, is_scan: bool) -> CursorResult[Any]:
+    async def _execute(
+        self, statement: Executable, parameters: dict[str, Any] | None, *, is_scan: bool
+    ) -> CursorResult[Any]:
         if not statement.is_select:
             await self.check_writer()
         if isinstance(self._calls, PostgresExecutor):
@@ -151,16 +170,21 @@ class Database:
                 async with asyncio.timeout(self.time_limit_seconds):
                     return await self._calls.execute(statement, parameters, is_scan=is_scan)
         # A read needn't keep SQLite's writers waiting.
-        lent = self.scanning() if is_scan else self._from_pool(self._engine) if statement.is_select else self.connected()
+        lent = (
+            self.scanning() if is_scan else self._from_pool(self._engine) if statement.is_select else self.connected()
+        )
         async with lent as connection:
             return await connection.execute(statement, parameters)
 
     @asynccontextmanager
     async def transaction(self) -> AsyncIterator[AsyncConnection]:
-        """Yields a connection for several statements in one transaction. A caller that commits it must call `check_writer`."""
+        """Yields a connection for several statements in one transaction.
+
+        A caller that commits it must call `check_writer`.
+        """
         async with self.connected() as connection:
-            # SQLite stays in autocommit. A call that is cancelled while it changes the level wouldn't change it back, and later
-            # writes on that connection would be rolled back in silence.
+            # SQLite stays in autocommit. A call that is cancelled while it changes the level wouldn't change it back,
+            # and later writes on that connection would be rolled back in silence.
             if self.is_postgres:
                 set_isolation(connection, "READ COMMITTED")
             async with connection.begin():
@@ -174,7 +198,10 @@ class Database:
                     await self.check_writer(connection)
 
     async def rewrite_files(self) -> None:
-        """Leaves no trace of removed rows in SQLite's files. It has no time limit, and writers wait. Raises Unavailable."""
+        """Leaves no trace of removed rows in SQLite's files.
+
+        It has no time limit, and writers wait. Raises Unavailable.
+        """
         if not self.is_postgres:
             async with self._write_lock:
                 await asyncio.to_thread(rewrite, Path(str(self._engine.url.database)))
@@ -192,7 +219,10 @@ class Database:
         return _CurrentTime(None, type_=UtcDateTime(), callable_=_now)
 
     def due(self) -> ColumnElement[datetime]:
-        """Returns the execution time plus a parameter, for a statement that is made once. `due_in` makes the parameter's value."""
+        """Returns the execution time plus a parameter, for a statement that is made once.
+
+        `due_in` makes the parameter's value.
+        """
         if self.is_postgres:
             return func.now() + bindparam("due_in", type_=Interval())
         return bindparam("due_in", type_=UtcDateTime())

@@ -1,8 +1,8 @@
 """Connections to PostgreSQL or SQLite, and the translation of their errors.
 
-Both run in autocommit: each statement is a transaction, which costs PostgreSQL one round trip. With SQLite, a single write takes
-the write lock before it reads, as BEGIN IMMEDIATE does. So concurrent writers wait for each other and don't fail as "database is
-locked".
+Both run in autocommit: each statement is a transaction, which costs PostgreSQL one round trip. With SQLite, a single
+write takes the write lock before it reads, as BEGIN IMMEDIATE does. So concurrent writers wait for each other and don't
+fail as "database is locked".
 """
 
 import asyncio
@@ -35,8 +35,8 @@ BUGS = (
 
 # Twice the size at which SQLite begins the log again, so that only a log that has grown beyond that is cut.
 MAX_IDLE_LOG_BYTES = 8 * 1024 * 1024
-# Run this before a write. After another connection's VACUUM, SQLite may notice the new schema only while it prepares a trigger
-# that uses the search index. The write then fails with "no such table".
+# Run this before a write. After another connection's VACUUM, SQLite may notice the new schema only while it prepares a
+# trigger that uses the search index. The write then fails with "no such table".
 REFRESH_SCHEMA = "SELECT 1 FROM sqlite_master LIMIT 0"
 # For the search index. It isn't stored in the file, because programs without these functions couldn't write then.
 _NORMALIZE_TEXTS = """
@@ -48,20 +48,28 @@ _NORMALIZE_TEXTS = """
 
 
 def open_engine(url: str, pool_size: int, time_limit_seconds: float, ca_file: Path | None = None) -> AsyncEngine:
-    """Returns an engine that hasn't connected yet. Only SQLite's has a pool: PostgreSQL's is in postgres_pool.py.
+    """Returns an engine that hasn't connected yet.
+
+    Only SQLite's has a pool: PostgreSQL's is in postgres_pool.py.
 
     `url` is `postgresql://…` with the query parameters of libpq (`sslmode`, `sslrootcert`, …), or `sqlite:///PATH`.
-    `time_limit_seconds`: how long SQLite waits for a lock. `ca_file`: see common/runtime/connections.py."""
+    `time_limit_seconds`: how long SQLite waits for a lock. `ca_file`: see common/runtime/connections.py.
+    """
     if url.startswith("sqlite:"):
         return _sqlite(url.removeprefix("sqlite:///"), pool_size, time_limit_seconds)
-    engine = create_async_engine("postgresql+asyncpg://", poolclass=NullPool, isolation_level="AUTOCOMMIT", hide_parameters=True)
+    engine = create_async_engine(
+        "postgresql+asyncpg://", poolclass=NullPool, isolation_level="AUTOCOMMIT", hide_parameters=True
+    )
     event.listen(engine.sync_engine, "do_connect", Connector(read_url(url, ca_file)).connect)
     return engine
 
 
 class _SqliteConnection(sqlite3.Connection):
-    """Closes its cursors with itself. A cancelled call leaves rows unfetched, and their statement would keep its lock on the
-    database until the garbage collector finds the cursor."""
+    """Closes its cursors with itself.
+
+    A cancelled call leaves rows unfetched, and their statement would keep its lock on the database until the garbage
+    collector finds the cursor.
+    """
 
     def __init__(self, *arguments: Any, **named: Any) -> None:
         super().__init__(*arguments, **named)
@@ -123,8 +131,9 @@ def _configure(connection: Any) -> None:
     cursor.execute("PRAGMA temp_store = MEMORY")
     # The log grows during a long read, such as a backup's. Without a limit, it keeps that size.
     cursor.execute(f"PRAGMA journal_size_limit = {MAX_IDLE_LOG_BYTES}")
-    # The file keeps this mode. While another connection works on a new file, SQLite refuses at once, whatever the timeout. Then
-    # that connection sets the mode, or the next one does. Any other error comes up again with the first statement.
+    # The file keeps this mode. While another connection works on a new file, SQLite refuses at once, whatever the
+    # timeout. Then that connection sets the mode, or the next one does. Any other error comes up again with the first
+    # statement.
     with suppress(sqlite3.OperationalError):
         cursor.execute("PRAGMA journal_mode = WAL")
         cursor.execute(_NORMALIZE_TEXTS)  # fails until the table exists
@@ -133,10 +142,13 @@ def _configure(connection: Any) -> None:
 
 @asynccontextmanager
 async def connected(engine: AsyncEngine, time_limit_seconds: float | None) -> AsyncIterator[AsyncConnection]:
-    """Yields a connection. One time limit covers waiting for the pool, connecting and the statements. Closing a connection that
-    went silent may take two seconds more.
+    """Yields a connection.
 
-    Raises Unavailable, or WrongConfiguration for a URL that can't be used. Exceptions for bugs stay as they are."""
+    One time limit covers waiting for the pool, connecting and the statements. Closing a connection that went silent may
+    take two seconds more.
+
+    Raises Unavailable, or WrongConfiguration for a URL that can't be used. Exceptions for bugs stay as they are.
+    """
     with translated(time_limit_seconds):
         async with asyncio.timeout(time_limit_seconds), engine.connect() as connection:
             yield connection
@@ -149,7 +161,8 @@ def translated(time_limit_seconds: float | None) -> Iterator[None]:
         yield
     except BUGS as error:
         if missing := cause_of(error, asyncpg.InsufficientPrivilegeError):
-            # An operator has changed the role's rights. That isn't the picture's fault, and can be corrected at any time.
+            # An operator has changed the role's rights. That isn't the picture's fault, and can be corrected at any
+            # time.
             raise Unavailable("database", f"this role may not do that: {missing}") from error
         # SQLAlchemy counts more as a ProgrammingError than we do, such as a missing database.
         if (refusal := cause_of(error, asyncpg.PostgresError)) and not isinstance(refusal, (*BUGS, asyncpg.DataError)):
@@ -179,8 +192,7 @@ def cause_of(error: BaseException | None, *kinds: type[BaseException]) -> BaseEx
 
 
 def _translated(error: Exception, cause: BaseException) -> Exception:
-    """Translates what SQLAlchemy doesn't: asyncpg's errors by class, a server's by the first two characters of its SQLSTATE
-    (https://www.postgresql.org/docs/current/errcodes-appendix.html), SQLite's by code (https://www.sqlite.org/rescode.html)."""
+    """Translates what SQLAlchemy doesn't: asyncpg's errors by class, a server's by the first two characters of its SQLSTATE (https://www.postgresql.org/docs/current/errcodes-appendix.html), SQLite's by code (https://www.sqlite.org/rescode.html)."""
     if isinstance(cause, asyncpg.ClientConfigurationError):
         return WrongConfiguration("POSTGRES_URL", cause.args[0])  # without the second line that str adds
     data_is_wrong = isinstance(cause, asyncpg.DataError) or (getattr(cause, "sqlstate", None) or "").startswith("22")

@@ -1,7 +1,8 @@
 """Opens connections to PostgreSQL, directly or through a pooler such as PgBouncer.
 
-A pooler may give each transaction another session. A prepared statement would then be missing, or be another process's statement
-of the same name, and a setting would reach other clients. So behind a pooler, connections leave nothing in their session.
+A pooler may give each transaction another session. A prepared statement would then be missing, or be another process's
+statement of the same name, and a setting would reach other clients. So behind a pooler, connections leave nothing in
+their session.
 """
 
 import socket
@@ -16,21 +17,22 @@ from common.adapters.sql.connections.postgres_url import PostgresUrl
 from common.errors import Unavailable, WrongConfiguration
 from common.observability.telemetry import log
 
-# A connection keeps its plans. One that was made while a table was small would go on reading all of it, however fast it grows.
-# Statements that have no index now seem costly, and must not be compiled for that.
+# A connection keeps its plans. One that was made while a table was small would go on reading all of it, however fast it
+# grows. Statements that have no index now seem costly, and must not be compiled for that.
 # A pooler invents the process id that it tells its client. Behind one, this sets nothing and returns no row.
 PLANNING = "SELECT set_config('enable_seqscan', 'off', false), set_config('jit', 'off', false) WHERE pg_backend_pid() = {pid:d}"
-# By default, the server notices a lost machine after two hours, and keeps its locks until then. A choice made in PostgreSQL stays.
-# Probes find an idle connection. The timeout is for one whose last response is never acknowledged.
+# By default, the server notices a lost machine after two hours, and keeps its locks until then. A choice made in
+# PostgreSQL stays. Probes find an idle connection. The timeout is for one whose last response is never acknowledged.
 _KEEPALIVES = """
     WITH unset AS (SELECT name FROM pg_settings WHERE source = 'default')
     SELECT set_config(name, CASE name WHEN 'tcp_user_timeout' THEN '{lost:d}s' ELSE '{probe:d}s' END, false) FROM unset
     WHERE name IN ('tcp_keepalives_idle', 'tcp_keepalives_interval', 'tcp_user_timeout')
         AND pg_backend_pid() = {pid:d} AND 'tcp_keepalives_idle' IN (SELECT name FROM unset)"""
 PROBE_SECONDS = 5
-# These end with the transaction, and stricter ones stay. Statements end first, or a frozen program's waiting transactions would
-# each inherit its lock. A session isn't idle between preparing a statement and executing it: that needs PostgreSQL 17's timeout.
-# BEGIN has already started the timer of a role's longer `transaction_timeout`. A new value doesn't restart it, but 0 stops it.
+# These end with the transaction, and stricter ones stay. Statements end first, or a frozen program's waiting
+# transactions would each inherit its lock. A session isn't idle between preparing a statement and executing it: that
+# needs PostgreSQL 17's timeout. BEGIN has already started the timer of a role's longer `transaction_timeout`. A new
+# value doesn't restart it, but 0 stops it.
 _TIMEOUTS = """
     SELECT set_config('transaction_timeout', '0', true) WHERE current_setting('transaction_timeout', true)::interval > '{1:.0f}ms';
     SELECT set_config(name, value, true) FROM (VALUES ('statement_timeout', '{0:.0f}ms'),
@@ -41,7 +43,8 @@ _TIMEOUTS = """
 class _LimitedConnection(asyncpg.Connection):
     """Sends timeouts in the same message as BEGIN, so that the server frees the locks of a frozen program.
 
-    Only the pool's calls set `time_limit_seconds`. A running program gives such a call up before the server does."""
+    Only the pool's calls set `time_limit_seconds`. A running program gives such a call up before the server does.
+    """
 
     time_limit_seconds = 0.0
 
@@ -58,7 +61,8 @@ class _PoolerFound(Exception):
 
 class Connector:
     def __init__(self, url: PostgresUrl) -> None:
-        self._url, self._hosts = url, PostgresHosts(url)
+        self._url = url
+        self._hosts = PostgresHosts(url)
         self._prepares = url.prepares is not False
         for parameter, reason in url.without_effect.items():
             log.warning("a parameter of POSTGRES_URL has no effect", parameter=parameter, reason=reason)
@@ -79,7 +83,9 @@ class Connector:
 
     async def _open_for_preparing(self) -> Any:
         connection = await self._open()
-        settings = f"{_KEEPALIVES}; {PLANNING}".format(pid=connection.get_server_pid(), probe=PROBE_SECONDS, lost=4 * PROBE_SECONDS)
+        settings = f"{_KEEPALIVES}; {PLANNING}".format(
+            pid=connection.get_server_pid(), probe=PROBE_SECONDS, lost=4 * PROBE_SECONDS
+        )
         try:
             is_direct = await connection.execute(settings) == "SELECT 1"
         except BaseException:
@@ -96,7 +102,11 @@ class Connector:
         async def log_in() -> Any:
             user, password = url.login.renewed or (None, None)
             return await self._hosts.connect(
-                url.connect_seconds, connection_class=_LimitedConnection, user=user or None, password=password, **arguments
+                url.connect_seconds,
+                connection_class=_LimitedConnection,
+                user=user or None,
+                password=password,
+                **arguments,
             )
 
         try:
@@ -120,10 +130,18 @@ def socket_of(connection: Any) -> Any:
 
 def _refuses_login(error: Exception) -> bool:
     """PgBouncer reports a wrong password as a violation of the protocol (08P01), and Pgpool-II as an internal error (XX000)."""
-    refusals = (asyncpg.InvalidAuthorizationSpecificationError, asyncpg.ProtocolViolationError, asyncpg.InternalServerError)
+    refusals = (
+        asyncpg.InvalidAuthorizationSpecificationError,
+        asyncpg.ProtocolViolationError,
+        asyncpg.InternalServerError,
+    )
     return isinstance(error, refusals)
 
 
 def _refuses_a_parameter(error: asyncpg.PostgresError) -> bool:
-    by_postgres = (asyncpg.UndefinedObjectError, asyncpg.InvalidParameterValueError, asyncpg.CantChangeRuntimeParamError)
+    by_postgres = (
+        asyncpg.UndefinedObjectError,
+        asyncpg.InvalidParameterValueError,
+        asyncpg.CantChangeRuntimeParamError,
+    )
     return isinstance(error, by_postgres) or "unsupported startup parameter" in str(error)

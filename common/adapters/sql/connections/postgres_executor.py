@@ -1,7 +1,8 @@
 """Executes calls on PostgreSQL's pool, and repeats on a new connection those that are safe to repeat.
 
-A connection is bad if it breaks, refuses a write as read-only, or is silent for a third of the time limit. A call that the server
-works on isn't silent. A fault has probably hit all connections, so all are dropped. A write of unknown outcome is never repeated.
+A connection is bad if it breaks, refuses a write as read-only, or is silent for a third of the time limit. A call that
+the server works on isn't silent. A fault has probably hit all connections, so all are dropped. A write of unknown
+outcome is never repeated.
 """
 
 import asyncio
@@ -26,9 +27,12 @@ CLOSE_SECONDS = 2
 CANCEL_SECONDS = 0.5
 _NOT_DURABLE = "SET LOCAL synchronous_commit = off"
 _BEGIN = "BEGIN ISOLATION LEVEL READ COMMITTED"
-# A call that can't be repeated first tests a connection that was idle for so long. Testing each would double the round trips.
+# A call that can't be repeated first tests a connection that was idle for so long. Testing each would double the round
+# trips.
 PING_AFTER_SECONDS = 5.0
-MAX_RETRIES, RETRIES_PER_SUCCESS, MAX_JITTER_SECONDS = 20.0, 0.1, 0.05
+MAX_RETRIES = 20.0
+RETRIES_PER_SUCCESS = 0.1
+MAX_JITTER_SECONDS = 0.05
 _BROKEN = (asyncpg.PostgresConnectionError, asyncpg.AdminShutdownError, asyncpg.InternalClientError, OSError)
 _INTERRUPTED = (asyncio.CancelledError, TimeoutError, asyncpg.InterfaceError, RuntimeError)
 
@@ -36,17 +40,26 @@ _INTERRUPTED = (asyncio.CancelledError, TimeoutError, asyncpg.InterfaceError, Ru
 class _Attempt:
     """One attempt at a call.
 
-    `is_safe`: it can't have changed anything so far. `is_quick`: silence ends it, because another attempt will follow."""
+    `is_safe`: it can't have changed anything so far. `is_quick`: silence ends it, because another attempt will follow.
+    """
 
     def __init__(self, *, is_safe: bool = False, is_quick: bool = False) -> None:
-        self.is_safe, self.is_quick, self.had_bad_connection = is_safe, is_quick, False
+        self.is_safe = is_safe
+        self.is_quick = is_quick
+        self.had_bad_connection = False
 
 
 class _Watch:
-    """Drops the pool's connections if this one turns out bad. A generator with `asyncio.timeout` would cost each call more CPU."""
+    """Drops the pool's connections if this one turns out bad.
+
+    A generator with `asyncio.timeout` would cost each call more CPU.
+    """
 
     def __init__(self, pool: PostgresPool, session: Session, attempt: _Attempt, time_limit_seconds: float) -> None:
-        self._pool, self._session, self._attempt, self._patience = pool, session, attempt, time_limit_seconds / 3
+        self._pool = pool
+        self._session = session
+        self._attempt = attempt
+        self._patience = time_limit_seconds / 3
         self._task: Any = asyncio.current_task()
 
     def __enter__(self) -> None:
@@ -75,7 +88,8 @@ class _Watch:
         self._pool.drop_with(self._session, f"one was silent for {self._patience:.1f} s")
         if self._attempt.is_quick:
             self._attempt.had_bad_connection = True
-            # The call cancels its own statement. Closing from here would cut that request short, which crashes PgBouncer 1.18.
+            # The call cancels its own statement. Closing from here would cut that request short, which crashes
+            # PgBouncer 1.18.
             self._task.cancel()
             self._task.get_loop().call_later(min(CANCEL_SECONDS, 0.75 * self._patience), self._session.driver.terminate)
 
@@ -84,7 +98,10 @@ class _Loan:
     """The way of every call: take a connection, watch the call, confirm it, and give the connection back."""
 
     def __init__(self, pool: PostgresPool, attempt: _Attempt, seconds: float, *, writes: bool) -> None:
-        self._pool, self._attempt, self._seconds, self._writes = pool, attempt, seconds, writes
+        self._pool = pool
+        self._attempt = attempt
+        self._seconds = seconds
+        self._writes = writes
 
     async def __aenter__(self) -> Session:
         self._session = await self._tested()
@@ -151,9 +168,12 @@ class PostgresExecutor:
                 yield session.sql
             finally:
                 if not session.driver.is_closed():
-                    await session.sql.rollback()  # SQLAlchemy counts a transaction even in autocommit, where this sends nothing
+                    # SQLAlchemy counts a transaction even in autocommit, where this sends nothing
+                    await session.sql.rollback()
 
-    async def execute(self, statement: Executable, parameters: Parameters | None, *, is_scan: bool) -> CursorResult[Any]:
+    async def execute(
+        self, statement: Executable, parameters: Parameters | None, *, is_scan: bool
+    ) -> CursorResult[Any]:
         async def call(attempt: _Attempt) -> CursorResult[Any]:
             attempt.is_quick &= not is_scan
             async with self.connected(writes=not attempt.is_safe, attempt=attempt) as connection:
@@ -190,7 +210,10 @@ class PostgresExecutor:
         return await self._repeated(transaction, is_safe=True)
 
     async def _repeated(self, call: Callable[[_Attempt], Awaitable[T]], *, is_safe: bool) -> T:
-        """Makes at most two attempts. Successes earn the retries, so that they don't add to an outage."""
+        """Makes at most two attempts.
+
+        Successes earn the retries, so that they don't add to an outage.
+        """
         may_retry = self._retries >= 1
         first = _Attempt(is_safe=is_safe, is_quick=is_safe and may_retry)
         try:
@@ -210,9 +233,13 @@ def set_isolation(connection: Any, level: str) -> None:
     connection.dialect.set_isolation_level(connection.sync_connection.connection.dbapi_connection, level)
 
 
-async def _fetch(driver: Any, statement: PreparedStatement, parameters: Parameters | list[dict[str, Any]]) -> Sequence[Row]:
+async def _fetch(
+    driver: Any, statement: PreparedStatement, parameters: Parameters | list[dict[str, Any]]
+) -> Sequence[Row]:
     """Takes one round trip, even for a list."""
-    bound = [statement.form(each).bound(each) for each in (parameters if isinstance(parameters, list) else [parameters])]
+    bound = [
+        statement.form(each).bound(each) for each in (parameters if isinstance(parameters, list) else [parameters])
+    ]
     text, first = bound[0]
     rows: Sequence[Row] = await (
         driver.fetch(text, *first) if len(bound) == 1 else driver.fetchmany(text, [each for _, each in bound])

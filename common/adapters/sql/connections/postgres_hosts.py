@@ -1,4 +1,7 @@
-"""Chooses among the hosts of a PostgreSQL URL, and among their addresses. asyncpg would spend its whole timeout on a silent one."""
+"""Chooses among the hosts of a PostgreSQL URL, and among their addresses.
+
+asyncpg would spend its whole timeout on a silent one.
+"""
 
 import asyncio
 from contextlib import suppress
@@ -15,18 +18,24 @@ from common.errors import Unavailable
 # Enough for a login, so that a healthy server rarely starts a session in vain.
 HEAD_START_SECONDS = 1.0
 # Once a server has responded, the others get only this long. A standby may be promoted meanwhile, so it is asked again.
-AFTER_REFUSAL_SECONDS, ASK_AGAIN_SECONDS = 5.0, 0.5
+AFTER_REFUSAL_SECONDS = 5.0
+ASK_AGAIN_SECONDS = 0.5
 
 
 class PostgresHosts:
     def __init__(self, url: PostgresUrl) -> None:
-        self._url, self._addresses = url, Addresses(url.hosts, HEAD_START_SECONDS)
+        self._url = url
+        self._addresses = Addresses(url.hosts, HEAD_START_SECONDS)
 
     async def connect(self, seconds: float, **arguments: Any) -> Any:
-        """Returns a connection of asyncpg. Each address gets `seconds`. Raises asyncpg's errors, OSError or Unavailable.
+        """Returns a connection of asyncpg.
 
-        Without `target_session_attrs`, a read-only server is used only if every host has one."""
-        url, loop = self._url, asyncio.get_running_loop()
+        Each address gets `seconds`. Raises asyncpg's errors, OSError or Unavailable.
+
+        Without `target_session_attrs`, a read-only server is used only if every host has one.
+        """
+        url = self._url
+        loop = asyncio.get_running_loop()
         # asyncpg reads the URL itself, because SQLAlchemy doesn't pass `sslmode` on as libpq understands it.
         connect: Any = partial(asyncpg.connect, url.dsn, ssl=url.tls, timeout=seconds, **arguments)
         if not url.hosts:
@@ -76,11 +85,16 @@ class PostgresHosts:
             return await connect_to(skipped[0])
         if refusals:
             raise min(refusals, key=lambda each: not isinstance(each, asyncpg.PostgresError))
-        raise Unavailable("database", f"{skipped[0].host}:{skipped[0].port} is read-only, and no host that takes writes responds")
+        raise Unavailable(
+            "database", f"{skipped[0].host}:{skipped[0].port} is read-only, and no host that takes writes responds"
+        )
 
 
 async def _keep_if_preferred(connection: Any, target: str | None, seconds: float) -> bool:
-    """Returns whether the server is a first choice, and closes the connection if it isn't. asyncpg checks the other targets."""
+    """Returns whether the server is a first choice, and closes the connection if it isn't.
+
+    asyncpg checks the other targets.
+    """
     if target not in (None, "prefer-standby"):
         return True
     condition = "pg_is_in_recovery()" if target else "current_setting('transaction_read_only') = 'off'"
@@ -97,13 +111,17 @@ async def _keep_if_preferred(connection: Any, target: str | None, seconds: float
 class _PinnedLoop:
     """An event loop that connects to one address of a host, since asyncpg lacks libpq's `hostaddr`.
 
-    TLS still checks the host's name, and a request to cancel a statement reaches the server that runs it."""
+    TLS still checks the host's name, and a request to cancel a statement reaches the server that runs it.
+    """
 
     def __init__(self, loop: asyncio.AbstractEventLoop, ip: str) -> None:
-        self._loop, self._ip = loop, ip
+        self._loop = loop
+        self._ip = ip
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._loop, name)
 
     async def create_connection(self, protocol: Any, host: str, port: int, ssl: Any = None) -> Any:
-        return await self._loop.create_connection(protocol, self._ip, port, ssl=ssl, server_hostname=host if ssl else None)
+        return await self._loop.create_connection(
+            protocol, self._ip, port, ssl=ssl, server_hostname=host if ssl else None
+        )

@@ -1,4 +1,7 @@
-"""Keeps PostgreSQL's connections, and closes those that are spare or suspect. SQLAlchemy opens them, and keeps none."""
+"""Keeps PostgreSQL's connections, and closes those that are spare or suspect.
+
+SQLAlchemy opens them, and keeps none.
+"""
 
 import asyncio
 import time
@@ -27,7 +30,10 @@ _ACTIVITY = """
 
 @dataclass(eq=False, slots=True)
 class Session:
-    """One connection, as SQLAlchemy and asyncpg know it. `active_at`: when a call began or ended, or the server worked on it."""
+    """One connection, as SQLAlchemy and asyncpg know it.
+
+    `active_at`: when a call began or ended, or the server worked on it.
+    """
 
     sql: Any
     driver: Any
@@ -46,7 +52,9 @@ class Session:
 
 class PostgresPool:
     def __init__(self, engine: AsyncEngine, size: int) -> None:
-        self._engine, self._slots, self.standby = engine, Slots(size), Standby()
+        self._engine = engine
+        self._slots = Slots(size)
+        self.standby = Standby()
         self._all: set[Session] = set()
         self._idle: list[Session] = []
         self._next_sweep: asyncio.TimerHandle | None = None
@@ -54,7 +62,10 @@ class PostgresPool:
         self._is_closed = self._is_behind_pooler = False
 
     async def acquire(self) -> Session:
-        """Returns a connection. If the server has none left, this waits for one that the process has already."""
+        """Returns a connection.
+
+        If the server has none left, this waits for one that the process has already.
+        """
         while True:
             await self._slots.acquire()
             try:
@@ -71,7 +82,10 @@ class PostgresPool:
         self._put_back(session)
 
     def drop_with(self, bad: Session, reason: str) -> None:
-        """Closes all connections because of a bad one, each as soon as it is idle. One fault does so only once."""
+        """Closes all connections because of a bad one, each as soon as it is idle.
+
+        One fault does so only once.
+        """
         if not bad.is_suspect:
             log.warning("dropping the connections to the database", reason=reason, connections=len(self._all))
             for each in self._all:
@@ -79,7 +93,10 @@ class PostgresPool:
             self._close_spare()
 
     def ask_server(self, seconds: float) -> None:
-        """Begins to update every `active_at`. The question takes no slot, because slow statements may have them all."""
+        """Begins to update every `active_at`.
+
+        The question takes no slot, because slow statements may have them all.
+        """
         if not (self._is_closed or self._is_behind_pooler) and (self._question is None or self._question.done()):
             self._question = asyncio.create_task(self._ask(seconds))
 
@@ -93,7 +110,8 @@ class PostgresPool:
     async def _ask(self, seconds: float) -> None:
         with suppress(Exception):  # without an answer, the calls count as silent
             async with asyncio.timeout(seconds):
-                asking, ago = await self._take(), {}
+                asking = await self._take()
+                ago = {}
                 try:
                     asked_at = time.monotonic()
                     ago = dict(await asking.driver.fetch(_ACTIVITY, asking.driver.get_server_pid()))
@@ -123,7 +141,8 @@ class PostgresPool:
         if self._is_closed or session.is_suspect or session.driver.is_closed() or session.driver.is_in_transaction():
             self._end(session)
         else:
-            session.active_at, session.is_new = time.monotonic(), False
+            session.active_at = time.monotonic()
+            session.is_new = False
             self._idle.append(session)
             self._next_sweep = self._next_sweep or asyncio.get_running_loop().call_later(SWEEP_SECONDS, self._sweep)
 

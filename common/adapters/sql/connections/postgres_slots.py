@@ -9,7 +9,8 @@ import time
 from collections import deque
 
 MIN_SLOTS = 2
-# Waiting is sampled, not timed, so that a process that gets no CPU for a while doesn't take that for a lack of connections.
+# Waiting is sampled, not timed, so that a process that gets no CPU for a while doesn't take that for a lack of
+# connections.
 SAMPLE_SECONDS = 0.025
 SAMPLES_TO_GROW = 10
 SAMPLES_TO_GROW_AGAIN = 3
@@ -18,7 +19,10 @@ HEADROOM = 1.5
 
 
 class Slots:
-    """A semaphore whose `limit` grows while calls wait most of the time. It doesn't while somebody is `connecting`."""
+    """A semaphore whose `limit` grows while calls wait most of the time.
+
+    It doesn't while somebody is `connecting`.
+    """
 
     def __init__(self, max_slots: int) -> None:
         self._max = max_slots
@@ -26,7 +30,8 @@ class Slots:
         self.in_use = self.connecting = self._pressure = 0
         self._waiting: deque[asyncio.Future[None]] = deque()
         self._may_grow = True
-        self._used_seconds, self._changed_at = 0.0, time.monotonic()
+        self._used_seconds = 0.0
+        self._changed_at = time.monotonic()
 
     async def acquire(self) -> None:
         if self.in_use < self.limit:
@@ -48,20 +53,23 @@ class Slots:
 
     def give_up_one(self) -> None:
         """Lowers the limit until the next `shrink`, because the server has refused a connection."""
-        self.limit, self._may_grow = max(1, self.limit - 1), False
+        self.limit = max(1, self.limit - 1)
+        self._may_grow = False
 
     def shrink(self, seconds: float) -> None:
         """Fits the limit to the use since the last call, which was `seconds` ago."""
         self._count(0)
         if not self._pressure:
             self.limit = max(self._min, min(self.limit, math.ceil(HEADROOM * self._used_seconds / seconds)))
-        self._used_seconds, self._may_grow = 0.0, True
+        self._used_seconds = 0.0
+        self._may_grow = True
         self._admit()
 
     def _count(self, change: int) -> None:
         now = time.monotonic()
         self._used_seconds += self.in_use * (now - self._changed_at)
-        self.in_use, self._changed_at = self.in_use + change, now
+        self.in_use = self.in_use + change
+        self._changed_at = now
 
     def _admit(self) -> None:
         while self._waiting and self.in_use < self.limit:

@@ -1,7 +1,8 @@
 """Reads a PostgreSQL URL as providers print it, for libpq or for another driver.
 
-asyncpg knows only some of libpq's parameters, and sends the rest to the server as settings, which refuses them. So this takes out
-those that are meant for the client. Source: https://www.postgresql.org/docs/current/libpq-connect.html#LIBPQ-PARAMKEYWORDS
+asyncpg knows only some of libpq's parameters, and sends the rest to the server as settings, which refuses them. So this
+takes out those that are meant for the client. Source:
+https://www.postgresql.org/docs/current/libpq-connect.html#LIBPQ-PARAMKEYWORDS
 """
 
 import os
@@ -48,9 +49,12 @@ WITHOUT_EFFECT = {
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)
 class PostgresUrl:
-    """`dsn`, `tls` and `connect_seconds` are for asyncpg, and `socket_options` for `setsockopt`. `prepares`: whether connections
-    may keep prepared statements, if the URL says so. `without_effect`: the parameters that do nothing, and why.
-    `hosts`: names and ports, or none if asyncpg has to find the server. `target`: the `target_session_attrs`, if any."""
+    """`dsn`, `tls` and `connect_seconds` are for asyncpg, and `socket_options` for `setsockopt`.
+
+    `prepares`: whether connections may keep prepared statements, if the URL says so. `without_effect`: the parameters
+    that do nothing, and why.
+    `hosts`: names and ports, or none if asyncpg has to find the server. `target`: the `target_session_attrs`, if any.
+    """
 
     dsn: str
     login: Login
@@ -64,7 +68,10 @@ class PostgresUrl:
 
 
 def read_url(url: str, ca_file: Path | None) -> PostgresUrl:
-    """Raises WrongConfiguration. `ca_file`: see common/runtime/connections.py."""
+    """Raises WrongConfiguration.
+
+    `ca_file`: see common/runtime/connections.py.
+    """
     server, _, query = url.partition("?")
     asked = dict(parse_qsl(query))
     without_effect = {name: why for name, why in WITHOUT_EFFECT.items() if asked.pop(name, None)}
@@ -73,7 +80,8 @@ def read_url(url: str, ca_file: Path | None) -> PostgresUrl:
     without_effect |= _take_protections(asked)
     socket_options = _take_socket_options(asked, without_effect)
     connect_seconds = _take_number(asked, "connect_timeout") or CONNECT_SECONDS
-    is_pooled, prepares = _take_switch(asked, "pgbouncer"), _take_switch(asked, "prepared_statements")
+    is_pooled = _take_switch(asked, "pgbouncer")
+    prepares = _take_switch(asked, "prepared_statements")
     return PostgresUrl(
         dsn=f"{server}?{urlencode(asked, safe='/', quote_via=quote)}" if asked else server,
         login=Login(url, parse=account_in),
@@ -88,16 +96,25 @@ def read_url(url: str, ca_file: Path | None) -> PostgresUrl:
 
 
 def _hosts(server: str, asked: dict[str, str]) -> list[tuple[str, int]]:
-    """Uses asyncpg's private parser, so that both agree. Leaves Unix sockets, service files and mistakes to asyncpg."""
+    """Uses asyncpg's private parser, so that both agree.
+
+    Leaves Unix sockets, service files and mistakes to asyncpg.
+    """
     parse = connect_utils._parse_hostlist  # type: ignore[attr-defined]  # the stubs lack private names
     try:
         if listed := urlsplit(server).netloc.split("@", 1)[-1]:
             hosts, ports = parse(listed.replace(" ", ""), None, unquote=True)
         else:
-            hosts, ports = parse(asked["host"], [int(port) for port in asked["port"].split(",")] if "port" in asked else None)
+            hosts, ports = parse(
+                asked["host"], [int(port) for port in asked["port"].split(",")] if "port" in asked else None
+            )
     except (ValueError, LookupError):
         return []
-    return [] if "service" in asked or any(host[:1] in ("", "/") for host in hosts) else list(zip(hosts, ports, strict=True))
+    return (
+        []
+        if "service" in asked or any(host[:1] in ("", "/") for host in hosts)
+        else list(zip(hosts, ports, strict=True))
+    )
 
 
 def _take_synonyms(asked: dict[str, str]) -> None:
@@ -112,8 +129,10 @@ def _take_synonyms(asked: dict[str, str]) -> None:
 
 
 def _take_trust(asked: dict[str, str], ca_file: Path | None) -> ssl.SSLContext | None:
-    """Without a file of CAs, libpq verifies with `~/.postgresql/root.crt` or not at all. This verifies with the system's CAs, like
-    the other adapters."""
+    """Without a file of CAs, libpq verifies with `~/.postgresql/root.crt` or not at all.
+
+    This verifies with the system's CAs, like the other adapters.
+    """
     if asked.get("sslrootcert") == "system":
         # Anybody can get a certificate from a public CA, so it proves nothing without the host's name.
         if asked.get("sslmode", "require") not in ENCRYPTING:
@@ -133,7 +152,10 @@ def _take_trust(asked: dict[str, str], ca_file: Path | None) -> ssl.SSLContext |
 
 
 def _take_protections(asked: dict[str, str]) -> dict[str, str]:
-    """asyncpg has neither channel binding nor GSSAPI encryption. A URL that requires one must not connect in plain text."""
+    """asyncpg has neither channel binding nor GSSAPI encryption.
+
+    A URL that requires one must not connect in plain text.
+    """
     without_effect = {}
     for name in ("channel_binding", "gssencmode"):
         value = asked.pop(name, "disable").lower()
@@ -142,10 +164,14 @@ def _take_protections(asked: dict[str, str]) -> dict[str, str]:
         if value == "prefer":
             without_effect[name] = LACKING
         elif value == "require":
-            without_effect[name] = f"{LACKING}; TLS is required instead, and sslmode=verify-full proves who the server is"
+            without_effect[name] = (
+                f"{LACKING}; TLS is required instead, and sslmode=verify-full proves who the server is"
+            )
             mode = asked.get("sslmode") or os.environ.get("PGSSLMODE", "prefer")
             if mode == "disable":
-                raise WrongConfiguration("POSTGRES_URL", f"{name}=require needs TLS; remove it, or set sslmode=verify-full")
+                raise WrongConfiguration(
+                    "POSTGRES_URL", f"{name}=require needs TLS; remove it, or set sslmode=verify-full"
+                )
             if mode in ("allow", "prefer"):
                 asked["sslmode"] = "require"
     return without_effect

@@ -19,8 +19,9 @@ T = TypeVar("T")
 Statement = Select[Any] | Insert | Update | Delete
 Parameters = Mapping[str, Any]
 _Columns = Sequence[tuple[str, ColumnElement[Any]]]
-# A transaction as a generator, which yields each statement with its parameters and receives its rows. A list of parameters
-# executes the statement for each. A script may run in another thread and more than once, so it must do nothing else.
+# A transaction as a generator, which yields each statement with its parameters and receives its rows. A list of
+# parameters executes the statement for each. A script may run in another thread and more than once, so it must do
+# nothing else.
 Steps = Generator[tuple["PreparedStatement", Parameters | list[dict[str, Any]]], Sequence[Row], T]
 Script = Callable[[], Steps[T]]
 
@@ -31,7 +32,8 @@ _NOT_WAITING = literal_column("set_config('synchronous_commit', 'off', true)", T
 class PreparedStatement:
     """A statement that is built once and executed many times.
 
-    A parameter with the name of a column sets that column. Use `statement` where SQLAlchemy executes it."""
+    A parameter with the name of a column sets that column. Use `statement` where SQLAlchemy executes it.
+    """
 
     def __init__(self, statement: Statement, dialect: Dialect) -> None:
         self.statement = statement
@@ -41,7 +43,10 @@ class PreparedStatement:
         self._forms: dict[tuple[bool, frozenset[str]], CompiledStatement] = {}
 
     def form(self, parameters: Parameters, *, durable: bool = True) -> "CompiledStatement":
-        """Returns the statement for these parameters. Only PostgreSQL has a form that isn't `durable`."""
+        """Returns the statement for these parameters.
+
+        Only PostgreSQL has a form that isn't `durable`.
+        """
         key = durable, frozenset(parameters)
         if (form := self._forms.get(key)) is None:
             statement = self.statement if durable else self._not_waiting()
@@ -50,10 +55,15 @@ class PreparedStatement:
 
     def _not_waiting(self) -> Statement:
         statement = self.statement
-        return statement.add_columns(_NOT_WAITING) if isinstance(statement, Select) else statement.returning(_NOT_WAITING)
+        return (
+            statement.add_columns(_NOT_WAITING) if isinstance(statement, Select) else statement.returning(_NOT_WAITING)
+        )
 
     async def one(self, connection: AsyncConnection, parameters: Parameters) -> Row | None:
-        """Executes the statement in the connection's transaction. Returns its only row as a mapping, or None."""
+        """Executes the statement in the connection's transaction.
+
+        Returns its only row as a mapping, or None.
+        """
         if self._dialect.driver != "asyncpg":
             result = await connection.execute(self.statement, parameters)
             return result.mappings().one_or_none() if result.returns_rows else None
@@ -74,13 +84,16 @@ class CompiledStatement:
 
     def __init__(self, statement: Statement, dialect: Dialect, parameters: Parameters, columns: _Columns) -> None:
         self._compiled = compiled = dialect.statement_compiler(dialect, statement, column_keys=list(parameters))
-        self._writers = {name: each.type.dialect_impl(dialect).bind_processor(dialect) for name, each in compiled.binds.items()}
+        self._writers = {
+            name: each.type.dialect_impl(dialect).bind_processor(dialect) for name, each in compiled.binds.items()
+        }
         self._has_lists = bool(compiled.post_compile_params or compiled.literal_execute_params)
         self._constants: list[Any] = []
         # Where each parameter goes, and the result of each function, such as the clock.
         self._places: dict[tuple[str | Callable[[], Any], Any], list[int]] = {}
         for place, name in enumerate(() if self._has_lists else compiled.positiontup or ()):
-            bind, write = compiled.binds[name], self._writers[name]
+            bind = compiled.binds[name]
+            write = self._writers[name]
             if source := name if name in parameters or bind.required else bind.callable:
                 self._places.setdefault((source, write), []).append(place)
             self._constants.append(None if source else write(bind.value) if write else bind.value)
@@ -105,8 +118,11 @@ class CompiledStatement:
     def _expanded(self, parameters: Parameters) -> tuple[str, list[Any]]:
         """The text has a placeholder for each item of a list."""
         state = self._compiled.construct_expanded_state(parameters)
-        writers, values = {**self._writers, **state.processors}, state.parameters
-        return state.statement, [write(values[n]) if (write := writers.get(n)) else values[n] for n in state.positiontup or ()]
+        writers = {**self._writers, **state.processors}
+        values = state.parameters
+        return state.statement, [
+            write(values[n]) if (write := writers.get(n)) else values[n] for n in state.positiontup or ()
+        ]
 
     def row(self, values: Sequence[Any]) -> Row:
         """Converts a row of SQLite."""

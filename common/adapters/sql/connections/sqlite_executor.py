@@ -1,7 +1,8 @@
 """Executes prepared statements on SQLite, with one hop to a connection's thread for all the calls that are waiting.
 
-Waiting writes share a transaction, and so its commit. A caller gets its result only after that commit. A call that is cancelled
-before it begins is skipped. One that has begun is finished, because only the thread ever touches the connection.
+Waiting writes share a transaction, and so its commit. A caller gets its result only after that commit. A call that is
+cancelled before it begins is skipped. One that has begun is finished, because only the thread ever touches the
+connection.
 """
 
 import asyncio
@@ -58,7 +59,8 @@ class _Reader:
     """A connection, for use in one thread."""
 
     def __init__(self, path: str, time_limit_seconds: float) -> None:
-        self._path, self._time_limit_seconds = path, time_limit_seconds
+        self._path = path
+        self._time_limit_seconds = time_limit_seconds
         self._connection: sqlite3.Connection | None = None
 
     @property
@@ -68,7 +70,8 @@ class _Reader:
         return self._connection
 
     def close(self) -> None:
-        connection, self._connection = self._connection, None
+        connection = self._connection
+        self._connection = None
         if connection is not None:
             connection.close()
 
@@ -101,7 +104,9 @@ class _Writer(_Reader):
 
     def execute(self, calls: list[_Call]) -> None:
         try:
-            self.connection.execute(f"PRAGMA synchronous = {'FULL' if any(call.durable for call in calls) else 'NORMAL'}")
+            self.connection.execute(
+                f"PRAGMA synchronous = {'FULL' if any(call.durable for call in calls) else 'NORMAL'}"
+            )
             self.connection.execute("BEGIN IMMEDIATE")
             self.connection.execute(REFRESH_SCHEMA)
             for call in calls:
@@ -122,7 +127,8 @@ class _Lane:
     """Passes calls to a connection's thread."""
 
     def __init__(self, connection: _Reader, lock: asyncio.Lock) -> None:
-        self._connection, self._lock = connection, lock
+        self._connection = connection
+        self._lock = lock
         self._thread: ThreadPoolExecutor | None = None
         self._waiting: deque[_Call] = deque()
         self._passing: asyncio.Task[None] | None = None
@@ -155,7 +161,8 @@ class _Lane:
     async def close(self) -> None:
         while self._passing is not None and not self._passing.done():
             await asyncio.wait([self._passing])
-        thread, self._thread = self._thread, None
+        thread = self._thread
+        self._thread = None
         if thread is not None:
             closed = asyncio.get_running_loop().run_in_executor(thread, self._connection.close)
             thread.shutdown(wait=False)

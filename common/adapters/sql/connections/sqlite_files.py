@@ -1,4 +1,7 @@
-"""Checks SQLite and a database's files before anything writes to them, copies them, and rewrites them. All calls block."""
+"""Checks SQLite and a database's files before anything writes to them, copies them, and rewrites them.
+
+All calls block.
+"""
 
 import os
 import sqlite3
@@ -12,16 +15,24 @@ from common.runtime.disk import flush_to_disk
 
 # The first version with RETURNING.
 LEAST_VERSION = (3, 35)
-# Bytes 18 and 19 of a database are 1 unless it uses a write-ahead log: https://www.sqlite.org/fileformat2.html#the_database_header
-_JOURNAL_MODE, _WITHOUT_LOG = slice(18, 20), b"\1\1"
+# Bytes 18 and 19 of a database are 1 unless it uses a write-ahead log:
+# https://www.sqlite.org/fileformat2.html#the_database_header
+_JOURNAL_MODE = slice(18, 20)
+_WITHOUT_LOG = b"\1\1"
 _HAS_TRIGRAMS = "SELECT 1 FROM sqlite_master WHERE name = 'image_trigrams'"
-# SQLite 3.44.0 to 3.45.0 say this of a sound index on a read-only connection. It counts towards the check's limit of faults.
-_INDEX_UNCHECKED = "unable to validate the inverted index for FTS5 table main.image_trigrams: attempt to write a readonly database"
+# SQLite 3.44.0 to 3.45.0 say this of a sound index on a read-only connection. It counts towards the check's limit of
+# faults.
+_INDEX_UNCHECKED = (
+    "unable to validate the inverted index for FTS5 table main.image_trigrams: attempt to write a readonly database"
+)
 _VACUUM = "import sqlite3, sys; sqlite3.connect(sys.argv[1]).executescript('PRAGMA fullfsync = ON; VACUUM').connection.close()"
 
 
 def check_version() -> None:
-    """Checks that Python's SQLite is new enough. Raises WrongConfiguration."""
+    """Checks that Python's SQLite is new enough.
+
+    Raises WrongConfiguration.
+    """
     if sqlite3.sqlite_version_info < LEAST_VERSION:
         found, least = (".".join(map(str, version)) for version in (sqlite3.sqlite_version_info, LEAST_VERSION))
         advice = "Use a newer system, a Python that brings its own SQLite, or the container image"
@@ -29,16 +40,22 @@ def check_version() -> None:
 
 
 def has_log(database: Path) -> bool:
-    """Returns whether a write-ahead log has content. Then the database is in use, or its last user was killed."""
+    """Returns whether a write-ahead log has content.
+
+    Then the database is in use, or its last user was killed.
+    """
     with suppress(OSError):
         return Path(f"{database}-wal").stat().st_size > 0
     return False
 
 
 def has_foreign_log(database: Path) -> bool:
-    """Returns whether a backup lies beside the log of the database that it has replaced. SQLite would apply that log to it.
+    """Returns whether a backup lies beside the log of the database that it has replaced.
 
-    This process must have no connection to the database, because closing the file releases that connection's locks."""
+    SQLite would apply that log to it.
+
+    This process must have no connection to the database, because closing the file releases that connection's locks.
+    """
     if has_log(database):
         with suppress(OSError), database.open("rb") as file:
             return file.read(_JOURNAL_MODE.stop)[_JOURNAL_MODE] == _WITHOUT_LOG
@@ -46,7 +63,10 @@ def has_foreign_log(database: Path) -> bool:
 
 
 def find_damage(database: Path) -> str | None:
-    """Reads the whole database with its log, and changes neither. Returns the first fault, if any. Raises Unavailable."""
+    """Reads the whole database with its log, and changes neither.
+
+    Returns the first fault, if any. Raises Unavailable.
+    """
     try:
         with closing(sqlite3.connect(f"{database.absolute().as_uri()}?mode=ro", uri=True)) as connection:
             verdicts: list[str] = [row[0] for row in connection.execute("PRAGMA quick_check(2)")]
@@ -58,7 +78,10 @@ def find_damage(database: Path) -> str | None:
 
 
 def revision_of(database: Path) -> str | None:
-    """Returns None if the database was never migrated. Raises Unavailable."""
+    """Returns None if the database was never migrated.
+
+    Raises Unavailable.
+    """
     if not database.exists():
         return None
     try:
@@ -72,7 +95,10 @@ def revision_of(database: Path) -> str | None:
 
 
 def copy_aside(database: Path, revision: str) -> Path:
-    """Returns the copy, which is whole and on the disk. Raises Unavailable."""
+    """Returns the copy, which is whole and on the disk.
+
+    Raises Unavailable.
+    """
     copy = database.with_name(f"{database.stem}-{revision}{database.suffix}")
     draft = copy.with_name(f".{copy.name}.new")
     try:
@@ -87,14 +113,20 @@ def copy_aside(database: Path, revision: str) -> Path:
         draft.replace(copy)
     except (sqlite3.Error, OSError) as error:
         draft.unlink(missing_ok=True)
-        raise Unavailable("database", f"cannot copy it to {copy} before the migration: {error}. Make room there") from error
+        raise Unavailable(
+            "database", f"cannot copy it to {copy} before the migration: {error}. Make room there"
+        ) from error
     return copy
 
 
 def rewrite(database: Path) -> None:
-    """Builds the database anew from its rows, and empties its log. Raises Unavailable, also during a long read such as a backup.
+    """Builds the database anew from its rows, and empties its log.
 
-    `secure_delete` isn't enough: it misses what was deleted without it, and the copies that remain when rows move between pages."""
+    Raises Unavailable, also during a long read such as a backup.
+
+    `secure_delete` isn't enough: it misses what was deleted without it, and the copies that remain when rows move
+    between pages.
+    """
     try:
         with closing(_connect(database)) as connection:
             _empty_log(connection)  # finds a long read before the work is wasted
@@ -110,9 +142,13 @@ def rewrite(database: Path) -> None:
 
 
 def _vacuum(database: Path) -> None:
-    """Runs VACUUM with its draft beside the database. Memory may be too small for it, and a container may have no other folder.
+    """Runs VACUUM with its draft beside the database.
 
-    It needs a child: SQLite has one temporary folder for a whole process, which must not change while other connections run."""
+    Memory may be too small for it, and a container may have no other folder.
+
+    It needs a child: SQLite has one temporary folder for a whole process, which must not change while other connections
+    run.
+    """
     command = sys.executable, "-P", "-S", "-c", _VACUUM, str(database)
     environment = os.environ | {"SQLITE_TMPDIR": str(database.parent)}
     child = subprocess.run(command, env=environment, capture_output=True)  # noqa: S603 - our own program
@@ -128,7 +164,10 @@ def _empty_log(connection: sqlite3.Connection) -> None:
 
 
 def _connect(database: Path) -> sqlite3.Connection:
-    """The last connection that closes moves the log into the database. On macOS, only `fullfsync` makes that safe."""
+    """The last connection that closes moves the log into the database.
+
+    On macOS, only `fullfsync` makes that safe.
+    """
     connection = sqlite3.connect(database)
     connection.execute("PRAGMA fullfsync = ON")
     return connection

@@ -1,7 +1,7 @@
 """Makes sure that PostgreSQL's synchronous standby has what a connection has written or read.
 
-The standby receives the log in order. So once it has a connection's new commit, it has everything that the connection saw before.
-Another connection's commit proves nothing, because that one may already lead to the promoted standby.
+The standby receives the log in order. So once it has a connection's new commit, it has everything that the connection
+saw before. Another connection's commit proves nothing, because that one may already lead to the promoted standby.
 """
 
 import time

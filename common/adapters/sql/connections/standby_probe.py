@@ -1,6 +1,7 @@
 """Finds out whether commits wait for a synchronous standby, and whether it confirms them.
 
-A restricted role can't read the states in pg_stat_replication, and a standby that is cut off stays listed there. So this commits.
+A restricted role can't read the states in pg_stat_replication, and a standby that is cut off stays listed there. So
+this commits.
 """
 
 import asyncio

@@ -1,7 +1,9 @@
-"""Reads the events that triggers write: see migrations/versions/0011_events.py. Also writes `image.invalidated`.
+"""Reads the events that triggers write: see migrations/versions/0011_events.py.
 
-Transactions on PostgreSQL commit in another order than they began. Readers see an event only when every transaction with a lower
-number has ended, so none can appear before it.
+Also writes `image.invalidated`.
+
+Transactions on PostgreSQL commit in another order than they began. Readers see an event only when every transaction
+with a lower number has ended, so none can appear before it.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -26,12 +28,14 @@ _C = EVENTS.c
 _position = tuple_(_C.position, _C.id)
 _ALL_BEFORE_HAVE_ENDED = text("position < pg_snapshot_xmin(pg_current_snapshot())::text::bigint")
 # As in the partial indexes of revision 0032.
-_IS_INVALIDATION, _IS_OUTCOME = text("type = 'image.invalidated'"), text("type <> 'image.invalidated'")
+_IS_INVALIDATION = text("type = 'image.invalidated'")
+_IS_OUTCOME = text("type <> 'image.invalidated'")
 
 
 class SqlEventLog:
     def __init__(self, database: Database) -> None:
-        self._db, self._order = database, EventOrder(database)
+        self._db = database
+        self._order = EventOrder(database)
 
     async def restore_order(self) -> None:
         while not await self._order.restore():
@@ -48,12 +52,19 @@ class SqlEventLog:
     async def latest_event(self, owner: str | None, types: Collection[EventType] = DEFAULT_TYPES) -> UUID:
         await self._require_order()
         latest = (
-            self._visible(_of_types(select(_C.id), types), owner).order_by(*(column.desc() for column in _order(owner))).limit(1)
+            self._visible(_of_types(select(_C.id), types), owner)
+            .order_by(*(column.desc() for column in _order(owner)))
+            .limit(1)
         )
         return (await self._db.execute(latest)).scalar_one_or_none() or BEGINNING
 
     async def events_after(
-        self, position: UUID, owner: str | None, limit: int, keep_for: timedelta, types: Collection[EventType] = DEFAULT_TYPES
+        self,
+        position: UUID,
+        owner: str | None,
+        limit: int,
+        keep_for: timedelta,
+        types: Collection[EventType] = DEFAULT_TYPES,
     ) -> Sequence[Event]:
         await self._require_order()
         is_old = (_C.created_at <= self._db.after(-keep_for)).label("is_old")
@@ -61,7 +72,9 @@ class SqlEventLog:
         async with self._db.connected() as connection:
             seen = None
             if position != BEGINNING:
-                seen = (await connection.execute(self._visible(select(*_order(owner)), None).where(_C.id == position))).first()
+                seen = (
+                    await connection.execute(self._visible(select(*_order(owner)), None).where(_C.id == position))
+                ).first()
                 if seen is None or (owner is not None and seen.owner != owner):
                     raise _expired()
             rows = (await connection.execute(self._visible(following, owner, seen))).mappings().all()
@@ -83,7 +96,9 @@ class SqlEventLog:
     async def forget_events(self, keep_for: timedelta, limit: int) -> int:
         before = self._db.after(-keep_for)
         # With this limit, the search ends at the first event that isn't old.
-        first_to_keep = select(_C.position).where(_C.created_at > before).order_by(_C.position, _C.id).limit(1).scalar_subquery()
+        first_to_keep = (
+            select(_C.position).where(_C.created_at > before).order_by(_C.position, _C.id).limit(1).scalar_subquery()
+        )
         end = func.coalesce(first_to_keep, literal_column(str(2**63 - 1)))
         later = EVENTS.alias()
         has_later_old_one = (
@@ -106,7 +121,8 @@ class SqlEventLog:
         if after is not None:
             events = events.where(tuple_(*_order(owner)) > tuple(after))
         if owner is not None:
-            # A range, so that only the owner's index has the order. With `=`, PostgreSQL may read all newer events of others.
+            # A range, so that only the owner's index has the order. With `=`, PostgreSQL may read all newer events of
+            # others.
             events = events.where(_C.owner.between(owner, owner) if after is None else _C.owner <= owner)
         return events.where(_ALL_BEFORE_HAVE_ENDED) if self._db.is_postgres else events
 
@@ -114,7 +130,10 @@ class SqlEventLog:
 async def write_invalidation(
     db: Database, connection: AsyncConnection, owner: str, image_id: UUID, keys: Iterable[str | None]
 ) -> None:
-    """Writes `image.invalidated` in the caller's transaction. No trigger does it, because SQLite can't compute the digests."""
+    """Writes `image.invalidated` in the caller's transaction.
+
+    No trigger does it, because SQLite can't compute the digests.
+    """
     digests = " ".join(dict.fromkeys(key_digest(owner, key) for key in keys if key))
     about = {"image_id": image_id, "row_id": image_id, "owner": owner, "key_digests": digests}
     await connection.execute(
@@ -125,13 +144,17 @@ async def write_invalidation(
 async def write_invalidations(db: Database, connection: AsyncConnection, firsts: Sequence[Job]) -> None:
     """Does the same for several images, without their keys."""
     rows = [{"id": uuid7(), "image_id": job.id, "row_id": job.id, "owner": job.owner} for job in firsts]
-    await connection.execute(insert(EVENTS).values(type=EventType.IMAGE_INVALIDATED, created_at=db.current_time()), rows)
+    await connection.execute(
+        insert(EVENTS).values(type=EventType.IMAGE_INVALIDATED, created_at=db.current_time()), rows
+    )
 
 
 def _of_types(events: Select[Any], types: Collection[EventType]) -> Select[Any]:
     """Filters the events by type.
 
-    The query repeats the condition of a partial index, so that invalidations and other events don't slow each other's readers."""
+    The query repeats the condition of a partial index, so that invalidations and other events don't slow each other's
+    readers.
+    """
     if set(types) == {EventType.IMAGE_INVALIDATED}:
         return events.where(_IS_INVALIDATION)
     events = events.where(_C.type.in_(sorted(types)))

@@ -1,8 +1,8 @@
 """Puts the events of a database that has moved to another PostgreSQL server before the new ones.
 
-An event's position is the number of its transaction, and each server counts its own. So after a restore or logical replication,
-new events may get lower positions than old ones, and readers would skip them. Such an old event is *misplaced*: its position is
-higher than the number of the transaction that stored its row on this server.
+An event's position is the number of its transaction, and each server counts its own. So after a restore or logical
+replication, new events may get lower positions than old ones, and readers would skip them. Such an old event is
+*misplaced*: its position is higher than the number of the transaction that stored its row on this server.
 """
 
 from sqlalchemy import text
@@ -11,10 +11,12 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.connections.database import Database
 
 MOVED_AT_ONCE = 5000
-# Misplaced events are the highest, until the new server's numbers pass theirs. Workers check long before so many lie above them.
+# Misplaced events are the highest, until the new server's numbers pass theirs. Workers check long before so many lie
+# above them.
 CHECKED_AT_ONCE = 20_000
 # Moved events are numbered from the first of these. All others lie above the second.
-_FIRST_MOVED, _LAST_MOVED = -(2**62), -(2**61)
+_FIRST_MOVED = -(2**62)
+_LAST_MOVED = -(2**61)
 # For PostgreSQL's advisory locks: any number that nothing else in the database uses.
 _LOCK = 7_240_190
 
@@ -42,10 +44,14 @@ class EventOrder:
     """Checks the events that have come since its last check, so a check usually reads a few rows."""
 
     def __init__(self, database: Database) -> None:
-        self._db, self._checked_from = database, _LAST_MOVED
+        self._db = database
+        self._checked_from = _LAST_MOVED
 
     async def restore(self) -> bool:
-        """Moves one batch of events if any is misplaced, and returns whether all are in order then. Raises Unavailable."""
+        """Moves one batch of events if any is misplaced, and returns whether all are in order then.
+
+        Raises Unavailable.
+        """
         if not self._db.is_postgres:
             return True
         found = (await self._db.execute(_CHECKING, {"lowest": self._checked_from})).one()
@@ -65,4 +71,6 @@ async def move_batch(connection: AsyncConnection) -> bool:
     copied_by = (await connection.execute(_CHECKING, {"lowest": _LAST_MOVED})).one().copied_by
     if copied_by is None:
         return True
-    return (await connection.execute(_MOVING, {"copied_by": copied_by, "count": MOVED_AT_ONCE})).rowcount < MOVED_AT_ONCE
+    return (
+        await connection.execute(_MOVING, {"copied_by": copied_by, "count": MOVED_AT_ONCE})
+    ).rowcount < MOVED_AT_ONCE

@@ -1,4 +1,7 @@
-"""The columns of the tables for events. The revisions in migrations/ create the tables, with their constraints and indexes."""
+"""The columns of the tables for events.
+
+The revisions in migrations/ create the tables, with their constraints and indexes.
+"""
 
 from datetime import datetime
 from uuid import UUID
@@ -14,11 +17,15 @@ KNOWN_EVENTS = tuple(EventType)
 
 
 class EventRow(SQLModel, table=True):
-    """Something that became final or was deleted. Triggers on `images` write these rows: see migrations/versions/0011_events.py.
+    """Something that became final or was deleted.
 
-    Events are in the order of `position` and `id`. On PostgreSQL, `position` is the number of the transaction that wrote the event.
+    Triggers on `images` write these rows: see migrations/versions/0011_events.py.
+
+    Events are in the order of `position` and `id`. On PostgreSQL, `position` is the number of the transaction that
+    wrote the event.
     `row_id`: the row of the rendition that became final.
-    `key_digests`: separated by spaces. Only `image.invalidated` has them, which `write_invalidation` in log.py writes."""
+    `key_digests`: separated by spaces. Only `image.invalidated` has them, which `write_invalidation` in log.py writes.
+    """
 
     __tablename__ = "events"
 
@@ -34,7 +41,10 @@ class EventRow(SQLModel, table=True):
 
 
 class WebhookRow(SQLModel, table=True):
-    """`types`: a JSON array. `failing_since`: when the first attempt failed after the last success, if any."""
+    """`types`: a JSON array.
+
+    `failing_since`: when the first attempt failed after the last success, if any.
+    """
 
     __tablename__ = "webhooks"
 
@@ -51,9 +61,12 @@ class WebhookRow(SQLModel, table=True):
 
 
 class DeliveryRow(SQLModel, table=True):
-    """An event on its way to a webhook. A trigger on `events` writes these rows: see migrations/versions/0012_webhooks.py.
+    """An event on its way to a webhook.
 
-    `created_at`: when the event happened. `due_at`: null once it was delivered or has failed."""
+    A trigger on `events` writes these rows: see migrations/versions/0012_webhooks.py.
+
+    `created_at`: when the event happened. `due_at`: null once it was delivered or has failed.
+    """
 
     __tablename__ = "deliveries"
 

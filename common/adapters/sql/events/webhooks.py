@@ -1,4 +1,7 @@
-"""Stores webhooks and deliveries: see common/ports/webhook_store.py. A trigger on `events` writes the deliveries."""
+"""Stores webhooks and deliveries: see common/ports/webhook_store.py.
+
+A trigger on `events` writes the deliveries.
+"""
 
 import json
 from collections.abc import Collection, Sequence
@@ -17,7 +20,8 @@ from common.domain.event import Event, EventType
 from common.domain.webhook import Delivery, DeliveryStatus, Webhook
 from common.errors import TooManyWebhooks
 
-_W, _D = WEBHOOKS.c, DELIVERIES.c
+_W = WEBHOOKS.c
+_D = DELIVERIES.c
 _is_known = _D.type.in_(KNOWN_EVENTS)
 # For PostgreSQL's advisory locks: any number that nothing else in the database uses.
 _LOCK = 7_240_116
@@ -32,9 +36,12 @@ class SqlWebhookStore:
             if self._db.is_postgres:  # SQLite has one writer at a time
                 await connection.execute(select(func.pg_advisory_xact_lock(_LOCK, func.hashtext(webhook.owner))))
             if (await connection.scalar(select(func.count()).where(_W.owner == webhook.owner)) or 0) >= max_webhooks:
-                raise TooManyWebhooks(f"You have {max_webhooks} webhooks, which is the limit. Delete one that you no longer need.")
+                raise TooManyWebhooks(
+                    f"You have {max_webhooks} webhooks, which is the limit. Delete one that you no longer need."
+                )
             columns = {
-                name: getattr(webhook, name) for name in ("id", "owner", "url", "secret", "created_at", "created_by", "enabled")
+                name: getattr(webhook, name)
+                for name in ("id", "owner", "url", "secret", "created_at", "created_by", "enabled")
             }
             await connection.execute(insert(WEBHOOKS).values(columns | {"types": json.dumps(webhook.types)}))
 
@@ -48,9 +55,18 @@ class SqlWebhookStore:
         return [_webhook(row) for row in (await self._db.execute(found)).mappings()]
 
     async def change_webhook(
-        self, webhook_id: UUID, *, url: str | None = None, types: Sequence[EventType] | None = None, enabled: bool | None = None
+        self,
+        webhook_id: UUID,
+        *,
+        url: str | None = None,
+        types: Sequence[EventType] | None = None,
+        enabled: bool | None = None,
     ) -> Webhook | None:
-        changes: dict[str, Any] = {"url": url, "types": None if types is None else json.dumps(types), "enabled": enabled}
+        changes: dict[str, Any] = {
+            "url": url,
+            "types": None if types is None else json.dumps(types),
+            "enabled": enabled,
+        }
         changes = {name: value for name, value in changes.items() if value is not None}
         if enabled:
             changes |= {"disabled_reason": None, "failing_since": None}
@@ -71,7 +87,9 @@ class SqlWebhookStore:
         return _delivery((await self._db.execute(added)).mappings().one())
 
     async def deliveries(self, webhook_id: UUID, before: UUID | None, limit: int) -> Sequence[Delivery]:
-        found = select(DELIVERIES).where(_D.webhook_id == webhook_id, _is_known).order_by(_D.event_id.desc()).limit(limit)
+        found = (
+            select(DELIVERIES).where(_D.webhook_id == webhook_id, _is_known).order_by(_D.event_id.desc()).limit(limit)
+        )
         if before is not None:
             found = found.where(_D.event_id < before)
         return [_delivery(row) for row in (await self._db.execute(found)).mappings()]
@@ -89,7 +107,9 @@ class SqlWebhookStore:
         # A CTE, because PostgreSQL may execute a subquery several times.
         oldest = _first_due(self._db, webhook_id).with_for_update(skip_locked=True).cte("oldest")
         taken = update(DELIVERIES).where(_is(webhook_id, select(oldest.c.event_id).scalar_subquery()))
-        taken = taken.values(attempts=_D.attempts + 1, last_attempt_at=now, due_at=self._db.after(hold)).returning(DELIVERIES)
+        taken = taken.values(attempts=_D.attempts + 1, last_attempt_at=now, due_at=self._db.after(hold)).returning(
+            DELIVERIES
+        )
         return first_as(_delivery, (await self._db.execute(taken)).mappings())
 
     async def note_delivered(self, delivery: Delivery, status: int) -> None:
@@ -106,12 +126,19 @@ class SqlWebhookStore:
         async with self._db.connected() as connection:
             await connection.execute(failed.values({**end, "last_status": status, "last_error": error}))
             begins_to_fail = (_W.id == delivery.webhook_id) & _W.failing_since.is_(None)
-            await connection.execute(update(WEBHOOKS).where(begins_to_fail).values(failing_since=self._db.current_time()))
+            await connection.execute(
+                update(WEBHOOKS).where(begins_to_fail).values(failing_since=self._db.current_time())
+            )
 
     def _end(self, delivery: Delivery, status: DeliveryStatus, due_in: timedelta | None) -> dict[str, Any]:
-        """Returns the columns that end an attempt. They stay as they are if somebody has asked for a retry meanwhile."""
+        """Returns the columns that end an attempt.
+
+        They stay as they are if somebody has asked for a retry meanwhile.
+        """
         # Only a retry and another attempt move `due_at`. An attempt counts itself, and moves it into the future.
-        is_retried = (_D.due_at != delivery.due_at) & ((_D.attempts == delivery.attempts) | (_D.due_at <= self._db.current_time()))
+        is_retried = (_D.due_at != delivery.due_at) & (
+            (_D.attempts == delivery.attempts) | (_D.due_at <= self._db.current_time())
+        )
         return {
             "status": case((is_retried, _D.status), else_=status.value),
             "due_at": case((is_retried, _D.due_at), else_=None if due_in is None else self._db.after(due_in)),
@@ -141,12 +168,15 @@ def _is(webhook_id: UUID, event_id: Any) -> ColumnElement[bool]:
 def _webhook(row: Row) -> Webhook:
     names = ("id", "owner", "url", "secret", "created_at", "created_by", "enabled", "disabled_reason")
     return Webhook(
-        **{name: row[name] for name in names}, types=tuple(each for each in EventType if each in json.loads(row["types"]))
+        **{name: row[name] for name in names},
+        types=tuple(each for each in EventType if each in json.loads(row["types"])),
     )
 
 
 def _delivery(row: Row) -> Delivery:
     names = ("webhook_id", "attempts", "last_attempt_at", "last_status", "last_error", "due_at")
     about = {name: row[name] for name in ("image_id", "row_id", "owner", "created_at")}
-    event = Event(id=row["event_id"], type=EventType(row["type"]), key_digests=tuple((row["key_digests"] or "").split()), **about)
+    event = Event(
+        id=row["event_id"], type=EventType(row["type"]), key_digests=tuple((row["key_digests"] or "").split()), **about
+    )
     return Delivery(**{name: row[name] for name in names}, event=event, status=DeliveryStatus(row["status"]))

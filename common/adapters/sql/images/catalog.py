@@ -42,10 +42,17 @@ class SqlCatalog:
 
     async def page(self, wanted: ListFilter, *, before: UUID | None, limit: int) -> Sequence[Image]:
         await self._published.flush()
-        status, key_prefix, trashed = wanted.status, wanted.key_prefix, wanted.trashed
+        status = wanted.status
+        key_prefix = wanted.key_prefix
+        trashed = wanted.trashed
         paging = Paging(owner=wanted.owner, before=before, limit=limit, oldest_first=wanted.oldest_first)
-        is_postgres, its_key = self._db.is_postgres, _C.trashed_key if trashed else _C.key
-        conditions = [column == value for column, value in ((its_key, wanted.key), (_C.sha256, wanted.sha256)) if value is not None]
+        is_postgres = self._db.is_postgres
+        its_key = _C.trashed_key if trashed else _C.key
+        conditions = [
+            column == value
+            for column, value in ((its_key, wanted.key), (_C.sha256, wanted.sha256))
+            if value is not None
+        ]
         is_exact = bool(conditions)
         conditions += [] if wanted.former_key is None else [_C.former_key == wanted.former_key]
         conditions += [] if wanted.earlier else [~IS_EARLIER]
@@ -54,18 +61,22 @@ class SqlCatalog:
         conditions += [has_words(wanted.words, is_postgres=is_postgres)] if wanted.words else []
         async with self._db.scanning() as connection:
             tag_variants = [await stored_variants(connection, tag, wanted.owner) for tag in wanted.tags]
-            # The search reads through one index, and checks the other filters. The trash, a key, a hash and a rare status
-            # have the fewest.
+            # The search reads through one index, and checks the other filters. The trash, a key, a hash and a rare
+            # status have the fewest.
             if not (trashed or is_exact) and (rare := await among_rare(connection, wanted)) is not None:
-                conditions, is_exact = [rare, is_of(wanted.owner, is_postgres=is_postgres), *conditions], True
+                conditions = [rare, is_of(wanted.owner, is_postgres=is_postgres), *conditions]
+                is_exact = True
                 paging = replace(paging, owner=None)  # or SQLite would read later pages through the owner's index
             if (wanted.name or wanted.words) and not (trashed or is_exact) and status in (None, ImageStatus.COMPLETED):
                 candidates = await self._index.narrow(connection, wanted, self._in_order(paging, is_broad=True), paging)
                 if candidates is not None:
-                    conditions, is_exact = [candidates, *conditions], True
+                    conditions = [candidates, *conditions]
+                    is_exact = True
             keys = None
             if key_prefix is not None and not (trashed or is_exact) and status in (None, ImageStatus.COMPLETED):
-                keys = await _unless_a_tag_is_rarer(connection, await matches(connection, key_prefix, paging), tag_variants)
+                keys = await _unless_a_tag_is_rarer(
+                    connection, await matches(connection, key_prefix, paging), tag_variants
+                )
             if key_prefix is not None and keys is None:
                 conditions.append(func.substr(its_key, 1, len(key_prefix)) == key_prefix)
             if trashed or keys is not None:
@@ -74,18 +85,24 @@ class SqlCatalog:
                 # An image in the trash has no key.
                 found = await self._by_prefix(connection, keys, conditions)
             elif trashed:
-                rows = await connection.execute(trash_page(paging, is_postgres=is_postgres).where(*conditions), paging.parameters)
+                rows = await connection.execute(
+                    trash_page(paging, is_postgres=is_postgres).where(*conditions), paging.parameters
+                )
                 found = [to_job(row) for row in rows.mappings()]
             else:
                 conditions.append(_C.trashed_at.is_(None))
                 found = await self._by_others(connection, paging, status, tag_variants, conditions, is_exact=is_exact)
             return await _whole(connection, found)
 
-    async def _by_prefix(self, connection: AsyncConnection, keys: Matches, conditions: list[ColumnElement[bool]]) -> list[Job]:
+    async def _by_prefix(
+        self, connection: AsyncConnection, keys: Matches, conditions: list[ColumnElement[bool]]
+    ) -> list[Job]:
         limit = keys.paging.limit
         for uploads in keys.statements(is_postgres=self._db.is_postgres, is_filtered=bool(conditions)):
             rows = (
-                (await connection.execute(uploads.where(*conditions).limit(written_out(limit)), keys.parameters)).mappings().all()
+                (await connection.execute(uploads.where(*conditions).limit(written_out(limit)), keys.parameters))
+                .mappings()
+                .all()
             )
             if len(rows) == limit:
                 break
@@ -106,7 +123,8 @@ class SqlCatalog:
             uploads, searches = _by_tags(tag_variants, paging)
         else:
             uploads = self._in_order(paging, is_broad=not is_exact and status in (None, ImageStatus.COMPLETED))
-            uploads, searches = uploads.limit(paging.limit).where(*map(_has_one_of, tag_variants)), [paging.parameters]
+            uploads = uploads.limit(paging.limit).where(*map(_has_one_of, tag_variants))
+            searches = [paging.parameters]
         statements = _with_status(uploads.where(*conditions), status)
         results = [await connection.execute(each, search) for each in statements for search in searches]
         # An image may have two variants of a tag.
@@ -115,9 +133,12 @@ class SqlCatalog:
 
     def _in_order(self, paging: Paging, *, is_broad: bool) -> Select[Any]:
         """`is_broad`: no other index than the owner's serves the filters."""
-        uploads, owner, before = select(IMAGES).where(~_C.deleted, IS_FIRST), paging.owner, paging.before
+        uploads = select(IMAGES).where(~_C.deleted, IS_FIRST)
+        owner = paging.owner
+        before = paging.before
         if owner is not None and is_broad and self._db.is_postgres:
-            # A range, so that only the owner's index has this order. With `=`, PostgreSQL may read all newer images of others.
+            # A range, so that only the owner's index has this order. With `=`, PostgreSQL may read all newer images of
+            # others.
             if paging.oldest_first:
                 since = _C.owner >= owner if before is None else tuple_(_C.owner, _C.id) > (owner, before)
                 return uploads.where(since, _C.owner <= owner).order_by(_C.owner, _C.id)
@@ -148,10 +169,14 @@ class SqlCatalog:
         async with self._db.scanning() as connection:
             return await whole_images(connection, firsts)
 
-    async def job_ids(self, selection: JobSelection, *, before: UUID | None, limit: int) -> tuple[list[UUID], UUID | None]:
+    async def job_ids(
+        self, selection: JobSelection, *, before: UUID | None, limit: int
+    ) -> tuple[list[UUID], UUID | None]:
         return await select_ids(self._db, selection, before, limit)
 
-    async def failures(self, *, owner: str | None, before: UUID | None, limit: int, of_id: UUID | None = None) -> Sequence[Job]:
+    async def failures(
+        self, *, owner: str | None, before: UUID | None, limit: int, of_id: UUID | None = None
+    ) -> Sequence[Job]:
         rows = _failures(before, limit, of_id)
         if owner is not None:
             rows = rows.where(_C.owner == owner)
@@ -169,7 +194,9 @@ class SqlCatalog:
 def _failures(before: UUID | None, limit: int, of_id: UUID | None = None) -> Select[Any]:
     # With NOT_COMPLETED, SQLite would read all failed rows to find one image's.
     indexed = NOT_COMPLETED if of_id is None else is_row_of(of_id)
-    rows = select(IMAGES).where(~_C.deleted, _C.status == ImageStatus.FAILED, indexed).order_by(_C.id.desc()).limit(limit)
+    rows = (
+        select(IMAGES).where(~_C.deleted, _C.status == ImageStatus.FAILED, indexed).order_by(_C.id.desc()).limit(limit)
+    )
     return rows if before is None else rows.where(_C.id < before)
 
 
@@ -177,24 +204,31 @@ async def _whole(connection: AsyncConnection, found: list[Job]) -> list[Image]:
     """Reads the further renditions of a few images at a time, so that other requests are served in between."""
     images: list[Image] = []
     while found and sum(image.rendition_count for image in images) < PAGE_ROWS:
-        some, found = found[:5], found[5:]
+        some = found[:5]
+        found = found[5:]
         whole = {image.id: image for image in await whole_images(connection, some)}
         # One that was deleted just now stays, so that the page isn't taken for the last one.
         images += [whole.get(job.id) or replace(image_of([job]), deleted=True) for job in some]
     return images
 
 
-async def _unless_a_tag_is_rarer(connection: AsyncConnection, keys: Matches, tag_variants: list[list[str]]) -> Matches | None:
+async def _unless_a_tag_is_rarer(
+    connection: AsyncConnection, keys: Matches, tag_variants: list[list[str]]
+) -> Matches | None:
     if not tag_variants or keys.folder is None:
         return keys
-    tags, ids = [each[0] for each in tag_variants], ids_in_folder(keys.paging.order)
+    tags = [each[0] for each in tag_variants]
+    ids = ids_in_folder(keys.paging.order)
     return None if await is_any_rarer(connection, tags, ids, keys.paging, keys.parameters) else keys
 
 
 def _by_tags(tag_variants: list[list[str]], paging: Paging) -> tuple[Select[Any], list[dict[str, Any]]]:
-    """Returns a statement, and its parameters for each run. `tag_variants`: the variants of each tag.
+    """Returns a statement, and its parameters for each run.
 
-    An index has the images of one variant in order, so the statement runs once for each variant of the first tag."""
+    `tag_variants`: the variants of each tag.
+
+    An index has the images of one variant in order, so the statement runs once for each variant of the first tag.
+    """
     first, *others = sorted(tag_variants, key=len, reverse=True)
     plain = [each[0] for each in others if len(each) == 1]
     uploads = tagged(1 + len(plain), paging.order, has_owner=paging.owner is not None)

@@ -1,6 +1,9 @@
-"""Changes a stored image: its labels, its key, and whether it is in the trash. common/domain/image_keys.py decides about the keys.
+"""Changes a stored image: its labels, its key, and whether it is in the trash.
 
-The locks follow the order in image_keys.py: the keys, the image's first row, the holder's, and then those of earlier versions.
+common/domain/image_keys.py decides about the keys.
+
+The locks follow the order in image_keys.py: the keys, the image's first row, the holder's, and then those of earlier
+versions.
 """
 
 from typing import Any
@@ -13,7 +16,13 @@ from common.adapters.sql.columns import UtcDateTime
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.events.log import write_invalidation
 from common.adapters.sql.images.conversions import label_columns, to_job, to_upload
-from common.adapters.sql.images.image_keys import LOCKING_KEYS, leave_without_key, lock_holder, waiting_upload, withdraw_failed
+from common.adapters.sql.images.image_keys import (
+    LOCKING_KEYS,
+    leave_without_key,
+    lock_holder,
+    waiting_upload,
+    withdraw_failed,
+)
 from common.adapters.sql.images.meanings import IS_LISTED, is_further_of, is_row_of
 from common.adapters.sql.images.rows import lock_further_rows, locked_image, whole_images
 from common.adapters.sql.images.tables import IMAGES, IN_TRASH, KEYS
@@ -31,7 +40,10 @@ _SAME_NAME = ("filename", "key", "wanted_key", "former_key", "trashed_key", "tra
 
 
 async def change_image(db: Database, first: ColumnElement[bool], change: Change) -> ChangedImage | None:
-    """See `ImageStore.change`. `first` finds the image's first row."""
+    """See `ImageStore.change`.
+
+    `first` finds the image's first row.
+    """
     while True:
         async with db.transaction() as connection:
             locked_keys = await _lock_keys(db, connection, first, change) if change.may_change_key else set()
@@ -90,7 +102,10 @@ async def _apply(db: Database, connection: AsyncConnection, image: Image, change
 
 
 async def _override_priority(connection: AsyncConnection, image_id: UUID, priority: Priority | None) -> None:
-    """Sets `remake_priority` in jobs that have no result yet. The scheduler prefers it, and `priority` stays for a restore."""
+    """Sets `remake_priority` in jobs that have no result yet.
+
+    The scheduler prefers it, and `priority` stays for a restore.
+    """
     await lock_further_rows(connection, image_id)
     jobs = update(IMAGES).where(is_row_of(image_id), IS_LISTED)
     await connection.execute(jobs.where(_C.status != ImageStatus.COMPLETED).values(remake_priority=priority))
@@ -101,7 +116,9 @@ async def _move_versions(db: Database, connection: AsyncConnection, image: Image
     if key is None or (old_key := image_keys.own_key(image)) is None:
         return []
     owned = select(IMAGES).where(_C.owner == image.owner, _C.id != image.id)
-    rows = await connection.execute(owned.where(HAS_FORMER_KEY, _C.former_key == old_key).order_by(_C.id).with_for_update())
+    rows = await connection.execute(
+        owned.where(HAS_FORMER_KEY, _C.former_key == old_key).order_by(_C.id).with_for_update()
+    )
     if not (replaced := [to_upload(row) for row in rows.mappings()]):
         return []
     holding = owned.where(_C.key == old_key, ~_C.deleted).union_all(owned.where(IN_TRASH, _C.trashed_key == old_key))
@@ -110,5 +127,11 @@ async def _move_versions(db: Database, connection: AsyncConnection, image: Image
 
 
 async def _set(db: Database, connection: AsyncConnection, image_ids: set[UUID], values: dict[str, Any]) -> list[Image]:
-    setting = update(IMAGES).where(_C.id.in_(image_ids)).values(**values, version=_C.version + 1, updated_at=db.current_time())
-    return await whole_images(connection, [to_job(row) for row in (await connection.execute(setting.returning(IMAGES))).mappings()])
+    setting = (
+        update(IMAGES)
+        .where(_C.id.in_(image_ids))
+        .values(**values, version=_C.version + 1, updated_at=db.current_time())
+    )
+    return await whole_images(
+        connection, [to_job(row) for row in (await connection.execute(setting.returning(IMAGES))).mappings()]
+    )

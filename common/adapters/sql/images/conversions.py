@@ -1,4 +1,7 @@
-"""Converts between rows of `images` and jobs. Private to this package."""
+"""Converts between rows of `images` and jobs.
+
+Private to this package.
+"""
 
 import json
 from collections.abc import Mapping
@@ -87,7 +90,8 @@ def _to_point(column: str) -> tuple[Decimal, Decimal]:
 
 
 def to_upload(row: Row) -> Upload:
-    kind, length = MEASURED.get(row["content_type"]), row["frames"]
+    kind = MEASURED.get(row["content_type"])
+    length = row["frames"]
     return Upload(
         frames=1 if kind else length,
         pages=length if kind is Format.PDF else None,
@@ -105,16 +109,26 @@ def to_upload(row: Row) -> Upload:
 
 def to_job(row: Row) -> Job:
     values = {name: row[name] for name in _OF_JOB}
-    values |= {"status": ImageStatus(row["status"]), "priority": Priority(row["priority"]), "asked_by": AskedBy(row["asked_by"])}
+    values |= {
+        "status": ImageStatus(row["status"]),
+        "priority": Priority(row["priority"]),
+        "asked_by": AskedBy(row["asked_by"]),
+    }
     values["processing"] = row["processing"].removesuffix(OLD_SUFFIX)
     values["by_source"] = row["by_source"] and values["asked_by"] is AskedBy.LINK
     if row["failure_code"] is not None:
         values["failure"] = legacy_sentences.read_failure(row["failure_code"], row["failure_detail"])
     values["is_retried"] = sentinels.is_retried(row["failure_code"], row["failure_detail"])
-    values |= {"crashes": row["deaths"], "has_message": row["queued_at"] is not None, "is_finished": row["due_at"] is None}
+    values |= {
+        "crashes": row["deaths"],
+        "has_message": row["queued_at"] is not None,
+        "is_finished": row["due_at"] is None,
+    }
     if row["result_key"] is not None and values["processing"] != NO_PROCESSING:
         result = {name: row[column] for name, column in OF_RESULT}
-        values["result"] = Result(**result | {"content_type": _OLD_TYPES.get(result["content_type"], result["content_type"])})
+        values["result"] = Result(
+            **result | {"content_type": _OLD_TYPES.get(result["content_type"], result["content_type"])}
+        )
     if values["processing"] == NO_PROCESSING and row["result_color"] is not None:
         values["kept_placeholder"] = row["result_color"], row["result_thumbhash"]
     for name in ("first_error", "last_error"):
@@ -125,7 +139,9 @@ def to_job(row: Row) -> Job:
         values["cause_code"], values["tried_by"] = _cause_of(row)
     if row["remake_status"] is not None:
         remake = {name: row[column] for name, column in OF_REMAKE if row[column] is not None}
-        values["remake"] = Remake(**remake | {"status": ImageStatus(remake["status"]), "priority": Priority(remake["priority"])})
+        values["remake"] = Remake(
+            **remake | {"status": ImageStatus(remake["status"]), "priority": Priority(remake["priority"])}
+        )
     if row["remake_failure_code"] is not None:
         values["remake_failure"] = _remake_failure_of(row)
     upload = to_upload(row)
@@ -136,7 +152,10 @@ def to_job(row: Row) -> Job:
 
 
 def _cause_of(row: Row) -> tuple[DelayCode, str]:
-    """Returns the code of the last error, and who has tried. A later version may have written a code that this one lacks."""
+    """Returns the code of the last error, and who has tried.
+
+    A later version may have written a code that this one lacks.
+    """
     if row["cause_at"] == row["last_error_at"] and row["cause_code"] in tuple(DelayCode):
         return DelayCode(row["cause_code"]), row["tried_by"]
     cause = legacy_sentences.read_cause(row["last_error"])
@@ -144,6 +163,7 @@ def _cause_of(row: Row) -> tuple[DelayCode, str]:
 
 
 def _remake_failure_of(row: Row) -> Failure:
-    detail, is_current = row["remake_failure_detail"], row["remake_failed_fence"] == row["fence"]
+    detail = row["remake_failure_detail"]
+    is_current = row["remake_failed_fence"] == row["fence"]
     is_unreadable = bool(row["remake_was_unreadable"]) if is_current else legacy_sentences.says_unreadable(detail)
     return Failure(code=FailureCode(row["remake_failure_code"]), detail=detail, is_unreadable=is_unreadable)

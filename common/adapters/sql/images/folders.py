@@ -1,8 +1,10 @@
-"""The statements that find images by the beginning of their keys, and folders. They read the table `image_folders`.
+"""The statements that find images by the beginning of their keys, and folders.
 
-Its primary key has each folder's images in order, so a page of a folder reads only what it returns. Its other index has all keys
-in order, which serves any other prefix: a page is then sorted from all keys that match. If many match, the page is first searched
-for among the next images of the folder that contains them all.
+They read the table `image_folders`.
+
+Its primary key has each folder's images in order, so a page of a folder reads only what it returns. Its other index has
+all keys in order, which serves any other prefix: a page is then sorted from all keys that match. If many match, the
+page is first searched for among the next images of the folder that contains them all.
 """
 
 from dataclasses import dataclass
@@ -19,7 +21,8 @@ from common.domain.labels import LONGEST_KEY
 
 _F = FOLDERS.c
 # As in migrations/versions/0022_folders.py: how many levels of folders have rows, and the owner of the rows for admins.
-_LEVELS, _EVERYBODY = 8, ""
+_LEVELS = 8
+_EVERYBODY = ""
 # Up to this many keys are sorted at once.
 FEW_KEYS = 1000
 # How many of a folder's images are read before more keys than that are sorted.
@@ -28,12 +31,17 @@ NEXT_IMAGES = 3000
 _OF_OWNER = _F.owner == bindparam("folders_of")
 _IN_FOLDER = select(_F.image_id).where(_OF_OWNER, _F.depth == bindparam("depth"), _F.folder == bindparam("folder"))
 # At the top level, `rest` is the whole key.
-_MATCHING = select(_F.image_id).where(_OF_OWNER, _F.depth == written_out(0), _F.rest.between(bindparam("low"), bindparam("high")))
+_MATCHING = select(_F.image_id).where(
+    _OF_OWNER, _F.depth == written_out(0), _F.rest.between(bindparam("low"), bindparam("high"))
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Matches:
-    """The keys that begin with `prefix`. Unless they are few, `folder` is the deepest folder with rows that contains them all."""
+    """The keys that begin with `prefix`.
+
+    Unless they are few, `folder` is the deepest folder with rows that contains them all.
+    """
 
     prefix: str
     folder: str | None
@@ -47,9 +55,12 @@ class Matches:
         return self.paging.parameters | _range(self.paging.owner, self.prefix) | in_folder
 
     def statements(self, *, is_postgres: bool, is_filtered: bool) -> list[Select[Any]]:
-        """Returns statements that select the images in order, to be tried in turn until one fills the page. Only the last is sure
-        to find all. `is_filtered`: the caller adds conditions."""
-        order, limit = self.paging.order, None if is_filtered else self.paging.limit
+        """Returns statements that select the images in order, to be tried in turn until one fills the page.
+
+        Only the last is sure to find all. `is_filtered`: the caller adds conditions.
+        """
+        order = self.paging.order
+        limit = None if is_filtered else self.paging.limit
         if self.folder is not None and self.folder.startswith(self.prefix):
             return [_images_in_folder(order)]
         all_keys = _images_among(_all_keys(order), order, limit, is_postgres=is_postgres)
@@ -105,7 +116,10 @@ def _next_in_folder(order: Order, count: int) -> Select[Any]:
 
 @cache
 def _images_among(ids: Select[Any], order: Order, limit: int | None, *, is_postgres: bool) -> Select[Any]:
-    """Selects the images with the first `limit` of these ids. Each database gets the form with which it stops at a full page."""
+    """Selects the images with the first `limit` of these ids.
+
+    Each database gets the form with which it stops at a full page.
+    """
     if limit is not None:
         ids = ids.limit(written_out(limit))
     if not is_postgres:
@@ -126,7 +140,9 @@ async def bytes_under(connection: AsyncConnection, owner: str, prefix: str, at_l
     return int(await connection.scalar(summing, _range(owner, prefix)) or 0)
 
 
-async def folders_in(connection: AsyncConnection, owner: str | None, prefix: str, after: str | None, limit: int) -> list[str]:
+async def folders_in(
+    connection: AsyncConnection, owner: str | None, prefix: str, after: str | None, limit: int
+) -> list[str]:
     """See `Catalog.folders`."""
     depth = prefix.count("/") + 1
     parameters = _range(owner, prefix) | {"depth": depth, "known": len(prefix), "max_folders": limit}
@@ -139,10 +155,13 @@ async def folders_in(connection: AsyncConnection, owner: str | None, prefix: str
 def _folders(dialect: str, *, has_rows: bool) -> TextClause:
     """Jumps from each folder to the next: `0` follows the slash, so `a0` is the first text after all keys in `a/`.
 
-    A level without rows of its own is found in the keys, and that reads past the level's plain files."""
+    A level without rows of its own is found in the keys, and that reads past the level's plain files.
+    """
     slash = f"{'strpos' if dialect == 'postgresql' else 'instr'}(substr(rest, :known + 1), '/')"
     folder, column, level = (
-        ("folder", "folder", ":depth") if has_rows else (f"substr(rest, 1, :known + {slash})", "rest", f"0 AND {slash} > 0")
+        ("folder", "folder", ":depth")
+        if has_rows
+        else (f"substr(rest, 1, :known + {slash})", "rest", f"0 AND {slash} > 0")
     )
     # Only constants are written into the text.
     first_from = f"""(

@@ -41,19 +41,26 @@ IS_PLAIN = or_(_C.replaces.is_(None), _C.asked_by != AskedBy.UPLOAD)
 _WANTS_KEY = text("wanted_key IS NOT NULL AND NOT deleted")
 _LOCKING_KEY = select(func.pg_advisory_xact_lock(_KEY_LOCK, func.hashtext(bindparam("of_name", type_=Text))))
 _NUMBERS = (
-    select(func.hashtext(func.unnest(bindparam("of_names", type_=ARRAY(Text)))).label("number")).order_by("number").subquery()
+    select(func.hashtext(func.unnest(bindparam("of_names", type_=ARRAY(Text)))).label("number"))
+    .order_by("number")
+    .subquery()
 )
 # For PostgreSQL. Each name is an owner, a space and a key. The locks are taken in one order, to avoid a deadlock.
 LOCKING_KEYS = select(func.pg_advisory_xact_lock(_KEY_LOCK, _NUMBERS.c.number).label("lock"))
 _LOCKING_HOLDER = (
-    select(IMAGES).where(_C.key == bindparam("of_key"), _C.owner == bindparam("of_owner"), ~_C.deleted).with_for_update()
+    select(IMAGES)
+    .where(_C.key == bindparam("of_key"), _C.owner == bindparam("of_owner"), ~_C.deleted)
+    .with_for_update()
 )
 # Rows from before revision 0021 have no `accepted_at`.
 _ACCEPTED_AT = func.coalesce(_C.accepted_at, _C.created_at)
 
 
 class _Acceptance(NamedTuple):
-    """Sorts images by their acceptance. A time that is far ahead comes first, because the clock has been corrected since."""
+    """Sorts images by their acceptance.
+
+    A time that is far ahead comes first, because the clock has been corrected since.
+    """
 
     is_after_correction: bool
     time: datetime
@@ -74,7 +81,9 @@ class SqlImageKeyStore:
         found = union(*(select(_C.id).where(*kind) for kind in kinds)).subquery()
         rows = select(IMAGES).join_from(found, IMAGES, _C.id == found.c.id)
         rows = rows.where(_C.owner.concat("") == owner, ~IS_COPY, *([] if trashed else [_C.trashed_at.is_(None)]))
-        return [to_upload(row) for row in (await self._db.scan(rows.order_by(found.c.id.desc()).limit(limit))).mappings()]
+        return [
+            to_upload(row) for row in (await self._db.scan(rows.order_by(found.c.id.desc()).limit(limit))).mappings()
+        ]
 
     async def waiting_copies(self, owner: str, key: str) -> list[Upload]:
         waiting = (_WANTS_KEY, _C.wanted_key == key, _C.owner.concat("") == owner, IS_COPY)
@@ -88,7 +97,9 @@ class SqlImageKeyStore:
         return True
 
     async def is_pinned(self, image_id: UUID) -> bool:
-        return (await self._db.execute(select(_C.id).where(_C.id == image_id, ~_C.deleted, IS_PINNED))).scalar() is not None
+        return (
+            await self._db.execute(select(_C.id).where(_C.id == image_id, ~_C.deleted, IS_PINNED))
+        ).scalar() is not None
 
     async def discard_copy(self, image_id: UUID) -> Image | None:
         is_copy = (_C.id == image_id) & IS_COPY
@@ -108,12 +119,18 @@ class SqlImageKeyStore:
 
     @cached_property
     def _finding(self) -> PreparedStatement:
-        key, owner = bindparam("of_key", type_=Text), bindparam("of_owner", type_=Text)
+        key = bindparam("of_key", type_=Text)
+        owner = bindparam("of_owner", type_=Text)
         return self._db.prepared(select(IMAGES).where(_C.key == key, _C.owner == owner, ~_C.deleted))
 
 
-async def end_replacement_job(db: Database, job_id: UUID, ending: Update, parameters: dict[str, Any]) -> EndedJob | None:
-    """Ends a job that a replacement's upload asked for. Returns None for any other job, or if the fence refuses."""
+async def end_replacement_job(
+    db: Database, job_id: UUID, ending: Update, parameters: dict[str, Any]
+) -> EndedJob | None:
+    """Ends a job that a replacement's upload asked for.
+
+    Returns None for any other job, or if the fence refuses.
+    """
     of_replacement = select(IMAGE_ID).where(_C.id == job_id, ~IS_PLAIN)
     if (image_id := (await db.execute(of_replacement)).scalar()) is None:
         return None
@@ -127,7 +144,10 @@ async def end_replacement_job(db: Database, job_id: UUID, ending: Update, parame
 
 
 async def lock_holder(db: Database, connection: AsyncConnection, owner: str, key: str | None) -> Image | None:
-    """Returns the owner's image that has the key. Nobody takes or frees that key until the transaction ends."""
+    """Returns the owner's image that has the key.
+
+    Nobody takes or frees that key until the transaction ends.
+    """
     if key is None:
         return None
     await _lock_key(db, connection, owner, key)
@@ -136,7 +156,10 @@ async def lock_holder(db: Database, connection: AsyncConnection, owner: str, key
 
 
 async def withdraw_copy(db: Database, connection: AsyncConnection, copy: Image) -> Image:
-    """Deletes a locked copy, or hides it if it is pinned. Returns it as it is afterwards."""
+    """Deletes a locked copy, or hides it if it is pinned.
+
+    Returns it as it is afterwards.
+    """
     if not await is_pinned(connection, copy.id):
         return await discard(db, connection, copy.id)
     hiding = update(IMAGES).where(_C.id == copy.id, _C.copy_validator.is_distinct_from(HIDDEN_VALIDATOR))
@@ -146,10 +169,16 @@ async def withdraw_copy(db: Database, connection: AsyncConnection, copy: Image) 
 
 
 async def waiting_upload(connection: AsyncConnection, owner: str, key: str | None) -> Image | None:
-    """Returns the newest upload that wants the key and hasn't failed. Call `lock_holder` first."""
+    """Returns the newest upload that wants the key and hasn't failed.
+
+    Call `lock_holder` first.
+    """
     wants_it = (_WANTS_KEY, _C.wanted_key == key, _C.owner == owner, ~IS_COPY)
     newest = select(IMAGES).where(*wants_it, ~joint_status_is(ImageStatus.FAILED)).order_by(_C.id.desc()).limit(1)
-    return next(iter(await whole_images(connection, [to_job(row) for row in (await connection.execute(newest)).mappings()])), None)
+    return next(
+        iter(await whole_images(connection, [to_job(row) for row in (await connection.execute(newest)).mappings()])),
+        None,
+    )
 
 
 async def _lock_replacement(db: Database, connection: AsyncConnection, image_id: UUID) -> None:
@@ -160,7 +189,10 @@ async def _lock_replacement(db: Database, connection: AsyncConnection, image_id:
 
 
 async def _end_replacement(db: Database, connection: AsyncConnection, image_id: UUID) -> list[Image]:
-    """Decides about the key if the replacement is final. Returns the images that have changed, the holder first."""
+    """Decides about the key if the replacement is final.
+
+    Returns the images that have changed, the holder first.
+    """
     image = await locked_image(connection, _C.id == image_id)
     if image is None or image.wanted_key is None or not image.status.is_final:
         return []
@@ -173,12 +205,15 @@ async def _end_replacement(db: Database, connection: AsyncConnection, image_id: 
     times = await _rank_rivals(db, connection, image, holder)
     if image_keys.has_lost_target(image, holder, list(times)) and await _was_retried(connection, image_id):
         return [await leave_without_key(db, connection, image, holder)]
-    heir, changed = image_keys.with_labels(image, holder), []
+    heir = image_keys.with_labels(image, holder)
+    changed = []
     if holder is not None:
         is_later = times[image_id] > times[holder.id]
         if not image_keys.takes_key(image, holder, is_later=is_later):
             if is_later and image_keys.confirms(image, holder):
-                await connection.execute(update(IMAGES).where(_C.id == holder.id).values(accepted_at=times[image_id].time))
+                await connection.execute(
+                    update(IMAGES).where(_C.id == holder.id).values(accepted_at=times[image_id].time)
+                )
             return [await leave_without_key(db, connection, image, holder)]
         changed.append(await leave_without_key(db, connection, holder, heir))
     else:
@@ -189,10 +224,14 @@ async def _end_replacement(db: Database, connection: AsyncConnection, image_id: 
     return [*changed, await _give_key(db, connection, image_id, image.wanted_key, **label_columns(heir))]
 
 
-async def _rank_rivals(db: Database, connection: AsyncConnection, image: Image, holder: Image | None) -> dict[UUID, _Acceptance]:
+async def _rank_rivals(
+    db: Database, connection: AsyncConnection, image: Image, holder: Image | None
+) -> dict[UUID, _Acceptance]:
     """Returns when the rivals for a key were accepted, the earliest first."""
     accepted = select(_C.id, _ACCEPTED_AT, this_moment(db)).where(_C.id.in_(image_keys.rival_ids(image, holder)))
-    ranks = {each: _Acceptance(not is_far_ahead(time, now), time) for each, time, now in await connection.execute(accepted)}
+    ranks = {
+        each: _Acceptance(not is_far_ahead(time, now), time) for each, time, now in await connection.execute(accepted)
+    }
     if image.replaces in ranks and not ranks[image.id].is_after_correction:
         # The target came before its replacement, and so before the correction too.
         ranks[image.replaces] = ranks[image.replaces]._replace(is_after_correction=False)
@@ -209,7 +248,9 @@ async def withdraw_failed(
 ) -> list[Image]:
     """Turns the failed uploads that want a locked key into earlier versions, and returns them.
 
-    A deletion doesn't lock the key, so an image that takes a free key calls this too. Replacements of `arriving_id` stay."""
+    A deletion doesn't lock the key, so an image that takes a free key calls this too. Replacements of `arriving_id`
+    stay.
+    """
     wants_it = (_WANTS_KEY, _C.wanted_key == key, _C.owner.concat("") == owner, ~IS_COPY)
     rows = await connection.execute(select(IMAGES).where(*wants_it).with_for_update())
     waiting = await whole_images(connection, [to_job(row) for row in rows.mappings()])
@@ -228,9 +269,15 @@ async def leave_without_key(db: Database, connection: AsyncConnection, image: Im
     return await _give_key(db, connection, image.id, None, former_key=image.key or image.wanted_key)
 
 
-async def _give_key(db: Database, connection: AsyncConnection, image_id: UUID, key: str | None, **columns: str | None) -> Image:
+async def _give_key(
+    db: Database, connection: AsyncConnection, image_id: UUID, key: str | None, **columns: str | None
+) -> Image:
     values = {"key": key, "wanted_key": None, "version": _C.version + 1, "updated_at": db.current_time(), **columns}
-    row = (await connection.execute(update(IMAGES).where(_C.id == image_id).values(values).returning(IMAGES))).mappings().one()
+    row = (
+        (await connection.execute(update(IMAGES).where(_C.id == image_id).values(values).returning(IMAGES)))
+        .mappings()
+        .one()
+    )
     return (await whole_images(connection, [to_job(row)]))[0]
 
 

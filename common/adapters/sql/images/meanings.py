@@ -1,6 +1,9 @@
-"""What a row of `images` means. Statements use these names, so that each meaning is defined once.
+"""What a row of `images` means.
 
-An image has a first row, whose id is the image's, and a further row for each of its other jobs."""
+Statements use these names, so that each meaning is defined once.
+
+An image has a first row, whose id is the image's, and a further row for each of its other jobs.
+"""
 
 from collections.abc import Collection
 from typing import Any
@@ -29,7 +32,10 @@ IS_LISTED = _C.asked_by != AskedBy.LINK
 
 
 def image_id_in(table: FromClause) -> ColumnElement[Any]:
-    """Returns the id of a row's image. Here and below, `table` is `IMAGES` or an alias of it."""
+    """Returns the id of a row's image.
+
+    Here and below, `table` is `IMAGES` or an alias of it.
+    """
     return func.coalesce(table.c.upload_id, table.c.id)
 
 
@@ -49,7 +55,10 @@ def is_further_of_any(image_ids: _Ids) -> ColumnElement[bool]:
 
 
 def is_row_of(image_id: _Id, table: FromClause = IMAGES) -> ColumnElement[bool]:
-    """Finds all rows of an image. Unlike a comparison with `IMAGE_ID`, it can use indexes."""
+    """Finds all rows of an image.
+
+    Unlike a comparison with `IMAGE_ID`, it can use indexes.
+    """
     return or_(table.c.id == image_id, is_further_of(image_id, table))
 
 

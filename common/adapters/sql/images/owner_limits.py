@@ -30,7 +30,8 @@ class OwnerLimiter:
     def __init__(self, database: Database) -> None:
         # SQLite has one writer at a time.
         self._max_concurrent = max(1, database.pool_size // 2) if database.is_postgres else 1
-        self._time_limit_seconds, self._is_postgres = database.time_limit_seconds, database.is_postgres
+        self._time_limit_seconds = database.time_limit_seconds
+        self._is_postgres = database.is_postgres
         self._semaphores: WeakValueDictionary[tuple[str, bool, bool], asyncio.Semaphore] = WeakValueDictionary()
         self._failing: WeakSet[asyncio.Semaphore] = WeakSet()
 
@@ -38,16 +39,21 @@ class OwnerLimiter:
     async def slot(
         self, owner: str, max_stored_bytes: int | None, *, for_copy: bool = False, is_one_row: bool = False
     ) -> AsyncIterator[None]:
-        """Lets an owner add a few rows at once, so that connections are left for others. A source's copies have their own limit.
+        """Lets an owner add a few rows at once, so that connections are left for others.
 
-        Under a quota they go one at a time. If a silent machine holds its lock, more would fill the pool while they wait."""
+        A source's copies have their own limit.
+
+        Under a quota they go one at a time. If a silent machine holds its lock, more would fill the pool while they
+        wait.
+        """
         at_once = 1 if max_stored_bytes is not None else self._max_concurrent
         if shares_commit := is_one_row and max_stored_bytes is None and not self._is_postgres:
             at_once = ROWS_PER_COMMIT
         semaphore = self._semaphores.setdefault((owner, for_copy, shares_commit), asyncio.Semaphore(at_once))
         deadline = time.monotonic() + self._time_limit_seconds
         async with semaphore:
-            # Otherwise each call would wait for the timeouts of all before it. A database that is only slow refuses nobody.
+            # Otherwise each call would wait for the timeouts of all before it. A database that is only slow refuses
+            # nobody.
             if semaphore in self._failing and time.monotonic() > deadline:
                 raise Unavailable("database", "it failed for this owner's previous upload")
             try:
@@ -79,10 +85,13 @@ def adding_up() -> Select[Any]:
 async def check_quota(
     connection: AsyncConnection, owner: str, more_bytes: int, max_stored_bytes: int | None, announced_bytes: int = 0
 ) -> None:
-    """Raises QuotaExceeded if so many bytes more would take the owner over the limit, if there is one. Call this before inserting
-    what has them, in the same transaction. Other transactions that do the same for this owner wait until it ends.
+    """Raises QuotaExceeded if so many bytes more would take the owner over the limit, if there is one.
 
-    `announced_bytes` count as stored."""
+    Call this before inserting what has them, in the same transaction. Other transactions that do the same for this
+    owner wait until it ends.
+
+    `announced_bytes` count as stored.
+    """
     if max_stored_bytes is None:
         return
     await lock_quota(connection, owner)
@@ -104,7 +113,8 @@ class QuotaCheck:
     """Does in a script what `check_quota` does in a transaction."""
 
     def __init__(self, db: Database) -> None:
-        self._locking, self._adding_up = db.prepared(_LOCKING) if db.is_postgres else None, db.prepared(adding_up())
+        self._locking = db.prepared(_LOCKING) if db.is_postgres else None
+        self._adding_up = db.prepared(adding_up())
 
     def steps(self, owner: str, more_bytes: int, max_stored_bytes: int) -> Steps[None]:
         if self._locking:

@@ -43,5 +43,8 @@ class Paging:
 
 
 def written_out(number: int) -> ColumnElement[int]:
-    """A number in a statement's text. With a parameter for a limit, PostgreSQL would plan the statement again for each page."""
+    """A number in a statement's text.
+
+    With a parameter for a limit, PostgreSQL would plan the statement again for each page.
+    """
     return literal_column(f"{number:d}", Integer)

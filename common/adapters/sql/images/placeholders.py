@@ -1,4 +1,7 @@
-"""Gives an original-only row the placeholder of a later picture. See common/domain/variant.py."""
+"""Gives an original-only row the placeholder of a later picture.
+
+See common/domain/variant.py.
+"""
 
 from collections.abc import Mapping
 from contextlib import suppress
@@ -22,7 +25,8 @@ from common.errors import Unavailable
 _C = IMAGES.c
 _MISSING = "missing"
 _OF_ORIGINAL_ONLY = NO_PROCESSING, NO_PROCESSING + OLD_SUFFIX
-# For the statement that completes a job, so that no other job needs a second one. Null if the image wants no placeholder.
+# For the statement that completes a job, so that no other job needs a second one. Null if the image wants no
+# placeholder.
 PLACEHOLDER_STATE = literal_column(
     f"""CASE WHEN images.upload_id IS NOT NULL THEN (
         SELECT CASE WHEN head.result_color IS NULL THEN '{_MISSING}' ELSE nullif(head.result_sha256, '') END
@@ -40,7 +44,10 @@ class PlaceholderLender:
         self._rows = database.prepared(ROWS_OF_IMAGE)
 
     async def lend(self, job: Job, state: str | None) -> list[Image]:
-        """Returns the image if it has taken the placeholder of this completed job. `state`: PLACEHOLDER_STATE."""
+        """Returns the image if it has taken the placeholder of this completed job.
+
+        `state`: PLACEHOLDER_STATE.
+        """
         if state is None or job.result is None or job.result.color is None:
             return []
         is_whole = shows_whole_picture(job.upload, parse(job.processing), job.result)
@@ -57,9 +64,12 @@ class PlaceholderLender:
             images = []
             # Locking in a fixed order avoids deadlocks.
             for image_id, (is_whole, picture) in sorted(pictures.items()):
-                image, placeholder = {"of_image": image_id}, {"result_color": picture.color, "result_thumbhash": picture.thumbhash}
+                image = {"of_image": image_id}
+                placeholder = {"result_color": picture.color, "result_thumbhash": picture.thumbhash}
                 for row in (yield self._lending[is_whole], image | placeholder):
-                    images.append(image_of([to_job(each) for each in ((yield self._rows, image) if row["has_more"] else [row])]))
+                    images.append(
+                        image_of([to_job(each) for each in ((yield self._rows, image) if row["has_more"] else [row])])
+                    )
             return images
 
         return await self._db.run(script, durable=durable)

@@ -1,4 +1,7 @@
-"""Narrows a list to failed or unfinished images, or to earlier versions. Their partial indexes lack the list's order."""
+"""Narrows a list to failed or unfinished images, or to earlier versions.
+
+Their partial indexes lack the list's order.
+"""
 
 from typing import Any
 
@@ -22,10 +25,15 @@ _EARLIER = select(_RARE.c.id).where(HAS_FORMER_KEY)
 
 
 async def among_rare(connection: AsyncConnection, wanted: ListFilter) -> ColumnElement[bool] | None:
-    """Returns a condition that names the candidates, or None if there are many. The list's other conditions still decide."""
+    """Returns a condition that names the candidates, or None if there are many.
+
+    The list's other conditions still decide.
+    """
     if not (wanted.only_earlier or wanted.former_key) and wanted.status in (None, ImageStatus.COMPLETED):
         return None
-    ids: Select[Any] = _EARLIER if wanted.only_earlier else _FAILED if wanted.status is ImageStatus.FAILED else _UNFINISHED
+    ids: Select[Any] = (
+        _EARLIER if wanted.only_earlier else _FAILED if wanted.status is ImageStatus.FAILED else _UNFINISHED
+    )
     if wanted.former_key:
         ids = _EARLIER.where(_RARE.c.former_key == wanted.former_key)
     counting = select(func.count()).select_from(ids.limit(written_out(MAX_RARE_ROWS + 1)).subquery())

@@ -1,4 +1,7 @@
-"""The RemakeStore. See common/ports/remake_store.py."""
+"""The RemakeStore.
+
+See common/ports/remake_store.py.
+"""
 
 from collections.abc import Callable, Collection, Iterator
 from datetime import UTC, datetime, timedelta
@@ -25,14 +28,16 @@ from common.domain.job import Job
 from common.domain.rendition import AskedBy
 from common.ports.rendition_store import DELETION_GRACE
 
-_C, _R = IMAGES.c, RETIRED_RESULTS.c
+_C = IMAGES.c
+_R = RETIRED_RESULTS.c
 _NO_ERRORS = dict.fromkeys(("first_error", "first_error_at", "last_error", "last_error_at"))
 
 
 class SqlRemakeStore:
     def __init__(self, database: Database) -> None:
         db = self._db = database
-        locking, changing = select(IMAGES).where(~_C.deleted).with_for_update(), update(IMAGES).where(_C.id == JOB_ID)
+        locking = select(IMAGES).where(~_C.deleted).with_for_update()
+        changing = update(IMAGES).where(_C.id == JOB_ID)
         turn = new_turn(OF_ACCOUNT, bindparam("turn_cost", type_=_C.cost.type), is_postgres=db.is_postgres)
         self._locking_first = db.prepared(locking.where(is_first_of(JOB_ID)))
         self._locking_further = db.prepared(locking.where(is_further_of(JOB_ID)).order_by(_C.id))
@@ -40,7 +45,9 @@ class SqlRemakeStore:
         self._changing = db.prepared(changing)
         # `queued_at`: as after `take_due`, the job can be claimed, but doesn't count as having a message.
         self._queueing = db.prepared(changing.values(due_at=db.due(), queued_at=db.due(), turn=turn, **_NO_ERRORS))
-        self._changing_account = db.prepared(changing.values(turn=new_turn(OF_ACCOUNT, _C.cost, is_postgres=db.is_postgres)))
+        self._changing_account = db.prepared(
+            changing.values(turn=new_turn(OF_ACCOUNT, _C.cost, is_postgres=db.is_postgres))
+        )
         self._deleting = db.prepared(changing.values(deleted=True, updated_at=db.current_time(), due_at=db.due()))
         self._adding = db.prepared(insert(IMAGES).inline())
         self._removing = db.prepared(delete(IMAGES).where(_C.id == JOB_ID))
@@ -51,7 +58,11 @@ class SqlRemakeStore:
         self._retired_of = db.prepared(select(_R.key).where(_R.image_id == JOB_ID))
 
     async def edit(
-        self, image_id: UUID, decide: Callable[[ImageEdit], object], due_in: timedelta = timedelta(0), quota: int | None = None
+        self,
+        image_id: UUID,
+        decide: Callable[[ImageEdit], object],
+        due_in: timedelta = timedelta(0),
+        quota: int | None = None,
     ) -> ImageEdit | None:
         def script() -> Steps[ImageEdit | Exception | None]:
             # In the order in which workers and deletions lock them.
@@ -64,7 +75,8 @@ class SqlRemakeStore:
                 decide(edit)
                 if quota is not None and edit.more_bytes > 0:
                     yield from self._quota.steps(edit.first.owner, edit.more_bytes, quota)
-            except Exception as error:  # noqa: BLE001 - raised below, where it isn't taken for a fault of the connection
+            # raised below, where it isn't taken for a fault of the connection
+            except Exception as error:  # noqa: BLE001
                 return error
             for write in self.writes(edit, due_in):  # noqa: UP028 - an iterator can't receive the rows
                 yield write
@@ -77,11 +89,15 @@ class SqlRemakeStore:
     def writes(self, edit: ImageEdit, due_in: timedelta) -> Iterator[tuple[PreparedStatement, Parameters]]:
         """Removes, changes and adds in this order, because an image never has two rows with the same processing."""
         image = {"image_id": edit.image_id}
-        dropped, grace = edit.before.keys() - edit.jobs.keys(), self._db.due_in(DELETION_GRACE)
+        dropped = edit.before.keys() - edit.jobs.keys()
+        grace = self._db.due_in(DELETION_GRACE)
         for job_id in dropped - edit.deleted:
             yield self._removing, {"job_id": job_id}
         for job_id in edit.deleted:
-            yield self._deleting, {"job_id": job_id, STORED_IMAGE_ID.name: sentinels.image_id_of_evicted(), "due_in": grace}
+            yield (
+                self._deleting,
+                {"job_id": job_id, STORED_IMAGE_ID.name: sentinels.image_id_of_evicted(), "due_in": grace},
+            )
         if dropped and edit.first.upload.is_copy:  # links to the rendition may be in use
             yield self._pinning, image
         for job in edit.jobs.values():

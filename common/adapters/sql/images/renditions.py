@@ -91,8 +91,12 @@ class SqlRenditionStore:
         async with self._limiter.slot(upload.owner, max_stored_bytes), self._db.transaction() as connection:
             if (await connection.execute(self._locking, {"of_image": upload.id})).first() is None:
                 return []
-            locking = select(IMAGES).where(_C.id.in_(list(expected_bytes)), ~_C.deleted).order_by(_C.id).with_for_update()
-            ids = [row["id"] for row in (await connection.execute(locking)).mappings() if to_job(row).may_be_retried(now)]
+            locking = (
+                select(IMAGES).where(_C.id.in_(list(expected_bytes)), ~_C.deleted).order_by(_C.id).with_for_update()
+            )
+            ids = [
+                row["id"] for row in (await connection.execute(locking)).mappings() if to_job(row).may_be_retried(now)
+            ]
             if not ids:
                 return []
             await check_quota(connection, upload.owner, sum(expected_bytes[each] for each in ids), max_stored_bytes)
@@ -101,19 +105,25 @@ class SqlRenditionStore:
             return [to_job(row) for row in (await connection.execute(changing)).mappings()]
 
     async def rendition(self, image_id: UUID, processing: str) -> Rendition | None:
-        job = first_as(to_job, await self._db.rows(self._rendition, {"of_image": image_id, "of_processing": processing}))
+        job = first_as(
+            to_job, await self._db.rows(self._rendition, {"of_image": image_id, "of_processing": processing})
+        )
         return job.rendition if job else None
 
     async def _ask_again(
         self, connection: AsyncConnection, row: Row, new: Job, name: str | None, max_stored_bytes: int | None
     ) -> Job:
-        """Returns the job of a rendition that exists. A name retries it, and a name or a link takes it over from a source."""
+        """Returns the job of a rendition that exists.
+
+        A name retries it, and a name or a link takes it over from a source.
+        """
         job = to_job(row)
         if name is not None and job.may_be_retried(new.created_at):
             more_bytes = new.expected_bytes
             changing = retrying(self._db, _C.id == job.id).values(result_size_bytes=more_bytes or None)
         elif is_legacy_variant(row):
-            more_bytes, changing = row["result_size_bytes"] or 0, update(IMAGES).where(_C.id == job.id)
+            more_bytes = row["result_size_bytes"] or 0
+            changing = update(IMAGES).where(_C.id == job.id)
         else:
             return job
         await check_quota(connection, job.owner, more_bytes, max_stored_bytes)

@@ -1,4 +1,7 @@
-"""Reads, locks, inserts and deletes the rows of one image, inside the caller's transaction. Several stores share these."""
+"""Reads, locks, inserts and deletes the rows of one image, inside the caller's transaction.
+
+Several stores share these.
+"""
 
 from collections.abc import Sequence
 from datetime import timedelta
@@ -38,7 +41,10 @@ ROWS_OF_IMAGE = select(IMAGES).where(_SEEN_OF_IMAGE, ~_C.deleted).order_by(*UPLO
 
 
 async def whole_images(connection: AsyncConnection, firsts: Sequence[Job]) -> list[Image]:
-    """Returns the images whose first jobs these are. Leaves out those that were deleted just now."""
+    """Returns the images whose first jobs these are.
+
+    Leaves out those that were deleted just now.
+    """
     jobs = {first.id: [] if first.has_others else [first] for first in firsts}
     if with_more := [first.id for first in firsts if first.has_others]:
         for job in map(to_job, (await connection.execute(_ROWS_OF, {"of_uploads": with_more})).mappings()):
@@ -48,7 +54,9 @@ async def whole_images(connection: AsyncConnection, firsts: Sequence[Job]) -> li
 
 async def locked_image(connection: AsyncConnection, first: ColumnElement[bool]) -> Image | None:
     """Locks the row that `first` finds, and returns its image."""
-    row = (await connection.execute(select(IMAGES).where(first, ~_C.deleted).with_for_update())).mappings().one_or_none()
+    row = (
+        (await connection.execute(select(IMAGES).where(first, ~_C.deleted).with_for_update())).mappings().one_or_none()
+    )
     return None if row is None else (await whole_images(connection, [to_job(row)]))[0]
 
 
@@ -73,7 +81,10 @@ def computed_columns(db: Database) -> dict[str, ColumnElement[Any]]:
 
 
 def new_rows(db: Database, jobs: list[Job], due_in: timedelta) -> list[dict[str, Any]]:
-    """Returns the parameters of `inserting` for jobs of one image. Only the first gets a turn."""
+    """Returns the parameters of `inserting` for jobs of one image.
+
+    Only the first gets a turn.
+    """
     shared: dict[str, Any] = {"due_in": db.due_in(due_in), "of_account": account_name(jobs[0].account)}
     if jobs[0].upload.copy:
         shared["by_source"] = True
@@ -92,7 +103,9 @@ def _marking(db: Database, due_in: timedelta) -> Update:
     )
 
 
-async def mark_rows_deleted(db: Database, connection: AsyncConnection, first: ColumnElement[bool], due_in: timedelta) -> list[Job]:
+async def mark_rows_deleted(
+    db: Database, connection: AsyncConnection, first: ColumnElement[bool], due_in: timedelta
+) -> list[Job]:
     marking = _marking(db, due_in)
     row = (await connection.execute(marking.where(first))).mappings().one_or_none()
     if row is None:
@@ -114,11 +127,15 @@ async def mark_many_deleted(
 ) -> list[list[Job]]:
     """Does what `mark_rows_deleted` does for images that this transaction has locked, with as many statements as one takes.
 
-    The invalidations name no paths, so the images must not be a source's."""
+    The invalidations name no paths, so the images must not be a source's.
+    """
     if not image_ids:
         return []
-    marking, is_further = _marking(db, due_in), is_further_of_any(image_ids)
-    jobs = {row["id"]: [to_job(row)] for row in (await connection.execute(marking.where(_C.id.in_(image_ids)))).mappings()}
+    marking = _marking(db, due_in)
+    is_further = is_further_of_any(image_ids)
+    jobs = {
+        row["id"]: [to_job(row)] for row in (await connection.execute(marking.where(_C.id.in_(image_ids)))).mappings()
+    }
     await write_invalidations(db, connection, [first for (first,) in jobs.values()])
     for table in (KEYS, LINKED_COPIES):
         await connection.execute(delete(table).where(table.c.image_id.in_(image_ids)))

@@ -1,8 +1,8 @@
 """The conditions that find text in an image's name and labels, compared as `compared_name` or `searched_form`.
 
-search_index.py can't narrow every search, so their cost for each row matters. A change of either form needs a migration of
-`image_texts`. Text in ASCII takes a shorter way: normalizing is slow on PostgreSQL, and
-on SQLite it calls Python, which takes the interpreter's lock from the event loop.
+search_index.py can't narrow every search, so their cost for each row matters. A change of either form needs a migration
+of `image_texts`. Text in ASCII takes a shorter way: normalizing is slow on PostgreSQL, and on SQLite it calls Python,
+which takes the interpreter's lock from the event loop.
 """
 
 import re
@@ -10,7 +10,21 @@ from collections import defaultdict
 from collections.abc import Sequence
 from functools import cache
 
-from sqlalchemy import JSON, ColumnElement, LargeBinary, Text, all_, and_, case, cast, false, func, literal, literal_column, select
+from sqlalchemy import (
+    JSON,
+    ColumnElement,
+    LargeBinary,
+    Text,
+    all_,
+    and_,
+    case,
+    cast,
+    false,
+    func,
+    literal,
+    literal_column,
+    select,
+)
 from sqlalchemy.dialects.postgresql import ARRAY
 
 from common.adapters.sql.images.paging import written_out
@@ -37,7 +51,8 @@ def name_contains(name: str, *, is_postgres: bool) -> ColumnElement[bool]:
 def has_words(words: Sequence[str], *, is_postgres: bool) -> ColumnElement[bool]:
     """Returns the condition for `ListFilter.words`.
 
-    Parsing JSON is slow, so it is only done for rows whose stored text may contain the words."""
+    Parsing JSON is slow, so it is only done for rows whose stored text may contain the words.
+    """
     words = [part for word in words for part in searched_words(word)]
     searched = _joined(_C.filename, _ANY_KEY, _tags(), _alt(is_postgres=is_postgres))
     metadata: ColumnElement[str] = _C.metadata_json
@@ -63,13 +78,19 @@ def _joined(*texts: ColumnElement[str]) -> ColumnElement[str]:
 
 
 def _tags() -> ColumnElement[str]:
-    """The tags, separated by spaces. They have no control characters, so their JSON only escapes backslashes and quotes."""
+    """The tags, separated by spaces.
+
+    They have no control characters, so their JSON only escapes backslashes and quotes.
+    """
     inner = func.substr(_C.tags, len('["') + 1, func.length(_C.tags) - len('[""]'), type_=Text)
     return _replaced(inner, {"\\\\": "\x01", '\\"': "\x02", '","': " ", "\x01": "\\", "\x02": '"'})
 
 
 def _alt(*, is_postgres: bool) -> ColumnElement[str]:
-    """The metadata's `alt`, if that is text. PostgreSQL refuses JSON with a NUL, and SQLite cuts the text there."""
+    """The metadata's `alt`, if that is text.
+
+    PostgreSQL refuses JSON with a NUL, and SQLite cuts the text there.
+    """
     metadata = _replaced(_C.metadata_json, {"\\\\": "\\u005c", "\\u0000": "\\u0020"})
     if not is_postgres:
         return case((func.json_type(metadata, "$.alt") == "text", func.json_extract(metadata, "$.alt")))
@@ -97,7 +118,10 @@ def _contains_on_postgres(text: ColumnElement[str], words: Sequence[str]) -> Col
 
 @cache
 def plain_letters() -> dict[str, str]:
-    """Returns the characters of _ALPHABETS by their searched forms. Those whose form isn't one character, like ß, are left out."""
+    """Returns the characters of _ALPHABETS by their searched forms.
+
+    Those whose form isn't one character, like ß, are left out.
+    """
     letters: dict[str, str] = defaultdict(str)
     for letter in re.findall(f"[{_ALPHABETS}]", "".join(map(chr, range(0x3100)))):
         if len(form := searched_form(letter)) == 1:
@@ -110,38 +134,59 @@ def not_plain() -> str:
     """Returns a pattern for a character that makes it necessary to normalize a text."""
     codes = {ord(letter) for letters in plain_letters().values() for letter in letters}
     firsts, lasts = (sorted(code for code in codes if code + step not in codes) for step in (-1, 1))
-    return "[^" + "".join(rf"\u{first:04x}-\u{last:04x}" for first, last in zip(firsts, lasts, strict=True)) + _UNCHANGED + "]"
+    return (
+        "[^"
+        + "".join(rf"\u{first:04x}-\u{last:04x}" for first, last in zip(firsts, lasts, strict=True))
+        + _UNCHANGED
+        + "]"
+    )
 
 
 def _any_form(word: str) -> str:
     """Returns a pattern that finds a word in a text that isn't normalized.
 
-    The word is in searched form, and the text has only plain characters."""
-    return "".join("[" + "".join(rf"\U{ord(each):08x}" for each in plain_letters().get(form, form)) + "]" for form in word)
+    The word is in searched form, and the text has only plain characters.
+    """
+    return "".join(
+        "[" + "".join(rf"\U{ord(each):08x}" for each in plain_letters().get(form, form)) + "]" for form in word
+    )
 
 
 def _searched_on_postgres(text: ColumnElement[str]) -> ColumnElement[str]:
     """`searched_form` in SQL."""
     unstacked = func.replace(func.regexp_replace(text, stacked_marks(), "", "g"), ACUTE, "'")
     bare = func.regexp_replace(func.normalize(unstacked, literal_column("NFKD")), ACCENTS, "", "g")
-    return _replaced(func.upper(func.normalize(bare, type_=Text).collate("und-x-icu"), type_=Text).collate("C"), REPLACED)
+    return _replaced(
+        func.upper(func.normalize(bare, type_=Text).collate("und-x-icu"), type_=Text).collate("C"), REPLACED
+    )
 
 
 def _contains_on_sqlite(text: ColumnElement[str], words: Sequence[str]) -> ColumnElement[bool]:
     given = _once(text)
-    once = _once(case((_is_ascii(given, is_postgres=False), func.upper(given)), else_=func.searched_form(given, type_=Text)))
+    once = _once(
+        case((_is_ascii(given, is_postgres=False), func.upper(given)), else_=func.searched_form(given, type_=Text))
+    )
     return select(and_(*(func.instr(once, word) > written_out(0) for word in words))).scalar_subquery()
 
 
 def _once(text: ColumnElement[str]) -> ColumnElement[str]:
-    """The text as a subquery's column. The offset keeps both databases from computing it again for each use."""
+    """The text as a subquery's column.
+
+    The offset keeps both databases from computing it again for each use.
+    """
     return select(text.label("text")).correlate(IMAGES).limit(written_out(1)).offset(written_out(0)).subquery().c.text
 
 
 def _compared(text: ColumnElement[str], *, is_postgres: bool) -> ColumnElement[str]:
-    """`compared_name` in SQL. Text is stored as it was sent, and a Mac sends an accent apart from its letter."""
+    """`compared_name` in SQL.
+
+    Text is stored as it was sent, and a Mac sends an accent apart from its letter.
+    """
     if not is_postgres:
-        return case((_is_ascii(text, is_postgres=False), func.upper(text, type_=Text)), else_=func.compared_name(text, type_=Text))
+        return case(
+            (_is_ascii(text, is_postgres=False), func.upper(text, type_=Text)),
+            else_=func.compared_name(text, type_=Text),
+        )
     # The database may have a locale that only knows the letters of ASCII.
     in_unicode = text.collate("und-x-icu")
     compared = func.replace(func.upper(func.normalize(func.lower(in_unicode))), "I\u0307", "I")

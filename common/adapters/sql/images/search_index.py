@@ -1,11 +1,28 @@
-"""Narrows a search by text to a few candidates, with an index of trigrams. The conditions in search.py still decide."""
+"""Narrows a search by text to a few candidates, with an index of trigrams.
+
+The conditions in search.py still decide.
+"""
 
 import re
 import unicodedata
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import ColumnElement, Select, TextClause, Uuid, and_, any_, column, func, literal, select, table, text, union_all
+from sqlalchemy import (
+    ColumnElement,
+    Select,
+    TextClause,
+    Uuid,
+    and_,
+    any_,
+    column,
+    func,
+    literal,
+    select,
+    table,
+    text,
+    union_all,
+)
 from sqlalchemy.dialects.postgresql import ARRAY
 from sqlalchemy.ext.asyncio import AsyncConnection
 
@@ -16,12 +33,14 @@ from common.domain.search_text import searched_words
 from common.ports.catalog import ListFilter
 
 # With this many hits among the next images, a scan fills the page sooner than the index lists all hits.
-COMMON_HITS, SAMPLE = 4, 1000
+COMMON_HITS = 4
+SAMPLE = 1000
 MAX_CANDIDATES = 5000
 _MAX_PARTS = 8
 _T = TEXTS.c
 _FTS = table("image_trigrams", column("rowid"), column("image_trigrams")).c
-# These select a pattern for a text with a trigram, if there is an index. pg_trgm skips what the locale doesn't take for a letter.
+# These select a pattern for a text with a trigram, if there is an index. pg_trgm skips what the locale doesn't take for
+# a letter.
 _ON_POSTGRES = text(r"""
     SELECT CASE WHEN upper(chr(233)) = chr(233) THEN '[A-Z0-9]{3}' ELSE '[^\W_]{3}' END FROM pg_index
     WHERE indexrelid = to_regclass('image_trigrams') AND indisvalid""")
@@ -41,12 +60,17 @@ class SearchIndex:
     async def narrow(
         self, connection: AsyncConnection, wanted: ListFilter, in_order: Select[Any], paging: Paging
     ) -> ColumnElement[bool] | None:
-        """Returns a condition that names the candidates, or None if a scan is better. `in_order`: the images that a scan reads."""
+        """Returns a condition that names the candidates, or None if a scan is better.
+
+        `in_order`: the images that a scan reads.
+        """
         self._trigram = self._trigram or await connection.scalar(select_index(is_postgres=self._is_postgres))
         parts = _parts(wanted)
         if not self._trigram or not any(re.search(self._trigram, part) for part in parts):
             return None
-        may_match = _T.forms.is_(None) | and_(*(_T.forms.like("%" + re.sub("[%_]", r"\\\g<0>", p) + "%", "\\") for p in parts))
+        may_match = _T.forms.is_(None) | and_(
+            *(_T.forms.like("%" + re.sub("[%_]", r"\\\g<0>", p) + "%", "\\") for p in parts)
+        )
         sample = (await connection.execute(_sample(in_order, may_match), paging.parameters)).all()
         if len(sample) == COMMON_HITS:
             return None
@@ -76,10 +100,17 @@ def _sample(in_order: Select[Any], may_match: ColumnElement[bool]) -> Select[Any
 
 def _parts(wanted: ListFilter) -> list[str]:
     """Returns texts that the `forms` of every hit contain."""
-    forms = " ".join([compared_name(wanted.name or ""), *(part for word in wanted.words for part in searched_words(word))])
-    return sorted("".join(each if _is_stable(each) else " " for each in forms).split(), key=len, reverse=True)[:_MAX_PARTS]
+    forms = " ".join(
+        [compared_name(wanted.name or ""), *(part for word in wanted.words for part in searched_words(word))]
+    )
+    return sorted("".join(each if _is_stable(each) else " " for each in forms).split(), key=len, reverse=True)[
+        :_MAX_PARTS
+    ]
 
 
 def _is_stable(character: str) -> bool:
-    """JSON escapes some characters. And the index may follow another Unicode version, in which a small letter has a capital."""
+    """JSON escapes some characters.
+
+    And the index may follow another Unicode version, in which a small letter has a capital.
+    """
     return character not in '"\\' and unicodedata.ucd_3_2_0.category(character) not in ("Ll", "Cc", "Cn", "Cs")

@@ -16,7 +16,14 @@ from common.adapters.sql.images.conversions import completed_original_only, new_
 from common.adapters.sql.images.image_keys import leave_without_key, lock_holder, waiting_upload
 from common.adapters.sql.images.owner_limits import OwnerLimiter
 from common.adapters.sql.images.placeholders import PlaceholderLender
-from common.adapters.sql.images.rows import ROWS_OF_IMAGE, first_row, inserting, mark_rows_deleted, new_rows, whole_images
+from common.adapters.sql.images.rows import (
+    ROWS_OF_IMAGE,
+    first_row,
+    inserting,
+    mark_rows_deleted,
+    new_rows,
+    whole_images,
+)
 from common.adapters.sql.images.tables import IMAGES, KEY_LIFE, KEYS
 from common.adapters.sql.images.upload_quota import UploadQuota
 from common.adapters.sql.jobs.mark_queued import PublishedBatch
@@ -61,7 +68,9 @@ class SqlImageStore:
     ) -> AddedImage:
         max_stored_bytes = None if image.copy else max_stored_bytes
         is_one_row = key is None and ticket_id is None and image.key is None and len(image.renditions) == 1
-        async with self._limiter.slot(image.owner, max_stored_bytes, for_copy=image.copy is not None, is_one_row=is_one_row):
+        async with self._limiter.slot(
+            image.owner, max_stored_bytes, for_copy=image.copy is not None, is_one_row=is_one_row
+        ):
             if is_one_row and await self._add_in_one_statement(image, due_in, max_stored_bytes):
                 return AddedImage(image, [])
             return await self._add_in_transaction(image, due_in, key, max_stored_bytes, ticket_id)
@@ -74,7 +83,12 @@ class SqlImageStore:
         return True
 
     async def _add_in_transaction(
-        self, image: Image, due_in: timedelta, key: IdempotencyKey | None, max_stored_bytes: int | None, ticket_id: UUID | None
+        self,
+        image: Image,
+        due_in: timedelta,
+        key: IdempotencyKey | None,
+        max_stored_bytes: int | None,
+        ticket_id: UUID | None,
     ) -> AddedImage:
         # A repeat locks the row that it finds. That is a write, so its commit waits for a synchronous standby too.
         async with self._db.transaction() as connection:
@@ -91,7 +105,9 @@ class SqlImageStore:
                 return AddedImage(used, [])
             if stored is holder:
                 if image_keys.confirms(image, holder):
-                    await connection.execute(update(IMAGES).where(_C.id == holder.id).values(accepted_at=this_moment(self._db)))
+                    await connection.execute(
+                        update(IMAGES).where(_C.id == holder.id).values(accepted_at=this_moment(self._db))
+                    )
                 return AddedImage(holder, [])
             displaced = [await leave_without_key(self._db, connection, holder, stored)] if holder and stored.key else []
             await self._insert(connection, stored, due_in)
@@ -117,8 +133,10 @@ class SqlImageStore:
         return await change_image(self._db, first_row(image_id, owner), change)
 
     async def _first_with(self, connection: AsyncConnection, key: IdempotencyKey, image: Image) -> Image | None:
-        """Returns the image that the key was used for. Returns None if the key was free; from now on, it belongs to the new
-        image."""
+        """Returns the image that the key was used for.
+
+        Returns None if the key was free; from now on, it belongs to the new image.
+        """
         if (await connection.execute(self._taking(key, image))).one_or_none() is not None:
             return None
         # The statement above has locked the key, so a deletion waits, and the image is there.
@@ -159,26 +177,35 @@ class SqlImageStore:
     async def check(self) -> None:
         async with self._db.connected() as connection:
             found = await connection.run_sync(current_revision)
-            is_read_only = self._db.is_postgres and (await connection.scalar(text("SHOW transaction_read_only"))) == "on"
+            is_read_only = (
+                self._db.is_postgres and (await connection.scalar(text("SHOW transaction_read_only"))) == "on"
+            )
         need = head_revision()
         # A later revision is fine: see migrations/script.py.mako.
         if found is None or found < need:
             error = NotMigrated if self._db.is_postgres else FolderNotMigrated
             raise error(f"The database is not migrated (found {found or 'nothing'}, need {need}); {error.advice}")
         if is_read_only:
-            raise Unavailable("database", "it is read-only: a standby, or set to be so", diagnosis=Diagnosis.READ_ONLY_DATABASE)
+            raise Unavailable(
+                "database", "it is read-only: a standby, or set to be so", diagnosis=Diagnosis.READ_ONLY_DATABASE
+            )
 
     async def oldest_snapshot(self) -> OpenSnapshot | None:
         return await oldest_snapshot(self._db)
 
     def _taking(self, key: IdempotencyKey, image: Image) -> Executable:
-        """Returns a row if the key was free or has expired. Waits for a concurrent upload with the same key."""
+        """Returns a row if the key was free or has expired.
+
+        Waits for a concurrent upload with the same key.
+        """
         values = {"fingerprint": key.fingerprint, "image_id": image.id, "created_at": self._db.current_time()}
         return (
             self._db.insert(KEYS)
             .values(owner=image.owner, key=key.text, **values)
             .on_conflict_do_update(
-                index_elements=[KEYS.c.owner, KEYS.c.key], set_=values, where=KEYS.c.created_at <= self._db.after(-KEY_LIFE)
+                index_elements=[KEYS.c.owner, KEYS.c.key],
+                set_=values,
+                where=KEYS.c.created_at <= self._db.after(-KEY_LIFE),
             )
             .returning(KEYS.c.image_id)
         )

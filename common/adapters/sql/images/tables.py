@@ -1,4 +1,7 @@
-"""The columns of the tables for images. The revisions in migrations/ create the tables, with their constraints and indexes."""
+"""The columns of the tables for images.
+
+The revisions in migrations/ create the tables, with their constraints and indexes.
+"""
 
 from datetime import datetime, timedelta
 from uuid import UUID
@@ -8,8 +11,8 @@ from sqlmodel import Field, SQLModel
 
 from common.adapters.sql.columns import UtcDateTime
 
-# The condition of the index `images_status`, which leaves out the status that most rows have. SQLite uses that index only for
-# queries with the same condition.
+# The condition of the index `images_status`, which leaves out the status that most rows have. SQLite uses that index
+# only for queries with the same condition.
 NOT_COMPLETED = text("status <> 'completed'")
 # Likewise for the index `images_trashed`.
 IN_TRASH = text("trashed_at IS NOT NULL AND NOT deleted")
@@ -18,10 +21,13 @@ KEY_LIFE = timedelta(hours=24)
 
 
 class ImageRow(SQLModel, table=True):
-    """One rendition of an image, with the job that makes it. Nobody sees a `deleted` row, which stays until its objects are gone.
+    """One rendition of an image, with the job that makes it.
+
+    Nobody sees a `deleted` row, which stays until its objects are gone.
 
     meanings.py names the kinds of rows, and conversions.py the forms that earlier releases wrote.
-    common/domain/sentinels.py explains the values that have a second meaning."""
+    common/domain/sentinels.py explains the values that have a second meaning.
+    """
 
     __tablename__ = "images"
 
@@ -62,7 +68,8 @@ class ImageRow(SQLModel, table=True):
     # The rendition: what was asked for, and its result or failure.
     # Until there is a result, `result_size_bytes` says how large it may become.
     # `by_source` is also set in the rows with which a copy was stored.
-    # `failed_at` counts only while `failed_fence` equals `fence`, because releases up to 1.31.0 wrote neither of the two.
+    # `failed_at` counts only while `failed_fence` equals `fence`, because releases up to 1.31.0 wrote neither of the
+    # two.
     processing: str = Field(sa_type=Text)
     is_legacy: bool
     asked_by: str = Field(sa_type=Text)
@@ -88,9 +95,11 @@ class ImageRow(SQLModel, table=True):
     # From `due_at` on, somebody should put the job on the queue (again). It is null once the job is finished.
     # `queued_at` is when its message was put in the queue, and equals `due_at` while the dispatcher sends the message.
     # It is null while a worker has the job, or while the job waits for its next attempt.
-    # `turn` is its place among the waiting jobs (see jobs/scheduler.py), or null if it is claimed with another job of its image.
+    # `turn` is its place among the waiting jobs (see jobs/scheduler.py), or null if it is claimed with another job of
+    # its image.
     # `cost` estimates the milliseconds of a turn that begins with this job.
-    # `cause_code` and `tried_by` count only while `cause_at` equals `last_error_at`, because releases up to 1.31.0 lacked them.
+    # `cause_code` and `tried_by` count only while `cause_at` equals `last_error_at`, because releases up to 1.31.0
+    # lacked them.
     priority: str = Field(sa_type=Text)
     due_at: datetime | None = Field(sa_type=UtcDateTime)
     queued_at: datetime | None = Field(sa_type=UtcDateTime)
@@ -137,7 +146,10 @@ class RetiredResultRow(SQLModel, table=True):
 
 
 class TagRow(SQLModel, table=True):
-    """A tag of an image that isn't deleted. Triggers write these rows: see migrations/versions/0017_tags_and_keys.py."""
+    """A tag of an image that isn't deleted.
+
+    Triggers write these rows: see migrations/versions/0017_tags_and_keys.py.
+    """
 
     __tablename__ = "image_tags"
 
@@ -147,8 +159,10 @@ class TagRow(SQLModel, table=True):
 
 
 class FolderRow(SQLModel, table=True):
-    """A folder that contains an image's key, which is `folder` and then `rest`. `depth`: how many slashes `folder` has. Triggers
-    write these rows: see migrations/versions/0022_folders.py."""
+    """A folder that contains an image's key, which is `folder` and then `rest`.
+
+    `depth`: how many slashes `folder` has. Triggers write these rows: see migrations/versions/0022_folders.py.
+    """
 
     __tablename__ = "image_folders"
 
@@ -160,8 +174,11 @@ class FolderRow(SQLModel, table=True):
 
 
 class _Total(SQLModel):
-    """How many of an owner's images have a tag. The empty tag has the owner's usage. A true total is the sum over both tables
-    below, read in one statement. Triggers write these rows: see migrations/versions/0043_totals.py."""
+    """How many of an owner's images have a tag.
+
+    The empty tag has the owner's usage. A true total is the sum over both tables below, read in one statement. Triggers
+    write these rows: see migrations/versions/0043_totals.py.
+    """
 
     owner: str = Field(sa_type=Text, primary_key=True)
     tag: str = Field(sa_type=Text, primary_key=True)
@@ -181,10 +198,13 @@ class TotalChangeRow(_Total, table=True):
 
 
 class TextRow(SQLModel, table=True):
-    """The searched text of an image that isn't deleted. Triggers write these rows: see migrations/versions/0044_search_index.py.
+    """The searched text of an image that isn't deleted.
 
-    `forms`: its `searched_form`, and the file's `compared_name`. While that is null, the image is a candidate in every search.
-    Only SQLite uses `number`, for its index, and `given`, for text that Python has yet to normalize."""
+    Triggers write these rows: see migrations/versions/0044_search_index.py.
+
+    `forms`: its `searched_form`, and the file's `compared_name`. While that is null, the image is a candidate in every
+    search. Only SQLite uses `number`, for its index, and `given`, for text that Python has yet to normalize.
+    """
 
     __tablename__ = "image_texts"
 

@@ -1,4 +1,7 @@
-"""The statements that find images by their tags. A page reads one tag's index in the page's order, until it is full."""
+"""The statements that find images by their tags.
+
+A page reads one tag's index in the page's order, until it is full.
+"""
 
 from functools import cache, partial
 from typing import Any
@@ -13,7 +16,8 @@ from common.domain.labels import OTHER_LOWER_CASE, compared_tag
 # How many images of each tag are sampled to tell which tag is the rarest.
 _SAMPLE = 100
 # Limits of the search for a tag's variants. The variant that was asked for is found beyond them, too.
-_MAX_VARIANTS, _MAX_STEPS = 16, 1024
+_MAX_VARIANTS = 16
+_MAX_STEPS = 1024
 
 
 async def stored_variants(connection: AsyncConnection, tag: str, owner: str | None) -> list[str]:
@@ -27,7 +31,10 @@ async def stored_variants(connection: AsyncConnection, tag: str, owner: str | No
 
 @cache
 def _variants(*, has_owner: bool) -> TextClause:
-    """A tag with n such letters has 2^n variants. This goes letter by letter, and follows only what a stored tag begins with."""
+    """A tag with n such letters has 2^n variants.
+
+    This goes letter by letter, and follows only what a stored tag begins with.
+    """
     # Only constants are written into the text.
     of_owner = "owner = :of_owner AND" if has_owner else ""
     first_from = f"(SELECT tag FROM image_tags WHERE {of_owner} tag >= {{}} ORDER BY tag LIMIT 1)".format  # noqa: S608 # nosec B608
@@ -52,7 +59,10 @@ def _variants(*, has_owner: bool) -> TextClause:
 
 @cache  # building it takes longer than executing it
 def tagged(count: int, order: Order, *, has_owner: bool) -> Select[Any]:
-    """Selects the rows that have all of `count` tags, in order. Parameters: `tag_0` and so on, `of_owner` and `before`."""
+    """Selects the rows that have all of `count` tags, in order.
+
+    Parameters: `tag_0` and so on, `of_owner` and `before`.
+    """
     tags = [bindparam(f"tag_{number}", type_=Text) for number in range(count)]
 
     having = partial(_having, has_owner=has_owner)
@@ -67,14 +77,19 @@ def tagged(count: int, order: Order, *, has_owner: bool) -> Select[Any]:
         found = ordered(TAGS, _rarest({tag: ordered(other, tag) for tag in tags}, order))
         for tag in tags:
             # Not EXISTS, which PostgreSQL may turn into a join that reads all images of a common tag.
-            found = found.where(having(other, tag).where(other.c.image_id == TAGS.c.image_id).scalar_subquery().is_not(None))
+            found = found.where(
+                having(other, tag).where(other.c.image_id == TAGS.c.image_id).scalar_subquery().is_not(None)
+            )
     # No index has this expression, so neither database begins with the images and reads past all that lack the tag.
     image_id = func.coalesce(TAGS.c.image_id, TAGS.c.image_id)
     return found.with_only_columns(IMAGES).join_from(TAGS, IMAGES, IMAGES.c.id == image_id)
 
 
 def _rarest(ordered: dict[ColumnElement[str], Select[Any]], order: Order) -> ColumnElement[str]:
-    """Selects the tag whose sample reaches furthest. The databases' statistics don't know how rare an owner's tag is."""
+    """Selects the tag whose sample reaches furthest.
+
+    The databases' statistics don't know how rare an owner's tag is.
+    """
     reaches = (select(tag.label("tag"), _reach(ids).label("reach")) for tag, ids in ordered.items())
     samples = union_all(*reaches).subquery()
     reach = samples.c.reach.desc() if order.oldest_first else samples.c.reach
@@ -89,7 +104,9 @@ async def is_any_rarer(
     reach, *reaches = (
         await connection.execute(statement, parameters | {f"tag_{number}": tag for number, tag in enumerate(tags)})
     ).one()
-    return reach is not None and any(each is None or (each > reach if paging.oldest_first else each < reach) for each in reaches)
+    return reach is not None and any(
+        each is None or (each > reach if paging.oldest_first else each < reach) for each in reaches
+    )
 
 
 @cache

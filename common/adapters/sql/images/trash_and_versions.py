@@ -1,4 +1,7 @@
-"""The statements about images that lists can leave out: those in the trash, and earlier versions. Each kind has a partial index."""
+"""The statements about images that lists can leave out: those in the trash, and earlier versions.
+
+Each kind has a partial index.
+"""
 
 from typing import Any
 
@@ -20,7 +23,10 @@ def trash_page(paging: Paging, *, is_postgres: bool) -> Select[Any]:
 
 
 def counted_tags(owner: str | None, after: str | None, limit: int, *, earlier: bool, is_postgres: bool) -> Select[Any]:
-    """See `Catalog.tag_counts`. Corrects the totals by their latest changes and the hidden images, and reads no other image."""
+    """See `Catalog.tag_counts`.
+
+    Corrects the totals by their latest changes and the hidden images, and reads no other image.
+    """
 
     def counts(table: Table) -> Select[Any]:
         rows = select(table.c.tag, func.sum(table.c.images).label("images")).where(table.c.tag > (after or ""))
@@ -30,9 +36,17 @@ def counted_tags(owner: str | None, after: str | None, limit: int, *, earlier: b
     corrections = union_all(counts(TOTAL_CHANGES), select(hidden.c.tag, -hidden.c.images)).cte("corrections")
     # Each corrected tag may drop out.
     enough = select(func.count() + limit).select_from(corrections).scalar_subquery()
-    parts = union_all(select(counts(TOTALS).order_by(TOTALS.c.tag).limit(enough).subquery()), select(corrections)).subquery()
+    parts = union_all(
+        select(counts(TOTALS).order_by(TOTALS.c.tag).limit(enough).subquery()), select(corrections)
+    ).subquery()
     shown = cast(func.sum(parts.c.images), BigInteger)
-    return select(parts.c.tag, shown.label("images")).group_by(parts.c.tag).having(shown > 0).order_by(parts.c.tag).limit(limit)
+    return (
+        select(parts.c.tag, shown.label("images"))
+        .group_by(parts.c.tag)
+        .having(shown > 0)
+        .order_by(parts.c.tag)
+        .limit(limit)
+    )
 
 
 def _hidden_tags(owner: str | None, *, earlier: bool, is_postgres: bool) -> Select[Any]:
@@ -41,14 +55,21 @@ def _hidden_tags(owner: str | None, *, earlier: bool, is_postgres: bool) -> Sele
     if not earlier:
         kinds.append(labelled.where(HAS_FORMER_KEY, IS_EARLIER, _C.trashed_at.is_(None)))
     rows = union_all(*kinds).subquery()
-    each = (func.json_array_elements_text(cast(rows.c.tags, JSON)) if is_postgres else func.json_each(rows.c.tags)).table_valued(
-        "value"
+    each = (
+        func.json_array_elements_text(cast(rows.c.tags, JSON)) if is_postgres else func.json_each(rows.c.tags)
+    ).table_valued("value")
+    return (
+        select(each.c.value.label("tag"), func.count().label("images"))
+        .join_from(rows, each, true())
+        .group_by(each.c.value)
     )
-    return select(each.c.value.label("tag"), func.count().label("images")).join_from(rows, each, true()).group_by(each.c.value)
 
 
 def is_of(owner: str | None, *, is_postgres: bool) -> ColumnElement[bool]:
-    """PostgreSQL knows whether the owner's index or the partial one has fewer rows. SQLite would always read the owner's."""
+    """PostgreSQL knows whether the owner's index or the partial one has fewer rows.
+
+    SQLite would always read the owner's.
+    """
     return true() if owner is None else (_C.owner if is_postgres else _unindexed(_C.owner)) == owner
 
 

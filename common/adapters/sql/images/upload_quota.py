@@ -17,7 +17,8 @@ from common.adapters.sql.images.rows import computed_columns
 from common.adapters.sql.images.tables import IMAGES
 from common.domain.image import Image, Usage
 
-# After a longer wait for the lock, `check_writer` is repeated. With UNCHECKED_SECONDS, this is less than an erasure lasts.
+# After a longer wait for the lock, `check_writer` is repeated. With UNCHECKED_SECONDS, this is less than an erasure
+# lasts.
 SHORT_WAIT = timedelta(seconds=1.5)
 _USAGE = func.lock_usage(bindparam("of_owner", type_=Text)).table_valued("images", "jobs", "size_bytes")
 
@@ -26,11 +27,16 @@ class UploadQuota:
     def __init__(self, db: Database) -> None:
         self._db = db
         self._was_quick = func.clock_timestamp() < func.statement_timestamp() + SHORT_WAIT if db.is_postgres else true()
-        self._locking = (select(_USAGE) if db.is_postgres else adding_up()).add_columns(self._was_quick.label("was_quick"))
+        self._locking = (select(_USAGE) if db.is_postgres else adding_up()).add_columns(
+            self._was_quick.label("was_quick")
+        )
         self._adding: PreparedStatement | None = None
 
     async def try_add(self, image: Image, row: Parameters, max_stored_bytes: int) -> bool:
-        """Adds an image's only row with one statement. Returns False if it needs a transaction instead. Raises QuotaExceeded."""
+        """Adds an image's only row with one statement.
+
+        Returns False if it needs a transaction instead. Raises QuotaExceeded.
+        """
         if not self._db.is_postgres:
             return False
         self._adding = self._adding or self._db.prepared(self._inserting_if_room(row))
@@ -45,8 +51,11 @@ class UploadQuota:
         """Commits the transaction that has inserted the image, or raises QuotaExceeded."""
         await self._db.check_writer(connection)
         now = (await connection.execute(self._locking, {"of_owner": image.owner})).one()
-        more_bytes, more_jobs = _bytes_of(image), len(image.renditions) or 1
-        before = Usage.of(images=now.images - 1, renditions=now.jobs - more_jobs, picture_bytes=now.size_bytes - more_bytes)
+        more_bytes = _bytes_of(image)
+        more_jobs = len(image.renditions) or 1
+        before = Usage.of(
+            images=now.images - 1, renditions=now.jobs - more_jobs, picture_bytes=now.size_bytes - more_bytes
+        )
         check_bytes(before.stored_bytes, more_bytes, max_stored_bytes)
         if not now.was_quick:
             await self._db.check_writer(connection)
@@ -54,7 +63,8 @@ class UploadQuota:
 
     def _inserting_if_room(self, names: Iterable[str]) -> Select[Any]:
         """Returns the statement of `try_add`, which selects the usage before it, or no row if it can't decide."""
-        # Outside `transaction`, the server's default applies. At a higher level, the usage would be from before the wait.
+        # Outside `transaction`, the server's default applies. At a higher level, the usage would be from before the
+        # wait.
         is_fresh = func.current_setting("transaction_isolation") == "read committed"
         before = select(_USAGE).where(is_fresh, self._was_quick).cte("usage_before")
         values = {name: bindparam(name, type_=IMAGES.c[name].type) for name in names if name in IMAGES.c}

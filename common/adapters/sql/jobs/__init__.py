@@ -1,1 +1,4 @@
-"""The workers' side: claims, attempts, messages, reports and chores. A job is a row of `images`."""
+"""The workers' side: claims, attempts, messages, reports and chores.
+
+A job is a row of `images`.
+"""

@@ -12,7 +12,21 @@ from typing import Any, Literal
 from uuid import UUID
 
 from pydantic import TypeAdapter
-from sqlalchemy import JSON, BigInteger, ColumnElement, Select, case, cast, extract, func, select, text, tuple_, type_coerce, update
+from sqlalchemy import (
+    JSON,
+    BigInteger,
+    ColumnElement,
+    Select,
+    case,
+    cast,
+    extract,
+    func,
+    select,
+    text,
+    tuple_,
+    type_coerce,
+    update,
+)
 
 from common.adapters.sql.columns import UtcDateTime
 from common.adapters.sql.connections.database import Database
@@ -33,7 +47,8 @@ PAGE_SIZE = 50_000
 # Commands keep few remakes queued. So each caller counts them, up to this number.
 MAX_REMAKES = 10_000
 
-_C, _B = IMAGES.c, BACKLOG_COUNTS.c
+_C = IMAGES.c
+_B = BACKLOG_COUNTS.c
 # A position in the index `images_status`, whose order is failed, processing, queued, uploaded.
 _Position = tuple[str, UUID]
 _FIRST_UNFINISHED: _Position = (ImageStatus.PROCESSING.value, UUID(int=0))
@@ -41,10 +56,13 @@ _FIRST_UNFINISHED: _Position = (ImageStatus.PROCESSING.value, UUID(int=0))
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JobGroup:
-    """Jobs whose state began in one `minute`, the first at `earliest`. Minutes that the overview doesn't show count as 0.
+    """Jobs whose state began in one `minute`, the first at `earliest`.
+
+    Minutes that the overview doesn't show count as 0.
 
     `created_at` and `first_error_at` are the group's earliest. `reason`: the last error of delayed jobs.
-    `owners`: how many of the jobs each has. Groups are stored, so a new field needs a default."""
+    `owners`: how many of the jobs each has. Groups are stored, so a new field needs a default.
+    """
 
     status: str
     state: Literal["waiting", "running", "delayed", "deleted"]
@@ -78,9 +96,15 @@ _GROUPS = TypeAdapter(list[JobGroup])
 
 
 async def count_backlog(db: Database, *, lifetimes: int = 1) -> Counted:
-    """Counts the unfinished jobs, also on a replica. A stored count is used until it is `lifetimes` old."""
-    remakes = select(_C.remake_status.label("status")).where(_C.remake_status.is_not(None)).order_by(_C.remake_status, _C.id)
-    new, again = await _count_new(db, lifetimes), await _count_page(db, remakes, MAX_REMAKES)
+    """Counts the unfinished jobs, also on a replica.
+
+    A stored count is used until it is `lifetimes` old.
+    """
+    remakes = (
+        select(_C.remake_status.label("status")).where(_C.remake_status.is_not(None)).order_by(_C.remake_status, _C.id)
+    )
+    new = await _count_new(db, lifetimes)
+    again = await _count_page(db, remakes, MAX_REMAKES)
     return Counted(new.groups + again, is_exact=new.is_exact and _total(again) < MAX_REMAKES)
 
 
@@ -99,7 +123,10 @@ async def _count_new(db: Database, lifetimes: int) -> Counted:
 
 
 async def _read_or_claim(db: Database, lifetimes: int) -> list[JobGroup] | None:
-    """Returns the stored count, or None if the caller must recount. Others use the expired count in the meantime."""
+    """Returns the stored count, or None if the caller must recount.
+
+    Others use the expired count in the meantime.
+    """
     now = type_coerce(db.current_time(), UtcDateTime()).label("now")
     row = (await db.scan(select(BACKLOG_COUNTS, now))).one_or_none()
     if row is None:
@@ -129,13 +156,17 @@ async def _recount(db: Database) -> Counted:
     groups = [each for page in pages for each in page]
     # The stored count must stay small, however many accounts wait.
     busiest = busiest_accounts(groups)
-    groups = [replace(each, owners={name: jobs for name, jobs in each.owners.items() if name in busiest}) for each in groups]
+    groups = [
+        replace(each, owners={name: jobs for name, jobs in each.owners.items() if name in busiest}) for each in groups
+    ]
     values = {"job_groups": _GROUPS.dump_json(groups).decode(), "counted_at": db.current_time(), "is_claimed": False}
     # The caller needs the count even if the disk is full.
     with suppress(Unavailable):
         if not await _is_read_only(db):
             await db.execute(
-                db.insert(BACKLOG_COUNTS).values(id=1, **values).on_conflict_do_update(index_elements=[_B.id], set_=values)
+                db.insert(BACKLOG_COUNTS)
+                .values(id=1, **values)
+                .on_conflict_do_update(index_elements=[_B.id], set_=values)
             )
     return Counted(groups, is_exact=_total(groups) < PAGE_SIZE)
 
@@ -144,14 +175,18 @@ async def _count_page(db: Database, jobs: Select[Any], limit: int) -> list[JobGr
     # Deleted jobs form groups too. A filter would let the statement read more than `limit` rows.
     state = unfinished_state(db)
     minute = case((_C.updated_at > db.after(-KEEP_REPORTS_FOR), minute_of(db, _C.updated_at)), else_=0)
-    page = jobs.add_columns(state.label("state"), minute.label("minute"), case((state == "delayed", _C.last_error)).label("reason"))
+    page = jobs.add_columns(
+        state.label("state"), minute.label("minute"), case((state == "delayed", _C.last_error)).label("reason")
+    )
     created_at = case((_C.remake_status.is_(None), _C.created_at), else_=_C.updated_at).label("created_at")
     rows = page.add_columns(_C.owner, _C.updated_at, created_at, _C.first_error_at).limit(limit).subquery().c
     keys = "status", "state", "minute", "reason"
     by_owner = (
         select(*rows[keys], rows.owner, func.count().label("jobs"))
         .add_columns(func.min(rows.updated_at).label("earliest"))
-        .add_columns(func.min(rows.created_at).label("created_at"), func.min(rows.first_error_at).label("first_error_at"))
+        .add_columns(
+            func.min(rows.created_at).label("created_at"), func.min(rows.first_error_at).label("first_error_at")
+        )
         .group_by(*rows[keys], rows.owner)
     )
     rows, as_object = by_owner.subquery().c, func.json_object_agg if db.is_postgres else func.json_group_object
@@ -178,7 +213,9 @@ def _select_from(start: _Position) -> Select[Any]:
 
 async def _is_read_only(db: Database) -> bool:
     """Asks before a write, because a refused one makes the pool replace its connections."""
-    return db.is_postgres and (await db.scan(select(func.current_setting("transaction_read_only")))).scalar_one() == "on"
+    return (
+        db.is_postgres and (await db.scan(select(func.current_setting("transaction_read_only")))).scalar_one() == "on"
+    )
 
 
 def _total(groups: list[JobGroup]) -> int:

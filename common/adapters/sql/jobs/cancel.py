@@ -33,7 +33,9 @@ async def cancel(db: Database, job_ids: Sequence[UUID]) -> list[Job]:
             by_image.setdefault(image_id or job_id, []).append(job_id)
         # If one statement ended several jobs of an image, PostgreSQL would write the image's event for each.
         for ids in zip_longest(*by_image.values()):
-            jobs += map(to_job, (await connection.execute(cancelling.where(_C.id.in_(list(filter(None, ids)))))).mappings())
+            jobs += map(
+                to_job, (await connection.execute(cancelling.where(_C.id.in_(list(filter(None, ids)))))).mappings()
+            )
     # Waits for locked rows one by one, because a replacement locks two images in an order of its own.
     for job_id in set(job_ids).difference(*by_image.values()):
         jobs += map(to_job, (await db.execute(cancelling.where(_C.id == job_id))).mappings())

@@ -1,4 +1,6 @@
-"""The statements that claim jobs. A worker's usual claim is `claiming_next`, which reads from top to bottom. In outline:
+"""The statements that claim jobs.
+
+A worker's usual claim is `claiming_next`, which reads from top to bottom. In outline:
 
     WITH lowest AS (the waiting job with the lowest turn    FOR UPDATE SKIP LOCKED),
          urgent AS (a more urgent job of the same account   FOR UPDATE SKIP LOCKED)
@@ -51,7 +53,10 @@ _BATCH_COST = case((text("upload_id IS NULL AND deaths = 0"), _C.cost), else_=_T
 
 
 def claiming_next(db: Database, *, of_account: bool, with_followers: bool) -> Update:
-    """Claims the next waiting job, or else JOB_ID. The two extra columns tell whether `trading_turns` must follow."""
+    """Claims the next waiting job, or else JOB_ID.
+
+    The two extra columns tell whether `trading_turns` must follow.
+    """
     described = waiting(_C.id, _C.turn, ACCOUNT.label("account"), URGENCY.label("urgency"), _BATCH_COST.label("cost"))
     ordered = by_turn(described, OF_ACCOUNT) if of_account else described.order_by(_C.turn, _C.id)
     lowest = _first("lowest", ordered)
@@ -62,17 +67,28 @@ def claiming_next(db: Database, *, of_account: bool, with_followers: bool) -> Up
         followers = _followers(db, ordered.where(_of(urgent, "id").is_(None)), lowest)
         is_chosen = is_one_of(db, union_all(select(job_id), select(followers.c.id)))
     # A quarantined job has a message of its own, which makes the worker run it alone.
-    return claiming(db, is_chosen).where(NOT_QUARANTINED).returning(ACCOUNT.label("account"), lowest_turn().label("lowest_turn"))
+    return (
+        claiming(db, is_chosen)
+        .where(NOT_QUARANTINED)
+        .returning(ACCOUNT.label("account"), lowest_turn().label("lowest_turn"))
+    )
 
 
 def _followers(db: Database, ordered: Select[Any], lowest: CTE) -> CTE:
-    """Locks the jobs that single claims would take after `lowest`. They end before the first that would trade its turn."""
+    """Locks the jobs that single claims would take after `lowest`.
+
+    They end before the first that would trade its turn.
+    """
     is_later = tuple_(_C.turn, _C.id) > tuple_(_of(lowest, "turn"), _of(lowest, "id"))
     later = ordered.where(is_later).limit(literal_column(str(MAX_BATCH - 1), Integer)).subquery("later")
     overtaker = _more_urgent(later.c.account, later.c.urgency).correlate(later).limit(ONE).scalar_subquery()
-    cost = func.sum(case((overtaker.is_(None), later.c.cost), else_=_TOO_MUCH)).over(order_by=(later.c.turn, later.c.id))
+    cost = func.sum(case((overtaker.is_(None), later.c.cost), else_=_TOO_MUCH)).over(
+        order_by=(later.c.turn, later.c.id)
+    )
     summed = select(later.c.id, cost.label("cost")).subquery("summed")
-    fitting = select(summed.c.id).where(summed.c.cost <= bindparam("max_cost", type_=_C.cost.type) - _of(lowest, "cost"))
+    fitting = select(summed.c.id).where(
+        summed.c.cost <= bindparam("max_cost", type_=_C.cost.type) - _of(lowest, "cost")
+    )
     return select(_C.id).where(is_one_of(db, fitting)).with_for_update(skip_locked=True).cte("followers")
 
 

@@ -1,4 +1,7 @@
-"""The statement that completes a batch of jobs. Replacements and remakes end in images/image_keys.py and images/remakes.py."""
+"""The statement that completes a batch of jobs.
+
+Replacements and remakes end in images/image_keys.py and images/remakes.py.
+"""
 
 from collections.abc import Sequence
 from typing import Any
@@ -20,8 +23,9 @@ _C = IMAGES.c
 def completing_batch(db: Database, size: int) -> Update:
     """Completes `size` jobs, each with its own fence and result.
 
-    A batch of several waits for no lock, so it can't deadlock. It leaves out locked rows, and those of images with several
-    renditions, whose event takes a lock of the image."""
+    A batch of several waits for no lock, so it can't deadlock. It leaves out locked rows, and those of images with
+    several renditions, whose event takes a lock of the image.
+    """
     ids = [bindparam(f"id_of_{number}", type_=_C.id.type) for number in range(size)]
 
     def given(column: str) -> ColumnElement[Any]:

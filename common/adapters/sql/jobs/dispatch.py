@@ -75,7 +75,9 @@ class SqlDispatchStore:
     async def mark_queued(self, job_id: UUID, fence: int, due_in: timedelta) -> Job | None:
         queued = first_as(
             to_job,
-            await self._db.rows(self._marking_queued, {"job_id": job_id, "of_fence": fence, "due_in": self._db.due_in(due_in)}),
+            await self._db.rows(
+                self._marking_queued, {"job_id": job_id, "of_fence": fence, "due_in": self._db.due_in(due_in)}
+            ),
         )
         if queued is not None and queued.has_others and not queued.is_quarantined:
             ids = {"job_id": queued.id, "image_id": queued.image_id, "is_linked": queued.asked_by is AskedBy.LINK}
@@ -85,7 +87,9 @@ class SqlDispatchStore:
     async def mark_published(self, image_id: UUID, due_in: timedelta) -> None:
         await self._published.add(image_id, due_in)
 
-    async def take_due(self, limit: int, hold: timedelta, *, deleted: bool = False, after_owner: str | None = None) -> list[Job]:
+    async def take_due(
+        self, limit: int, hold: timedelta, *, deleted: bool = False, after_owner: str | None = None
+    ) -> list[Job]:
         parameters = {"at_most": limit, "due_in": self._db.due_in(hold)}
         if after_owner is None:
             taken = await self._db.rows(self._taking_oldest, parameters | {"of_deleted": deleted})
@@ -102,13 +106,15 @@ class SqlDispatchStore:
         return sorted(taken, key=lambda job: job.id)
 
     async def make_stranded_due(self, limit: int) -> None:
-        now, other = self._db.current_time(), IMAGES.alias("other")
+        now = self._db.current_time()
+        other = IMAGES.alias("other")
         # CASE keeps the planner from the indexes of turns, which have the whole backlog.
         waits = case((scheduler.WAITING, 1), else_=0) == 1
         has_turn = select(other.c.id).where(is_row_of(IMAGE_ID, other), waits).correlate(IMAGES)
         is_stranded = ~_IS_INDEXED & (_C.due_at <= now) & has_turn.limit(1).scalar_subquery().is_(None)
         unfinished = select(_C.id).where(_C.due_at.is_not(None)).order_by(_C.owner, _C.due_at, _C.id).correlate(None)
-        oldest, owner = unfinished.with_only_columns(_C.owner, _C.due_at <= now).limit(1), ""
+        oldest = unfinished.with_only_columns(_C.owner, _C.due_at <= now).limit(1)
+        owner = ""
         while found := (await self._db.execute(oldest.where(_C.owner > owner))).first():
             owner, has_more = list(found)
             # BETWEEN: as in _taking_of_next_owner.
@@ -150,7 +156,8 @@ class SqlDispatchStore:
             fenced(JOB_ID, FENCE)
             .where(or_(JOB_STATUS == ImageStatus.UPLOADED, JOB_STATUS == ImageStatus.QUEUED))
             .values(
-                **queued_columns(self._db), turn=turn_or(scheduler.new_turn(account, _C.cost, is_postgres=self._db.is_postgres))
+                **queued_columns(self._db),
+                turn=turn_or(scheduler.new_turn(account, _C.cost, is_postgres=self._db.is_postgres)),
             )
             .returning(IMAGES),
         )
@@ -185,7 +192,12 @@ class SqlDispatchStore:
 
     def _taking_due(self, ids: Select[Any]) -> PreparedStatement:
         # A CTE, because PostgreSQL may execute a subquery more than once, and lock other rows each time.
-        due = ids.select_from(_IN_ORDER).limit(bindparam("at_most", type_=Integer)).with_for_update(skip_locked=True).cte("due")
+        due = (
+            ids.select_from(_IN_ORDER)
+            .limit(bindparam("at_most", type_=Integer))
+            .with_for_update(skip_locked=True)
+            .cte("due")
+        )
         # With IN, PostgreSQL may join the ids with the whole table.
         due_ids = select(due.c.id).scalar_subquery()
         is_taken = _C.id == any_(func.array(due_ids)) if self._db.is_postgres else _C.id.in_(due_ids)

@@ -1,4 +1,7 @@
-"""Lists the jobs in one state. Each list has the order of an index that workers need anyway, so no page sorts the backlog."""
+"""Lists the jobs in one state.
+
+Each list has the order of an index that workers need anyway, so no page sorts the backlog.
+"""
 
 from collections.abc import Iterator
 from typing import Any
@@ -45,9 +48,13 @@ def _by_time(time: ColumnElement[Any], start: JobPosition | None) -> Select[Any]
 
 
 def _by_id(state: ListedState, start: JobPosition | None) -> Iterator[Select[Any]]:
-    """Yields ranges of `images_status` and `images_remakes`. With `=` for the status, PostgreSQL might walk the primary key."""
+    """Yields ranges of `images_status` and `images_remakes`.
+
+    With `=` for the status, PostgreSQL might walk the primary key.
+    """
     for column, is_indexed in ((_C.status, NOT_COMPLETED), (_C.remake_status, _C.remake_status.is_not(None))):
-        rows, pair = select(IMAGES, null().label("position")).where(is_indexed), tuple_(column, _C.id)
+        rows = select(IMAGES, null().label("position")).where(is_indexed)
+        pair = tuple_(column, _C.id)
         for status in _STATUSES[state]:
             if state is ListedState.FAILED:
                 begun = pair <= (status, start.id) if start else column <= status

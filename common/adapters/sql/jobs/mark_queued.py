@@ -1,4 +1,7 @@
-"""Marks new images as queued. While uploads keep coming, one commit serves many of them."""
+"""Marks new images as queued.
+
+While uploads keep coming, one commit serves many of them.
+"""
 
 import asyncio
 from contextlib import suppress

@@ -1,7 +1,9 @@
-"""Render calls in a table of PostgreSQL, which both sides poll. See CallQueue in common/adapters/render_calls/queue.py.
+"""Render calls in a table of PostgreSQL, which both sides poll.
 
-A gateway process whose requests queue for its render slots also has a row, whose `request` is their number. That row has a reply
-and a lease, so no release takes it for a call.
+See CallQueue in common/adapters/render_calls/queue.py.
+
+A gateway process whose requests queue for its render slots also has a row, whose `request` is their number. That row
+has a reply and a lease, so no release takes it for a call.
 """
 
 import asyncio
@@ -23,7 +25,8 @@ _C = RENDER_CALLS.c
 POLL_SECONDS = 0.05
 # Many calls that were passed on may wait at once, and for long.
 PASSED_ON_POLL_SECONDS = 0.25
-# Every worker polls, because only a gateway may have lost Redis. It does so less often if it has had no call for IN_USE_SECONDS.
+# Every worker polls, because only a gateway may have lost Redis. It does so less often if it has had no call for
+# IN_USE_SECONDS.
 IDLE_POLL_SECONDS = 1.0
 IN_USE_SECONDS = 30.0
 TIDY_SECONDS = 60.0
@@ -38,14 +41,21 @@ class SqlCallQueue:
         self._database = database
         self._in_use_until = self._tidy_at = 0.0
         self._passed_on: set[UUID] = set()
-        is_it, is_open = _C.id == bindparam("call_id"), _C.reply.is_(None) & (_C.expires_at > func.now())
+        is_it = _C.id == bindparam("call_id")
+        is_open = _C.reply.is_(None) & (_C.expires_at > func.now())
         lease = {"leased_until": database.after(timedelta(seconds=LEASE_SECONDS))}
         other = RENDER_CALLS.alias().c
         # A call comes after its account's last one. An account's first call gets the current turn.
         after_last = select(func.max(other.turn) + 1).where(other.account == bindparam("caller")).scalar_subquery()
-        current = select(func.min(other.turn)).where(other.leased_until.is_(None), other.expires_at > func.now()).scalar_subquery()
+        current = (
+            select(func.min(other.turn))
+            .where(other.leased_until.is_(None), other.expires_at > func.now())
+            .scalar_subquery()
+        )
         turn = func.greatest(after_last, current, 0)
-        running = select(func.count()).where(other.account == _C.account, other.reply.is_(None), other.leased_until > func.now())
+        running = select(func.count()).where(
+            other.account == _C.account, other.reply.is_(None), other.leased_until > func.now()
+        )
         skipped = bindparam("skipped", type_=ARRAY(Text))
         is_tried = func.string_to_array(_C.tried_by, " ").bool_op("&&")(skipped)
         best = (
@@ -57,20 +67,28 @@ class SqlCallQueue:
             .correlate(None)
         )
         prepared = database.prepared
-        self._add = prepared(insert(RENDER_CALLS).values(account=bindparam("caller"), turn=turn, expires_at=database.due()))
+        self._add = prepared(
+            insert(RENDER_CALLS).values(account=bindparam("caller"), turn=turn, expires_at=database.due())
+        )
         is_passed_on = (_C.leased_until.is_(None) & (_C.tried_by != "")).label("is_passed_on")
-        self._read = prepared(select(_C.reply, (_C.leased_until < func.now()).label("is_lost"), is_passed_on).where(is_it))
+        self._read = prepared(
+            select(_C.reply, (_C.leased_until < func.now()).label("is_lost"), is_passed_on).where(is_it)
+        )
         self._remove = prepared(delete(RENDER_CALLS).where(is_it))
         self._tidy = prepared(delete(RENDER_CALLS).where(_C.expires_at < func.now()))
         queued = func.sum(cast(_C.request, Integer)).filter(_C.account == QUEUED, _C.expires_at > func.now())
         self._count = prepared(select((func.count().filter(is_open) + func.coalesce(queued, 0)).label("calls")))
-        report = insert(RENDER_CALLS).values(account=QUEUED, turn=0, reply="", leased_until=func.now(), expires_at=database.due())
+        report = insert(RENDER_CALLS).values(
+            account=QUEUED, turn=0, reply="", leased_until=func.now(), expires_at=database.due()
+        )
         newer = {"request": report.excluded.request, "expires_at": report.excluded.expires_at}
         self._report = prepared(report.on_conflict_do_update(index_elements=[_C.id], set_=newer))
         taken = update(RENDER_CALLS).where(_C.id == best.scalar_subquery()).values(lease)
         self._take = prepared(taken.returning(_C.id, _C.account, _C.request, _C.tried_by))
         self._renew = prepared(update(RENDER_CALLS).where(is_it, _C.leased_until.is_not(None)).values(lease))
-        self._release = prepared(update(RENDER_CALLS).where(is_it).values(leased_until=null(), tried_by=bindparam("kinds")))
+        self._release = prepared(
+            update(RENDER_CALLS).where(is_it).values(leased_until=null(), tried_by=bindparam("kinds"))
+        )
         self._reply = prepared(update(RENDER_CALLS).where(is_it).values(reply=bindparam("message")))
 
     async def add(self, call_id: UUID, account: str, message: bytes, seconds: float) -> None:
@@ -99,7 +117,10 @@ class SqlCallQueue:
         return int((await self._database.rows(self._count, {}))[0]["calls"])
 
     async def report_queued(self, process_id: UUID, count: int, seconds: float) -> None:
-        """Replaces the process's number of queued requests, which `count` includes for `seconds`. Raises Unavailable."""
+        """Replaces the process's number of queued requests, which `count` includes for `seconds`.
+
+        Raises Unavailable.
+        """
         values = {"id": process_id, "request": str(count), "due_in": timedelta(seconds=seconds)}
         await self._database.rows(self._report, values, durable=False)
 

@@ -1,4 +1,7 @@
-"""Workers' reports, and the figures of the overview. See ReportStore in common/ports/report_store.py."""
+"""Workers' reports, and the figures of the overview.
+
+See ReportStore in common/ports/report_store.py.
+"""
 
 from collections.abc import Sequence
 from dataclasses import asdict, fields
@@ -22,7 +25,8 @@ from common.domain.legacy_sentences import shown_sentence
 from common.domain.report import KEEP_REPORTS_FOR, MINUTES_SHOWN, ListedState, Report
 from common.ports.report_store import FailureCount, Figures, JobCounts, JobPosition, Minute
 
-_C, _R = IMAGES.c, WORKER_REPORTS.c
+_C = IMAGES.c
+_R = WORKER_REPORTS.c
 _FIELDS = [each.name for each in fields(Report)]
 _TOTALS = ("completed", "failed", "variants")
 
@@ -41,7 +45,9 @@ class SqlReportStore:
         changes: dict[str, Any] = {name: new.excluded[name] for name in (*_FIELDS, "seen_at") if name != "id"}
         changes["waiting"] = case((_R.waiting > new.excluded.waiting, _R.waiting), else_=new.excluded.waiting)
         is_later = new.excluded.number > _R.number
-        return self._db.prepared(new.on_conflict_do_update(index_elements=[_R.id, _R.minute], set_=changes, where=is_later))
+        return self._db.prepared(
+            new.on_conflict_do_update(index_elements=[_R.id, _R.minute], set_=changes, where=is_later)
+        )
 
     async def live_reports(self, within: timedelta) -> list[Report]:
         live = _select_last_reports().where(_R.seen_at > self._db.after(-within), ~_R.has_stopped)
@@ -62,7 +68,9 @@ class SqlReportStore:
         failures = [FailureCount(**row) for row in (await scan(_select_failures())).mappings()]
         now = (await scan(select(type_coerce(self._db.current_time(), UtcDateTime())))).scalar_one()
         reports = (await scan(_select_last_reports())).mappings()
-        waiting, running, delayed = ([row for row in groups if row.state == state] for state in ("waiting", "running", "delayed"))
+        waiting, running, delayed = (
+            [row for row in groups if row.state == state] for state in ("waiting", "running", "delayed")
+        )
         longest = min(delayed, key=lambda row: row.first_error_at or row.earliest, default=None)
         return Figures(
             now=now,
@@ -87,7 +95,9 @@ class SqlReportStore:
         def growth(total: ColumnElement[int]) -> ColumnElement[int]:
             earlier = func.max(total).over(partition_by=_R.id, order_by=_R.minute, rows=(None, -1))
             # An old worker's first row isn't its first report: the others have expired.
-            return total - func.coalesce(earlier, case((_R.started_at > self._db.after(-KEEP_REPORTS_FOR), 0), else_=total))
+            return total - func.coalesce(
+                earlier, case((_R.started_at > self._db.after(-KEEP_REPORTS_FOR), 0), else_=total)
+            )
 
         rows = select(_R.minute, _R.waiting, *(growth(_R[name]).label(name) for name in _TOTALS)).subquery().c
         sums = (func.sum(case((rows[name] > 0, rows[name]), else_=0)).label(name) for name in _TOTALS)
@@ -95,8 +105,13 @@ class SqlReportStore:
 
 
 def _minutes(now: datetime, reported: Sequence[Row[Any]], queued: Sequence[JobGroup]) -> list[Minute]:
-    """Returns the last hour. The jobs that are still `queued` show the backlog of minutes in which no worker measured it."""
-    running, rows, minutes = int(now.timestamp()) // 60, {row.minute: row for row in reported}, []
+    """Returns the last hour.
+
+    The jobs that are still `queued` show the backlog of minutes in which no worker measured it.
+    """
+    running = int(now.timestamp()) // 60
+    rows = {row.minute: row for row in reported}
+    minutes = []
     for minute in range(running - MINUTES_SHOWN + 1, running + 1):
         row = rows.get(minute)
         waiting = sum(each.jobs for each in queued if min(each.minute, running) <= minute)
@@ -108,7 +123,11 @@ def _minutes(now: datetime, reported: Sequence[Row[Any]], queued: Sequence[JobGr
 
 def _select_last_reports() -> Select[Any]:
     last = select(_R.id, func.max(_R.number).label("number")).group_by(_R.id).subquery()
-    return select(WORKER_REPORTS).join(last, (last.c.id == _R.id) & (last.c.number == _R.number)).order_by(_R.started_at, _R.id)
+    return (
+        select(WORKER_REPORTS)
+        .join(last, (last.c.id == _R.id) & (last.c.number == _R.number))
+        .order_by(_R.started_at, _R.id)
+    )
 
 
 def _select_failures() -> Select[Any]:

@@ -1,7 +1,9 @@
-"""Which jobs wait, and which turn a job gets. claim.py picks the next job. docs/architecture.md explains the scheduler.
+"""Which jobs wait, and which turn a job gets.
 
-WAITING, ACCOUNT and URGENCY are the texts of the indexes in migrations/versions/0041_remakes.py. A database uses such an
-index only for a query that writes them the same way.
+claim.py picks the next job. docs/architecture.md explains the scheduler.
+
+WAITING, ACCOUNT and URGENCY are the texts of the indexes in migrations/versions/0041_remakes.py. A database uses such
+an index only for a query that writes them the same way.
 """
 
 from typing import Any
@@ -25,12 +27,14 @@ ACCOUNT = literal_column(
     "WHEN by_source AND coalesce(remake_priority, priority) <> 'high' THEN 'unsigned of ' ELSE 'links of ' END || owner)",
     Text,
 )
-URGENCY = literal_column("(CASE coalesce(remake_priority, priority) WHEN 'high' THEN 2 WHEN 'normal' THEN 1 ELSE 0 END)", Integer)
+URGENCY = literal_column(
+    "(CASE coalesce(remake_priority, priority) WHEN 'high' THEN 2 WHEN 'normal' THEN 1 ELSE 0 END)", Integer
+)
 IS_LINKED = func.coalesce(_C.remake_is_for_link, _C.asked_by == "link").label("is_linked")
 
 OF_ACCOUNT = bindparam("of_account", type_=Text)
-# A limit that isn't a parameter. PostgreSQL expects a parameter to let a tenth of the rows through, so with a backlog it would
-# keep no plan, and plan each call again.
+# A limit that isn't a parameter. PostgreSQL expects a parameter to let a tenth of the rows through, so with a backlog
+# it would keep no plan, and plan each call again.
 ONE = literal_column("1", Integer)
 
 
@@ -40,7 +44,10 @@ def account_name(account: Account) -> str:
 
 
 def waiting(*columns: ColumnElement[Any]) -> Select[Any]:
-    """Selects waiting jobs. The caller adds a limit, and an order that only one index has."""
+    """Selects waiting jobs.
+
+    The caller adds a limit, and an order that only one index has.
+    """
     return select(*columns).select_from(InIndexOrder(IMAGES)).where(WAITING).correlate(None)
 
 

@@ -18,8 +18,10 @@ from common.domain.rendition import FailureCode
 # A page looks at this many jobs of each status at most, however few of them match.
 MAX_READ = 20_000
 
-_C, _FIRST = IMAGES.c, IMAGES.alias().c
-# Parts of the indexes `images_status` and `images_remakes`. `queued` is read last, because other jobs may get there meanwhile.
+_C = IMAGES.c
+_FIRST = IMAGES.alias().c
+# Parts of the indexes `images_status` and `images_remakes`. `queued` is read last, because other jobs may get there
+# meanwhile.
 _INDEXED = {
     "failed": [(_C.status, "failed")],
     "delayed": [(_C.status, "queued"), (_C.remake_status, "queued")],
@@ -27,18 +29,23 @@ _INDEXED = {
 }
 
 
-async def select_ids(db: Database, selection: JobSelection, before: UUID | None, limit: int) -> tuple[list[UUID], UUID | None]:
+async def select_ids(
+    db: Database, selection: JobSelection, before: UUID | None, limit: int
+) -> tuple[list[UUID], UUID | None]:
     parts = [_newest_first(column, status, before) for column, status in _INDEXED[selection.state]]
     async with db.scanning() as connection:
         ends = [await connection.scalar(each.offset(written_out(MAX_READ - 1)).limit(written_out(1))) for each in parts]
         end = max(filter(None, ends), default=None)
         tags = await stored_variants(connection, selection.tag, selection.owner) if selection.tag else []
-        # CASE keeps the planner from other indexes. With `<> 0` it expects many matches, and so reads in order instead of sorting.
+        # CASE keeps the planner from other indexes. With `<> 0` it expects many matches, and so reads in order instead
+        # of sorting.
         matches = case((and_(*_conditions(db, selection, tags)), 1), else_=0) != 0
         found: set[UUID] = set()
         for part, (column, status) in zip(parts, _INDEXED[selection.state], strict=True):
             # PostgreSQL takes a range of ids to be short, and would read it from the primary key.
-            is_near = true() if end is None else tuple_(column, _C.id) >= (status, end) if db.is_postgres else _C.id >= end
+            is_near = (
+                true() if end is None else tuple_(column, _C.id) >= (status, end) if db.is_postgres else _C.id >= end
+            )
             found.update(await connection.scalars(part.where(matches, is_near).limit(written_out(limit + 1))))
     ids = sorted(found, reverse=True)
     return ids[:limit], ids[limit - 1] if len(ids) > limit else end
@@ -46,18 +53,28 @@ async def select_ids(db: Database, selection: JobSelection, before: UUID | None,
 
 def _newest_first(column: ColumnElement[str], status: str, before: UUID | None) -> Select[Any]:
     # The status stands twice, because for a single value PostgreSQL may walk the primary key, past all completed jobs.
-    ids = select(_C.id).where(column.in_([status, status]), NOT_COMPLETED if column is _C.status else column.is_not(None))
+    ids = select(_C.id).where(
+        column.in_([status, status]), NOT_COMPLETED if column is _C.status else column.is_not(None)
+    )
     return (ids.where(_C.id < before) if before else ids).order_by(column.desc(), _C.id.desc())
 
 
 def _conditions(db: Database, selection: JobSelection, tags: list[str]) -> Iterator[ColumnElement[bool]]:
-    uploaded_at = func.coalesce(select(_FIRST.created_at).where(_FIRST.id == STORED_IMAGE_ID).scalar_subquery(), _C.created_at)
+    uploaded_at = func.coalesce(
+        select(_FIRST.created_at).where(_FIRST.id == STORED_IMAGE_ID).scalar_subquery(), _C.created_at
+    )
     if selection.owner is not None:
         yield _C.owner == selection.owner
     has_code = FAILURE_CODE.in_([selection.code]) if selection.code else FAILURE_CODE != FailureCode.CANCELLED
-    yield {"failed": has_code & ~_C.deleted, "delayed": is_pausing(db), "cancellable": is_cancellable(db)}[selection.state]
-    yield from (at >= time for at, time in ((FAILED_AT, selection.failed_since), (uploaded_at, selection.since)) if time)
-    yield from (at < time for at, time in ((_C.created_at, selection.existing_at), (uploaded_at, selection.until)) if time)
+    yield {"failed": has_code & ~_C.deleted, "delayed": is_pausing(db), "cancellable": is_cancellable(db)}[
+        selection.state
+    ]
+    yield from (
+        at >= time for at, time in ((FAILED_AT, selection.failed_since), (uploaded_at, selection.since)) if time
+    )
+    yield from (
+        at < time for at, time in ((_C.created_at, selection.existing_at), (uploaded_at, selection.until)) if time
+    )
     if selection.failed_until:
         yield selection.failed_until >= FAILED_AT
     if tags:

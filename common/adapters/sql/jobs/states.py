@@ -1,4 +1,7 @@
-"""The conditions and column values that move a job between states. docs/architecture.md has the state diagram."""
+"""The conditions and column values that move a job between states.
+
+docs/architecture.md has the state diagram.
+"""
 
 from datetime import timedelta
 from typing import Any
@@ -34,8 +37,10 @@ _C = IMAGES.c
 # Where a job is on its way through the workers. During a remake, its `status` stays `completed` for readers.
 JOB_STATUS = func.coalesce(_C.remake_status, _C.status)
 # Parameters of statements that are built once.
-JOB_ID, FENCE = bindparam("job_id", type_=_C.id.type), bindparam("of_fence", type_=_C.fence.type)
-# Not parameters: SQLite would compare their values with the partial indexes, and so prepare the statement again for each call.
+JOB_ID = bindparam("job_id", type_=_C.id.type)
+FENCE = bindparam("of_fence", type_=_C.fence.type)
+# Not parameters: SQLite would compare their values with the partial indexes, and so prepare the statement again for
+# each call.
 _IS_UPLOADED = _C.status == literal_column("'uploaded'")
 NOT_QUARANTINED = CRASHES < literal_column(str(CRASHES_BEFORE_QUARANTINE))  # noqa: SIM300 - a column
 _UPLOAD = bindparam("image_id", type_=_C.id.type)
@@ -44,12 +49,16 @@ HAS_FAILED = ~_C.deleted & (func.lower(_C.status, type_=_C.status.type) == Image
 # Each of these three also reads the rows of earlier releases: see ImageRow.
 FAILURE_CODE = case(
     (_C.failure_code.is_distinct_from(FailureCode.LIMIT_EXCEEDED), _C.failure_code),
-    *((legacy_sentences.begins_with_code(_C.failure_detail, code), code.value) for code in legacy_sentences.PREFIXED_CODES),
+    *(
+        (legacy_sentences.begins_with_code(_C.failure_detail, code), code.value)
+        for code in legacy_sentences.PREFIXED_CODES
+    ),
     else_=_C.failure_code,
 )
 FAILED_AT = case((_C.failed_fence == _C.fence, _C.failed_at), else_=_C.updated_at)
 MET_OUTAGE = case(
-    (_C.cause_at == _C.last_error_at, _C.cause_code == DelayCode.OUTAGE), else_=legacy_sentences.says_outage(_C.last_error)
+    (_C.cause_at == _C.last_error_at, _C.cause_code == DelayCode.OUTAGE),
+    else_=legacy_sentences.says_outage(_C.last_error),
 )
 
 
@@ -58,7 +67,10 @@ def fenced(job_id: UUID | BindParameter[UUID], fence: int | BindParameter[int]) 
 
 
 def is_one_of(db: Database, ids: SelectBase) -> ColumnElement[bool]:
-    """Selects a few rows by their ids. An array keeps PostgreSQL from a join, for which it might read a whole index."""
+    """Selects a few rows by their ids.
+
+    An array keeps PostgreSQL from a join, for which it might read a whole index.
+    """
     return _C.id == any_(func.array(ids.scalar_subquery())) if db.is_postgres else _C.id.in_(ids.scalar_subquery())
 
 
@@ -82,15 +94,19 @@ def may_be_claimed(db: Database) -> ColumnElement[bool]:
 def unfinished_state(db: Database) -> ColumnElement[str]:
     """Returns the state in which the overview counts a job that isn't final."""
     return case(
-        (_C.deleted, "deleted"), (may_be_claimed(db), "waiting"), (JOB_STATUS == ImageStatus.PROCESSING, "running"), else_="delayed"
+        (_C.deleted, "deleted"),
+        (may_be_claimed(db), "waiting"),
+        (JOB_STATUS == ImageStatus.PROCESSING, "running"),
+        else_="delayed",
     )
 
 
 def lock_claimable(db: Database, *conditions: ColumnElement[bool]) -> CTE:
     """Locks the upload's renditions that a worker may claim together.
 
-    Waits for whoever else has locked them. A worker is often as fast as the gateway that marks them as queued, and to skip them
-    would leave them without a worker and without a message."""
+    Waits for whoever else has locked them. A worker is often as fast as the gateway that marks them as queued, and to
+    skip them would leave them without a worker and without a message.
+    """
     of_upload = is_row_of(_UPLOAD) & ~_C.deleted
     rows = select(_C.id, _C.queued_at).where(of_upload, ~is_final(), may_be_claimed(db), NOT_QUARANTINED, *conditions)
     if db.is_postgres:
@@ -109,7 +125,8 @@ def moved_to(db: Database, status: ImageStatus) -> dict[str, Any]:
 
 
 def _job_status_where(condition: ColumnElement[bool], status: ImageStatus) -> dict[str, Any]:
-    is_remake, value = _C.remake_status.is_not(None), literal(status, _C.status.type)
+    is_remake = _C.remake_status.is_not(None)
+    value = literal(status, _C.status.type)
     return {
         "status": case((condition & ~is_remake, value), else_=_C.status),
         "remake_status": case((condition & is_remake, value), else_=_C.remake_status),
@@ -122,7 +139,10 @@ def queued_columns(db: Database) -> dict[str, Any]:
 
 
 def queued_where(db: Database, visible: ColumnElement[bool]) -> dict[str, Any]:
-    """Sets the status to `queued` in the rows where that is a `visible` change. The others stay as they are."""
+    """Sets the status to `queued` in the rows where that is a `visible` change.
+
+    The others stay as they are.
+    """
     return {
         **_job_status_where(visible, ImageStatus.QUEUED),
         "version": _C.version + case((visible, 1), else_=0),
@@ -187,7 +207,10 @@ def retrying(db: Database, chosen: ColumnElement[bool]) -> Update:
 
 
 def crash_columns(db: Database) -> dict[str, Any]:
-    """Counts a worker's crash in those rows that are in `processing`. A deleted image's worker has only lost its fence."""
+    """Counts a worker's crash in those rows that are in `processing`.
+
+    A deleted image's worker has only lost its fence.
+    """
     crashed = (JOB_STATUS == ImageStatus.PROCESSING) & ~_C.deleted
     once = case((crashed, 1), else_=0)
     return {**error_where(db, crashed, LEASE_ENDED), "outages": _C.outages + once, **crashes_column(CRASHES + once)}
@@ -195,9 +218,16 @@ def crash_columns(db: Database) -> dict[str, Any]:
 
 def error_where(db: Database, ended: ColumnElement[bool], cause: Cause) -> dict[str, Any]:
     """Stores the cause in those rows whose attempt has `ended`."""
-    is_first, sentence = ended & _C.first_error.is_(None), cause.detail
+    is_first = ended & _C.first_error.is_(None)
+    sentence = cause.detail
     at = literal(cause.since, _C.cause_at.type) if cause.since else db.current_time()
-    last = {"last_error": sentence, "last_error_at": at, "cause_code": cause.code.value, "tried_by": cause.tried_by, "cause_at": at}
+    last = {
+        "last_error": sentence,
+        "last_error_at": at,
+        "cause_code": cause.code.value,
+        "tried_by": cause.tried_by,
+        "cause_at": at,
+    }
     return {
         "first_error": case((is_first, sentence), else_=_C.first_error),
         "first_error_at": case((is_first, at), else_=_C.first_error_at),

@@ -51,7 +51,9 @@ class SqlJobStore:
         self._completing = cache(lambda size: database.prepared(completing_batch(database, size)))
 
     async def claim(self, job_id: UUID, lease: timedelta) -> Job | None:
-        return first_as(to_job, await self._db.rows(self._claiming, {"job_id": job_id, "due_in": self._db.due_in(lease)}))
+        return first_as(
+            to_job, await self._db.rows(self._claiming, {"job_id": job_id, "due_in": self._db.due_in(lease)})
+        )
 
     async def claim_others(self, job: Job, lease: timedelta) -> list[Job]:
         ids = {"job_id": job.id, "image_id": job.image_id}
@@ -83,7 +85,9 @@ class SqlJobStore:
     async def complete(self, job_id: UUID, fence: int, result: Result) -> EndedJob | None:
         if ended := await self.complete_batch([Completion(job_id, fence, result)]):
             return ended[job_id]
-        parameters = {"job_id": job_id, "of_fence": fence} | {column: getattr(result, name) for name, column in OF_RESULT}
+        parameters = {"job_id": job_id, "of_fence": fence} | {
+            column: getattr(result, name) for name, column in OF_RESULT
+        }
         return await end_replacement_job(self._db, job_id, completing(self._db), parameters)
 
     async def complete_batch(self, batch: Sequence[Completion]) -> dict[UUID, EndedJob]:
@@ -101,19 +105,28 @@ class SqlJobStore:
             return EndedJob(failed, [])
         return await end_replacement_job(self._db, job_id, statement, {})
 
-    async def release(self, claimed: Collection[Job], due_in: timedelta = timedelta(0), error: Cause | None = None) -> list[Job]:
+    async def release(
+        self, claimed: Collection[Job], due_in: timedelta = timedelta(0), error: Cause | None = None
+    ) -> list[Job]:
         is_claimed = tuple_(_C.id, _C.fence).in_([(each.id, each.fence) for each in claimed])
         # SQLite uses no index for pairs.
         rows = select(_C.id).where(_C.id.in_([each.id for each in claimed]), is_claimed)
         # Locked in the same order as in lock_claimable.
-        begun = rows.where(JOB_STATUS == ImageStatus.PROCESSING, ~_C.deleted).order_by(*UPLOAD_FIRST).with_for_update().cte("begun")
+        begun = (
+            rows.where(JOB_STATUS == ImageStatus.PROCESSING, ~_C.deleted)
+            .order_by(*UPLOAD_FIRST)
+            .with_for_update()
+            .cte("begun")
+        )
         queued = moved_to(self._db, ImageStatus.QUEUED) | {
             "attempts": _C.attempts - 1,
             "due_at": self._db.after(due_in),
             "queued_at": None,
             **(error_where(self._db, true(), error) | crashes_column(0) if error else {}),
         }
-        changed = await self._db.execute(update(IMAGES).where(_C.id.in_(select(begun.c.id))).values(queued).returning(IMAGES))
+        changed = await self._db.execute(
+            update(IMAGES).where(_C.id.in_(select(begun.c.id))).values(queued).returning(IMAGES)
+        )
         return [to_job(row) for row in changed.mappings()]
 
     async def requeue(self, job_id: UUID, fence: int, due_in: timedelta, error: Cause, *, outage: bool) -> Job | None:
@@ -138,7 +151,9 @@ class SqlJobStore:
 
     async def retry_failed(self, *job_ids: UUID) -> list[Job]:
         # Locked in the same order as in lock_claimable.
-        locked = select(_C.id).where(_C.id.in_(job_ids), HAS_FAILED).order_by(*UPLOAD_FIRST).with_for_update().cte("chosen")
+        locked = (
+            select(_C.id).where(_C.id.in_(job_ids), HAS_FAILED).order_by(*UPLOAD_FIRST).with_for_update().cte("chosen")
+        )
         changed = await self._db.execute(retrying(self._db, _C.id.in_(select(locked.c.id))).returning(IMAGES))
         return [to_job(row) for row in changed.mappings()]
 

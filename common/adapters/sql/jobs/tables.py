@@ -1,4 +1,7 @@
-"""The columns of the tables for jobs. The revisions in migrations/ create the tables, with their constraints and indexes."""
+"""The columns of the tables for jobs.
+
+The revisions in migrations/ create the tables, with their constraints and indexes.
+"""
 
 from datetime import datetime
 from uuid import UUID
@@ -29,7 +32,10 @@ class RetentionClockRow(SQLModel, table=True):
 
 
 class RenderCallRow(SQLModel, table=True):
-    """A render call that Redis doesn't carry. `leased_until` is null until a worker takes it."""
+    """A render call that Redis doesn't carry.
+
+    `leased_until` is null until a worker takes it.
+    """
 
     __tablename__ = "render_calls"
 
@@ -44,7 +50,10 @@ class RenderCallRow(SQLModel, table=True):
 
 
 class WorkerReportRow(SQLModel, table=True):
-    """A worker's last `Report` of a minute, with the highest `waiting`. `minute` counts from 1970."""
+    """A worker's last `Report` of a minute, with the highest `waiting`.
+
+    `minute` counts from 1970.
+    """
 
     __tablename__ = "worker_reports"
 
@@ -76,7 +85,10 @@ class WorkerReportRow(SQLModel, table=True):
 
 
 class BacklogCountRow(SQLModel, table=True):
-    """The only row has the last count of a large backlog, as JSON. `is_claimed`: a program is counting again."""
+    """The only row has the last count of a large backlog, as JSON.
+
+    `is_claimed`: a program is counting again.
+    """
 
     __tablename__ = "backlog_counts"
 

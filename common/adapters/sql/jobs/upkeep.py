@@ -1,4 +1,7 @@
-"""Cleans up the tables and measures them. See Upkeep in common/ports/upkeep.py."""
+"""Cleans up the tables and measures them.
+
+See Upkeep in common/ports/upkeep.py.
+"""
 
 from collections.abc import Collection, Sequence
 from datetime import datetime, timedelta
@@ -44,7 +47,9 @@ SELECT sum(numbackends) AS used,
     - coalesce(current_setting('reserved_connections', true)::int, 0) AS allowed
 FROM pg_stat_database""")
 # Before its first ANALYZE, a table has -1.
-_ESTIMATED_ROWS = text("SELECT sum(greatest(reltuples, 0)) FROM pg_class WHERE oid IN ('images'::regclass, 'variants'::regclass)")
+_ESTIMATED_ROWS = text(
+    "SELECT sum(greatest(reltuples, 0)) FROM pg_class WHERE oid IN ('images'::regclass, 'variants'::regclass)"
+)
 _COUNTED_ROWS = text("SELECT (SELECT count(*) FROM images) + (SELECT count(*) FROM variants)")
 
 
@@ -74,7 +79,9 @@ class SqlUpkeep:
 
     async def purge(self, image_id: UUID, before: datetime) -> list[Job]:
         async with self._db.transaction() as connection:
-            return await mark_rows_deleted(self._db, connection, (_C.id == image_id) & (_C.trashed_at < before), timedelta(0))
+            return await mark_rows_deleted(
+                self._db, connection, (_C.id == image_id) & (_C.trashed_at < before), timedelta(0)
+            )
 
     async def forget_expired_keys(self, limit: int) -> int:
         # Locked, because an upload may be taking one of them at this moment.
@@ -91,13 +98,18 @@ class SqlUpkeep:
 
     async def forget_deliveries(self, keep_for: timedelta, limit: int) -> int:
         columns = DELIVERIES.c
-        old = select(columns.webhook_id, columns.event_id).where(columns.created_at <= self._db.after(-keep_for)).limit(limit)
+        old = (
+            select(columns.webhook_id, columns.event_id)
+            .where(columns.created_at <= self._db.after(-keep_for))
+            .limit(limit)
+        )
         forgotten = delete(DELIVERIES).where(tuple_(columns.webhook_id, columns.event_id).in_(old))
         return (await self._db.execute(forgotten)).rowcount
 
     async def claim_chore(self, name: str, every: timedelta) -> bool:
         due_at = {"due_at": self._db.after(every)}
-        # `now` is when the statement began. After waiting for another caller's lock it is old, so one period wouldn't be enough.
+        # `now` is when the statement began. After waiting for another caller's lock it is old, so one period wouldn't
+        # be enough.
         is_due = or_(CHORES.c.due_at <= self._db.current_time(), CHORES.c.due_at > self._db.after(2 * every))
         claiming = (
             self._db.insert(CHORES)
@@ -129,7 +141,9 @@ class SqlUpkeep:
         finding = self._finding_due_work
         # It reads a row for each webhook, which must not delay SQLite's lookups for links.
         [found] = (
-            await self._db.rows(finding, {}) if self._db.is_postgres else (await self._db.execute(finding.statement)).mappings()
+            await self._db.rows(finding, {})
+            if self._db.is_postgres
+            else (await self._db.execute(finding.statement)).mappings()
         )
         return {kind for kind in DueWork if found[kind.value]}
 

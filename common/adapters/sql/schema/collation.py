@@ -10,7 +10,8 @@ _CHANGED = text(
     "SELECT quote_ident(datname) FROM pg_database "
     "WHERE datname = current_database() AND datcollversion <> pg_database_collation_actual_version(oid)"
 ).columns()
-# Those with the same outdated version. Asking for another database's actual version fails if its locale is no longer installed.
+# Those with the same outdated version. Asking for another database's actual version fails if its locale is no longer
+# installed.
 _CHANGED_OTHERS = text(
     "SELECT quote_ident(datname) FROM pg_database WHERE datname <> current_database() AND datallowconn "
     "AND datcollversion = (SELECT datcollversion FROM pg_database WHERE datname = current_database()) ORDER BY datname"

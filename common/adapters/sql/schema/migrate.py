@@ -30,8 +30,10 @@ _CONNECTIONS = 3
 
 
 def upgrade(url: str, ca_file: Path | None = None) -> None:
-    """Upgrades the database. Raises Unavailable, WrongConfiguration, or NotMigrated if it is of a later version than this
-    program."""
+    """Upgrades the database.
+
+    Raises Unavailable, WrongConfiguration, or NotMigrated if it is of a later version than this program.
+    """
     asyncio.run(_upgrade(url, ca_file))
 
 
@@ -74,11 +76,16 @@ def _run_revisions(connection: Connection) -> None:
     try:
         command.upgrade(config, "head")
     except CommandError as error:
-        raise NotMigrated(f"The database cannot be migrated: {error}. Is it of a later version than this program?") from error
+        raise NotMigrated(
+            f"The database cannot be migrated: {error}. Is it of a later version than this program?"
+        ) from error
 
 
 def config_for(connection: Connection | None) -> "Config":
-    """Returns the configuration for alembic's commands. Those that only read the revisions' files need no connection."""
+    """Returns the configuration for alembic's commands.
+
+    Those that only read the revisions' files need no connection.
+    """
     from alembic.config import Config
 
     config = Config()

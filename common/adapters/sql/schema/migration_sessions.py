@@ -1,4 +1,7 @@
-"""The PostgreSQL sessions of an upgrade: its lock, its timeouts and its progress. All of it works through a pooler too."""
+"""The PostgreSQL sessions of an upgrade: its lock, its timeouts and its progress.
+
+All of it works through a pooler too.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -36,9 +39,10 @@ _BLOCKERS_OF_DROPS = text("""
 async def exclusive_upgrade(engine: AsyncEngine) -> AsyncIterator[None]:
     """Waits until no other upgrade runs, and keeps others out.
 
-    The lock belongs to an idle transaction on a connection of its own, because a pooler keeps a session only for a transaction.
-    A concurrent index build waits for every transaction that has a snapshot, so this one must have none. That is why it polls for
-    the lock, and uses the simple protocol, which leaves no portal open."""
+    The lock belongs to an idle transaction on a connection of its own, because a pooler keeps a session only for a
+    transaction. A concurrent index build waits for every transaction that has a snapshot, so this one must have none.
+    That is why it polls for the lock, and uses the simple protocol, which leaves no portal open.
+    """
     async with connected(engine, None) as connection:
         driver = await _driver_of(connection)
         begin = f"BEGIN ISOLATION LEVEL READ COMMITTED; {_WITHOUT_TIMEOUTS.format(is_local='true')}"
@@ -55,9 +59,14 @@ async def exclusive_upgrade(engine: AsyncEngine) -> AsyncIterator[None]:
 
 
 async def remove_timeouts(connection: AsyncConnection) -> None:
-    """A role's timeouts are meant for requests, and would cancel a long index build. Behind a pooler, this changes nothing."""
+    """A role's timeouts are meant for requests, and would cancel a long index build.
+
+    Behind a pooler, this changes nothing.
+    """
     driver = await _driver_of(connection)
-    await driver.execute(f"{_WITHOUT_TIMEOUTS.format(is_local='false')} AND pg_backend_pid() = {driver.get_server_pid():d}")
+    await driver.execute(
+        f"{_WITHOUT_TIMEOUTS.format(is_local='false')} AND pg_backend_pid() = {driver.get_server_pid():d}"
+    )
 
 
 @asynccontextmanager

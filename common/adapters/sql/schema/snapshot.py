@@ -1,4 +1,7 @@
-"""A copy of the embedded mode's database, and the objects that its rows name. All calls block."""
+"""A copy of the embedded mode's database, and the objects that its rows name.
+
+All calls block.
+"""
 
 import sqlite3
 from collections.abc import Iterator
@@ -28,7 +31,9 @@ _HAS_FILE = "sha256 IS NOT NULL"
 
 class StoredObject(NamedTuple):
     """`size_bytes` is None for the file of a direct upload, which may not have been sent.
-    `is_cache`: a source can make it again, so it may be lost, or only in the source's folder."""
+
+    `is_cache`: a source can make it again, so it may be lost, or only in the source's folder.
+    """
 
     bucket: Bucket
     key: str
@@ -46,9 +51,12 @@ class StoredObject(NamedTuple):
 
 
 def copy_database(source: Path, target: Path) -> None:
-    """Copies one moment's state to a new file that needs no log beside it. Writers don't wait. Raises Unavailable.
+    """Copies one moment's state to a new file that needs no log beside it.
 
-    It leaves out the variants, which would count towards `max_bytes` without their objects."""
+    Writers don't wait. Raises Unavailable.
+
+    It leaves out the variants, which would count towards `max_bytes` without their objects.
+    """
     with (
         _translated(),
         closing(sqlite3.connect(f"{source.absolute().as_uri()}?mode=ro", timeout=_LOCK_SECONDS, uri=True)) as original,
@@ -67,7 +75,8 @@ def copy_database(source: Path, target: Path) -> None:
 def open_snapshot(path: Path, *, is_checked: bool = False) -> Iterator["Snapshot"]:
     """Raises Unavailable if the database is damaged or can't be read, also from the `with` block.
 
-    `is_checked`: it was searched for damage already."""
+    `is_checked`: it was searched for damage already.
+    """
     with _translated(), closing(sqlite3.connect(path)) as connection:
         # A subquery with many rows needs a temporary file otherwise, and a read-only container has no place for one.
         connection.execute("PRAGMA temp_store = MEMORY")
@@ -84,7 +93,9 @@ class Snapshot:
         return self.count(f"images WHERE {_HAS_ORIGINAL}")
 
     def count_objects(self) -> int:
-        return self.count_images() + self.count(f"images WHERE {_HAS_RESULT}") + self.count(f"tickets WHERE {_HAS_FILE}")
+        return (
+            self.count_images() + self.count(f"images WHERE {_HAS_RESULT}") + self.count(f"tickets WHERE {_HAS_FILE}")
+        )
 
     def database_id(self) -> int:
         """Returns the random number that a database gets with its first migration, and that its copies share."""
@@ -130,7 +141,8 @@ class Snapshot:
         return [name for (name,) in names if not name.startswith(("sqlite", "image_trigrams"))]
 
     def rows(self, columns: str, rows: str, *parameters: str) -> sqlite3.Cursor:
-        return self._sqlite.execute(f"SELECT {columns} FROM {rows}", parameters)  # noqa: S608 - the schema's names  # nosec B608
+        # the schema's names
+        return self._sqlite.execute(f"SELECT {columns} FROM {rows}", parameters)  # noqa: S608  # nosec B608
 
 
 def _is_unused_copy() -> str:

@@ -1,7 +1,7 @@
 """Copies the rows of a snapshot into an empty PostgreSQL database of the same revision.
 
-It takes one transaction, so the programs that use the database see all rows or none. It needs no more rights than they have,
-and so can't turn triggers off. Tables and columns come from the two schemas.
+It takes one transaction, so the programs that use the database see all rows or none. It needs no more rights than they
+have, and so can't turn triggers off. Tables and columns come from the two schemas.
 """
 
 from collections.abc import AsyncIterator, Callable
@@ -56,8 +56,13 @@ _COLUMNS = """
 
 
 @asynccontextmanager
-async def open_target(url: str, ca_file: Path | None, snapshot: Snapshot, fingerprint: str) -> AsyncIterator["TransferTarget"]:
-    """`fingerprint` identifies the snapshot's content. Raises Unavailable, or NotMigrated at another revision."""
+async def open_target(
+    url: str, ca_file: Path | None, snapshot: Snapshot, fingerprint: str
+) -> AsyncIterator["TransferTarget"]:
+    """`fingerprint` identifies the snapshot's content.
+
+    Raises Unavailable, or NotMigrated at another revision.
+    """
     engine = open_engine(url, 1, 0, ca_file)
     try:
         async with connected(engine, None) as connection:
@@ -79,7 +84,9 @@ class TransferTarget:
         # A chore that nobody does. It is committed with the rows.
         self._receipt = TRANSFERRED + fingerprint
         # While there are no webhooks, the events' trigger writes no second delivery.
-        self._tables = sorted(set(snapshot.tables()) - _NOT_COPIED, key=lambda name: (name in _DERIVED, name == "webhooks", name))
+        self._tables = sorted(
+            set(snapshot.tables()) - _NOT_COPIED, key=lambda name: (name in _DERIVED, name == "webhooks", name)
+        )
 
     async def has_snapshot(self) -> bool:
         """Returns whether an earlier run has copied these rows."""
@@ -97,12 +104,17 @@ class TransferTarget:
         """Runs the block in a transaction, during which nobody else writes."""
         async with self._postgres.transaction():
             # A role's timeouts are meant for requests.
-            await self._postgres.execute("SELECT set_config(name, '0', true) FROM pg_settings WHERE name = ANY($1)", _TIMEOUTS)
+            await self._postgres.execute(
+                "SELECT set_config(name, '0', true) FROM pg_settings WHERE name = ANY($1)", _TIMEOUTS
+            )
             await self._postgres.execute(f"LOCK TABLE {_quoted(self._tables)} IN EXCLUSIVE MODE")
             yield
 
     async def copy_rows(self, advance: Callable[[int], None]) -> dict[str, int]:
-        """Returns each table's number of rows. Call it within `locked`. Raises Unavailable if a number differs."""
+        """Returns each table's number of rows.
+
+        Call it within `locked`. Raises Unavailable if a number differs.
+        """
         counts = {}
         await self._postgres.execute("DELETE FROM names")
         for name in self._tables:
@@ -110,7 +122,9 @@ class TransferTarget:
                 await self._copy(name, advance)
             counts[name] = await self._select("count(*)", name)
             if counts[name] != (expected := self._snapshot.count(f'"{name}"')):
-                raise Unavailable("database", f"{name} got {counts[name]} rows instead of {expected}, so no row was kept")
+                raise Unavailable(
+                    "database", f"{name} got {counts[name]} rows instead of {expected}, so no row was kept"
+                )
         # Their messages were in the server's memory.
         await self._postgres.execute("UPDATE images SET due_at = now(), queued_at = NULL WHERE due_at IS NOT NULL")
         await self._postgres.execute("INSERT INTO chores (name, due_at) VALUES ($1, now())", self._receipt)
@@ -130,7 +144,10 @@ class TransferTarget:
         rows = self._snapshot.rows(_quoted(list(types)), f'"{table}"')
         while batch := rows.fetchmany(BATCH):
             records = [
-                [value if read is None or value is None else read(value) for read, value in zip(readers.values(), row, strict=True)]
+                [
+                    value if read is None or value is None else read(value)
+                    for read, value in zip(readers.values(), row, strict=True)
+                ]
                 for row in batch
             ]
             await self._postgres.copy_records_to_table(table, records=records, columns=list(types))

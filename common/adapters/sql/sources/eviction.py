@@ -7,7 +7,20 @@ from collections.abc import Collection
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import BigInteger, ColumnElement, Integer, Select, Text, Update, bindparam, case, func, literal, select, update
+from sqlalchemy import (
+    BigInteger,
+    ColumnElement,
+    Integer,
+    Select,
+    Text,
+    Update,
+    bindparam,
+    case,
+    func,
+    literal,
+    select,
+    update,
+)
 from sqlalchemy.sql import literal_column, text
 
 from common.adapters.sql.columns import Row
@@ -26,7 +39,9 @@ from common.ports.rendition_store import DELETION_GRACE
 
 _C = IMAGES.c
 _CHARGED = text("charged_to IS NOT NULL AND by_source AND NOT deleted")
-_BYTES = literal_column("(CASE WHEN upload_id IS NULL THEN size_bytes ELSE coalesce(result_size_bytes, 0) END)", BigInteger)
+_BYTES = literal_column(
+    "(CASE WHEN upload_id IS NULL THEN size_bytes ELSE coalesce(result_size_bytes, 0) END)", BigInteger
+)
 IS_LEGACY_VARIANT = _C.by_source & (_C.asked_by == AskedBy.LINK) & ~_C.deleted
 TODAY = bindparam("today", type_=Integer)
 
@@ -47,7 +62,8 @@ def raised(score: ColumnElement[int]) -> ColumnElement[int]:
 
 
 def marking_used() -> Update:
-    source, job_ids = bindparam("of_source", type_=Text), bindparam("of_jobs", type_=_C.id.type, expanding=True)
+    source = bindparam("of_source", type_=Text)
+    job_ids = bindparam("of_jobs", type_=_C.id.type, expanding=True)
     score = func.coalesce(_C.use_score, TODAY)
     # A row in steady use is written once a day.
     changes = (score < TODAY + MAX_DAYS_AHEAD) | _C.charged_to.is_(None)
@@ -69,16 +85,35 @@ def least_used_rows(source: str, limit: int, *, of_copies: bool) -> Select[Any]:
 async def evict_legacy_variants(db: Database, job_ids: Collection[UUID], *, skip_locked: bool) -> list[UUID]:
     """Evicts the jobs that are still legacy variants, and returns their ids.
 
-    Use `skip_locked` for the rows of several images, because waiting for them could deadlock."""
+    Use `skip_locked` for the rows of several images, because waiting for them could deadlock.
+    """
     nobody = case(*((_C.id == each, literal(sentinels.image_id_of_evicted(), _C.id.type)) for each in job_ids))
-    gone = {"deleted": True, "version": _C.version + 1, "updated_at": db.current_time(), "due_at": db.after(DELETION_GRACE)}
-    rows = select(_C.id).where(_C.id.in_(list(job_ids)), IS_LEGACY_VARIANT).with_for_update(skip_locked=skip_locked).cte("sizes")
-    evicting = update(IMAGES).where(_C.id.in_(select(rows.c.id))).values({**gone, STORED_IMAGE_ID.name: nobody}).returning(_C.id)
+    gone = {
+        "deleted": True,
+        "version": _C.version + 1,
+        "updated_at": db.current_time(),
+        "due_at": db.after(DELETION_GRACE),
+    }
+    rows = (
+        select(_C.id)
+        .where(_C.id.in_(list(job_ids)), IS_LEGACY_VARIANT)
+        .with_for_update(skip_locked=skip_locked)
+        .cte("sizes")
+    )
+    evicting = (
+        update(IMAGES)
+        .where(_C.id.in_(select(rows.c.id)))
+        .values({**gone, STORED_IMAGE_ID.name: nobody})
+        .returning(_C.id)
+    )
     return list((await db.execute(evicting)).scalars())
 
 
 async def drop_copy(db: Database, image_id: UUID) -> list[Job]:
-    """Deletes a copy, and returns its jobs. A pinned copy stays, and is no longer charged."""
+    """Deletes a copy, and returns its jobs.
+
+    A pinned copy stays, and is no longer charged.
+    """
     is_it = _C.id == image_id
     async with db.transaction() as connection:
         image = await locked_image(connection, is_it)

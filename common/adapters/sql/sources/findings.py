@@ -1,4 +1,7 @@
-"""The statements that decide whether a fetch's finding counts (see common/ports/path_store.py). They need the key's lock."""
+"""The statements that decide whether a fetch's finding counts (see common/ports/path_store.py).
+
+They need the key's lock.
+"""
 
 import hashlib
 from datetime import UTC, datetime
@@ -26,16 +29,24 @@ def this_moment(db: Database) -> ColumnElement[datetime]:
 
 
 def locking_purge(db: Database) -> Insert:
-    """Makes a purge of the path wait until the transaction ends, so that it finds the copy. For PostgreSQL.
+    """Makes a purge of the path wait until the transaction ends, so that it finds the copy.
 
-    A purge doesn't take the key's lock, but it writes this row first."""
+    For PostgreSQL.
+
+    A purge doesn't take the key's lock, but it writes this row first.
+    """
     adding = db.insert(PURGES).values(key_digest=OF_PURGE, purged_at=NEVER)
     return adding.on_conflict_do_update(index_elements=[PURGES.c.key_digest], set_={"purged_at": PURGES.c.purged_at})
 
 
 def recording(db: Database) -> ReturningInsert[Any]:
-    """Records a finding, and returns a row only if it counts. A time in the future is void, because the clock was set back."""
-    began, now, known = bindparam("of_began", type_=UtcDateTime()), this_moment(db), FETCHES.c
+    """Records a finding, and returns a row only if it counts.
+
+    A time in the future is void, because the clock was set back.
+    """
+    began = bindparam("of_began", type_=UtcDateTime())
+    now = this_moment(db)
+    known = FETCHES.c
     is_purged = exists().where(PURGES.c.key_digest == OF_PURGE, PURGES.c.purged_at >= began, PURGES.c.purged_at <= now)
     found = select(bindparam("of_digest", type_=Text), began, bindparam("of_sha256", type_=Text)).where(~is_purged)
     adding = db.insert(FETCHES).from_select([known.key_digest, known.began_at, known.sha256], found)
@@ -49,7 +60,10 @@ def recording(db: Database) -> ReturningInsert[Any]:
 
 
 def parameters_of(finding: Finding) -> dict[str, Any]:
-    """Returns the parameters of `recording`. Copies by query share their path's purges, but each has its own fetches."""
+    """Returns the parameters of `recording`.
+
+    Copies by query share their path's purges, but each has its own fetches.
+    """
     own = hashlib.sha256(f"{finding.owner}\0{finding.key}".encode(errors="surrogatepass")).hexdigest()
     shared = key_digest(finding.owner, finding.key)
     return {"of_digest": own, "of_purge": shared, "of_began": finding.began, "of_sha256": finding.sha256}

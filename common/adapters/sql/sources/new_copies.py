@@ -1,4 +1,7 @@
-"""Inserts sources' new copies. Copies that arrive during one transaction share the next."""
+"""Inserts sources' new copies.
+
+Copies that arrive during one transaction share the next.
+"""
 
 import asyncio
 from dataclasses import dataclass
@@ -39,11 +42,16 @@ class CopyBatch:
         self._db = database
         self._waiting: list[_Waiting] = []
         self._writing: asyncio.Task[None] | None = None
-        completing = update(IMAGES).where(_C.id == JOB_ID, ~_C.deleted).values(status=ImageStatus.COMPLETED, due_at=None)
+        completing = (
+            update(IMAGES).where(_C.id == JOB_ID, ~_C.deleted).values(status=ImageStatus.COMPLETED, due_at=None)
+        )
         self._completing = database.prepared(completing.returning(_C.id))
-        self._locking, self._locking_purge = database.prepared(LOCKING_KEYS), database.prepared(locking_purge(database))
+        self._locking = database.prepared(LOCKING_KEYS)
+        self._locking_purge = database.prepared(locking_purge(database))
         self._recording = database.prepared(recording(database))
-        self._inserting = database.prepared(inserting(database).values(accepted_at=this_moment(database)).on_conflict_do_nothing())
+        self._inserting = database.prepared(
+            inserting(database).values(accepted_at=this_moment(database)).on_conflict_do_nothing()
+        )
         database.before_close(self._close)
 
     async def add(self, image: Image) -> bool:
@@ -59,12 +67,14 @@ class CopyBatch:
 
     async def _write_all(self) -> None:
         while waiting := [each for each in self._waiting if not each.is_added.cancelled()]:
-            batch, self._waiting = waiting[:BATCH_COPIES], waiting[BATCH_COPIES:]
+            batch = waiting[:BATCH_COPIES]
+            self._waiting = waiting[BATCH_COPIES:]
             try:
                 added = await self._insert(batch)
             except Exception as error:  # noqa: BLE001 - the callers get it
                 if isinstance(error, Unavailable):  # otherwise each batch would wait for the timeouts of all before it
-                    batch, self._waiting = batch + self._waiting, []
+                    batch = batch + self._waiting
+                    self._waiting = []
                 for each in batch:
                     if not each.is_added.done():
                         each.is_added.set_exception(error)
@@ -84,9 +94,16 @@ class CopyBatch:
         def script() -> Steps[set[UUID]]:
             if self._db.is_postgres:  # SQLite has one writer at a time
                 yield self._locking, {"of_names": names}
-                yield self._locking_purge, [{"of_purge": each} for each in sorted({each["of_purge"] for each in findings})]
+                yield (
+                    self._locking_purge,
+                    [{"of_purge": each} for each in sorted({each["of_purge"] for each in findings})],
+                )
             recorded = {(row["key_digest"], row["sha256"]) for row in (yield self._recording, findings)}
-            counting = [row for row, each in zip(rows, findings, strict=True) if (each["of_digest"], each["of_sha256"]) in recorded]
+            counting = [
+                row
+                for row, each in zip(rows, findings, strict=True)
+                if (each["of_digest"], each["of_sha256"]) in recorded
+            ]
             if not counting:
                 return set()
             yield self._inserting, counting

@@ -1,4 +1,7 @@
-"""The PathStore. See common/ports/path_store.py."""
+"""The PathStore.
+
+See common/ports/path_store.py.
+"""
 
 from datetime import timedelta
 from uuid import UUID
@@ -23,16 +26,22 @@ _C = IMAGES.c
 class SqlPathStore:
     def __init__(self, database: Database) -> None:
         self._db = database
-        holds_key = (_C.key == bindparam("of_key", type_=Text)) & (_C.owner == bindparam("of_owner", type_=Text)) & ~_C.deleted
+        holds_key = (
+            (_C.key == bindparam("of_key", type_=Text)) & (_C.owner == bindparam("of_owner", type_=Text)) & ~_C.deleted
+        )
         purged_at = select(PURGES.c.purged_at).where(PURGES.c.key_digest == OF_PURGE).scalar_subquery()
         always_one_row = select(literal_column("1")).subquery().outerjoin(IMAGES, holds_key)
         times = this_moment(database).label("now"), purged_at.label("purged_at")
         self._looking_up = database.prepared(select(IMAGES, *times).select_from(always_one_row))
 
     async def look_up(self, owner: str, key: str) -> PathState:
-        (row,) = await self._db.rows(self._looking_up, {"of_owner": owner, "of_key": key, "of_purge": key_digest(owner, key)})
+        (row,) = await self._db.rows(
+            self._looking_up, {"of_owner": owner, "of_key": key, "of_purge": key_digest(owner, key)}
+        )
         is_purged = row["purged_at"] is not None and NEVER < row["purged_at"] <= row["now"]
-        return PathState(None if row["id"] is None else to_upload(row), row["now"], row["purged_at"] if is_purged else None)
+        return PathState(
+            None if row["id"] is None else to_upload(row), row["now"], row["purged_at"] if is_purged else None
+        )
 
     async def commit(self, finding: Finding) -> Committed | None:
         async with self._db.transaction() as connection:
@@ -58,7 +67,15 @@ class SqlPathStore:
 
     async def forget_paths(self, fetches_kept: timedelta, purges_kept: timedelta, limit: int) -> int:
         counts = []
-        for table, time, kept in ((FETCHES, FETCHES.c.began_at, fetches_kept), (PURGES, PURGES.c.purged_at, purges_kept)):
-            old = select(table.c.key_digest).where(time < self._db.after(-kept)).limit(limit).with_for_update(skip_locked=True)
+        for table, time, kept in (
+            (FETCHES, FETCHES.c.began_at, fetches_kept),
+            (PURGES, PURGES.c.purged_at, purges_kept),
+        ):
+            old = (
+                select(table.c.key_digest)
+                .where(time < self._db.after(-kept))
+                .limit(limit)
+                .with_for_update(skip_locked=True)
+            )
             counts.append((await self._db.execute(delete(table).where(table.c.key_digest.in_(old)))).rowcount)
         return max(counts)

@@ -1,6 +1,7 @@
 """Whether a source's copy is pinned: by labels, a named rendition, or a link that was issued or served.
 
-Whatever pins a copy locks the image's first row. So lock that row first, and test these conditions in a later statement.
+Whatever pins a copy locks the image's first row. So lock that row first, and test these conditions in a later
+statement.
 """
 
 from uuid import UUID
@@ -20,7 +21,9 @@ IS_IN_USE: ColumnElement[bool] = or_(
     exists().where(is_further_of(_C.id, _FURTHER), ~_FURTHER.c.by_source, ~_FURTHER.c.deleted).correlate(IMAGES),
     exists().where(LINKED_COPIES.c.image_id == _C.id).correlate(IMAGES),
 )
-IS_PINNED: ColumnElement[bool] = or_(_C.tags.is_not(None), _C.metadata_json.is_not(None), _C.focus.is_not(None), IS_IN_USE)
+IS_PINNED: ColumnElement[bool] = or_(
+    _C.tags.is_not(None), _C.metadata_json.is_not(None), _C.focus.is_not(None), IS_IN_USE
+)
 
 
 async def is_in_use(connection: AsyncConnection, image_id: UUID) -> bool:

@@ -1,4 +1,7 @@
-"""The columns of the tables for sources. The revisions in migrations/ create the tables, with their constraints and indexes."""
+"""The columns of the tables for sources.
+
+The revisions in migrations/ create the tables, with their constraints and indexes.
+"""
 
 from datetime import datetime
 from uuid import UUID
@@ -18,7 +21,10 @@ class LinkedCopyRow(SQLModel, table=True):
 
 
 class VariantRow(SQLModel, table=True):
-    """A stored variant, for its source's `max_bytes`. The object may be there without this row, and the other way round."""
+    """A stored variant, for its source's `max_bytes`.
+
+    The object may be there without this row, and the other way round.
+    """
 
     __tablename__ = "variants"
 
@@ -31,7 +37,10 @@ class VariantRow(SQLModel, table=True):
 
 
 class PurgeRow(SQLModel, table=True):
-    """The last purge of a source's path. A row from 1970 only serves as a lock (see findings.py)."""
+    """The last purge of a source's path.
+
+    A row from 1970 only serves as a lock (see findings.py).
+    """
 
     __tablename__ = "purges"
 
@@ -40,7 +49,10 @@ class PurgeRow(SQLModel, table=True):
 
 
 class FetchRow(SQLModel, table=True):
-    """The last fetch of a source's path whose finding counted. `sha256` is empty if the file was gone."""
+    """The last fetch of a source's path whose finding counted.
+
+    `sha256` is empty if the file was gone.
+    """
 
     __tablename__ = "fetches"
 

@@ -1,4 +1,7 @@
-"""The rows of variants. See VariantStore in common/ports/variant_store.py."""
+"""The rows of variants.
+
+See VariantStore in common/ports/variant_store.py.
+"""
 
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
@@ -39,17 +42,23 @@ class SqlVariantStore:
         full = of_images.having(func.count() > bindparam("max_count", type_=Integer))
         self._of_full_images = database.prepared(select(VARIANTS).where(_C.image_id.in_(full)))
         self._of_image = database.prepared(select(_C.name).where(_C.image_id == _IMAGE_ID))
-        self._removing = database.prepared(delete(VARIANTS).where(_C.image_id == _IMAGE_ID, _C.name == bindparam("of_name")))
+        self._removing = database.prepared(
+            delete(VARIANTS).where(_C.image_id == _IMAGE_ID, _C.name == bindparam("of_name"))
+        )
         self._marking_used = database.prepared(eviction.marking_used())
 
-    async def record(self, source: str, uses: Mapping[VariantId, VariantUse], today: int, max_per_image: int) -> Recorded:
+    async def record(
+        self, source: str, uses: Mapping[VariantId, VariantUse], today: int, max_per_image: int
+    ) -> Recorded:
         images = {"of_images": list({each.image_id for each in uses})}
         shared = {"source": source, "use_score": today, "today": today}
 
         def script() -> Steps[list[VariantId]]:
             existing = {row["id"] for row in (yield self._existing, images)}
             # Locking in a fixed order avoids deadlocks.
-            if rows := [each._asdict() | uses[each]._asdict() | shared for each in sorted(uses) if each.image_id in existing]:
+            if rows := [
+                each._asdict() | uses[each]._asdict() | shared for each in sorted(uses) if each.image_id in existing
+            ]:
                 yield self._recording, rows
             return [each for each in uses if each.image_id not in existing]
 
@@ -62,7 +71,9 @@ class SqlVariantStore:
         return Recorded(orphans, evicted)
 
     async def mark_used(self, source: str, job_ids: Collection[UUID], today: int) -> None:
-        await self._db.rows(self._marking_used, {"of_source": source, "of_jobs": list(job_ids), "today": today}, durable=False)
+        await self._db.rows(
+            self._marking_used, {"of_source": source, "of_jobs": list(job_ids), "today": today}, durable=False
+        )
 
     async def charged_bytes(self, source: str) -> int:
         own = select(func.coalesce(func.sum(_C.size_bytes), 0)).where(_C.source == source)
@@ -71,7 +82,9 @@ class SqlVariantStore:
 
     async def free_bytes(self, source: str, wanted_bytes: int, limit: int) -> Freed:
         legacy = _enough((await self._db.scan(least_used_rows(source, limit, of_copies=False))).all(), wanted_bytes)
-        if legacy and (gone := await eviction.evict_legacy_variants(self._db, [row.id for row in legacy], skip_locked=True)):
+        if legacy and (
+            gone := await eviction.evict_legacy_variants(self._db, [row.id for row in legacy], skip_locked=True)
+        ):
             return Freed(sum(row.size_bytes for row in legacy if row.id in gone), [], len(gone), [])
         own = select(VARIANTS).where(_C.source == source).order_by(_C.use_score, _C.size_bytes.desc()).limit(limit)
         rows = [*await self._db.scan(own), *await self._db.scan(least_used_rows(source, limit, of_copies=True))]

@@ -1,4 +1,7 @@
-"""The step `cutout`. Gateways import this module too, so it leaves the model's libraries to `load`."""
+"""The step `cutout`.
+
+Gateways import this module too, so it leaves the model's libraries to `load`.
+"""
 
 import os
 from pathlib import Path

@@ -24,11 +24,15 @@ def is_model(path: Path) -> bool:
 
 
 def download(url: str) -> None:
-    """Replaces the model only with a file that has the right hash. Raises ValueError for any other."""
+    """Replaces the model only with a file that has the right hash.
+
+    Raises ValueError for any other.
+    """
     MODEL.parent.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory(dir=MODEL.parent) as folder:
         partial = Path(folder, MODEL.name)
-        with urlopen(url, timeout=300) as response, partial.open("wb") as file:  # noqa: S310 - the operator may name a file
+        # the operator may name a file
+        with urlopen(url, timeout=300) as response, partial.open("wb") as file:  # noqa: S310
             while file.tell() <= SIZE_BYTES and (chunk := response.read(2**20)):
                 file.write(chunk)
         if not is_model(partial):
@@ -38,7 +42,9 @@ def download(url: str) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--url", default=URL, help="a copy of the model, as https://… or file:///…; default: %(default)s")
+    parser.add_argument(
+        "--url", default=URL, help="a copy of the model, as https://… or file:///…; default: %(default)s"
+    )
     url = parser.parse_args().url
     try:
         if not is_model(MODEL):

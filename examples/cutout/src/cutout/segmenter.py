@@ -8,7 +8,8 @@ import onnxruntime
 from PIL import Image
 
 CACHED_MASKS = 4  # each takes 4 MiB, with its input
-# The model leaves a haze on the background, which stops `trim`, and is unsure of metal. Only opacities between these stay soft.
+# The model leaves a haze on the background, which stops `trim`, and is unsure of metal. Only opacities between these
+# stay soft.
 CLEAR_UP_TO = 40 / 255
 SOLID_FROM = 150 / 255
 
@@ -19,7 +20,8 @@ class Segmenter:
     def __init__(self, model: Path) -> None:
         options = onnxruntime.SessionOptions()
         options.intra_op_num_threads = 1  # `load` must start no thread
-        options.enable_cpu_mem_arena = options.enable_mem_pattern = False  # otherwise each render process keeps a gigabyte
+        # otherwise each render process keeps a gigabyte
+        options.enable_cpu_mem_arena = options.enable_mem_pattern = False
         self._session = onnxruntime.InferenceSession(model, options, providers=["CPUExecutionProvider"])
         self._input = self._session.get_inputs()[0]
         self._height, self._width = self._input.shape[2:]
