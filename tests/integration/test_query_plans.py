@@ -843,6 +843,8 @@ OTHERS: dict[str, Call] = {
     "take_waiting": lambda store: store.take_waiting(HOUR, HOUR, 10),
     "due_work": lambda store: store.due_work(),
     "make_all_due": lambda store: store.make_all_due(),
+    "add": lambda store: store.add(image(owner="owner-0"), HOUR),
+    "add, of an idle account": lambda store: store.add(image(owner="nobody"), HOUR),
     "add with a key": lambda store: store.add(image(), HOUR, IdempotencyKey(text="a key", fingerprint="1")),
     "mark_deleted": lambda store: store.mark_deleted(WAITING, None, HOUR),
     "scan": lambda store: store.scan(None, 10),
@@ -862,6 +864,7 @@ async def test_sqlite_neither_reads_nor_sorts_the_whole_table(sqlite_url: str, c
         ran = recorded(store)
         await call(store)
         steps = [step for asked in list(ran) for step in await _steps(store, *asked)]
+    assert ran, "no statement was recorded"
     for step in steps:
         # a scan of an index in its order ends with the page
         assert not step.startswith("SCAN images") or " USING INDEX " in step, steps
