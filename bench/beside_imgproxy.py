@@ -65,7 +65,10 @@ class Contender:
 
 @dataclass(frozen=True)
 class Turn:
-    """`cpu` and `size_bytes` are for one picture, and `ms` is the time for all."""
+    """What was measured in one turn.
+
+    `cpu` and `size_bytes` are for one picture, and `ms` is the time for all.
+    """
 
     cpu: Cpu
     size_bytes: float

@@ -162,7 +162,10 @@ def compare(paths: list[Path], programs: list[str]) -> list[Compared]:
 def _cell(outcome: Outcome) -> str:
     if isinstance(outcome, str):
         return f"<td>{escape(outcome[:200])}</td>"
-    return f'<td><img src="data:image/png;base64,{b64encode(outcome.png).decode()}"><br>{outcome.size[0]} × {outcome.size[1]}</td>'
+    return (
+        f'<td><img src="data:image/png;base64,{b64encode(outcome.png).decode()}">'
+        f"<br>{outcome.size[0]} × {outcome.size[1]}</td>"
+    )
 
 
 def page(differing: list[Compared], programs: list[str]) -> str:
@@ -172,8 +175,14 @@ def page(differing: list[Compared], programs: list[str]) -> str:
         f"<td>{'<br>'.join(map(escape, one.differences()))}</td></tr>\n"
         for one in differing
     )
-    style = "body{font:14px sans-serif}td{border-top:1px solid #ccc;padding:4px;max-width:20em;overflow-wrap:anywhere}img{width:128px}"
-    return f"<!doctype html><meta charset=utf-8><title>Compared</title><style>{style}</style><table><tr>{head}</tr>\n{rows}</table>\n"
+    style = (
+        "body{font:14px sans-serif}td{border-top:1px solid #ccc;padding:4px;max-width:20em;overflow-wrap:anywhere}"
+        "img{width:128px}"
+    )
+    return (
+        f"<!doctype html><meta charset=utf-8><title>Compared</title><style>{style}</style>"
+        f"<table><tr>{head}</tr>\n{rows}</table>\n"
+    )
 
 
 def main(
@@ -197,7 +206,8 @@ def main(
     for one in differing:
         ours = one.outcomes["image-processor"]
         typer.echo(
-            f"{one.path.relative_to(folder)}: {'; '.join(one.differences())}{f' | {ours}' if isinstance(ours, str) else ''}"
+            f"{one.path.relative_to(folder)}: {'; '.join(one.differences())}"
+            f"{f' | {ours}' if isinstance(ours, str) else ''}"
         )
     out.write_text(page(differing, programs), encoding="utf-8")
     read = sum(isinstance(one.outcomes["image-processor"], Seen) for one in compared)

@@ -51,10 +51,10 @@ VISITS = Visit("a page of 24 thumbnails", 24, 320, 1, 7), Visit("one picture", 1
 
 @dataclass(frozen=True)
 class Contender:
-    """`urls` share the requests.
+    """A running system whose first requests are measured.
 
-    `path`: that of a file with a width. `pids`: its own programs.
-    `services`: the others that work for it.
+    `urls` share the requests. `path`: that of a file with a width. `pids`: its own programs. `services`: the others
+    that work for it.
     """
 
     urls: list[str]

@@ -64,9 +64,9 @@ class Row(StrEnum):
 
 @dataclass(frozen=True)
 class Original:
-    """`kind` is Pillow's name of the format.
+    """The kind of picture that a case starts from.
 
-    `border` is the width of a white frame, in pixels.
+    `kind` is Pillow's name of the format. `border` is the width of a white frame, in pixels.
     """
 
     kind: str = "JPEG"
@@ -79,7 +79,10 @@ class Original:
 
 @dataclass(frozen=True)
 class Case:
-    """In a turn, each of so many new `files` is asked for so many `times`, as a `kind` of this `width`, with these `options`.
+    """The requests that one comparison makes.
+
+    In a turn, each of so many new `files` is asked for so many `times`, as a `kind` of this `width`, with these
+    `options`.
 
     `earlier` is a width that was made of the files before: right before if `is_just_shown`, and else some seconds ago.
     """

@@ -10,9 +10,10 @@ Box = tuple[float, float, float, float]
 
 @dataclass(frozen=True)
 class Label:
-    """`is_difficult`: the set's makers found it hard to recognize, and don't count it.
+    """An object that is marked in a photo.
 
-    Only some people have a labelled `head`.
+    `is_difficult`: the set's makers found it hard to recognize, and don't count it. Only some people have a labelled
+    `head`.
     """
 
     box: Box
@@ -22,7 +23,10 @@ class Label:
 
 
 def labelled_photos(folder: Path, half: str) -> dict[Path, list[Label]]:
-    """`half`: train or val, as the set's makers split it."""
+    """Returns the photos of one half of the set, with their labels.
+
+    `half`: train or val, as the set's makers split it.
+    """
     names = (folder / f"ImageSets/Main/{half}.txt").read_text(encoding="utf-8").split()
     return {folder / f"JPEGImages/{name}.jpg": _labels(folder / f"Annotations/{name}.xml") for name in names}
 

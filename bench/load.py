@@ -26,7 +26,10 @@ RESPONSE_TIMEOUT_SECONDS = 60
 
 @dataclass(frozen=True, kw_only=True)
 class Plan:
-    """`paths` are asked for in turn, over and over, for so many seconds."""
+    """The load to put on a server.
+
+    `paths` are asked for in turn, over and over, for so many seconds.
+    """
 
     url: str
     paths: list[str]

@@ -37,9 +37,9 @@ STEPS = parse("resize:800|grayscale")
 
 @dataclass
 class Pool:
-    """`pids`: the processes that the pool has started.
+    """A render pool, and what was measured of it.
 
-    Its other processes descend from them.
+    `pids`: the processes that the pool has started. Its other processes descend from them.
     """
 
     renderer: Renderer

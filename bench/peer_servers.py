@@ -15,7 +15,10 @@ from tests.support.stack import Process, free_port
 
 @contextmanager
 def thumbor_server(folder: Path, pictures: Path, quality: int) -> Iterator[tuple[str, int]]:
-    """Yields the address and the process id of a thumbor that reads `pictures`, and stores its results in a new `folder`."""
+    """Runs a thumbor, and yields its address and process id.
+
+    It reads `pictures`, and stores its results in a new `folder`.
+    """
     port = free_port()
     settings = {
         "LOADER": "thumbor.loaders.file_loader",

@@ -1,4 +1,6 @@
-"""Shows what was measured, and writes it: tables as Markdown, rows as JSON, and a chart of them where matplotlib is installed.
+"""Shows what was measured, and writes it.
+
+It writes tables as Markdown, rows as JSON, and a chart of them where matplotlib is installed.
 
 `fill` puts the Markdown into a page of the documentation, so that its tables are what a benchmark wrote.
 """
@@ -51,9 +53,9 @@ def write_rows(out: Path, name: str, rows: list[dict[str, Any]]) -> Path:
 def write_results(
     out: Path, name: str, rows: list[dict[str, Any]], *, x: str, y: str, by: str, chart: Peer = PLOT
 ) -> str:
-    """`x`, `y` and `by` are columns: for each value of `by` one series.
+    """Writes the rows as JSON, and a chart of them if matplotlib is installed.
 
-    Returns a line that names the files.
+    `x`, `y` and `by` are columns: for each value of `by` one series. Returns a line that names the files.
     """
     path = write_rows(out, name, rows)
     if not chart.is_installed:

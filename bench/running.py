@@ -127,9 +127,9 @@ def running(
     delays_ms: dict[str, int] | None = None,
     **settings: Any,
 ) -> Iterator[Running]:
-    """`settings`: by the names that they have in Settings.
+    """Runs the product on the real services while the block lasts.
 
-    Logs go to `folder`. Raises NotRunning where a service is not.
+    `settings`: by the names that they have in Settings. Logs go to `folder`. Raises NotRunning where a service is not.
     """
     services = load(**{name: value for name, value in settings.items() if name in ("api_keys_only", "redis_url")})
 

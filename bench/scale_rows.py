@@ -19,14 +19,18 @@ from common.adapters.sql.schema.migrate import config_for, upgrade
 # Half of the keys are in a folder of their own in `products/`, except a few in `small/`. The others are in `archive/`
 # up to image 400,000, and then in `photos/`, a few of them in its three subfolders.
 _IMAGES = """
-INSERT INTO images (id, owner, status, filename, content_type, size_bytes, sha256, width, height, processing, priority, fence,
-                    attempts, outages, version, result_key, failure_code, created_at, updated_at, due_at, request_id, queued_at,
+INSERT INTO images (id, owner, status, filename, content_type, size_bytes, sha256, width, height, \
+processing, priority, fence,
+                    attempts, outages, version, result_key, failure_code, \
+created_at, updated_at, due_at, request_id, queued_at,
                     key, tags)
-SELECT printf('%012x70008000000000000000', 1700000000000 + n * 1000), 'owner-' || (n % 200), status, 'cat.jpg', 'image/jpeg', 1,
+SELECT printf('%012x70008000000000000000', 1700000000000 + n * 1000), 'owner-' || (n % 200), status, \
+'cat.jpg', 'image/jpeg', 1,
        printf('%08x%056d', n * 2654435761 % 4294967296, 0), 1, 1, '', 'normal', 1, 1, 0, 1,
        CASE WHEN status = 'completed' THEN 'a/1' END, CASE WHEN status = 'failed' THEN 'corrupt-image' END,
        datetime(1700000000 + n, 'unixepoch'), datetime(1700000000 + n, 'unixepoch'),
-       CASE WHEN status = 'queued' THEN datetime('now', '+1 hour') END, '', CASE WHEN status = 'queued' THEN CURRENT_TIMESTAMP END,
+       CASE WHEN status = 'queued' THEN datetime('now', '+1 hour') END, '', \
+CASE WHEN status = 'queued' THEN CURRENT_TIMESTAMP END,
        CASE WHEN turn % 2 = 1 THEN NULL WHEN turn % 400 = 4 THEN 'small/' || n || '.jpg'
             WHEN turn % 4 = 0 THEN 'products/' || n || '/front.jpg' WHEN n <= 400000 THEN 'archive/' || n || '.jpg'
             WHEN turn % 1000 = 2 THEN 'photos/' || substr('Aaz', CAST(turn % 3 + 1 AS integer), 1) || '/' || n || '.jpg'
@@ -37,11 +41,13 @@ SELECT printf('%012x70008000000000000000', 1700000000000 + n * 1000), 'owner-' |
 FROM (SELECT n, n / 200 AS turn,
              CASE WHEN n % 1000 = 3 THEN 'failed' WHEN n % 1000 = 7 OR n <= 500 AND n % 50 = 9 THEN 'queued'
              ELSE 'completed' END AS status
-      FROM (WITH RECURSIVE counted(n) AS (SELECT ? UNION ALL SELECT n + 1 FROM counted WHERE n < ?) SELECT n FROM counted)
+      FROM (WITH RECURSIVE counted(n) AS (SELECT ? UNION ALL SELECT n + 1 FROM counted WHERE n < ?) \
+SELECT n FROM counted)
      ) AS numbered
 """
 _TAGS = """
-INSERT INTO image_tags (owner, tag, image_id) SELECT owner, value, images.id FROM images, json_each(tags) WHERE tags IS NOT NULL
+INSERT INTO image_tags (owner, tag, image_id) SELECT owner, value, images.id \
+FROM images, json_each(tags) WHERE tags IS NOT NULL
 """
 
 
@@ -64,7 +70,8 @@ def fill_sqlite(path: Path, count: int, then: str) -> None:
     with closing(sqlite3.connect(path, isolation_level=None)) as connection:
         connection.executescript("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA cache_size = -262144")
         later = connection.execute(
-            "SELECT type, name, sql FROM sqlite_master WHERE tbl_name IN ('images', 'image_tags') AND type <> 'table' AND sql > ''"
+            "SELECT type, name, sql FROM sqlite_master "
+            "WHERE tbl_name IN ('images', 'image_tags') AND type <> 'table' AND sql > ''"
         ).fetchall()
         for kind, name, _ in later:
             connection.execute(f"DROP {kind} {name}")

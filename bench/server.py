@@ -68,7 +68,10 @@ QUICK = Effort([0, 2_000], 10, 0.5)
 
 @dataclass(frozen=True)
 class Server:
-    """`http` has an admin's key."""
+    """A running server, and a client for it.
+
+    `http` has an admin's key.
+    """
 
     pid: int
     url: str

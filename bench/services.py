@@ -72,7 +72,8 @@ def server_processes(settings: Settings) -> dict[str, int]:
         pid = listening(port)
         if pid is None:
             raise NotRunning(
-                f"{name}: no process here that this user may look at listens on {host}:{port}; scripts/services up --native"
+                f"{name}: no process here that this user may look at listens on {host}:{port}; "
+                "scripts/services up --native"
             )
         found[name] = pid
     return found

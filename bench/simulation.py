@@ -1,4 +1,4 @@
-"""Estimates how many cores, how much network and how much disk a given number of images a second needs, and how long they wait.
+"""Estimates the cores, network and disk that a given rate of images needs, and how long the images wait.
 
 Cores are the rate times the measured CPU time, which holds as long as a part can be given that many: PARTS says which
 cannot, and so which saturates first. Waits are of one line before all processes of all workers: images come at random
@@ -95,7 +95,10 @@ def needs(rate: float, cpu_ms: dict[str, float]) -> dict[str, Any]:
 
 
 def saturation(cpu_ms: dict[str, float]) -> list[tuple[str, float]]:
-    """Parts that cannot be given any number of cores, with the rate at which they have no more: the first to saturate first."""
+    """Returns the parts that cannot be given any number of cores, with the rate at which they have no more.
+
+    The first to saturate comes first.
+    """
     found = [
         (part, limit * 1000 / cpu_ms[part])
         for part, (limit, _) in PARTS.items()

@@ -41,7 +41,12 @@ Headers = dict[str, str]
 
 @dataclass(frozen=True)
 class Api:
-    """Paths of the gateway, `state` and `result` with a place for the id; the pattern of the channels on which finals are published, with the id in the channel's name behind `prefix`, or in the message where that is empty; what the state of a processed image is called."""
+    """The paths of a system's gateway, and how it announces final states.
+
+    `state` and `result` have a place for the id. `channels` is the pattern of the channels on which finals are
+    published. The id is in the channel's name behind `prefix`, or in the message if `prefix` is empty. `done` is what
+    the state of a processed image is called.
+    """
 
     upload: str
     state: str
@@ -201,7 +206,10 @@ def ours(folder: Path, realm: str, accounts: list[Headers]) -> Iterator[dict[str
 
 @dataclass(frozen=True)
 class CeleryApp:
-    """A Celery system's Python, its modules in bench/peers/celery, their further variables, and its clients' headers."""
+    """What it takes to run and call a Celery system.
+
+    That is its Python, its modules in bench/peers/celery, their further variables, and its clients' headers.
+    """
 
     python: str
     gateway: str = "gateway"

@@ -42,8 +42,10 @@ def refusal_of(address: str) -> str | None:
         if any(IPv4Address(address) in network for network in PRIVATE):
             return None
     return (
-        f"{address} is not an IPv4 address of a private network. The traffic isn't encrypted, and Docker's ports bypass ufw. "
-        "Connect the machines with WireGuard or Tailscale, and name this one's address there, as `tailscale ip -4` prints it."
+        f"{address} is not an IPv4 address of a private network. "
+        "The traffic isn't encrypted, and Docker's ports bypass ufw. "
+        "Connect the machines with WireGuard or Tailscale, and name this one's address there, "
+        "as `tailscale ip -4` prints it."
     )
 
 
@@ -54,7 +56,8 @@ def write(address: str) -> None:
     settings = load()
     if settings.broker == "kafka":
         sys.exit(
-            "Kafka asks for no password, so it can't be published. Use RabbitMQ or Redis: see docs/operations/brokers.md."
+            "Kafka asks for no password, so it can't be published. "
+            "Use RabbitMQ or Redis: see docs/operations/brokers.md."
         )
     if settings.storage_type != "s3":
         sys.exit("Other machines can't read this one's STORAGE_PATH. Use an object store.")
@@ -112,8 +115,10 @@ def network_fault(address: str) -> str | None:
             return f"Port {port} of {address} is closed. {AGAIN}"
         except OSError as error:
             return (
-                f"Port {port} of {address} doesn't respond ({error}). Check that the private network is up, and that no firewall "
-                "blocks the port. If the first machine has another address, run scripts/share with it, and copy workers.env again."
+                f"Port {port} of {address} doesn't respond ({error}). "
+                "Check that the private network is up, and that no firewall "
+                "blocks the port. If the first machine has another address, run scripts/share with it, "
+                "and copy workers.env again."
             )
     return None
 
@@ -127,7 +132,8 @@ async def service_faults(settings: Settings) -> str:
     versions = {os.environ["SHARED_VERSION"], *(each.version for each in workers if each.host != socket.gethostname())}
     if others := ", ".join(sorted(versions - {installed_version()})):
         sys.stderr.write(
-            f"Warning: this checkout has version {installed_version()}, but workers.env or other workers have {others}. "
+            f"Warning: this checkout has version {installed_version()}, "
+            f"but workers.env or other workers have {others}. "
             "Check out the same version on all machines.\n"
         )
     return "\n".join(faults)
@@ -137,7 +143,10 @@ async def fault_of(check_service: Callable[[], Awaitable[None]]) -> str | None:
     try:
         await check_service()
     except NotMigrated:
-        return "The database is older than this checkout. Run scripts/upgrade on the first machine, or check out its version here."
+        return (
+            "The database is older than this checkout. "
+            "Run scripts/upgrade on the first machine, or check out its version here."
+        )
     except ImageProcessorError as error:
         what = (
             f"The {error.service} can't be used ({error.reason:.200})"

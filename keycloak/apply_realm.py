@@ -49,7 +49,10 @@ class Keycloak:
     """The admin REST API."""
 
     def __init__(self, url: str, ca_file: str) -> None:
-        """`ca_file`: CAs to trust in addition to the system's; may be empty."""
+        """Prepares requests to the Keycloak at `url`.
+
+        `ca_file`: CAs to trust in addition to the system's; may be empty.
+        """
         self.url = url.rstrip("/")
         self._trust = ssl.create_default_context()
         self._headers = {"Accept": "application/json"}

@@ -16,9 +16,9 @@ HEIGHT = 400
 
 @dataclass(frozen=True)
 class Panel:
-    """`top` and `bottom` are pixels.
+    """One plot of the chart.
 
-    `seconds` and `max_value` are the ends of the axes.
+    `top` and `bottom` are pixels. `seconds` and `max_value` are the ends of the axes.
     """
 
     top: int

@@ -1,4 +1,7 @@
-"""A control plane without a node, on loopback: etcd, the API server, and the controllers of Deployments and autoscalers."""
+"""A control plane without a node, on loopback.
+
+It has etcd, the API server, and the controllers of Deployments and autoscalers.
+"""
 
 import json
 import secrets

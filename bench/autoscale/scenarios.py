@@ -14,9 +14,10 @@ OUTAGE_BEGINS = 45
 
 @dataclass(frozen=True)
 class Scenario:
-    """`paths` and `uploads`: the second at which each new picture is requested.
+    """The load and the faults that the autoscaler is tried with.
 
-    `outage`: how the proxy before the store fails, from OUTAGE_BEGINS to the end.
+    `paths` and `uploads`: the second at which each new picture is requested. `outage`: how the proxy before the store
+    fails, from OUTAGE_BEGINS to the end.
     """
 
     judge: Judge

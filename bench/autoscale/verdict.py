@@ -13,9 +13,9 @@ THIRD_MINUTE = 120
 
 @dataclass(frozen=True)
 class Sample:
-    """`wanted`: the gauge, if Prometheus knows it.
+    """The state of the cluster at one moment.
 
-    `replicas`: the autoscaler's decision. `jobs`: the unfinished uploads.
+    `wanted`: the gauge, if Prometheus knows it. `replicas`: the autoscaler's decision. `jobs`: the unfinished uploads.
     """
 
     second: float

@@ -63,7 +63,8 @@ def pipeline(
     ] = False,
     out: Out = Path("bench-results"),
 ) -> None:
-    """Uploads on the real services, beside Celery: `cpu` measures CPU time and scores, and `distance` rates near and far."""
+    """Uploads on the real services, beside Celery: `cpu` measures CPU time and scores, \
+and `distance` rates near and far."""
     if photos:
         files = sorted(file for file in photos.glob("[!.]*") if file.suffix.lower() in (".jpg", ".jpeg"))
         if not files:

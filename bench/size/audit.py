@@ -39,11 +39,13 @@ FILTERS = ("account", "actor", "target", "since", "until", "picture")
 # entries.
 # One target in a hundred has the same file name.
 _FILL = """
-    INSERT INTO audit_entries (id, at, actor, actor_account, action, account, target, request_id, filename_hash, key_hash)
+    INSERT INTO audit_entries (id, at, actor, actor_account, action, account, target, \
+request_id, filename_hash, key_hash)
     WITH RECURSIVE numbers(n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM numbers WHERE n + 1 < :count),
     named AS (SELECT n, CASE n % 3 WHEN 2 THEN 'small-' || (n % 1000) ELSE 'busy-' || (n % 3) END AS name FROM numbers)
     SELECT {id}, {at}, 'user:' || name, name, 'image.trash', name, 'image-' || (n / 3), 'request-' || n,
-        CASE WHEN n / 3 % 100 = :count / 6 % 100 THEN :common ELSE {hash} END, CASE n WHEN 0 THEN :rare ELSE {hash} END FROM named
+        CASE WHEN n / 3 % 100 = :count / 6 % 100 THEN :common ELSE {hash} END, \
+CASE n WHEN 0 THEN :rare ELSE {hash} END FROM named
 """
 _FILL_NAMES = text("""
     INSERT INTO names (subject, name, folded, due_at)

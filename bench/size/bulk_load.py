@@ -10,7 +10,8 @@ _TABLES = "('images', 'image_tags', 'image_folders', 'image_texts')"
 # For each index and trigger, the statements that remove it and bring it back.
 _SLOWING = {
     "postgresql": f"""
-        SELECT 'DROP INDEX ' || indexname, indexdef FROM pg_indexes WHERE tablename IN {_TABLES} AND indexname !~ '_pkey'
+        SELECT 'DROP INDEX ' || indexname, indexdef FROM pg_indexes WHERE tablename IN {_TABLES} \
+AND indexname !~ '_pkey'
         UNION ALL SELECT concat('ALTER TABLE ', tablename, ' DISABLE TRIGGER USER'),
             concat('ALTER TABLE ', tablename, ' ENABLE TRIGGER USER')
         FROM pg_tables WHERE tablename IN {_TABLES}
@@ -32,7 +33,8 @@ _AFTER = {
 }
 _TOTALS = """INSERT INTO totals (owner, tag, images, jobs, size_bytes)
     SELECT owner, '', count(*) - count(upload_id), count(*),
-        sum(CASE WHEN upload_id IS NULL THEN size_bytes ELSE 0 END + coalesce(result_size_bytes, 0)) FROM images GROUP BY owner
+        sum(CASE WHEN upload_id IS NULL THEN size_bytes ELSE 0 END + coalesce(result_size_bytes, 0)) \
+FROM images GROUP BY owner
     UNION ALL SELECT owner, tag, count(*), 0, 0 FROM image_tags GROUP BY owner, tag"""
 
 

@@ -59,10 +59,14 @@ def _inserts(count: int, *, is_postgres: bool) -> list[str]:
         )
 
     def insert(table: str, columns: dict[str, object], where: str = "true") -> str:
-        return f"INSERT INTO {table} ({', '.join(columns)}) SELECT {', '.join(map(str, columns.values()))} FROM up WHERE {where}"
+        return (
+            f"INSERT INTO {table} ({', '.join(columns)}) "
+            f"SELECT {', '.join(map(str, columns.values()))} FROM up WHERE {where}"
+        )
 
     name = f"CASE WHEN n % {count // RARE_IMAGES} = 7 THEN '{RARE_WORD}_' ELSE 'IMG_' END || n || '.jpg'"
-    numbers = f"""CREATE TEMP TABLE up AS WITH RECURSIVE up(n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM up WHERE n < {count - 1})
+    numbers = f"""CREATE TEMP TABLE up AS WITH RECURSIVE up(n) AS \
+(SELECT 0 UNION ALL SELECT n + 1 FROM up WHERE n < {count - 1})
         SELECT n, {job_id("2 * n")} AS id, {_FOLDER} AS folder, {name} AS name FROM up"""
     job, labels = _columns("encode(sha256(int4send(n)), 'hex')" if is_postgres else "printf('%064x', n)")
     rendition = {"id": job_id("2 * n + 1"), "upload_id": "id", "processing": "'resize:32'"}

@@ -28,9 +28,8 @@ def run(out: Path, cases: list[tuple[System, Kind]], multiples: list[float], sec
             for row in rows:
                 table.add_row(*map(_cells(row).get, COLUMNS))
             show(console, out, "spike", [table])
-            console.print(
-                f"Written: {write_results(out, 'spike', rows, x='multiple', y='goodput', by='system', chart=PLOT_SPIKE)}"
-            )
+            written = write_results(out, "spike", rows, x="multiple", y="goodput", by="system", chart=PLOT_SPIKE)
+            console.print(f"Written: {written}")
 
 
 def _cells(row: Row) -> dict[str, str]:

@@ -39,7 +39,8 @@ def uploads(key: str, picture: bytes) -> Iterator[Request]:
     closing = f"\r\n--{boundary}--\r\n".encode()
     head = (
         f"POST {IMAGES} HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer {key}\r\n"
-        f"Content-Type: multipart/form-data; boundary={boundary}\r\nContent-Length: {len(opening) + 8 + len(closing)}\r\n\r\n"
+        f"Content-Type: multipart/form-data; boundary={boundary}\r\n"
+        f"Content-Length: {len(opening) + 8 + len(closing)}\r\n\r\n"
     ).encode()
     return ((head, opening, os.urandom(8) + closing) for _ in count())
 

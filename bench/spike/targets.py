@@ -54,7 +54,10 @@ class System(StrEnum):
 
 @dataclass(frozen=True)
 class Target:
-    """`load` makes the spike, and `bystanders` should be served meanwhile."""
+    """A running system, and the requests to send to it.
+
+    `load` makes the spike, and `bystanders` should be served meanwhile.
+    """
 
     port: int
     pids: list[int]

@@ -75,7 +75,8 @@ def main() -> None:
     onnx.save(resnet18(read_weights(content)), folder / "model.onnx")
     (folder / "model.json").write_text(json.dumps(MODEL))
     print(
-        f"The model is in {folder.absolute()}. It is a demonstration that looks only for firearms, so it accepts nudity."
+        f"The model is in {folder.absolute()}. "
+        "It is a demonstration that looks only for firearms, so it accepts nudity."
     )
     print("To try it, set MODERATION_MODEL to that folder.")
 

@@ -207,7 +207,8 @@ def decide_as_person(service: Client, image_id: str, tag: str) -> None:
     for holder in service.images(key=KEY_PREFIX + upload["id"]):
         if holder["id"] != upload["id"]:
             sys.exit(
-                f"Nothing was changed. The URL of {image_id} now shows the image {holder['id']}, so decide about that one."
+                f"Nothing was changed. The URL of {image_id} now shows the image {holder['id']}, "
+                "so decide about that one."
             )
     if upload.get("purge_at"):
         sys.exit(f"{image_id} is in the trash. Restore it on the page before you decide.")

@@ -60,7 +60,8 @@ DECLARE
     any_failed boolean;
 BEGIN
     IF NEW.deleted THEN
-        -- What became final while this transaction waited for it would come after the deletion. Nobody has read that yet.
+        -- What became final while this transaction waited for it would come after the deletion. \
+Nobody has read that yet.
         DELETE FROM events WHERE position > pg_current_xact_id()::text::bigint AND image_id = image;
         IF NEW.upload_id IS NOT NULL THEN
             RETURN NULL;
@@ -102,7 +103,8 @@ BEGIN
     SELECT
         -- In the form in which SQLAlchemy stores a UUID.
         lower(printf('%012x', CAST((julianday(NEW.updated_at) - 2440587.5) * 86400000 AS INTEGER))
-            || '7' || substr(hex(randomblob(2)), 2) || substr('89ab', 1 + abs(random() % 4), 1) || substr(hex(randomblob(8)), 2)),
+            || '7' || substr(hex(randomblob(2)), 2) || substr('89ab', 1 + abs(random() % 4), 1) \
+|| substr(hex(randomblob(8)), 2)),
         CASE
             WHEN NEW.deleted THEN 'image.deleted'
             WHEN NEW.asked_by = 'name' THEN 'rendition.' || NEW.status
@@ -113,7 +115,8 @@ BEGIN
     FROM (
         SELECT min(status IN ('completed', 'failed')) AS all_final, max(status = 'failed') AS any_failed
         FROM images
-        WHERE (id = coalesce(NEW.upload_id, NEW.id) OR upload_id = coalesce(NEW.upload_id, NEW.id)) AND asked_by = 'upload'
+        WHERE (id = coalesce(NEW.upload_id, NEW.id) OR upload_id = coalesce(NEW.upload_id, NEW.id)) \
+AND asked_by = 'upload'
     )
     WHERE NEW.deleted OR NEW.asked_by = 'name' OR all_final;
 END

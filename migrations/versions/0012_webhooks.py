@@ -54,7 +54,8 @@ def upgrade() -> None:
     op.create_index("deliveries_age", "deliveries", ["created_at"])
     if op.get_bind().dialect.name == "postgresql":
         op.execute(
-            f"CREATE FUNCTION write_deliveries() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN {_DELIVERIES}; RETURN NULL; END $$"
+            "CREATE FUNCTION write_deliveries() RETURNS trigger LANGUAGE plpgsql "
+            f"AS $$ BEGIN {_DELIVERIES}; RETURN NULL; END $$"
         )
         op.execute(
             "CREATE TRIGGER events_deliveries AFTER INSERT ON events FOR EACH ROW EXECUTE FUNCTION write_deliveries()"

@@ -18,7 +18,10 @@ from migrations import online
 revision = "0020"
 down_revision = "0019"
 
-WAITING = "turn IS NOT NULL AND NOT deleted AND deaths < 2 AND (status = 'uploaded' OR (status = 'queued' AND queued_at IS NOT NULL))"
+WAITING = (
+    "turn IS NOT NULL AND NOT deleted AND deaths < 2 "
+    "AND (status = 'uploaded' OR (status = 'queued' AND queued_at IS NOT NULL))"
+)
 ACCOUNT = "(CASE WHEN asked_by = 'link' THEN 'links of ' ELSE 'images of ' END || owner)"
 URGENCY = "(CASE priority WHEN 'high' THEN 2 WHEN 'normal' THEN 1 ELSE 0 END)"
 INDEXES = {

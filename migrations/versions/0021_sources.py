@@ -1,4 +1,4 @@
-"""Copies that sources have fetched, the renditions that only they asked for, images that replace others, and focal points.
+"""Adds sources' fetched copies, the renditions that only they asked for, replacements of images, and focal points.
 
 Programs of the revision before take a copy for an upload. Their workers postpone a replacement without renditions, as
 they do for any step that they don't know. If they complete another one, a newer worker passes the key on afterwards.

@@ -1,4 +1,6 @@
-"""Records which source pays for a row and how much it is used, and makes unsigned work an account of its own in the scheduler.
+"""Records which source pays for a row and how much it is used.
+
+Unsigned work becomes an account of its own in the scheduler.
 
 Workers of earlier revisions keep their own two indexes. They take an unsigned job for a link of lower priority.
 No row is rewritten.
@@ -12,7 +14,10 @@ from migrations import online
 revision = "0026"
 down_revision = "0025"
 
-WAITING = "turn IS NOT NULL AND NOT deleted AND deaths < 2 AND (status = 'uploaded' OR (status = 'queued' AND queued_at IS NOT NULL))"
+WAITING = (
+    "turn IS NOT NULL AND NOT deleted AND deaths < 2 "
+    "AND (status = 'uploaded' OR (status = 'queued' AND queued_at IS NOT NULL))"
+)
 ACCOUNT = (
     "(CASE WHEN asked_by <> 'link' THEN 'images of ' WHEN by_source AND priority <> 'high' THEN 'unsigned of ' "
     "ELSE 'links of ' END || owner)"

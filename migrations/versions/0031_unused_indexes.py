@@ -10,7 +10,10 @@ down_revision = "0030"
 
 ACCOUNT = "(CASE WHEN asked_by = 'link' THEN 'links of ' ELSE 'images of ' END || owner)"
 URGENCY = "(CASE priority WHEN 'high' THEN 2 WHEN 'normal' THEN 1 ELSE 0 END)"
-HAS_TURN = "turn IS NOT NULL AND NOT deleted AND deaths < 2 AND (status = 'uploaded' OR (status = 'queued' AND queued_at IS NOT NULL))"
+HAS_TURN = (
+    "turn IS NOT NULL AND NOT deleted AND deaths < 2 "
+    "AND (status = 'uploaded' OR (status = 'queued' AND queued_at IS NOT NULL))"
+)
 HAS_MESSAGE = "status = 'queued' AND queued_at <> due_at AND NOT deleted"
 INDEXES = {
     "images_waiting": ("priority, owner, id", HAS_MESSAGE),

@@ -36,7 +36,8 @@ WAITING = (
 )
 ACCOUNT = (
     "(CASE WHEN NOT coalesce(remake_is_for_link, asked_by = 'link') THEN 'images of ' "
-    "WHEN by_source AND coalesce(remake_priority, priority) <> 'high' THEN 'unsigned of ' ELSE 'links of ' END || owner)"
+    "WHEN by_source AND coalesce(remake_priority, priority) <> 'high' THEN 'unsigned of ' "
+    "ELSE 'links of ' END || owner)"
 )
 URGENCY = "(CASE coalesce(remake_priority, priority) WHEN 'high' THEN 2 WHEN 'normal' THEN 1 ELSE 0 END)"
 DISPATCH_AT = (

@@ -18,14 +18,19 @@ revision = "0044"
 down_revision = "0043"
 
 _METADATA = r"replace(replace(NEW.metadata_json, '\\', '\u005c'), '\u0000', '\u0020')"
-_TEXT = "NEW.filename || ' ' || coalesce(NEW.key, NEW.trashed_key, '') || ' ' || coalesce(NEW.tags, '') || ' ' || coalesce({}, '')"
+_TEXT = (
+    "NEW.filename || ' ' || coalesce(NEW.key, NEW.trashed_key, '') || ' ' "
+    "|| coalesce(NEW.tags, '') || ' ' || coalesce({}, '')"
+)
 _POSTGRES_TEXT = _TEXT.format(
     f"""CASE WHEN strpos(NEW.metadata_json, '"alt"') > 0 THEN CAST({_METADATA} AS json) ->> 'alt' END"""
 )
 _SQLITE_TEXT = _TEXT.format(f"CASE WHEN json_valid(NEW.metadata_json) THEN json_extract({_METADATA}, '$.alt') END")
 # `searched_form` and `compared_name`. The second case covers `stacked_marks`, which depends on Python's version.
-_POSTGRES_FORMS = r"""CASE WHEN octet_length(given) = length(given) THEN upper(given)
-    WHEN given ~ '[^\x01-\u02ff\u0400-\u0482\u0e01-\u0e30\u3041-\u3096\u30a0-\u30ff\u4e00-\u9fa5\uac00-\ud7a3]{31}|[\ufdfa\ufdfb]'
+_POSTGRES_FORMS = (
+    r"""CASE WHEN octet_length(given) = length(given) THEN upper(given)
+    WHEN given ~ '[^\x01-\u02ff\u0400-\u0482\u0e01-\u0e30\u3041-\u3096\u30a0-\u30ff\u4e00-\u9fa5\uac00-\ud7a3]{31}"""
+    r"""|[\ufdfa\ufdfb]'
     THEN NULL
     ELSE translate(replace(replace(replace(upper(normalize(regexp_replace(
         normalize(replace(given, chr(180), ''''), NFKD),
@@ -33,6 +38,7 @@ _POSTGRES_FORMS = r"""CASE WHEN octet_length(given) = length(given) THEN upper(g
     )) COLLATE "und-x-icu"), U&'\1e9e', 'SS'), U&'\00c6', 'AE'), U&'\0152', 'OE'),
     U&'\00d8\0141\0110\0126\2018\2019\02bc\2032', 'OLDH' || repeat('''', 4))
     || ' ' || replace(upper(normalize(lower(filename COLLATE "und-x-icu"))), U&'I\0307', 'I') END"""
+)
 _IS_ASCII = "length(CAST(given AS blob)) = length(given)"
 _IS_IMAGE = "NEW.upload_id IS NULL AND NOT NEW.deleted"
 _WATCHED = ("owner", "filename", "key", "trashed_key", "tags", "metadata_json", "deleted", "upload_id")
@@ -50,7 +56,10 @@ _ITS_SCHEMA = """
 _MAY_BUILD = """
     SELECT pg_has_role(relowner, 'USAGE') AND has_schema_privilege(relnamespace, 'CREATE')
     AND current_setting('transaction_read_only') = 'off' FROM pg_class WHERE oid = to_regclass('image_texts')"""
-_FTS = "fts5(forms, content=image_texts, content_rowid=number, tokenize='trigram case_sensitive 1', detail=none, columnsize=0)"
+_FTS = (
+    "fts5(forms, content=image_texts, content_rowid=number, "
+    "tokenize='trigram case_sensitive 1', detail=none, columnsize=0)"
+)
 
 
 def upgrade() -> None:
@@ -118,7 +127,10 @@ def _index_sqlite() -> None:
     op.execute(f"UPDATE image_texts SET forms = {forms}, given = NULL WHERE forms IS NULL")  # nosec B608
     op.execute("INSERT INTO image_trigrams (image_trigrams) VALUES ('rebuild')")
     add = "INSERT INTO image_trigrams (rowid, forms) SELECT NEW.number, NEW.forms WHERE NEW.forms NOTNULL;"
-    remove = "INSERT INTO image_trigrams (image_trigrams, rowid, forms) SELECT 'delete', OLD.number, OLD.forms WHERE OLD.forms NOTNULL;"
+    remove = (
+        "INSERT INTO image_trigrams (image_trigrams, rowid, forms) "
+        "SELECT 'delete', OLD.number, OLD.forms WHERE OLD.forms NOTNULL;"
+    )
     for event, body in {"insert": add, "update": remove + add, "delete": remove}.items():
         op.execute(f"CREATE TRIGGER image_texts_{event} AFTER {event} ON image_texts BEGIN {body} END")
 

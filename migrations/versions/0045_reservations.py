@@ -33,7 +33,10 @@ def upgrade() -> None:
         rows = "(owner, tag, images, jobs, size_bytes) " + " UNION ALL ".join(
             SHARE.format(*each) for each in signs.items()
         )
-        trigger = f"CREATE TRIGGER {name} AFTER {event} ON images FOR EACH ROW WHEN ({' OR '.join(map(MAY_RESERVE.format, signs))})"
+        trigger = (
+            f"CREATE TRIGGER {name} AFTER {event} ON images FOR EACH ROW "
+            f"WHEN ({' OR '.join(map(MAY_RESERVE.format, signs))})"
+        )
         if online.is_postgres():
             action = f"BEGIN INSERT INTO total_changes {rows}; RETURN NULL; END"
             op.execute(f"CREATE FUNCTION {name}() RETURNS trigger LANGUAGE plpgsql AS $$ {action} $$")

@@ -13,7 +13,10 @@ from migrations import online
 revision = "0046"
 down_revision = "0045"
 
-WAITING = "turn IS NOT NULL AND NOT deleted AND deaths < 2 AND (status = 'uploaded' OR (status = 'queued' AND queued_at IS NOT NULL))"
+WAITING = (
+    "turn IS NOT NULL AND NOT deleted AND deaths < 2 "
+    "AND (status = 'uploaded' OR (status = 'queued' AND queued_at IS NOT NULL))"
+)
 ACCOUNT = (
     "(CASE WHEN asked_by <> 'link' THEN 'images of ' WHEN by_source AND priority <> 'high' THEN 'unsigned of ' "
     "ELSE 'links of ' END || owner)"

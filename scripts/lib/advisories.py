@@ -63,7 +63,8 @@ def problems(report: Path) -> list[str]:
     # A mirror of the index may leave the advisories out, and then every package seems to have none.
     if not found.get(pillow_of_kernels()):
         return [
-            f"Didn't look for advisories: the index named none for {pillow_of_kernels()}, which has many. Is it a mirror?"
+            f"Didn't look for advisories: the index named none for {pillow_of_kernels()}, "
+            "which has many. Is it a mirror?"
         ]
 
     lines = [

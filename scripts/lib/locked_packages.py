@@ -1,4 +1,6 @@
-"""Compares the environment it runs in with the lock files: every line pinned and hashed, and nothing installed but what they name.
+"""Compares the environment it runs in with the lock files.
+
+Every line must be pinned and hashed, and nothing may be installed but what they name.
 
     python locked_packages.py FILE... [--optional FILE...]
 

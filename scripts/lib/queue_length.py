@@ -1,4 +1,7 @@
-"""Reads from RabbitMQ's management API what KEDA's RabbitMQ scaler reads (`protocol: http`, `mode: QueueLength`, `useRegex`, `operation: sum`) with the same address, and reckons the replicas that the HPA behind it would ask for.
+"""Reads what KEDA's RabbitMQ scaler reads, and reckons the replicas that the HPA behind it would ask for.
+
+It asks RabbitMQ's management API, with the same address as the scaler (`protocol: http`, `mode: QueueLength`,
+`useRegex`, `operation: sum`).
 
 The number is what is ready and what workers hold unacknowledged, summed over the queues. The API's own numbers are up
 to some five seconds old. What an HPA adds is left out: it ignores a difference of a tenth, and goes down only after its
@@ -39,7 +42,10 @@ class NotRead(Exception):
 
 
 class Length(NamedTuple):
-    """`total` is what the scaler reads; the others say what it is made of."""
+    """The number of messages in the queues.
+
+    `total` is what the scaler reads; the others say what it is made of.
+    """
 
     total: int
     ready: int
@@ -47,9 +53,9 @@ class Length(NamedTuple):
 
 
 class Management:
-    """`address`: as the scaler's `host`, http://USER:PASSWORD@HOST:15672/VHOST.
+    """A client of RabbitMQ's management API.
 
-    Without a VHOST, the one named `/`.
+    `address`: as the scaler's `host`, http://USER:PASSWORD@HOST:15672/VHOST. Without a VHOST, the one named `/`.
     """
 
     def __init__(self, address: str, queues: str) -> None:
@@ -68,7 +74,10 @@ class Management:
         self._opener = build_opener(ProxyHandler({})) if on_loopback else build_opener()
 
     def length(self) -> Length:
-        """Raises NotRead."""
+        """Returns the number of messages in the matching queues.
+
+        Raises NotRead.
+        """
         try:
             # http(s)
             with self._opener.open(Request(self._url, headers=self._headers), timeout=TIMEOUT_SECONDS) as response:  # noqa: S310
@@ -137,7 +146,9 @@ def _say(found: Length | str, options: argparse.Namespace) -> None:
 def _options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="scripts/queue_length",
-        description="Say how long the queues are, as KEDA's RabbitMQ scaler reads it, and how many workers that asks for.",
+        description=(
+            "Say how long the queues are, as KEDA's RabbitMQ scaler reads it, and how many workers that asks for."
+        ),
         epilog=f"{VARIABLE}: where RabbitMQ's management listens, as the scaler's host: "
         "http://USER:PASSWORD@HOST:15672/VHOST; default: http://guest:guest@localhost:15672/",
     )

@@ -1,4 +1,7 @@
-"""A Celery worker with this service's main job: a row for each image, a quorum queue, confirmations and a status cache."""
+"""A Celery worker with this service's main job.
+
+It has a row for each image, a quorum queue, confirmations and a status cache.
+"""
 
 import os
 from functools import cache

@@ -15,7 +15,11 @@ SOLID_FROM = 150 / 255
 
 
 class Segmenter:
-    """The model takes RGB from 0 to 1 in a fixed shape (1, 3, height, width), and returns each pixel's opacity from 0 to 1."""
+    """Finds a picture's subject with an ONNX model.
+
+    The model takes RGB from 0 to 1 in a fixed shape (1, 3, height, width), and returns each pixel's opacity from 0 to
+    1.
+    """
 
     def __init__(self, model: Path) -> None:
         options = onnxruntime.SessionOptions()
