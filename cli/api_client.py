@@ -136,7 +136,10 @@ async def check_login(
 
 
 def _is_from_issuer(error: BaseException | None, url: str) -> bool:
-    """Returns whether the service at `url` has named an issuer that refuses the login or is out of reach, as in a container."""
+    """Returns whether the service at `url` has named an issuer that refuses the login or is out of reach.
+
+    It may be out of reach in a container, for example.
+    """
     if isinstance(error, Refused):
         return error.code in ("invalid_grant", "unauthorized_client", "unsupported_grant_type")
     cause = error.__cause__ if error else None
@@ -214,7 +217,10 @@ def with_scheme(url: str) -> str:
 
 
 def _embedded_issuer(settings: Settings) -> str | None:
-    """Returns the address of the service that `push` would find, if it has no outside issuer and the settings name none."""
+    """Returns the address of the service that `push` would find, if it is its own issuer.
+
+    That is so if it has no outside issuer and the settings name none.
+    """
     if settings.oidc_issuer or settings.keycloak_public_url or "keycloak_url" in settings.model_fields_set:
         return None
     address = f"http://localhost:{settings.gateway_port}"

@@ -88,7 +88,10 @@ def token(
     url: Annotated[
         str | None,
         typer.Option(
-            help="where to log in: Keycloak or the service; default: the issuer you have set, a running standalone, or Keycloak"
+            help=(
+                "where to log in: Keycloak or the service; default: "
+                "the issuer you have set, a running standalone, or Keycloak"
+            )
         ),
     ] = None,
     client_id: CLIENT_ID = None,
@@ -136,14 +139,17 @@ def push(
 ) -> None:
     """Send pictures or folders, and save the results.
 
-    FOLDER/a/cat.jpg becomes DIR/a/cat.jpg. With --rendition, it becomes DIR/NAME/a/cat.jpg for each NAME. Several folders keep
+    FOLDER/a/cat.jpg becomes DIR/a/cat.jpg. With --rendition, it becomes DIR/NAME/a/cat.jpg for each NAME. \
+Several folders keep
     their names below DIR. Hidden files, recycle bins, a NAS's snapshots and thumbnails, and a .photoslibrary's previews
     are left out.
 
-    If two results would have the same name, the later one in the alphabet gets a number, as in cat-2.jpg. A HEIC counts as
+    If two results would have the same name, the later one in the alphabet gets a number, as in cat-2.jpg. \
+A HEIC counts as
     later than its namesakes, so that cat.jpg keeps its name beside cat.heic.
 
-    If this was interrupted, run it again. It only sends files that are new or have changed, even if you have moved the folders.
+    If this was interrupted, run it again. It only sends files that are new or have changed, \
+even if you have moved the folders.
 
     --tag also tags the images of earlier runs. If it can't find a file's image, it sends that file again.
 
@@ -215,21 +221,25 @@ def import_(
 
     It writes each picture's id and link to a CSV.
 
-    SOURCE may be a product export of Shopify or WooCommerce, or a CSV of your own with the columns url, key and tags. Your CSV's
+    SOURCE may be a product export of Shopify or WooCommerce, or a CSV of your own with the columns url, \
+key and tags. Your CSV's
     other columns become metadata. A bucket is read with your AWS credentials, AWS_REGION and AWS_ENDPOINT_URL.
 
     If `export` wrote SOURCE, its images get their keys, file names, tags, metadata and focus back. Stored images whose
     labels differ are named, and --replace restores the labels of those that have a key.
 
-    SOURCE may also be Cloudinary's export, as JSON or, with --cloudinary, as CSV. Its public pictures are imported, and their
+    SOURCE may also be Cloudinary's export, as JSON or, with --cloudinary, as CSV. Its public pictures are imported, \
+and their
     public ids become the image keys.
 
     If this was interrupted, run it again. It skips files whose image key exists, so it stores nothing twice.
 
-    With --replace, a changed file becomes a new image, which takes over the old image's key, tags and metadata. The old image
+    With --replace, a changed file becomes a new image, which takes over the old image's key, tags and metadata. \
+The old image
     stays, so its links keep working.
 
-    Exit codes: 0 if all went well, 1 if something failed, 2 for wrong options or an unreadable list, 130 after Ctrl-C."""
+    Exit codes: 0 if all went well, 1 if something failed, 2 for wrong options or an unreadable list, \
+130 after Ctrl-C."""
     from cli.api_client import key_or_login
     from cli.importing.columns import ListOptions
     from cli.importing.command import run_import
@@ -277,7 +287,8 @@ def export(
 ) -> None:
     """Copy an account's pictures to a folder or a bucket.
 
-    Originals have their GPS data, and nothing in them is hidden. Sources' copies, the trash and earlier versions are left out.
+    Originals have their GPS data, and nothing in them is hidden. Sources' copies, \
+the trash and earlier versions are left out.
 
     A second run copies only what has changed, and deletes nothing. `import DEST` restores the images with their labels.
 
@@ -340,12 +351,15 @@ def hide(
 ) -> None:
     """Hide an area in all pictures of an image.
 
-    It replaces the image with a redacted copy, trashes it, and checks that its links give 404. First it saves the copy and the
+    It replaces the image with a redacted copy, trashes it, and checks that its links give 404. \
+First it saves the copy and the
     earlier versions for a look, and asks. Log in as the image's owner. If this was interrupted, run it again.
 
-    Coordinates count on the upright picture, even if the photo is stored turned. "Draw the area" on the web page finds them.
+    Coordinates count on the upright picture, even if the photo is stored turned. \
+"Draw the area" on the web page finds them.
 
-    Exit codes: 0 if all went well, 1 if something failed or the account still has the same file outside the trash, 2 for wrong
+    Exit codes: 0 if all went well, 1 if something failed or the account still has the same file outside the trash, \
+2 for wrong
     options, 130 after Ctrl-C."""
     from cli.api_client import key_or_login
     from cli.hide.command import requested_edit, run_hide

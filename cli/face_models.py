@@ -108,7 +108,10 @@ def _download(scratch: Path) -> Path:
 
 
 def _pips() -> Iterator[list[str]]:
-    """Yields the commands that run pip: this environment's, that of the Python that it was made from, and the one on the PATH."""
+    """Yields the commands that run pip.
+
+    They are this environment's, that of the Python that it was made from, and the one on the PATH.
+    """
     if find_spec("pip"):
         yield [sys.executable, "-P", "-m", "pip"]
     base = str(Path(sys.base_prefix, "bin", f"python3.{sys.version_info.minor}"))

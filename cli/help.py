@@ -93,7 +93,10 @@ class _Group(TyperGroup):
         _write_help(self, ctx, formatter, sections)
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
-        """Suggests a command by what a word means, where the most similar spelling would mislead: `start` is no typo of `sign`."""
+        """Suggests a command by what a word means, where the most similar spelling would mislead.
+
+        For example, `start` is no typo of `sign`.
+        """
         if ctx.parent is None and args and args[0] in _ADVICE:
             ctx.fail(f"No such command {args[0]!r}. {_ADVICE[args[0]]}")
         return super().resolve_command(ctx, args)

@@ -27,7 +27,10 @@ DATA = Annotated[
 
 
 def settings_for(data: Path | None) -> "Settings":
-    """Without a folder, returns the settings of the full stack, or those of a server in DATA_DIR if they name no database.
+    """Returns the settings of the installation that a command works on.
+
+    Without a folder, these are the settings of the full stack, or those of a server in DATA_DIR if they name no
+    database.
 
     Raises WrongConfiguration if the embedded mode has never used the folder.
     """

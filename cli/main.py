@@ -119,7 +119,8 @@ def standalone(
         list[str] | None,
         typer.Option(
             metavar="NAME=FOLDER",
-            help="a folder or web address whose pictures are shown at /s/NAME/PATH; its URLs may use any effect without a "
+            help="a folder or web address whose pictures are shown at /s/NAME/PATH; "
+            "its URLs may use any effect without a "
             "signature; repeatable",
         ),
     ] = None,
@@ -221,7 +222,8 @@ def doctor(
 ) -> None:
     """Check the installation, and say what to do about faults.
 
-    It checks the services that the settings name. If POSTGRES_URL isn't set, and `serve` or a running `standalone` uses DATA_DIR,
+    It checks the services that the settings name. If POSTGRES_URL isn't set, and `serve` or a running `standalone` \
+uses DATA_DIR,
     it checks that server instead, with the `--source` options of its last start.
 
     Exits with 1 if a check failed."""
@@ -241,7 +243,10 @@ def sweep(
         typer.Option(
             min=0,
             metavar="SECONDS",
-            help="how long to wait before an object without an image is removed; default: SWEEP_GRACE_SECONDS, or 0 with --dry-run",
+            help=(
+                "how long to wait before an object without an image is removed; "
+                "default: SWEEP_GRACE_SECONDS, or 0 with --dry-run"
+            ),
         ),
     ] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="only say what would be removed")] = False,
@@ -254,10 +259,12 @@ def sweep(
 
     It also lists images whose objects are gone. The workers do this regularly by themselves.
 
-    An upload stores its file before its row, so for a moment the file belongs to no image. A short --grace could remove that
+    An upload stores its file before its row, so for a moment the file belongs to no image. \
+A short --grace could remove that
     file, so use one only while nobody uploads.
 
-    If the database doesn't know a large part of the objects, it may be the wrong one. The command then removes nothing, and
+    If the database doesn't know a large part of the objects, it may be the wrong one. \
+The command then removes nothing, and
     exits with 1."""
     from cli.sweep import run_sweep
 
@@ -291,7 +298,8 @@ def sign(
 ) -> None:
     """Sign a source's URL, or make a link to an uploaded image.
 
-    Put a URL in quotes, as in `sign '/s/photos/sample.jpg?w=400&blur=20'`. It is printed with its signature, which replaces an
+    Put a URL in quotes, as in `sign '/s/photos/sample.jpg?w=400&blur=20'`. It is printed with its signature, \
+which replaces an
     earlier one. Anybody who has the result can see the picture."""
     from cli.sign import sign as signed
 
@@ -316,9 +324,11 @@ def check_urls(
 ) -> None:
     """Say how many of another service's URLs can be served.
 
-    It knows the URLs of imgproxy, thumbor, imgix and Cloudinary, and gives the reason for each kind that can't be served.
+    It knows the URLs of imgproxy, thumbor, imgix and Cloudinary, and gives the reason for each kind that can't be \
+served.
 
-    It fetches nothing, and needs no settings. If you have set sources and signing keys, it also checks that each picture's
+    It fetches nothing, and needs no settings. If you have set sources and signing keys, \
+it also checks that each picture's
     address belongs to a source, and that each signature is right.
 
     Exit codes: 0 after a report, 1 if a file is damaged or there are no picture URLs, 2 for wrong options."""

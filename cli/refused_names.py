@@ -8,7 +8,9 @@ from pathlib import Path
 
 @contextmanager
 def detecting_refused_name(part: Path) -> Iterator[None]:
-    """Raises EINVAL in place of the ENOENT with which some disks refuse a name, as exFAT does under FUSE.
+    """Detects that a disk refuses a file name.
+
+    Raises EINVAL in place of the ENOENT with which some disks refuse a name, as exFAT does under FUSE.
 
     `part`: the file on that disk that the block moves to its name. If it is gone too, the error stays as it is.
     """

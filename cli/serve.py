@@ -135,13 +135,15 @@ def _prepare_folder(configured: Settings, settings: Settings) -> Settings:
     if "link_keys" not in configured.model_fields_set and key is None:
         if is_served(data):
             log.warning(
-                "LINK_KEYS isn't set, and the folder has no link key, so a new one is made. Earlier links work again once you set "
+                "LINK_KEYS isn't set, and the folder has no link key, so a new one is made. "
+                "Earlier links work again once you set "
                 f"LINK_KEYS, or restore {LINK_KEY} from a backup."
             )
         else:
             log.warning(
                 f"Making a new signing key in {data / LINK_KEY}. Signed URLs work only on servers that have this key. "
-                "If this folder is temporary, or you run several servers, set the same LINK_KEYS for all: openssl rand -hex 32"
+                "If this folder is temporary, or you run several servers, "
+                "set the same LINK_KEYS for all: openssl rand -hex 32"
             )
         make_link_key(data)
     elif key and key.lower() not in settings.link_keys.get_secret_value().lower():
@@ -170,12 +172,14 @@ def _check_database(data: Path) -> None:
         if damage := find_damage(database):
             raise WrongConfiguration(
                 "--data",
-                f"{database} is damaged ({damage}). Keep {database}-wal, which may hold the only record of recent images. "
+                f"{database} is damaged ({damage}). "
+                f"Keep {database}-wal, which may hold the only record of recent images. "
                 "Copy your backup to a new, empty folder, and serve that. A copy over old data mixes two databases",
             )
     if (data / TRANSFERRED).exists():
         log.warning(
-            f"{data} was transferred to the full stack. Changes here don't reach the stack, and keys that were revoked there "
+            f"{data} was transferred to the full stack. "
+            "Changes here don't reach the stack, and keys that were revoked there "
             f"still work here. If you have gone back to this server for good, remove {data / TRANSFERRED}."
         )
 

@@ -1,4 +1,7 @@
-"""What `push`, `import`, `export` and `purge` share: a client that is logged in to a running service, and their exit codes."""
+"""What `push`, `import`, `export` and `purge` share.
+
+That is a client that is logged in to a running service, and their exit codes.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator, Iterable
@@ -79,7 +82,10 @@ async def check_steps(client: AsyncClient, processings: Iterable[str]) -> None:
 
 @asynccontextmanager
 async def _service_address(settings: Settings, url: str | None, stop: asyncio.Event) -> AsyncIterator[str]:
-    """Yields the address of the service: the given one, that of the one on this machine, or else of one that runs only for this."""
+    """Yields the address of the service.
+
+    It is the given one, that of the one on this machine, or else of one that runs only for this.
+    """
     usual = f"http://localhost:{settings.gateway_port}"
     if url or is_service(usual):
         yield with_scheme(url or usual)

@@ -1,4 +1,6 @@
-"""The embedded mode: gateway, worker, database, objects, queue, cache and token issuer in one process, on loopback only.
+"""The embedded mode: the whole service in one process, on loopback only.
+
+It holds the gateway, worker, database, objects, queue, cache and token issuer.
 
 After a restart, even after `kill -9`, unfinished images go on: the queue is filled again from the database.
 """
@@ -123,7 +125,8 @@ The service is running. Open {url} in a browser, and drop pictures on the page.
 {how_to_see(settings)}
 To upload from a terminal ({url}/docs describes the API):
 
-  TOKEN=$(curl -s -d grant_type=password -d client_id={settings.keycloak_client_id} -d username=user -d password=password \\
+  TOKEN=$(curl -s -d grant_type=password -d client_id={settings.keycloak_client_id} -d username=user -d \
+password=password \\
     {settings.issuer}/protocol/openid-connect/token | grep -o '"access_token":"[^"]*' | cut -d'"' -f4)
   curl -s -H "Authorization: Bearer $TOKEN" -H "Prefer: wait=30" -F image=@samples/sample.jpg {url}/api/v1/images
 

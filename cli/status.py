@@ -60,7 +60,10 @@ def _lines(overview: Overview, names: dict[str, str]) -> Iterator[str]:
     yield from filter(None, (overview.summary.text, overview.summary.advice))
     yield ""
     oldest = f" (the oldest for {jobs.oldest_wait_seconds:,} s)" if jobs.waiting else ""
-    yield f"Jobs:      {jobs.waiting:,} waiting{oldest}, {jobs.running:,} running, {jobs.delayed:,} delayed, {jobs.failed:,} failed"
+    yield (
+        f"Jobs:      {jobs.waiting:,} waiting{oldest}, {jobs.running:,} running, "
+        f"{jobs.delayed:,} delayed, {jobs.failed:,} failed"
+    )
     hour = (
         f"{sum(getattr(each, name) for each in overview.minutes):,} {name}"
         for name in ("completed", "failed", "variants")
@@ -73,7 +76,10 @@ def _lines(overview: Overview, names: dict[str, str]) -> Iterator[str]:
             sandbox = "yes" if each.is_sandboxed else "no"
             started = f"{each.started_at:%Y-%m-%d %H:%M} UTC"
             fault = f"  {each.fault}" if each.fault else ""
-            yield f"{each.name:{width}}  {each.busy:4.0%}  {each.processes:9}  {each.version:7}  {sandbox:7}  {started}{fault}"
+            yield (
+                f"{each.name:{width}}  {each.busy:4.0%}  {each.processes:9}  "
+                f"{each.version:7}  {sandbox:7}  {started}{fault}"
+            )
             yield from (f"  has {ability}" for ability in each.differences)
     if overview.accounts:
         yield from ("", "Accounts with the most waiting jobs:")

@@ -14,7 +14,10 @@ from worker.upkeep.sweep import Findings, sweep
 
 
 def run_sweep(settings: Settings, grace_seconds: float, *, dry_run: bool, however_many: bool) -> None:
-    """Raises RequestFailed if nothing was removed because the database may be the wrong one."""
+    """Removes the objects that belong to no image.
+
+    Raises RequestFailed if nothing was removed because the database may be the wrong one.
+    """
 
     async def pause(seconds: float) -> bool:
         if seconds:
@@ -34,7 +37,8 @@ def run_sweep(settings: Settings, grace_seconds: float, *, dry_run: bool, howeve
             _say(found, "would be removed" if dry_run else "removed")
         if found.is_doubtful:
             raise RequestFailed(
-                f"The database knows nothing of {found.unknown} of {counted(found.objects, 'object')}, so nothing is removed. "
+                f"The database knows nothing of {found.unknown} of {counted(found.objects, 'object')}, "
+                "so nothing is removed. "
                 "Is it the right database, and not an old copy? Then use --however-many."
             )
 

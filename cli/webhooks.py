@@ -1,4 +1,7 @@
-"""`image-processor webhooks`: shows where events are sent and how that goes, sends them again, and disables webhooks."""
+"""The command `image-processor webhooks`.
+
+It shows where events are sent and how that goes, sends them again, and disables webhooks.
+"""
 
 from typing import TYPE_CHECKING, Annotated
 from uuid import UUID

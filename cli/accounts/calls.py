@@ -69,12 +69,15 @@ async def erase_and_wait(client: AsyncClient, name: str, *, asks: bool) -> None:
         if error.slug != "not-found":
             raise
         raise RequestFailed(
-            f"Nothing was erased: found no account {printable(name)}. An account is the `sub` of a user's token, often a UUID, "
-            "and not the login name. Find it with `image-processor accounts list`, or as the user's id at your identity provider."
+            f"Nothing was erased: found no account {printable(name)}. "
+            "An account is the `sub` of a user's token, often a UUID, "
+            "and not the login name. "
+            "Find it with `image-processor accounts list`, or as the user's id at your identity provider."
         ) from None
     images = f"{counted(account['images'], 'image')} ({readable_size(account['stored_bytes'])})"
     typer.echo(
-        f"This deletes all of {printable(name)} for good: {images}, and its tickets, webhooks, API keys, events and audit entries."
+        f"This deletes all of {printable(name)} for good: {images}, "
+        "and its tickets, webhooks, API keys, events and audit entries."
     )
     await _print_unattributed_webhooks(client)
     if asks and not await _confirm():

@@ -44,7 +44,9 @@ _CLOUDFRONT = (
 
 
 class LogEntry(NamedTuple):
-    """`path` and `query` are as they were sent.
+    """One request in an access log.
+
+    `path` and `query` are as they were sent.
 
     `host` may be empty. `has_failed`: the server that wrote the log sent an error.
     """

@@ -61,7 +61,9 @@ class Tally:
 
 @dataclass(slots=True)
 class UrlReport:
-    """`urls` and `served` are by dialect.
+    """What the check has found among a log's URLs.
+
+    `urls` and `served` are by dialect.
 
     `failed`: picture URLs that got an error in the log. `other`: all other lines.
     """

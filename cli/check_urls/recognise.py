@@ -1,4 +1,7 @@
-"""Recognises which requests in a log are for pictures, in which dialect, and at which paths the gateway could get them."""
+"""Recognises which requests in a log are for pictures.
+
+It also finds their dialect, and the paths at which the gateway could get them.
+"""
 
 import re
 from typing import NamedTuple
@@ -87,7 +90,10 @@ def recognised(request: LogEntry, parser: UrlParser, dialect: str | None) -> Spl
 
 
 def routed_path(request: LogEntry, parser: UrlParser) -> str | None:
-    """Returns the path that the gateway would parse, or None if neither the host nor the path leads to this service yet."""
+    """Returns the path that the gateway would parse.
+
+    Returns None if neither the host nor the path leads to this service yet.
+    """
     if root := parser.hosts.get(request.host):
         return f"{root}{request.path[1:]}"
     roots = [*(prefix for prefix in PREFIXES if prefix != PREFIX), *(f"{PREFIX}{name}/" for name in parser.sources)]

@@ -26,7 +26,10 @@ _BEGINNING = re.compile(r"([a-z][a-z0-9+.-]*://)?(?:[^/@]*@)?([^/]*/)", re.IGNOR
 
 @dataclass(frozen=True, slots=True)
 class Trial:
-    """`path` and `query` are as `UrlParser.parse` takes them."""
+    """A URL to try on a parser.
+
+    `path` and `query` are as `UrlParser.parse` takes them.
+    """
 
     parser: UrlParser
     path: str

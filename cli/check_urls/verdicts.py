@@ -262,7 +262,10 @@ def _unknown_address(error: ImageProcessorError) -> str | None:
 def _uncovered(address: str) -> str:
     if "://" in (beginning := beginning_of(address)):
         return f"no source has addresses at {beginning}: make it a source's `origin`, or add it to `aliases`"
-    return 'no source has this address without a scheme: name its server as an `origin`, or set `aliases: [""]` for bare paths'
+    return (
+        "no source has this address without a scheme: "
+        'name its server as an `origin`, or set `aliases: [""]` for bare paths'
+    )
 
 
 def _unlisted(extension: str) -> str:

@@ -38,7 +38,10 @@ BATCH = 500
 
 
 def run_backup(data: Path, target: Path) -> None:
-    """Raises WrongConfiguration for a target that holds something else, Unavailable, or RequestFailed."""
+    """Backs up a server's data folder to `target`.
+
+    Raises WrongConfiguration for a target that holds something else, Unavailable, or RequestFailed.
+    """
     with file_errors(), _prepared(data, target) as work:
         has_bucket = uses_bucket(data)
         copied = 0

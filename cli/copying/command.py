@@ -53,10 +53,12 @@ def transfer(
 def claim_bucket(data: FOLDER = None) -> None:
     """Confirm that a restored server is its bucket's only user.
 
-    A restored or transferred folder points to the same bucket as the original server, which may still be running. So its server
+    A restored or transferred folder points to the same bucket as the original server, which may still be running. \
+So its server
     deletes no objects until you run this command.
 
-    Afterwards, it removes every picture that its database doesn't know. Make sure that no other server uses the bucket."""
+    Afterwards, it removes every picture that its database doesn't know. \
+Make sure that no other server uses the bucket."""
     from cli.copying.folder import claim, used_folder
 
     claim(used_folder(data))

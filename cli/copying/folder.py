@@ -13,11 +13,17 @@ from cli.messages import RequestFailed
 from common.config.storage import SHARED_BUCKET
 from common.errors import WrongConfiguration
 
-_SHARED = b"Another installation may use this folder's bucket, so nothing is deleted there. See `image-processor claim-bucket`.\n"
+_SHARED = (
+    b"Another installation may use this folder's bucket, so nothing is deleted there. "
+    b"See `image-processor claim-bucket`.\n"
+)
 
 
 def used_folder(data: Path | None) -> Path:
-    """Raises WrongConfiguration if no server has used the folder."""
+    """Returns the given data folder, or else the configured one.
+
+    Raises WrongConfiguration if no server has used the folder.
+    """
     data = data or data_folder(configured_settings())
     check_is_whole(data)
     with file_errors():
@@ -41,7 +47,8 @@ def claim(data: Path) -> None:
             return
         (data / SHARED_BUCKET).unlink()
     typer.echo(
-        "From its next start, this folder's server deletes objects in the bucket, also those that only another copy knows."
+        "From its next start, this folder's server deletes objects in the bucket, "
+        "also those that only another copy knows."
     )
 
 

@@ -39,7 +39,9 @@ BATCH = 200
 
 
 def run_transfer(data: Path, *, skip_damaged: bool) -> None:
-    """Raises WrongConfiguration, NotMigrated, Unavailable or RequestFailed.
+    """Transfers a server's data folder to the full stack.
+
+    Raises WrongConfiguration, NotMigrated, Unavailable or RequestFailed.
 
     Then PostgreSQL has got no row.
     """
@@ -60,7 +62,8 @@ def run_transfer(data: Path, *, skip_damaged: bool) -> None:
         typer.echo(_about_link_key(settings, data))
         if settings.has_development_link_key:
             typer.echo(
-                "LINK_KEYS has the development key. Gateways won't serve this database until it has only keys of your own."
+                "LINK_KEYS has the development key. "
+                "Gateways won't serve this database until it has only keys of your own."
             )
 
 
@@ -161,7 +164,10 @@ async def _transfer_objects(blobs: BlobStore, data: Path, snapshot: Snapshot, *,
     if progress.problems and not skip_damaged:
         lacking = counted(progress.problems, "file")
         advice = (
-            f"The object store lacks {lacking}. Give the stack the server's bucket, or first copy the bucket to the stack's store"
+            (
+                f"The object store lacks {lacking}. "
+                "Give the stack the server's bucket, or first copy the bucket to the stack's store"
+            )
             if has_bucket
             else f"The server has lost or damaged {lacking}. Put them back from a backup"
         )
@@ -184,7 +190,8 @@ async def _check_has_no_others(blobs: BlobStore, snapshot: Snapshot) -> None:
     async for key in blobs.keys(Bucket.RAW):
         if KEYS[Bucket.RAW].fullmatch(key) and not snapshot.names(Bucket.RAW, key):
             raise RequestFailed(
-                f"The object store has other pictures, such as {Bucket.RAW}/{printable(key)}. Use other buckets, or S3_PREFIX. "
+                f"The object store has other pictures, such as {Bucket.RAW}/{printable(key)}. "
+                "Use other buckets, or S3_PREFIX. "
                 "If they are left from an earlier transfer, remove them: image-processor sweep --however-many --grace 0"
             )
 

@@ -20,7 +20,10 @@ _SSL_REQUEST = struct.pack("!II", 8, 80877103)
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """`negotiates`: it is a PostgreSQL server, which must be asked for TLS first."""
+    """A server whose certificate is checked.
+
+    `negotiates`: it is a PostgreSQL server, which must be asked for TLS first.
+    """
 
     service: str
     host: str

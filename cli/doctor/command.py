@@ -196,7 +196,10 @@ async def examine_link_keys(settings: Settings, ports: Ports) -> Finding:
 
 
 async def examine_issuer(settings: Settings) -> Finding:
-    """Checks that the issuer's name for itself is the one that the gateway expects in tokens, and compares the clocks."""
+    """Checks the issuer's name for itself, and compares the clocks.
+
+    The name must be the one that the gateway expects in tokens.
+    """
     base = settings.oidc_issuer or f"{settings.keycloak_url}/realms/{settings.keycloak_realm}"
     url = f"{base}/.well-known/openid-configuration"
     trusted = (trusting_also if settings.oidc_issuer else trusting)(settings.tls_ca_file)
@@ -257,7 +260,8 @@ async def examine_encryption(settings: Settings) -> Finding:
     return Finding(
         level=Grade.WARNING if settings.environment == "production" else Grade.OK,
         detail=f"others on the network may read or change what is sent to {', '.join(plain)}",
-        advice="On a network that others use, set postgresql://…?sslmode=verify-full, rediss://, amqps://, KAFKA_TLS and https://, "
+        advice="On a network that others use, set postgresql://…?sslmode=verify-full, "
+        "rediss://, amqps://, KAFKA_TLS and https://, "
         "and TLS_CA_FILE for a CA of your own; see docs/operations/security.md.",
     )
 
@@ -271,7 +275,8 @@ async def examine_public_store(settings: Settings) -> Finding:
     address = str(settings.minio_public_endpoint)
     bucket, prefix = settings.s3_locations[Bucket.PROCESSED]
     url = f"{address if '://' in address else f'http://{address}'}/{bucket}/{prefix}doctor"
-    credential = f"{settings.minio_access_key.get_secret_value()}/{datetime.now(UTC):%Y%m%d}/{settings.s3_region}/s3/aws4_request"
+    access_key = settings.minio_access_key.get_secret_value()
+    credential = f"{access_key}/{datetime.now(UTC):%Y%m%d}/{settings.s3_region}/s3/aws4_request"
     headers = {
         "Content-Encoding": "aws-chunked",
         "X-Amz-Content-Sha256": "STREAMING-UNSIGNED-PAYLOAD-TRAILER",

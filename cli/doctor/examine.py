@@ -76,7 +76,9 @@ async def examine(
     advice = (
         ADVICE
         | {
-            "queue": f"{ports.queue.advice} Uploads go on without it, and workers that lack it claim jobs from the database."
+            "queue": (
+                f"{ports.queue.advice} Uploads go on without it, and workers that lack it claim jobs from the database."
+            )
         }
         | dict(other_advice or {})
     )
@@ -112,14 +114,18 @@ ADVICE = {
     "object store": "Is the object store running; are MINIO_ENDPOINT, its keys and their rights on both buckets right?",
     "pictures": "See the database and the object store.",
     "cache": "Is Redis running, and REDIS_URL right? Reads go on without it, more slowly.",
-    "identity provider": "Is Keycloak running, and KEYCLOAK_URL and KEYCLOAK_REALM right? With another issuer, check OIDC_ISSUER.",
+    "identity provider": (
+        "Is Keycloak running, and KEYCLOAK_URL and KEYCLOAK_REALM right? With another issuer, check OIDC_ISSUER."
+    ),
     "backlog": "See the database.",
 }
 
 CONNECTIONS_ADVICE = "Lower POSTGRES_POOL_SIZE, raise PostgreSQL's max_connections, or use PgBouncer."
 RIGHTS_ADVICE = "Does this account have the rights that docs/operations/security.md lists?"
 DIAGNOSES = {
-    Diagnosis.READ_ONLY_DATABASE: "Let POSTGRES_URL lead to the primary server. The programs need no restart after a failover.",
+    Diagnosis.READ_ONLY_DATABASE: (
+        "Let POSTGRES_URL lead to the primary server. The programs need no restart after a failover."
+    ),
     Diagnosis.WRONG_REGION: "Set MINIO_REGION for the gateways and the workers, and start them again.",
     Diagnosis.WRONG_VIRTUAL_HOST: "Make the virtual host that RABBITMQ_URL names, with rights in it for its user; "
     "docs/operations/security.md lists them.",
@@ -129,10 +135,16 @@ DIAGNOSES = {
     Diagnosis.SENTINEL_RIGHTS: "Give the sentinels' user the rights `+sentinel|master +sentinel|replicas`.",
     Diagnosis.SENTINEL_LOGIN: "Give the sentinels' account in REDIS_URL, "
     "as the parameters sentinel_password and sentinel_username.",
-    Diagnosis.NO_PRIMARY: "Is the name in REDIS_URL the one after `sentinel monitor`? If it is, a failover may be under way.",
-    Diagnosis.KAFKA_LACKS_TLS: "Is this its TLS port, and TLS turned on there? If Kafka has no TLS, set KAFKA_TLS=false.",
+    Diagnosis.NO_PRIMARY: (
+        "Is the name in REDIS_URL the one after `sentinel monitor`? If it is, a failover may be under way."
+    ),
+    Diagnosis.KAFKA_LACKS_TLS: (
+        "Is this its TLS port, and TLS turned on there? If Kafka has no TLS, set KAFKA_TLS=false."
+    ),
     Diagnosis.KAFKA_NEEDS_TLS: "Set KAFKA_TLS=true, or name a port without TLS in KAFKA_BROKERS.",
-    Diagnosis.KAFKA_NEEDS_SASL: "It probably wants an account. Set KAFKA_USERNAME, KAFKA_PASSWORD and KAFKA_SASL_MECHANISM.",
+    Diagnosis.KAFKA_NEEDS_SASL: (
+        "It probably wants an account. Set KAFKA_USERNAME, KAFKA_PASSWORD and KAFKA_SASL_MECHANISM."
+    ),
 }
 # Advice by what OpenSSL or the service said, which an adapter's reason quotes.
 REASONS = {
@@ -143,8 +155,12 @@ REASONS = {
     "CERTIFICATE_VERIFY_FAILED": "Is its certificate by a CA in TLS_CA_FILE, and for the host name in the setting?",
     "WRONG_VERSION_NUMBER": "It responds, but not in TLS: is this its TLS port, and TLS turned on there?",
     "rejected SSL upgrade": "It responds, but has no TLS: is ssl turned on there?",
-    "SaslAuthenticationFailed": "Are KAFKA_USERNAME and KAFKA_PASSWORD right, and is the account made for KAFKA_SASL_MECHANISM?",
-    "UnsupportedSaslMechanism": "Set KAFKA_SASL_MECHANISM to one that Kafka has enabled: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512.",
+    "SaslAuthenticationFailed": (
+        "Are KAFKA_USERNAME and KAFKA_PASSWORD right, and is the account made for KAFKA_SASL_MECHANISM?"
+    ),
+    "UnsupportedSaslMechanism": (
+        "Set KAFKA_SASL_MECHANISM to one that Kafka has enabled: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512."
+    ),
     "IllegalSaslState": "This port has no SASL: name Kafka's SASL port in KAFKA_BROKERS, or unset KAFKA_USERNAME.",
     "[SSL": "TLS cannot be agreed on: are its versions, ciphers and, where asked for, the client's certificate right?",
 }
@@ -195,7 +211,10 @@ async def _database(ports: Ports) -> Finding:
     if (standby := await ports.upkeep.probe_standby(STANDBY_SECONDS)) and not standby.confirms:
         return Finding(
             level=Grade.FAILED,
-            detail=f"responds, but commits hang: they wait for a synchronous standby ({standby.names}), which doesn't confirm them",
+            detail=(
+                "responds, but commits hang: "
+                f"they wait for a synchronous standby ({standby.names}), which doesn't confirm them"
+            ),
             advice="Start the standby, or repair its network. If it was promoted, let POSTGRES_URL lead to it. "
             "If it is gone for good, change PostgreSQL's synchronous_standby_names.",
         )
@@ -220,7 +239,10 @@ async def _database(ports: Ports) -> Finding:
         return Finding(
             level=Grade.WARNING,
             detail="responds, but has no search index, so searches read every image",
-            advice="Run as the database's owner: image-processor migrate. It builds the index, or says what the database lacks.",
+            advice=(
+                "Run as the database's owner: image-processor migrate. "
+                "It builds the index, or says what the database lacks."
+            ),
         )
     waits = f"; commits wait for a synchronous standby ({standby.names}), which confirms them" if standby else ""
     return Finding(detail=f"responds, and is migrated to this program's revision or a later one{waits}")
@@ -249,16 +271,21 @@ async def _pictures(ports: Ports) -> Finding:
     losses = [ORIGINALS_LOST] if await are_originals_lost(ports) else []
     if sample.lost:
         losses.append(
-            f"the store lacks the files of {len(sample.lost)} of {sample.checked} sampled images, such as {sample.lost[0]}"
+            f"the store lacks the files of {len(sample.lost)} of {sample.checked} sampled images, "
+            f"such as {sample.lost[0]}"
         )
     if detail := "; ".join(losses):
         advice = (
-            "Are the buckets' names, S3_PREFIX and the endpoint those that the images were stored with, or is the right folder "
+            "Are the buckets' names, "
+            "S3_PREFIX and the endpoint those that the images were stored with, or is the right folder "
             "mounted? If they are, make lost results again and list lost originals: image-processor verify --repair"
         )
         return Finding(level=Grade.FAILED, detail=detail, advice=advice)
     if sample.has_only_objects:
-        advice = "Is this the right database? Check POSTGRES_URL or --data. If the pictures are another service's, set S3_PREFIX."
+        advice = (
+            "Is this the right database? Check POSTGRES_URL or --data. "
+            "If the pictures are another service's, set S3_PREFIX."
+        )
         return Finding(
             level=Grade.WARNING, detail="the store has pictures, but the database has no image", advice=advice
         )
@@ -300,7 +327,10 @@ async def _backlog(ports: Ports) -> Finding:
     if backlog.overdue_seconds > OVERDUE_SECONDS:
         return Finding(
             level=Grade.WARNING,
-            detail=f"images have been due for {backlog.overdue_seconds:.0f} s, and no worker puts them on the queue ({waiting})",
+            detail=(
+                f"images have been due for {backlog.overdue_seconds:.0f} s, "
+                f"and no worker puts them on the queue ({waiting})"
+            ),
             advice="Is a worker running, and can it reach the database and the queue?",
         )
     return Finding(detail=waiting)

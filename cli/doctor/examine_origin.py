@@ -27,7 +27,10 @@ async def examine_origin(source: Source, origin: Origin, time_limit_seconds: flo
             await origin.check()
             with suppress(ImageNotFound):
                 async with origin.open(NO_SUCH_FILE):
-                    advice = "Make it respond with 404, and set a fallback. If it redirects elsewhere, set `missing: [redirect]`."
+                    advice = (
+                        "Make it respond with 404, and set a fallback. "
+                        "If it redirects elsewhere, set `missing: [redirect]`."
+                    )
                     return Finding(
                         level=Grade.WARNING, detail=f"{source.origin} sends a file for a missing path", advice=advice
                     )
@@ -41,7 +44,10 @@ async def examine_origin(source: Source, origin: Origin, time_limit_seconds: flo
     except OriginFailed as error:
         return _failed(source, error.reason, needs_login=error.needs_login)
     except ImageNotFound:
-        advice = f"Put it there, upload it with the key {source.key_prefix}{source.fallback}, or correct the source's fallback."
+        advice = (
+            f"Put it there, upload it with the key {source.key_prefix}{source.fallback}, "
+            "or correct the source's fallback."
+        )
         return Finding(
             level=Grade.WARNING, detail=f"{source.origin} doesn't have the fallback {source.fallback}", advice=advice
         )
@@ -65,7 +71,10 @@ def _failed(source: Source, reason: str, *, needs_login: bool = False) -> Findin
     elif "NoSuchBucket" in reason:  # S3's code
         advice = "Check the bucket's name. If it isn't at MINIO_ENDPOINT, set the source's endpoint and keys."
     elif source.is_bucket:
-        advice = "Is the store running? Check the source's endpoint, region and keys; by default they are the object store's."
+        advice = (
+            "Is the store running? "
+            "Check the source's endpoint, region and keys; by default they are the object store's."
+        )
     else:
         advice = "Is the web server running, and can this machine reach it at the source's origin?"
     return Finding(level=Grade.FAILED, detail=f"{source.origin}: {reason}", advice=advice_on(reason) or advice)

@@ -13,7 +13,10 @@ from cli.doctor.try_store import CONTENT, is_stored, temporary_key
 from common.ports.blob_store import LINK_SECONDS, BlobStore, Bucket, UploadLink
 from common.runtime.connections import DIRECT, trusting_also
 
-ADVICE = "Is MINIO_UPLOAD_ENDPOINT right? If it is, set MINIO_UPLOAD_ENDPOINT=off, and the gateway takes direct uploads itself."
+ADVICE = (
+    "Is MINIO_UPLOAD_ENDPOINT right? "
+    "If it is, set MINIO_UPLOAD_ENDPOINT=off, and the gateway takes direct uploads itself."
+)
 CORS_ADVICE = (
     "A gateway sets the bucket's CORS rules when it starts. If it has started, see docs/guides/s3.md, Direct uploads."
 )

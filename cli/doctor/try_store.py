@@ -85,7 +85,10 @@ def _compare(returned: bytes | str, expected: bytes | str) -> None:
 
 @contextmanager
 def _named(call: str) -> Iterator[None]:
-    """Adds the call to an error's reason, because a store that can write may lack only this call, or the right to it."""
+    """Adds the call to an error's reason.
+
+    A store that can write may lack only this call, or the right to it.
+    """
     try:
         yield
     except BlobNotFound as error:

@@ -1,4 +1,6 @@
-"""What `serve` keeps in its data folder beside the database and the pictures: its link key, and the settings that other commands need to open the folder.
+"""What `serve` keeps in its data folder beside the database and the pictures.
+
+These are its link key, and the settings that other commands need to open the folder.
 
 Only the server's user may read any of it.
 """
@@ -124,7 +126,10 @@ def _restrict(path: Path) -> str | None:
     except FileNotFoundError:
         pass
     except OSError as error:
-        return f"Other users may read {path}, and its mode can't be changed: {error.strerror}. Run `chmod go= {path}` as its owner."
+        return (
+            f"Other users may read {path}, and its mode can't be changed: {error.strerror}. "
+            f"Run `chmod go= {path}` as its owner."
+        )
     return None
 
 

@@ -86,7 +86,9 @@ def on_free_port(settings: Settings) -> Settings:
 
 @contextmanager
 def only_user_of(data: Path, address: str, mode: int = 0o777) -> Iterator[None]:
-    """Raises WrongConfiguration if another process uses the folder.
+    """Locks the data folder for this process.
+
+    Raises WrongConfiguration if another process uses the folder.
 
     Each would think that nobody else works on its images.
 
@@ -127,7 +129,8 @@ def check_is_whole(data: Path) -> None:
     if has_foreign_log(database := data / DATABASE):
         raise WrongConfiguration(
             "--data",
-            f"{database} is a backup, but the log beside it belongs to the database that it replaced, and would corrupt it. "
+            f"{database} is a backup, "
+            "but the log beside it belongs to the database that it replaced, and would corrupt it. "
             f"Stop the server if it runs. Then remove {database}-wal and {database}-shm, and try again",
         )
 

@@ -64,7 +64,10 @@ class Catalog:
         return self._lines("retained WHERE key IS NOT NULL")
 
     def _twins(self, line: Line) -> list[Line]:
-        """Returns the lines that an image without a key may take, because they have its bytes and their images are gone."""
+        """Returns the lines that an image without a key may take.
+
+        These have its bytes, and their images are gone.
+        """
         gone = "files WHERE id NOT IN (SELECT id FROM selected) AND id NOT IN (SELECT id FROM retained)"
         return [] if self.file_of(line.id) else list(self._lines(f"{gone} AND sha256 = ? AND key IS NULL", line.sha256))
 

@@ -143,7 +143,10 @@ class Copying:
         raise BadFile(_NO_PATH)
 
     async def _make_way(self, line: Line) -> str | None:
-        """Returns the checksum of the file at the line's path, an empty text if there is none, or None if that file must stay."""
+        """Returns the checksum of the file at the line's path.
+
+        Returns an empty text if there is none, or None if that file must stay.
+        """
         line.fingerprint = await self.destination.fingerprint(line.path)
         if not line.fingerprint:
             return ""

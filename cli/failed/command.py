@@ -63,7 +63,8 @@ def list_(
 ) -> None:
     """List failed renditions, the newest first.
 
-    Prints a table on a terminal, and otherwise one JSON object a line. There, `id` is the rendition's, and the API takes
+    Prints a table on a terminal, and otherwise one JSON object a line. There, `id` is the rendition's, \
+and the API takes
     `image_id`."""
     from cli.failed.retry_failed import FailedFilter, find_failed
 
@@ -117,7 +118,8 @@ def retry(
 ) -> None:
     """Process failed images again.
 
-    Each rendition gets as many attempts as a new one. One that isn't failed any more is left alone, so you can repeat the
+    Each rendition gets as many attempts as a new one. One that isn't failed any more is left alone, \
+so you can repeat the
     command, even while somebody else runs it."""
     from cli.failed.retry_failed import FailedFilter, find_failed
     from common.usecases.retry_jobs import retry_jobs

@@ -30,7 +30,10 @@ TERMINAL_SIGNALS = (signal.SIGHUP, signal.SIGQUIT)
 
 
 def requested_edit(settings: Settings, steps: str | None, file: Path | None) -> Edit:
-    """Raises WrongUsage, UnsupportedMedia and TooLarge."""
+    """Returns the edit that the steps or the file describe.
+
+    Raises WrongUsage, UnsupportedMedia and TooLarge.
+    """
     if (steps is None) == (file is None):
         raise WrongUsage("give either STEPS, as in redact:300x80+40+500:000000, or an edited copy with --file")
     return EditedFile(file, settings.limits) if file else Steps(steps or "")
@@ -39,7 +42,10 @@ def requested_edit(settings: Settings, steps: str | None, file: Path | None) -> 
 async def run_hide(
     settings: Settings, url: str | None, login: Login, image_id: UUID, edit: Edit, stop: asyncio.Event, *, asks: bool
 ) -> None:
-    """Raises typer.Exit with the exit code, RequestFailed and WrongUsage."""
+    """Replaces an image with an edited copy.
+
+    Raises typer.Exit with the exit code, RequestFailed and WrongUsage.
+    """
     if asks and not (sys.stdin and sys.stdin.isatty()):
         raise WrongUsage("hide asks before it changes anything. Run it in a terminal, or add --yes")
     trusted = trusting_also(settings.tls_ca_file)
@@ -62,7 +68,10 @@ async def run_hide(
 
 @asynccontextmanager
 async def _warning_when_stopped(stop: asyncio.Event) -> AsyncIterator[None]:
-    """Treats the terminal's signals like SIGTERM, and warns at once, because a stop during the login ends the process."""
+    """Treats the terminal's signals like SIGTERM.
+
+    It warns at once, because a stop during the login ends the process.
+    """
 
     async def warn() -> None:
         await stop.wait()
@@ -144,6 +153,9 @@ async def _list_public(client: AsyncClient, replacement: Replacement, old: Image
     return [
         f"The source's copy {image_id} is the same file. Replace the file at its origin, and DELETE the copy."
         if each["is_copy"]
-        else f"The image {image_id} is the same file. Trash it{'' if each['former_key'] else ', or hide the area there too'}."
+        else (
+            f"The image {image_id} is the same file. "
+            f"Trash it{'' if each['former_key'] else ', or hide the area there too'}."
+        )
         for image_id, each in same.items()
     ]

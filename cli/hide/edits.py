@@ -52,7 +52,10 @@ class Steps:
             )
 
     async def copy_of(self, client: AsyncClient, image: Image) -> Copy:
-        """Raises RequestFailed if one of the redactions covers nothing."""
+        """Returns a copy of the image with the steps applied.
+
+        Raises RequestFailed if one of the redactions covers nothing.
+        """
         kind = self._format(image)
         for step in self._redactions:
             # Two colours give the same file only if nothing is painted.
@@ -109,7 +112,11 @@ class EditedFile:
         self.is_picture = header is not None and header.kind is not Format.SVG
 
     async def copy_of(self, _: AsyncClient, image: Image) -> Copy:
-        """Raises RequestFailed if the file is unedited, may keep an embedded picture, or has a size that would uncover an area that a rendition hides."""
+        """Returns the edited file as the image's copy.
+
+        Raises RequestFailed if the file is unedited, may keep an embedded picture, or has a size that would uncover an
+        area that a rendition hides.
+        """
         if self.identity == image["sha256"]:
             raise RequestFailed(
                 "--file is the same file as the original, so it hides nothing more. Give the edited copy."
@@ -128,7 +135,10 @@ class EditedFile:
             return ["any pages, frames and EXIF data that your file lacks"]
         return [
             "any pages and frames that your file lacks",
-            "your file's thumbnails, other embedded pictures and videos, and metadata, except orientation and colour profile",
+            (
+                "your file's thumbnails, other embedded pictures and videos, "
+                "and metadata, except orientation and colour profile"
+            ),
         ]
 
     def warnings(self, copy: Copy) -> list[str]:

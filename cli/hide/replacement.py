@@ -34,7 +34,8 @@ class Replacement:
         if await self._client.account() != self._old["owner"]:
             raise RequestFailed(
                 "Log in as the image's owner, even if you are an admin. Get an API key with: image-processor keys add "
-                f"hiding-{secrets.randbelow(10**6)} --account {printable(shlex.quote(self._old['owner']))} --expires 1d "
+                f"hiding-{secrets.randbelow(10**6)} --account "
+                f"{printable(shlex.quote(self._old['owner']))} --expires 1d "
                 "(for serve, add --data DIR)"
             )
 
@@ -100,7 +101,8 @@ class Replacement:
         if self._had_key and new["replaces"] != old["id"]:
             raise RequestFailed(
                 f"Somebody has changed the image during the upload, so the copy {new['id']} replaces "
-                f"{new['replaces'] or 'nothing'} instead. Nothing was trashed. Look at the key's versions on the web page."
+                f"{new['replaces'] or 'nothing'} instead. Nothing was trashed. "
+                "Look at the key's versions on the web page."
             )
         try:
             new = await client.wait(new["id"])

@@ -40,7 +40,10 @@ def hides_a_picture(url: re.Match[str]) -> bool:
 
 
 def tags_in(cell: str, separators: str = r"[,;|\n]") -> tuple[str, ...]:
-    """Raises ValueError for a list in brackets that can't be read."""
+    """Returns the tags in a cell.
+
+    Raises ValueError for a list in brackets that can't be read.
+    """
     items = _items(cell)
     if items is None:
         items = re.split(separators, cell)

@@ -1,4 +1,7 @@
-"""Reads Cloudinary's list of an account's assets: the pages of its Admin API, or what `cld search` saves as JSON or CSV."""
+"""Reads Cloudinary's list of an account's assets.
+
+The list is the pages of its Admin API, or what `cld search` saves as JSON or CSV.
+"""
 
 import ast
 import csv

@@ -50,7 +50,9 @@ class ListOptions:
 
 @dataclass(frozen=True, slots=True)
 class Columns:
-    """`keys`: a row's first one that isn't empty counts.
+    """What a list's columns mean.
+
+    `keys`: a row's first one that isn't empty counts.
 
     `names_products`: it names a product, not a picture.
 
@@ -69,7 +71,10 @@ class Columns:
 
 
 def columns_of(names: Sequence[str], options: ListOptions) -> Columns:
-    """Raises csv.Error."""
+    """Works out what the columns with these names mean.
+
+    Raises csv.Error.
+    """
     for option, given in (("--url-column", options.url_columns), ("--key-column", filter(None, [options.key_column]))):
         if missing := [name for name in given if column_name(name) not in names]:
             there = ", ".join(repr(name[:40]) for name in names[:80] if name) or "no header"

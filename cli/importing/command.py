@@ -31,7 +31,10 @@ async def run_import(
     out: Path,
     stop: asyncio.Event,
 ) -> None:
-    """Raises typer.Exit with the exit code, RequestFailed and WrongUsage."""
+    """Imports a source's pictures and reports on them.
+
+    Raises typer.Exit with the exit code, RequestFailed and WrongUsage.
+    """
     async with opening as source:
         total = await _count(source, stop)
         is_unfinished = isinstance(source, Exported) and source.is_unfinished

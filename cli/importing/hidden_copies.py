@@ -36,7 +36,10 @@ class HiddenCopies:
                 raise _refusal(copy_ids[each], "import again")
 
     async def check_original(self, sha256: str) -> None:
-        """Refuses a file that `hide` has put into the trash, even if its copy has lost the key or is in the trash too."""
+        """Refuses a file that `hide` has put into the trash.
+
+        It does so even if its copy has lost the key or is in the trash too.
+        """
         async for original in self._client.images(owner=self._owner, sha256=sha256, trashed=True):
             for is_trashed in (False, True):
                 async for copy in self._client.images(

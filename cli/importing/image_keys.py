@@ -24,7 +24,9 @@ WORDPRESS_FILES = "/wp-content/uploads/"
 
 @dataclass(frozen=True, slots=True)
 class ListItem:
-    """`keys`: it gets the first one that no other URL wants, or else the last.
+    """A picture in a list, with the keys that it may get.
+
+    `keys`: it gets the first one that no other URL wants, or else the last.
 
     `may_repeat`: it counts once if rows share it.
 

@@ -132,7 +132,8 @@ class Exported:
         found = await asyncio.to_thread(sha256_of, file)
         if found != entry.sha256 and not await self._is_pending(entry, found):
             raise BadFile(
-                "The file doesn't match its checksum. Move it out of the export, in case it is a newer picture, and export again."
+                "The file doesn't match its checksum. "
+                "Move it out of the export, in case it is a newer picture, and export again."
             )
         return file
 

@@ -29,7 +29,9 @@ Done = Literal["imported", "replaced", "restored", "there already"]
 
 @dataclass(frozen=True, slots=True)
 class ImportOptions:
-    """`renditions`: steps by name.
+    """The user's choices for an import.
+
+    `renditions`: steps by name.
 
     `link`: the steps of the report's links. `verify`: fetch and compare what is there already, and restore lost
     originals. `replace`: compare too, and give the key to a file that differs.
@@ -46,7 +48,9 @@ class ImportOptions:
 
 
 class Storing:
-    """`owner`: the caller, if their lists would otherwise show everybody's images.
+    """Stores an import's files in the service.
+
+    `owner`: the caller, if their lists would otherwise show everybody's images.
 
     `scratch`: a folder for downloads.
     """
@@ -65,7 +69,10 @@ class Storing:
         self._hidden = HiddenCopies(client, owner)
 
     async def run(self, report: ImportReport) -> None:
-        """Raises the errors that don't concern a single file, in a group."""
+        """Imports every entry, and notes the outcomes in order.
+
+        Raises the errors that don't concern a single file, in a group.
+        """
         begun: deque[asyncio.Task[FileOutcome]] = deque()
         try:
             async with asyncio.TaskGroup() as tasks, aclosing(self._source.entries()) as entries:
@@ -176,7 +183,10 @@ class Storing:
         return next(iter(alike or (free if len(stored) >= entry.twins else [])), None)
 
     async def _store(self, entry: Entry, key: str, old: Image | None) -> tuple[Image, Done]:
-        """`old`: the image that has the key."""
+        """Stores an entry's file, unless it is there already.
+
+        `old`: the image that has the key.
+        """
         is_compared = self._options.verify or self._options.replace
         if (
             old
@@ -207,7 +217,8 @@ class Storing:
             await self._hidden.check_original(sha256)
             if not self._options.replace:
                 raise BadFile(
-                    f"Another picture has this key: the image {old['id']}. Add --replace to update it, or use --key-prefix."
+                    f"Another picture has this key: the image {old['id']}. "
+                    "Add --replace to update it, or use --key-prefix."
                 )
             new = await self._begun(old, sha256) or await self._upload(entry, key, file, replace=True)
             return await self._taken_over(new, key), "replaced"
@@ -228,7 +239,10 @@ class Storing:
             stored.unlink(missing_ok=True)
 
     async def _upload(self, entry: Entry, key: str, file: Path, *, replace: bool = False) -> Image:
-        """A replacement has no tags or metadata of its own, so it gets those that the old image has when the key passes."""
+        """Uploads an entry's file.
+
+        A replacement has no tags or metadata of its own, so it gets those that the old image has when the key passes.
+        """
         return await self._client.upload(
             file,
             filename=entry.filename,

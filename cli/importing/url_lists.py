@@ -32,7 +32,10 @@ MORE_CELLS = re.compile(rf'\t|"[,;]|^[^?]*{ENDING}\s*[,;|](?!jsessionid=)', re.I
 
 
 class TableHeader(NamedTuple):
-    """`line`: the number of its last line, or 0 if there is no header."""
+    """A table's column names and delimiter.
+
+    `line`: the number of its last line, or 0 if there is no header.
+    """
 
     line: int = 0
     delimiter: str = ","
@@ -60,7 +63,8 @@ def read_list(path: Path, options: ListOptions) -> Iterator[Entry]:
         yield from with_keys(pictures)
     except UnicodeError:
         raise WrongUsage(
-            f'{path}: the encoding is not {encoding or "UTF-8 or UTF-16"}; save it as "CSV UTF-8", or try --encoding cp1252'
+            f"{path}: the encoding is not {encoding or 'UTF-8 or UTF-16'}; "
+            'save it as "CSV UTF-8", or try --encoding cp1252'
         ) from None
     except LookupError:
         raise WrongUsage(f"--encoding: {encoding} is unknown; Windows uses cp1252 for western languages") from None
@@ -138,7 +142,11 @@ def _has_only_urls(lines: list[str]) -> bool:
 
 
 def _header(lines: list[str], options: ListOptions) -> TableHeader:
-    """A column named url goes before other usual names, unless it is only a title above them, or a cell of a shop's export."""
+    """Finds a table's header.
+
+    A column named url goes before other usual names, unless it is only a title above them, or a cell of a shop's
+    export.
+    """
     if options.url_columns:
         return _best_header(lines, options)
     plain = _best_header(lines, None)
@@ -196,7 +204,10 @@ def _table(
             if any(column_name(cell) != name for name, cell in cells):
                 error = ""
                 if any(map(trimmed, row[len(header.names) :])):
-                    error = f"line {number} has more cells than the header; put quotes around cells that contain {header.delimiter!r}"
+                    error = (
+                        f"line {number} has more cells than the header; "
+                        f"put quotes around cells that contain {header.delimiter!r}"
+                    )
                 yield from pictures(number, dict(cells), error)
             number = header.line + reader.line_num + 1
     except csv.Error as error:

@@ -43,7 +43,10 @@ def list_(
     if is_table := sys.stdout.isatty() and not as_json:
         typer.echo(f"{'IMAGE':36}  {'SINCE':20}  ATTEMPTS  {'OWNER':{width}}  FILE" if jobs else f"No {state} jobs.")
     for job in jobs:
-        row = f"{job.image_id}  {job.since:%Y-%m-%d %H:%M:%SZ}  {job.attempts:8}  {owners[job.owner]:{width}}  {job.filename}"
+        row = (
+            f"{job.image_id}  {job.since:%Y-%m-%d %H:%M:%SZ}  "
+            f"{job.attempts:8}  {owners[job.owner]:{width}}  {job.filename}"
+        )
         retry = f"Next attempt: {job.next_attempt_at:%H:%M:%SZ}" if job.next_attempt_at else None
         notes = "  ".join(filter(None, (job.processing, job.worker and f"on {job.worker}", job.last_error, retry)))
         typer.echo(f"{printable(row)}\n    {printable(notes)}" if is_table else json.dumps(job.model_dump(mode="json")))

@@ -9,7 +9,9 @@ from common.ports.api_key_store import ApiKeyStore
 
 
 def check_api_key(name: str, account: str) -> None:
-    """Raises InvalidParameter.
+    """Checks that an API key's name and account are valid.
+
+    Raises InvalidParameter.
 
     Names and accounts are listed and logged, so a key that was pasted in their place is refused.
     """

@@ -71,7 +71,8 @@ def list_(data: DATA = None) -> None:
 def revoke(name: KEY_NAME, data: DATA = None) -> None:
     """Revoke a key.
 
-    Within 5 seconds, requests with the key get 401, and its event streams end. The images, links, tickets and webhooks that were
+    Within 5 seconds, requests with the key get 401, and its event streams end. The images, links, \
+tickets and webhooks that were
     made with it stay."""
     from cli.keys.manage_keys import revoke_api_key
 

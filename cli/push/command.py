@@ -72,7 +72,10 @@ async def with_default(client: AsyncClient, options: PushOptions) -> PushOptions
 async def run_push(
     settings: Settings, url: str | None, login: Login, options: PushOptions, stop: asyncio.Event, *, as_json: bool
 ) -> None:
-    """Raises typer.Exit with the exit code, RequestFailed and WrongUsage."""
+    """Sends the files to the service and reports on them.
+
+    Raises typer.Exit with the exit code, RequestFailed and WrongUsage.
+    """
     report = PushReport(as_json=as_json)
     async with logged_in(settings, url, login, stop) as client:
         await check_steps(client, options.renditions.values())

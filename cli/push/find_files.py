@@ -168,7 +168,10 @@ def _rank(name: str) -> str:
 def _below(
     folder: Path, relative_path: Path, passed: set[tuple[int, int] | None], exclude: Sequence[str]
 ) -> Iterator[FoundFile]:
-    """`passed`: folders that aren't entered, because a link may lead back to them."""
+    """Yields the files in a folder and its subfolders.
+
+    `passed`: folders that aren't entered, because a link may lead back to them.
+    """
     try:
         names = sorted((path.name for path in folder.iterdir()), key=_rank)
     except OSError as error:

@@ -24,7 +24,8 @@ PRAGMA locking_mode = EXCLUSIVE;
 PRAGMA journal_mode = WAL;
 PRAGMA synchronous = NORMAL;
 PRAGMA fullfsync = ON;
-CREATE TABLE IF NOT EXISTS uploads (source TEXT PRIMARY KEY, version TEXT NOT NULL, key TEXT NOT NULL, image_id TEXT) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS uploads (source TEXT PRIMARY KEY, version TEXT NOT NULL, key TEXT NOT NULL, \
+image_id TEXT) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS results (
     target TEXT PRIMARY KEY COLLATE NOCASE, source TEXT NOT NULL, name TEXT NOT NULL, version TEXT NOT NULL
 ) WITHOUT ROWID;
@@ -33,7 +34,8 @@ CREATE INDEX IF NOT EXISTS results_of_version ON results (version);
 CREATE TABLE IF NOT EXISTS links (
     target TEXT PRIMARY KEY COLLATE NOCASE, version TEXT NOT NULL, image_id TEXT NOT NULL, link TEXT NOT NULL
 ) WITHOUT ROWID;
-CREATE TABLE IF NOT EXISTS digests (target TEXT PRIMARY KEY COLLATE NOCASE, version TEXT NOT NULL, digest BLOB) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS digests (target TEXT PRIMARY KEY COLLATE NOCASE, version TEXT NOT NULL, \
+digest BLOB) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS locations (folder TEXT PRIMARY KEY) WITHOUT ROWID;
 """
 
@@ -66,7 +68,9 @@ class Owner(NamedTuple):
 
 
 class Notes:
-    """`version` is a text that changes with the picture and with what is made from it.
+    """What `push` remembers between runs about an output folder.
+
+    `version` is a text that changes with the picture and with what is made from it.
 
     `name` is that of a rendition.
     """
@@ -187,7 +191,10 @@ def _path(text: str) -> Path:
 
 @contextmanager
 def open_notes(folder: Path) -> Iterator[Notes]:
-    """Raises WrongUsage if the folder can't be written, or if another `push` is writing to it."""
+    """Opens the notes of an output folder.
+
+    Raises WrongUsage if the folder can't be written, or if another `push` is writing to it.
+    """
     file = folder / FOLDER / "notes.db"
     try:
         file.parent.mkdir(parents=True, exist_ok=True)

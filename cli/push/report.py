@@ -94,7 +94,10 @@ class PushReport:
         self._tell(None, file=str(source), status="no-picture")
 
     def note_failed(self, source: Path, error: str, code: str | None = None) -> None:
-        """`code`: the failed image's error code, or the HTTP status of a refusal."""
+        """Counts and reports a file that has failed.
+
+        `code`: the failed image's error code, or the HTTP status of a refusal.
+        """
         self.failed += 1
         line = f"{source}: {code}: {error}" if code else f"{source}: {error}"
         if len(self._failures) < REPEATED:
@@ -135,7 +138,9 @@ class PushReport:
                 typer.echo(f"  and {self.failed - len(self._failures):,} more", err=True)
 
     def _tell(self, line: str | None, *, is_error: bool = False, **content: Any) -> None:
-        """`line` is for people, and `content` for programs.
+        """Prints what has happened to a file.
+
+        `line` is for people, and `content` for programs.
 
         With a progress bar, only errors are shown.
         """

@@ -101,7 +101,9 @@ class _Pushing:
         self._latest: dict[str, asyncio.Event] = {}
 
     async def run(self, sources: Iterator[FoundFile]) -> None:
-        """Raises the client's errors that don't concern a single picture, in a group.
+        """Pushes the files, several at a time.
+
+        Raises the client's errors that don't concern a single picture, in a group.
 
         What was done until then is noted.
         """
@@ -117,7 +119,10 @@ class _Pushing:
                 tasks.create_task(take_next())
 
     async def _push_in_order(self, source: FoundFile) -> None:
-        """Files whose results could get the same name are sent at once, but take their names in the order of finding."""
+        """Pushes a file, which waits for its turn to take a name.
+
+        Files whose results could get the same name are sent at once, but take their names in the order of finding.
+        """
         stem = re.sub(r"(-\d+)+$", "", folded(str(source.relative_path.parent / source.relative_path.stem)))
         earlier = self._latest.get(stem)
         self._latest[stem] = done = asyncio.Event()

@@ -34,7 +34,9 @@ OUT_OF_REACH = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Totals:
-    """`reached`: when the latest image was uploaded.
+    """How far adding a rendition to all images has come.
+
+    `reached`: when the latest image was uploaded.
 
     `refused`: images that can't have the rendition; the log says why.
     """

@@ -46,7 +46,8 @@ def add(
 ) -> None:
     """Give every stored image one more rendition.
 
-    It queues all jobs at low priority, and returns. A name with other steps gets these; `update` does that without a gap.
+    It queues all jobs at low priority, and returns. A name with other steps gets these; `update` does that without a \
+gap.
     Stop it at any time, and run it again to go on: images that have it with these steps are left alone."""
     from cli.renditions.add_to_all import Totals, add_to_all
     from cli.renditions.session import Session, printed_report
@@ -193,7 +194,8 @@ def verify(
 ) -> None:
     """Find lost and damaged files, and repair results.
 
-    It compares originals and results with their recorded sizes, also links' pictures and the trash. It leaves out what a source
+    It compares originals and results with their recorded sizes, also links' pictures and the trash. \
+It leaves out what a source
     can make again. Without --repair, it changes nothing.
 
     Exits with 1 if a file stays damaged."""

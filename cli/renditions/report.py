@@ -38,7 +38,9 @@ class Groups:
 
 
 class Report:
-    """`say` prints findings, and `note` progress.
+    """Counts and prints what a command does to renditions.
+
+    `say` prints findings, and `note` progress.
 
     `total`: how many pictures there are to do, once that is known.
 
@@ -91,7 +93,10 @@ class Report:
         return f"{ended:,} of {self.total:,} pictures finished, about {left} left"
 
     def totals(self, verb: str) -> Iterator[str]:
-        yield f"{self.done:,} {verb}, {self.unchanged:,} unchanged, {len(self.skipped):,} skipped, {len(self.failed):,} failed."
+        yield (
+            f"{self.done:,} {verb}, {self.unchanged:,} unchanged, "
+            f"{len(self.skipped):,} skipped, {len(self.failed):,} failed."
+        )
         if self.done:
             yield f"They had {readable_size(self.bytes_before)}, and now have {readable_size(self.bytes_after)}."
         yield from self.causes()

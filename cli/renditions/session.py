@@ -93,7 +93,8 @@ class Session:
         groups = self.run(lambda ports: count_tasks(ports, plan, self.selection, report), only_reads=True)
         self.warn_if_empty(report.selected)
         _say(
-            f"{counted(len(groups), 'picture')} would be {verb}, {report.unchanged:,} unchanged, {len(report.skipped):,} skipped."
+            f"{counted(len(groups), 'picture')} would be {verb}, "
+            f"{report.unchanged:,} unchanged, {len(report.skipped):,} skipped."
         )
         for steps, count in groups.pictures.most_common():
             _say(f"  {counted(count, 'image')}, {readable_size(groups.bytes[steps])}: {steps}")
@@ -129,11 +130,13 @@ class Session:
         originals = found.damaged[Bucket.RAW]
         results = found.damaged[Bucket.PROCESSED]
         _say(
-            f"{counted(found.checked, 'file')} checked. Damaged: {counted(originals, 'original')}, {counted(results, 'result')}."
+            f"{counted(found.checked, 'file')} checked. "
+            f"Damaged: {counted(originals, 'original')}, {counted(results, 'result')}."
         )
         if (originals or results) and self._settings.storage_type == "s3":
             _say(
-                "A degraded cluster may deny good files. Before you restore any, check that all its nodes are up and healed."
+                "A degraded cluster may deny good files. "
+                "Before you restore any, check that all its nodes are up and healed."
             )
         if results:
             _say(*report.totals("repaired") if repairs else ["Add --repair to make the results again."])

@@ -21,7 +21,9 @@ Moment = datetime | float
 
 
 class LinkSigner:
-    """`url`: what links begin with, the service's PUBLIC_URL.
+    """Makes signed links without asking the service.
+
+    `url`: what links begin with, the service's PUBLIC_URL.
 
     `key`: its LINK_KEYS, of which the first signs. Keep the key on your servers. Raises ValueError if it isn't a key.
     """

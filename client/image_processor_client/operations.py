@@ -184,7 +184,9 @@ class Operations(Uploads, Subscriptions, Accounts):
         trashed: bool | None = None,
         if_match: str | None = None,
     ) -> Image:
-        """Replaces an image's `tags` and `filename`, and merges `metadata` into its own: a value of None removes that field.
+        """Replaces an image's `tags` and `filename`, and merges `metadata` into its own.
+
+        In `metadata`, a value of None removes that field.
 
         `focus`: the point that crops keep, as fractions from the left and the top, such as `(0.3, 0.7)`. None removes
         it.
@@ -226,7 +228,10 @@ class Operations(Uploads, Subscriptions, Accounts):
         return response.json(), response.headers["ETag"]
 
     async def download(self, image_id: str, rendition: str | None = None, *, original: bool = False) -> bytes:
-        """Returns the bytes of a picture: of the first one that was made, of the `rendition` with this name, or of the original."""
+        """Returns the bytes of a picture.
+
+        It is the first one that was made, the `rendition` with this name, or the original.
+        """
         return (await self._service.request("GET", _content(image_id, rendition, original), is_picture=True)).content
 
     async def save(
@@ -255,7 +260,9 @@ class Operations(Uploads, Subscriptions, Accounts):
     async def remake(
         self, image_id: str, name: str, processing: str | None = None, max_seconds: float = math.inf
     ) -> Rendition:
-        """Makes a rendition again, with its own steps or with `processing`, and returns it when the new picture is ready.
+        """Makes a rendition again, and returns it when the new picture is ready.
+
+        It is made with its own steps or with `processing`.
 
         The old picture stays until then, and also if this raises ProcessingFailed. Raises NotFinished after
         `max_seconds`.
@@ -328,7 +335,10 @@ class Operations(Uploads, Subscriptions, Accounts):
         return str((await self._service.request("POST", _address(image_id, "links"), json=body)).json()["url"])
 
     async def check(self, processing: str) -> None:
-        """Raises Refused if the service wouldn't accept these steps, or this preset, for any picture."""
+        """Checks that the service accepts steps or a preset.
+
+        Raises Refused if the service wouldn't accept these steps, or this preset, for any picture.
+        """
         await self._service.request("GET", PROCESSING, params={"processing": processing})
 
     async def default_processing(self) -> str:
@@ -350,7 +360,9 @@ class Operations(Uploads, Subscriptions, Accounts):
                 raise
 
     async def events(self, after: str | None = None, *, types: Sequence[str] | None = None) -> AsyncGenerator[Event]:
-        """Iterates over what becomes final or is deleted: each event once, in order, from now on or after the event with this id.
+        """Iterates over what becomes final or is deleted.
+
+        Each event comes once, in order, from now on or after the event with this id.
 
         Doesn't end, and connects again when the connection breaks.
 

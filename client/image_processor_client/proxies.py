@@ -34,10 +34,16 @@ def is_web_page(response: httpx.Response) -> bool:
 def describe(response: httpx.Response) -> str:
     """Returns one line, without markup, about a response that isn't the service's."""
     if target := _redirect_target(response):
-        return f"The request was redirected to {target}. Use the service's final address, or let API requests through the proxy."
+        return (
+            f"The request was redirected to {target}. "
+            "Use the service's final address, or let API requests through the proxy."
+        )
     if response.is_success:
         found = "a web page" if is_web_page(response) else "something that isn't JSON"
-        return f"This address responds with {found}, so it is not the service. Check the address, and any proxy in front of it."
+        return (
+            f"This address responds with {found}, so it is not the service. "
+            "Check the address, and any proxy in front of it."
+        )
     if response.status_code == 413:
         return (
             "A proxy refused the file as too large. Its operator must raise its limit (client_max_body_size in nginx)."

@@ -29,7 +29,9 @@ class Delay(TypedDict):
 
 
 class Result(TypedDict):
-    """`url` shows the picture to everybody, for ever.
+    """A picture that the service has made.
+
+    `url` shows the picture to everybody, for ever.
 
     Sizes are in pixels and bytes.
     """
@@ -112,7 +114,9 @@ class Image(TypedDict):
 
 
 class Event(TypedDict):
-    """`type` says what happened, as in `image.completed`.
+    """A notice of something that happened to an image or rendition.
+
+    `type` says what happened, as in `image.completed`.
 
     `data` is the image or rendition as it was when this was sent.
     """
@@ -124,14 +128,20 @@ class Event(TypedDict):
 
 
 class EventPage(TypedDict):
-    """`next` is the position to go on from."""
+    """One page of events.
+
+    `next` is the position to go on from.
+    """
 
     items: list[Event]
     next: str
 
 
 class TagCount(TypedDict):
-    """`count` images have this tag."""
+    """A tag and how often it is used.
+
+    `count` images have this tag.
+    """
 
     tag: str
     count: int
@@ -156,7 +166,9 @@ class AuditEntry(TypedDict):
 
 
 class Account(TypedDict):
-    """`images` includes the trash.
+    """An account and how much it stores.
+
+    `images` includes the trash.
 
     A source's own account has `source` and `cached_bytes`. `erasing` is absent unless true.
     """
@@ -187,7 +199,9 @@ class Usage(TypedDict):
 
 
 class Source(TypedDict):
-    """`url`, a slash and a path show the image whose key is `key_prefix` and that path.
+    """A source, which shows pictures by their paths.
+
+    `url`, a slash and a path show the image whose key is `key_prefix` and that path.
 
     Unless it is `public`, URLs are signed.
     """
@@ -257,7 +271,10 @@ class Webhook(TypedDict):
 
 
 class NewWebhook(Webhook):
-    """`secret` verifies what the webhook sends."""
+    """A webhook that has just been created.
+
+    `secret` verifies what the webhook sends.
+    """
 
     secret: str
 

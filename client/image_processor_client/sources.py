@@ -10,7 +10,9 @@ Parameter = str | float | None
 
 
 class SourceUrls:
-    """`url`: what the source's URLs begin with, as in `http://localhost:3000/s/photos`, or the address of its own `host`.
+    """Makes the URLs of a source's pictures.
+
+    `url`: what the source's URLs begin with, as in `http://localhost:3000/s/photos`, or the address of its own `host`.
 
     `key`: the service's LINK_KEYS, to sign with. A public source needs none. `source`: the source's name, which signing
     needs if `url` doesn't end with it. Raises ValueError if one of them is wrong.

@@ -12,7 +12,9 @@ from image_processor_client.django.recognition import begins_as_picture, has_pic
 
 
 class OtherFiles:
-    """`alias`: its name in STORAGES.
+    """The storage that takes the files that aren't pictures.
+
+    `alias`: its name in STORAGES.
 
     `folders`: where it takes pictures too. All names are in their canonical form.
     """

@@ -45,7 +45,9 @@ _CONNECTING = threading.Lock()
 
 
 class Options(TypedDict, total=False):
-    """`url`, `login` and `max_seconds` are those of `Client`.
+    """The storage's options.
+
+    `url`, `login` and `max_seconds` are those of `Client`.
 
     `source_url`, `link_key` and `source` are those of `SourceUrls`.
 
@@ -179,7 +181,9 @@ class ImageProcessorStorage(Storage):
             return self._save_in_either(name, file, max_length)
 
     def _save_in_either(self, name: str, file: BinaryIO, max_length: int | None) -> str:
-        """Raises FileExistsError if the name was taken meanwhile.
+        """Saves a file in the service or in the other storage, and returns its name.
+
+        Raises FileExistsError if the name was taken meanwhile.
 
         No lock spans both storages, so each looks again afterwards.
         """
@@ -243,7 +247,9 @@ class ImageProcessorStorage(Storage):
             raise _unsupported(f"""This is a {option} file. Send a picture, or set the storage's option "{option}".""")
 
     def try_upload(self, content: IO[Any], *, decode: bool = False) -> Image:
-        """Raises Refused if the service refuses the file.
+        """Checks that the service accepts a file.
+
+        Raises Refused if the service refuses the file.
 
         Only it knows its limits, so this uploads the file and deletes it again.
 
@@ -394,7 +400,8 @@ class ImageProcessorStorage(Storage):
             raise ImproperlyConfigured(str(error)) from None
         if not login:
             raise ImproperlyConfigured(
-                f'The storage needs "login", in the setting IMAGE_PROCESSOR or in its OPTIONS, or an API key in {KEY_VARIABLE}.'
+                'The storage needs "login", in the setting IMAGE_PROCESSOR or in its OPTIONS, '
+                f"or an API key in {KEY_VARIABLE}."
             )
         return login
 

@@ -30,7 +30,9 @@ def trial(storage: ImageProcessorStorage, file: Any) -> Image | ValidationError:
 
 
 def validate(storage: ImageProcessorStorage, file: Any) -> None:
-    """Raises ValidationError.
+    """Checks that the file passes a trial upload.
+
+    Raises ValidationError.
 
     The next validation then asks the service again.
     """
