@@ -1,4 +1,6 @@
-"""What happens around every request: its id, log line and metrics, CORS, refusals by its headers, and a response to any error.
+"""What happens around every request.
+
+That is its id, log line and metrics, CORS, refusals by its headers, and a response to any error.
 
 This is plain ASGI, so that bodies are streamed. Logs and metrics never contain a token, a query or a body.
 """
@@ -252,7 +254,9 @@ def _describe(traced: Span, method: str, route: str, path: str, status: int | No
 
 
 class Guard:
-    """Refuses requests whose headers are too long, or whose host is wrong in the embedded mode, before anything parses them.
+    """Refuses requests whose headers are too long, or whose host is wrong in the embedded mode.
+
+    It does so before anything parses them.
 
     Responds to unexpected errors with a 500, and logs their traceback. `not_forwarded`: paths that get 404 through a
     proxy.

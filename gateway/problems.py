@@ -41,7 +41,8 @@ QUOTED_CHARACTERS = 10_000
 # Also at the addresses that a wrong `upload_prefix` leads to.
 _CLOUDINARY_CALL = re.compile(rf"(?:/cloudinary|/api|/v1|/){{0,4}}/{API_VERSION}/")
 _WRONG_PREFIX = (
-    "Cloudinary's API isn't at this address. In CLOUDINARY_URL, upload_prefix must be this server's address and /cloudinary, "
+    "Cloudinary's API isn't at this address. In CLOUDINARY_URL, "
+    "upload_prefix must be this server's address and /cloudinary, "
     "or the address of CLOUDINARY_HOST alone, without a slash at the end."
 )
 # Characters that an error_description must not contain (RFC 6750, section 3).

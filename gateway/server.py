@@ -100,7 +100,10 @@ class _Parser(h11.Connection):
 
 
 def _checked(request: h11.Request) -> h11.Request:
-    """Returns the request without `Upgrade` (RFC 9110, section 7.8), and with a path as its target (RFC 9112, section 3.2.2)."""
+    """Returns the request without `Upgrade`, and with a path as its target.
+
+    See RFC 9110, section 7.8, for the first, and RFC 9112, section 3.2.2, for the second.
+    """
     headers = request.headers.raw_items()
     if (
         len(headers) > MAX_HEADERS

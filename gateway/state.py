@@ -58,7 +58,9 @@ class Gateway:
         stopping: asyncio.Event | None = None,
         guard: DatabaseGuard | None = None,
     ) -> None:
-        """`stopping`: set when the server stops, so that waits end.
+        """Sets up what a gateway's requests share.
+
+        `stopping`: set when the server stops, so that waits end.
 
         `guard`: judges the database.
         """

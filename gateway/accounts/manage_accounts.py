@@ -45,7 +45,10 @@ async def list_accounts(
 
 
 async def get_account(ports: Ports, caller: Principal, account: str) -> AccountSummary:
-    """Raises AccountNotFound if nothing belongs to the account, and it isn't being erased."""
+    """Returns an account's summary, for an admin.
+
+    Raises AccountNotFound if nothing belongs to the account, and it isn't being erased.
+    """
     _check_admin(caller)
     erasing = account in await ports.accounts.erasures()
     # The owner of the webhooks for everybody's events isn't an account.

@@ -1,4 +1,7 @@
-"""Decides how much work a limit lets in: enough to keep the service busy, so that the rest waits where it has cost little."""
+"""Decides how much work a limit lets in.
+
+That is enough to keep the service busy, so that the rest waits where it has cost little.
+"""
 
 import heapq
 import math

@@ -30,7 +30,10 @@ PARTS_AHEAD = 8
 
 
 class ArchivedFile(NamedTuple):
-    """`raw_key` is None for a source's copy, whose file may not be in the store."""
+    """One file of an archive.
+
+    `raw_key` is None for a source's copy, whose file may not be in the store.
+    """
 
     image_id: UUID
     path: str
@@ -177,7 +180,10 @@ class ArchiveReader:
         """
         file = self._files[index]
         digest = hashlib.sha256()
-        lost = f"The file of the image {file.image_id} is deleted, trashed, lost or damaged. Download the others without it."
+        lost = (
+            f"The file of the image {file.image_id} is deleted, trashed, lost or damaged. "
+            "Download the others without it."
+        )
         try:
             # Not done ahead: the image may be trashed or deleted while its parts wait for a slow client.
             content = await self._find(file.image_id)

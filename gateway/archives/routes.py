@@ -98,7 +98,8 @@ async def issue_archive(caller: CallerOrReader, gateway: InGateway, request: Req
 
 
 async def read_archive(secret: str, gateway: InGateway, request: Request) -> Response:
-    """Download the ZIP. If a file can't be read, or the API key is revoked, the response ends before its `Content-Length`."""
+    """Download the ZIP. If a file can't be read, or the API key is revoked, \
+the response ends before its `Content-Length`."""
     selection = await gateway.selections.find(secret)
     selection = replace(selection, principal=gateway.trial_access.granted_to(selection.principal))
     caller = selection.principal

@@ -21,7 +21,9 @@ _SECOND_FIELD = re.compile(r"&\w+=")
 
 
 def check_signature(cloud: Cloud, fields: Fields, signed_names: Collection[str]) -> None:
-    """Checks that the request has the API key, and a signature of the last hour over those of `signed_names` that it has.
+    """Checks that the request has the API key, and a signature of the last hour.
+
+    The signature is over those of `signed_names` that it has.
 
     Raises Unauthorized, and BadRequest if something is missing or the time is wrong.
     """

@@ -285,7 +285,10 @@ class CloudUploads:
         return image
 
     async def _wait_for_worker(self, image: Image) -> Image:
-        """A replacement gets its key once a worker has decoded it, so a damaged file never takes the place of a picture."""
+        """Waits until a worker has read a replacement.
+
+        A replacement gets its key once a worker has decoded it, so a damaged file never takes the place of a picture.
+        """
         owner = self._pictures.principal
         async with self._limits.waits.slot(self._owner):
             image = await wait_until_final(
@@ -298,7 +301,10 @@ class CloudUploads:
                 f"{image.failure.detail if image.failure else ''} The earlier picture stays.".strip()
             )
         if not image.status.is_final:
-            detail = "The picture is stored, and replaces the earlier one once a worker has read it. It is safe to send it again."
+            detail = (
+                "The picture is stored, and replaces the earlier one once a worker has read it. "
+                "It is safe to send it again."
+            )
             raise Unavailable("workers", "no worker has read an overwriting upload", detail)
         return image
 

@@ -37,7 +37,10 @@ KEY_PAUSE_SECONDS = KEY_TIMEOUT_SECONDS = 1.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DescribedEvent:
-    """`text`: the event as JSON, as its subscribers get it."""
+    """An event that is ready to be sent.
+
+    `text`: the event as JSON, as its subscribers get it.
+    """
 
     id: UUID
     type: EventType

@@ -73,7 +73,8 @@ def events_router() -> APIRouter:
 async def read_events(
     caller: CallerOrReader, gateway: InGateway, request: Request, after: After = None, types: Types = None
 ) -> Response:
-    """What became final or was deleted since the position, or from now on. Your images; with the role `admin`, everybody's.
+    """What became final or was deleted since the position, or from now on. Your images; \
+with the role `admin`, everybody's.
 
     With `Accept: application/json`, a page of the events that there are now."""
     as_stream = wants_stream(request.headers)
@@ -97,7 +98,10 @@ async def read_events(
 
 
 def _position(text: str | None) -> UUID | None:
-    """Raises InvalidParameter."""
+    """Parses a position in the feed, if one is given.
+
+    Raises InvalidParameter.
+    """
     if text is None:
         return None
     try:
@@ -120,7 +124,10 @@ def _types(lists: list[str] | None) -> frozenset[EventType]:
 
 
 class EventStream(Response):
-    """Sends the caller's events after a position, until the client disconnects, the token or key ends, or the gateway stops."""
+    """Sends the caller's events after a position.
+
+    It goes on until the client disconnects, the token or key ends, or the gateway stops.
+    """
 
     def __init__(
         self,
@@ -132,7 +139,9 @@ class EventStream(Response):
         headers: Mapping[str, str],
         revoked: Callable[[], Coroutine[None, None, None]] | None = None,
     ) -> None:
-        """`opening` is closed at the end.
+        """Prepares the stream.
+
+        `opening` is closed at the end.
 
         `revoked` returns when the caller's API key has stopped working.
         """

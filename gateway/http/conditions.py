@@ -70,7 +70,9 @@ def matches_strongly(headers: Headers, tag: str) -> bool:
 
 
 def part_asked(request: Request, tag: str, size: int) -> range | None:
-    """Returns the bytes to send, or None for all: if there is no range, several, an unknown form, or one of other content (If-Range).
+    """Returns the bytes to send, or None for all.
+
+    All are sent if there is no range, several, an unknown form, or one of other content (If-Range).
 
     Raises HTTPException (416, RFC 9110, section 15.5.17).
     """

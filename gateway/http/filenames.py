@@ -1,4 +1,6 @@
-"""Names that clients send: reads them from a form part's Content-Disposition, and writes them into headers and error messages.
+"""Reads and writes the names that clients send.
+
+It reads them from a form part's Content-Disposition, and writes them into headers and error messages.
 
 Header text comes in Latin-1: one character for each byte.
 """

@@ -33,7 +33,10 @@ def host_name(scope: Scope) -> str:
 
 
 class SharedRoot:
-    """Puts `prefix` before the paths that match `shape`, unless a route of the application begins with the same segment."""
+    """Puts `prefix` before the paths that match `shape`.
+
+    A path stays as it is if a route of the application begins with the same segment.
+    """
 
     def __init__(self, app: ASGIApp, prefix: str, shape: Pattern[str]) -> None:
         self._app = app

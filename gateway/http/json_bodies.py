@@ -26,7 +26,10 @@ def is_json(request: Request) -> bool:
 
 
 async def json_body(request: Request, model: type[M], max_bytes: int = MAX_JSON_BYTES) -> M:
-    """Raises UnsupportedMedia, TooLarge, StalledBody, and RequestValidationError, which names the field."""
+    """Reads the request's JSON body into `model`.
+
+    Raises UnsupportedMedia, TooLarge, StalledBody, and RequestValidationError, which names the field.
+    """
     if not is_json(request):
         raise UnsupportedMedia("Send the body as application/json.")
     body = bytearray()

@@ -75,7 +75,10 @@ class FormFields:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReceivedForm(ReceivedFile):
-    """`texts`: the values of each text field, in their order."""
+    """A form's file, with its text fields.
+
+    `texts`: the values of each text field, in their order.
+    """
 
     texts: dict[str, list[str]]
 
@@ -125,7 +128,9 @@ def max_pause_seconds(received_bytes: int, waited_seconds: float) -> float:
 
 
 async def with_min_rate(body: AsyncIterable[bytes]) -> AsyncIterator[bytes]:
-    """Raises StalledBody if the client is too slow.
+    """Yields the body's chunks while they arrive fast enough.
+
+    Raises StalledBody if the client is too slow.
 
     Only the time that it keeps us waiting counts, not the time that our disk takes.
     """

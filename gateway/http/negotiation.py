@@ -43,7 +43,10 @@ def wants_stream(headers: Headers) -> bool:
 
 
 def require_json(headers: Headers) -> None:
-    """Raises NotAcceptable if the client doesn't accept JSON."""
+    """Checks that the client accepts JSON.
+
+    Raises NotAcceptable.
+    """
     if _quality(headers, JSON) == 0:
         raise NotAcceptable(f"This is available only as {JSON}; accept it.")
 

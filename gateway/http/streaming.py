@@ -18,7 +18,10 @@ class Streamed(Response):
     def __init__(
         self, chunks: AsyncIterator[bytes], opening: AsyncExitStack, status: int, headers: Mapping[str, str]
     ) -> None:
-        """`opening` is closed after the response."""
+        """Prepares a response that streams `chunks`.
+
+        `opening` is closed after the response.
+        """
         super().__init__(status_code=status)
         self.raw_headers = head_only(status, headers).raw_headers
         self._chunks = chunks

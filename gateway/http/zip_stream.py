@@ -147,7 +147,10 @@ def _header(entry: ZipEntry) -> bytes:
 
 
 def _description(entry: ZipEntry, *, has_zip64: bool) -> bytes:
-    """The fields that a file's header shares with the directory: version, flags, method, and the time as MS-DOS writes it."""
+    """Returns the fields that a file's header shares with the directory.
+
+    They are version, flags, method, and the time as MS-DOS writes it.
+    """
     at = entry.modified_at
     time = at.hour << 11 | at.minute << 5 | at.second // 2
     date = (at.year - 1980) << 9 | at.month << 5 | at.day

@@ -26,7 +26,9 @@ from gateway.images.legacy_variants import owners_rendition
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RenditionPolicy:
-    """`max_renditions`: how many renditions an image may have.
+    """The operator's rules for renditions.
+
+    `max_renditions`: how many renditions an image may have.
 
     `max_stored_bytes`: how much its owner may have stored, unless it has its own quota; None for no limit.
     `auto_jxl`: `format:auto` may choose JPEG XL.
@@ -86,7 +88,11 @@ def expected_bytes_of(
 
 
 async def check_with_marks(ports: Ports, upload: Upload, steps: Processing, policy: RenditionPolicy) -> None:
-    """Raises InvalidProcessing if the upload's owner lacks one of the marks, or if the processing takes too long with them."""
+    """Checks that the processing can be done with its watermarks.
+
+    Raises InvalidProcessing if the upload's owner lacks one of the marks, or if the processing takes too long with
+    them.
+    """
     expected_bytes_of(upload, steps, policy, sizes_of(await check_marks(ports, upload.owner, [steps])))
 
 

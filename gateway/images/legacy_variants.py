@@ -1,4 +1,6 @@
-"""Serve *legacy variants*: a source's pictures that releases up to 0.20 stored as renditions, without waiting for the disk.
+"""Serves *legacy variants*.
+
+They are a source's pictures that releases up to 0.20 stored as renditions, without waiting for the disk.
 
 They aren't the owner's until a link or a name takes one over. common/adapters/sql/sources/eviction.py counts and evicts
 them.

@@ -13,7 +13,10 @@ from common.ports.catalog import PAGE_ROWS, ListFilter
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Page:
-    """`last`: the id after which the next page begins, or None when this is the last page."""
+    """One page of a list of images.
+
+    `last`: the id after which the next page begins, or None when this is the last page.
+    """
 
     items: Sequence[Image]
     last: UUID | None

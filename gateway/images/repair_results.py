@@ -36,7 +36,9 @@ Sent = TypeVar("Sent")
 
 
 class Loss(NamedTuple):
-    """`key`: of the lost object.
+    """A result that the object store has lost.
+
+    `key`: of the lost object.
 
     `account`: who the limits charge.
     """

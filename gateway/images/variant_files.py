@@ -33,7 +33,9 @@ KEEP_SECONDS = 30.0
 
 @dataclass(slots=True)
 class _File:
-    """`filling` returns whether the file could be written.
+    """A variant's file on this gateway's disk.
+
+    `filling` returns whether the file could be written.
 
     `remove` also runs when the process ends.
     """

@@ -17,7 +17,8 @@ from common.ports.report_store import JobPosition
 
 
 class JobResource(BaseModel):
-    """The work on one rendition. `worker` is a `name` in the overview, or null until that worker has reported the job."""
+    """The work on one rendition. `worker` is a `name` in the overview, \
+or null until that worker has reported the job."""
 
     id: UUID
     image_id: UUID

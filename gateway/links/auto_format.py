@@ -44,7 +44,9 @@ def picture_formats(accept: str, usual: Format, *, with_jxl: bool = False) -> li
 
 @lru_cache(maxsize=512)
 def choices(steps: Processing, upload: Upload, accept: str, policy: RenditionPolicy) -> tuple[Processing | Choice, ...]:
-    """Returns the processing in each format that the client takes and this picture can have: the best first, and at least one.
+    """Returns the processing in each format that the client takes and this picture can have.
+
+    The best comes first, and there is at least one.
 
     Cached, because to check twenty steps takes milliseconds.
     """

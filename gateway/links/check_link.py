@@ -20,7 +20,9 @@ from gateway.images.get_image import image_id_of
 async def check_link(
     ports: Ports, limits: WorkLimits, policy: RenditionPolicy, caller: Principal, image: Image, processing: str
 ) -> None:
-    """Raises InvalidProcessing if the picture can't be made, and ImageNotFound.
+    """Checks that a link's picture can be made.
+
+    Raises InvalidProcessing if the picture can't be made, and ImageNotFound.
 
     `processing`: the link's canonical text.
 

@@ -77,7 +77,8 @@ def shown_router() -> APIRouter:
 
 
 async def make_link(caller: Caller, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
-    """Make a link by which anybody can see a picture made from this image. The picture is made when the link is first used."""
+    """Make a link by which anybody can see a picture made from this image. \
+The picture is made when the link is first used."""
     image = await gateway.image(caller, image_id)
     body = await json_body(request, LinkRequest)
     settings = gateway.settings

@@ -26,10 +26,12 @@ SERVICES_SECONDS = 1.0
 
 
 class WorkerResource(BaseModel):
-    """A running worker, with a unique `name`. `busy` is the share of the last seconds that its processes spent rendering.
+    """A running worker, with a unique `name`. \
+`busy` is the share of the last seconds that its processes spent rendering.
 
     `reaches_store` is null if the worker hasn't checked the object store. `fault` says why it is unfit, if it is.
-    `differences`: the fonts, extras, plugins and models that it has and another worker lacks. Their wording may change."""
+    `differences`: the fonts, extras, plugins and models that it has and another worker lacks. \
+Their wording may change."""
 
     id: UUID
     name: str
@@ -54,7 +56,8 @@ class Overview(BaseModel):
     """The workers and their jobs. A job is one rendition. `minutes` has the last 60, and ends with the running one.
 
     `workers_wanted`: how many workers the busy and the waiting work need. It is null while no worker reports.
-    `services`: this gateway's `checks` of `/health/ready`. One that takes over a second keeps its last result, or is left out."""
+    `services`: this gateway's `checks` of `/health/ready`. \
+One that takes over a second keeps its last result, or is left out."""
 
     summary: Summary
     workers: list[WorkerResource]

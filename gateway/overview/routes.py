@@ -17,6 +17,7 @@ def overview_router() -> APIRouter:
 
 
 async def overview(caller: Caller, gateway: InGateway, request: Request) -> Response:
-    """The services, workers, jobs, failures and last hour, at most 15 seconds old unless the backlog is large. For admins."""
+    """The services, workers, jobs, failures and last hour, at most 15 seconds old unless the backlog is large. \
+For admins."""
     require_json(request.headers)
     return json_response(await gateway.overview.get(caller))

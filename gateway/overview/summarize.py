@@ -28,7 +28,9 @@ _START = {
 }
 _ADD = {
     False: "The workers are busy. Add some, as with `docker compose up -d --scale worker={}`. Each needs a free core.",
-    True: "The server is busy. Raise WORKER_PROCESSES. Each process needs a free core, so the server may need more cores.",
+    True: (
+        "The server is busy. Raise WORKER_PROCESSES. Each process needs a free core, so the server may need more cores."
+    ),
 }
 
 

@@ -143,7 +143,9 @@ def _unknown_client(issuer: DevIssuer, status: int) -> Response:
 
 
 async def _form(request: Request) -> dict[str, str]:
-    """Raises TooLarge and StalledBody.
+    """Reads the fields of a URL-encoded form.
+
+    Raises TooLarge and StalledBody.
 
     Any page can send a form here.
     """

@@ -41,11 +41,13 @@ OWN = {
     "retry_one_image_": "invalid-processing quota-exceeded",
     "remove_rendition_": "rendition-of-upload",
     "make_link_": "invalid-processing",
-    "check_processing_": "invalid-processing not-found invalid-link link-expired unsupported-media-type too-large origin-failed",
+    "check_processing_": (
+        "invalid-processing not-found invalid-link link-expired unsupported-media-type too-large origin-failed"
+    ),
     "preview_image_": "invalid-processing processing-failed origin-failed",
     "show_picture_": f"invalid-link link-expired processing-failed unavailable {_ONE_MORE}",
-    "show_by_path_": "invalid-link link-expired validation invalid-processing too-large unsupported-media-type rate-limited "
-    "processing-failed too-many-renditions origin-failed unavailable",
+    "show_by_path_": "invalid-link link-expired validation invalid-processing too-large unsupported-media-type "
+    "rate-limited processing-failed too-many-renditions origin-failed unavailable",
     "patch_account_": "account-erasing",
     "purge_api_": "not-found",
     "issue_archive_": "not-found",
@@ -67,7 +69,9 @@ WAITING = (
 HEADERS = {
     "Accept-Ranges": "`bytes`, if the response is a picture",
     "Cache-Control": "Who may cache the response, and for how long",
-    "Cache-Status": "`hit`, `fwd=stale` if only the origin was asked, `fwd=miss` after a render, or `fwd=bypass` for a file",
+    "Cache-Status": (
+        "`hit`, `fwd=stale` if only the origin was asked, `fwd=miss` after a render, or `fwd=bypass` for a file"
+    ),
     "Cache-Tag": "The tags by which a CDN drops this response, with commas between them",
     "Content-Disposition": "The file's name, if the response is a picture",
     "Content-Range": "Which bytes these are, and how many there are in all",

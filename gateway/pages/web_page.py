@@ -38,7 +38,10 @@ _FORMAT_LISTS = {
 
 
 def add_page(app: FastAPI, settings: Settings, example_url: str | None = None) -> None:
-    """`example_url`: a source's picture that the empty library offers."""
+    """Adds the web page to the application.
+
+    `example_url`: a source's picture that the empty library offers.
+    """
     template = Template((FILES / "index.html").read_text(encoding="utf-8"))
 
     async def page(request: Request) -> Response:

@@ -94,7 +94,9 @@ class UrlTranslator:
         )
 
     async def write(self, caller: Principal, parser: UrlParser, upload: Upload, processing: str) -> str | None:
-        """Returns the path and query by which a source shows what a link with this processing does, or None if there is none.
+        """Returns the path and query by which a source shows what a link with this processing does.
+
+        Returns None if there is none.
 
         It is signed only if it has to be, and never for a reader. Raises InvalidProcessing if the picture can't be
         made.
@@ -141,7 +143,10 @@ def _fit_in(query: str) -> str:
 
 
 def _width_remarks(request: ParsedRequest, original: Original, made: Processing) -> list[str]:
-    """Returns a sentence if a signature would give a wider picture, unless only the source's `widths` make it narrower."""
+    """Returns a sentence if a signature would give a wider picture.
+
+    There is none if only the source's `widths` make it narrower.
+    """
     if request.is_signed or request.options.as_stored or original.kind.is_drawn:
         return []
     with suppress(InvalidParameter, InvalidProcessing):  # a simpler request may have made the picture

@@ -33,7 +33,10 @@ class OptionsRequest(BaseModel):
     metadata: dict[str, Any] | None = None
 
     def checked(self, caller: Principal, settings: Settings) -> UploadOptions:
-        """Raises what `options_of` does for the same fields of a form."""
+        """Checks the fields, and returns them as an upload's options.
+
+        Raises what `options_of` does for the same fields of a form.
+        """
         priority = checked_priority(self.priority or Priority.NORMAL, caller, settings.high_priority_role)
         first = [(DEFAULT_NAME, self.processing)] if self.processing and self.processing.strip() else []
         asked = [*first, *(self.renditions or {}).items()]

@@ -15,7 +15,8 @@ def _read_time(given: object, validate: ValidatorFunctionWrapHandler) -> object:
         return validate(_SPACE_BEFORE_OFFSET.sub(r"\1+", given) if isinstance(given, str) else given)
     except ValidationError:
         raise ValueError(
-            "must be a time with its zone, in the years 2000 to 9998, such as 2027-01-31T14:00Z or 2027-01-31T15:00+01:00"
+            "must be a time with its zone, in the years 2000 to 9998, "
+            "such as 2027-01-31T14:00Z or 2027-01-31T15:00+01:00"
         ) from None
 
 

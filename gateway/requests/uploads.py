@@ -71,9 +71,9 @@ async def received_form(
 
 
 async def check_client_stayed(request: Request, gateway: Gateway) -> None:
-    """Raises ClientDisconnect if the client left while its upload was queued.
+    """Checks that the client didn't leave while its upload was queued.
 
-    That shows only behind the body.
+    Raises ClientDisconnect. That the client left shows only behind the body.
     """
     if gateway.limits.uploads.has_waited():
         gone = asyncio.create_task(disconnected(request.receive))

@@ -1,4 +1,7 @@
-"""Responses with a picture's bytes, for its owner or for anybody: their headers, and streaming from the object store."""
+"""Responses with a picture's bytes, for its owner or for anybody.
+
+This covers their headers, and streaming from the object store.
+"""
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, aclosing

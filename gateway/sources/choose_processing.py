@@ -54,7 +54,10 @@ async def choose_processing(
 
 
 def choose_leeway(request: ParsedRequest, upload: Upload, steps: Processing, accept: str) -> Leeway:
-    """Returns the part of the URL's leeway that may change this variant, so that other variants keep their plain names."""
+    """Returns the part of the URL's leeway that may change this variant.
+
+    That way, other variants keep their plain names.
+    """
     if upload.frames > 1:
         return Leeway.NONE
     given = Format(upload.content_type)

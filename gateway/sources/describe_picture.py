@@ -1,4 +1,7 @@
-"""Describes the image at a source's path as JSON or as a BlurHash, which is then sent and cached as a picture would be."""
+"""Describes the image at a source's path as JSON or as a BlurHash.
+
+The description is then sent and cached as a picture would be.
+"""
 
 import asyncio
 import hashlib

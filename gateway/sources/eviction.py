@@ -1,4 +1,6 @@
-"""The bookkeeping behind a source's responses: it counts uses, keeps each source within its `max_bytes`, and lends placeholders.
+"""The bookkeeping behind a source's responses.
+
+It counts uses, keeps each source within its `max_bytes`, and lends placeholders.
 
 No request waits for it. It is written in batches, and the bytes are added up only when they may be too many. What a
 crash or an outage loses is counted at its next use, or removed by the sweep.

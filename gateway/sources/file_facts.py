@@ -1,4 +1,7 @@
-"""Finds out what a few URLs need to know of a file, and its row doesn't say: its orientation, its kind, or a page's size."""
+"""Finds out what a few URLs need to know of a file, and its row doesn't say.
+
+That is its orientation, its kind, or a page's size.
+"""
 
 from collections.abc import Hashable
 from dataclasses import replace

@@ -68,7 +68,10 @@ class PathImages:
         fetch_seconds: float,
         stopping: asyncio.Event,
     ) -> None:
-        """`fetch_seconds`: the timeout of a fetch from an origin."""
+        """Sets up the lookups and fetches that requests share.
+
+        `fetch_seconds`: the timeout of a fetch from an origin.
+        """
         self._ports = ports
         self._limits = limits
         self._records = records
@@ -196,7 +199,10 @@ class PathImages:
         visitor: Visitor,
         version: str,
     ) -> PathImage:
-        """Raises Overtaken, and what `find` does."""
+        """Returns the image for a path in this state, and asks the origin if need be.
+
+        Raises Overtaken, and what `find` does.
+        """
         record = self._records.path(path)
         shared = _Shared(path, version if record.is_new(version) else "", state.purged_at, state)
         if (shown := shared.shown) and not self._is_due(path, shown, version):

@@ -51,7 +51,9 @@ class Watermarks:
         return mark
 
     async def check_formats(self, visitor: Visitor, mark_ids: Iterable[UUID], known: Iterable[Upload]) -> None:
-        """Raises InvalidParameter if the source lacks the opt-in for a watermark's format, also for a stored variant.
+        """Checks that the source allows the formats of these watermarks.
+
+        Raises InvalidParameter if the source lacks the opt-in for a watermark's format, also for a stored variant.
 
         `known`: watermarks that need no query.
         """
@@ -68,7 +70,10 @@ class Watermarks:
                 raise InvalidParameter("watermark", f"its file can't be used. {refusal_for(kind)}")
 
     async def _is_lost_by_origin(self, asked: SourcePath, last: PathImage) -> bool:
-        """Whether a watermark is missing only because its origin says so, and not by anything that its owner has done."""
+        """Whether a watermark is missing only because its origin says so.
+
+        False if it is missing by anything that its owner has done.
+        """
         path, mark, _ = last
         if mark.copy is None or mark.copy.purged_at:
             return False

@@ -1,4 +1,6 @@
-"""Decides whether a source shows a file that needs an opt-in, such as a PDF, and measures it within the source's budget.
+"""Decides whether a source shows a file that needs an opt-in, such as a PDF.
+
+It also measures the file within the source's budget.
 
 An origin may hold documents that nobody meant to show, so a source shows none without the field for its format.
 """
@@ -18,7 +20,10 @@ from gateway.uploads.measure_file import measure_file
 
 def refusal_for(kind: Format) -> str:
     """Says why a source doesn't show a file of this format."""
-    return f"This is a {kind.noun}, and the source shows only pictures. Its operator can set `{kind.traits.opt_in}: true` for it."
+    return (
+        f"This is a {kind.noun}, and the source shows only pictures. "
+        f"Its operator can set `{kind.traits.opt_in}: true` for it."
+    )
 
 
 def _not_shown(kind: Format) -> UnsupportedMedia:

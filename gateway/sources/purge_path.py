@@ -107,7 +107,10 @@ async def purge_path(
 
 
 async def _check_is_one_file(ports: Ports, target: Target) -> None:
-    """Refuses a wildcard or a folder, which CDNs would take, unless an image or a file of the origin has that very name."""
+    """Refuses a wildcard or a folder, which CDNs would take.
+
+    The name passes if an image or a file of the origin has that very name.
+    """
     source = target.path.source
     path = target.path.path
     origin = ports.origins.get(source.name)

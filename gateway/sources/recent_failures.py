@@ -19,7 +19,10 @@ FAILURE_SECONDS = 5
 
 
 class RecentFailure(NamedTuple, Generic[Reason]):
-    """`until` is by the monotonic clock."""
+    """A failure that is remembered for a while.
+
+    `until` is by the monotonic clock.
+    """
 
     reason: Reason
     until: float
@@ -45,7 +48,10 @@ def path_failure(source: Source, error: ImageProcessorError, *, is_brief: bool) 
 
 
 def render_failure(source: Source, failure: Failure) -> RecentFailure[Failure]:
-    """Returns what to remember of a worker's failure: for some seconds, or for `max_age` if it ran into the time limit."""
+    """Returns what to remember of a worker's failure.
+
+    It is remembered for some seconds, or for `max_age` if it ran into the time limit.
+    """
     seconds = max(FAILURE_SECONDS, source.max_age_seconds if failure.code is FailureCode.TIME_LIMIT else 0)
     return RecentFailure(failure, time.monotonic() + seconds)
 

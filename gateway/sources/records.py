@@ -4,14 +4,14 @@
 
 The database holds a path's state, as the image that has the path's key:
 
-| state    | that image is              | a request gets                                      | next state                      |
-|----------|----------------------------|-----------------------------------------------------|---------------------------------|
-| unknown  | missing                    | the origin's file, or why there is none             | copied                          |
-| copied   | a copy                     | the copy. After `max_age`, or for a new version,    | copied. If the file is gone:    |
-|          |                            | the origin is asked first                           | unknown, or hidden if pinned    |
-| purged   | a copy with `purged_at`    | the same, but the origin is always asked first      | the same                        |
-| hidden   | a copy that `is_hidden`    | the origin's file, or why there is none             | copied                          |
-| uploaded | an upload                  | the upload. The origin isn't asked                  | stays                           |
+| state    | that image is           | a request gets                                   | next state                   |
+|----------|-------------------------|--------------------------------------------------|------------------------------|
+| unknown  | missing                 | the origin's file, or why there is none          | copied                       |
+| copied   | a copy                  | the copy. After `max_age`, or for a new version, | copied. If the file is gone: |
+|          |                         | the origin is asked first                        | unknown, or hidden if pinned |
+| purged   | a copy with `purged_at` | the same, but the origin is always asked first   | the same                     |
+| hidden   | a copy that `is_hidden` | the origin's file, or why there is none          | copied                       |
+| uploaded | an upload               | the upload. The origin isn't asked               | stays                        |
 
 A purge turns copied into purged. An upload makes any state uploaded, and deleting the image makes it unknown.
 
@@ -115,7 +115,9 @@ class PathRecord:
 
 @dataclass(slots=True)
 class ImageRecord:
-    """What a gateway has learnt of an image's file, which never changes, and what workers have lately failed to make of it.
+    """What a gateway has learnt of an image's file, and what workers have lately failed to make of it.
+
+    The file never changes.
 
     `facts` are by name. `failures` are by page number or by variant.
     """

@@ -72,7 +72,10 @@ class SourcePictures:
     def __init__(
         self, ports: Ports, limits: WorkLimits, policy: UploadPolicy, fetch_seconds: float, stopping: asyncio.Event
     ) -> None:
-        """`fetch_seconds`: the timeout of a fetch from an origin."""
+        """Sets up the parts that find and make a source's pictures.
+
+        `fetch_seconds`: the timeout of a fetch from an origin.
+        """
         self._policy = policy.renditions
         self.records = Records(ports)
         self.facts = FileFacts(ports, limits, self.records, self._policy)

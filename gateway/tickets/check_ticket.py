@@ -77,9 +77,9 @@ def hiding_the_owner() -> Iterator[None]:
 
 
 async def check_owners_rate(ports: Ports, limits: WorkLimits, owner: str) -> None:
-    """Raises RateLimited if the owner has no request left for an upload.
+    """Checks that the owner has a request left for an upload.
 
-    Counts nothing.
+    Raises RateLimited. Counts nothing.
     """
     if ports.limiter is None:
         return

@@ -39,7 +39,10 @@ async def create_ticket(
     max_uploads: int,
     max_bytes: int | None,
 ) -> NewTicket:
-    """Raises InvalidProcessing if the owner lacks a watermark, and TooManyTickets."""
+    """Creates a ticket for uploads to the owner's account.
+
+    Raises InvalidProcessing if the owner lacks a watermark, and TooManyTickets.
+    """
     secret = new_secret()
     ticket = Ticket(
         id=uuid7(),
@@ -55,7 +58,10 @@ async def create_ticket(
 
 
 def check_announced_size(policy: UploadPolicy, size_bytes: int) -> None:
-    """Raises TooLarge, and UnsupportedMedia for an empty file."""
+    """Checks that a file of the announced size can be uploaded.
+
+    Raises TooLarge, and UnsupportedMedia for an empty file.
+    """
     if size_bytes > policy.max_file_bytes:
         if size_bytes > policy.max_form_bytes:
             raise too_large("image", policy.max_file_bytes)

@@ -39,7 +39,10 @@ QUICK_PROCESSING_STEPS = 40
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UploadPolicy:
-    """`max_file_bytes` limits every picture, except one in a form with a token, which `max_form_bytes` limits."""
+    """The operator's limits on uploads.
+
+    `max_file_bytes` limits every picture, except one in a form with a token, which `max_form_bytes` limits.
+    """
 
     renditions: RenditionPolicy
     max_file_bytes: int
@@ -157,7 +160,10 @@ def count_accepted(image: Image) -> None:
 
 
 def check_taken(options: UploadOptions, kind: Format) -> None:
-    """Raises UnsupportedMedia if a ticket lacks the format's opt-in."""
+    """Checks that the upload's options allow this format.
+
+    Raises UnsupportedMedia if a ticket lacks the format's opt-in.
+    """
     if not kind.is_taken(options.opt_ins):
         raise UnsupportedMedia(
             f"This ticket takes no {kind.noun}. Send a PNG or JPEG, "

@@ -22,7 +22,10 @@ NewSlot = Callable[[], AbstractAsyncContextManager[None]]
 
 
 async def write_original(ports: Ports, upload: Upload, source: Path | bytes | str, *, durable: bool = True) -> None:
-    """`source`: the file, or the key of an object to copy, which raises BlobNotFound if it is gone."""
+    """Writes an upload's original to the object store.
+
+    `source`: the file, or the key of an object to copy, which raises BlobNotFound if it is gone.
+    """
     if isinstance(source, str):
         await ports.blobs.copy(Bucket.RAW, source, upload.raw_key, upload.content_type)
     else:

@@ -102,7 +102,8 @@ def _form_documentation() -> dict[str, Any]:
             "type": "string",
             "default": "",
             **DESCRIBED,
-            "description": "Steps, separated by |, a preset, or `none` for no rendition. Empty: the operator's DEFAULT_PROCESSING. "
+            "description": "Steps, separated by |, a preset, or `none` for no rendition. "
+            "Empty: the operator's DEFAULT_PROCESSING. "
             f"Examples: `{'`, `'.join(EXAMPLES)}`.",
         },
         "rendition": {
@@ -111,7 +112,9 @@ def _form_documentation() -> dict[str, Any]:
             "items": {"type": "string", "pattern": r"^([a-z][a-z0-9_-]{0,31}(=[\s\S]*)?)?$"},
             "maxItems": FIELDS.texts["rendition"],
             "examples": [["thumb=resize:200x200:fill"]],
-            "description": "Further pictures to make, as NAME=STEPS, or a preset by its name. Repeat the field for each.",
+            "description": (
+                "Further pictures to make, as NAME=STEPS, or a preset by its name. Repeat the field for each."
+            ),
         },
         "priority": {"type": "string", "enum": list(Priority), "default": Priority.NORMAL},
         "tag": {
@@ -119,7 +122,9 @@ def _form_documentation() -> dict[str, Any]:
             "default": [],
             "items": {"type": "string"},
             "examples": [["example"]],
-            "description": f"Up to {labels.MAX_TAGS} tags of up to {labels.LONGEST_TAG} characters. Repeat the field for each.",
+            "description": (
+                f"Up to {labels.MAX_TAGS} tags of up to {labels.LONGEST_TAG} characters. Repeat the field for each."
+            ),
         },
         "metadata": {
             "type": "string",

@@ -32,7 +32,10 @@ async def list_webhooks(ports: Ports, limits: WorkLimits, caller: Principal) -> 
 
 
 async def find_webhook(ports: Ports, limits: WorkLimits, caller: Principal, webhook_id: str) -> Webhook:
-    """Raises WebhookNotFound, also if it is somebody else's."""
+    """Returns a webhook that the caller may manage.
+
+    Raises WebhookNotFound, also if it is somebody else's.
+    """
     async with limits.reads.slot(caller.subject):
         webhook = await ports.webhooks.webhook(_parse_id(webhook_id))
     if webhook is None or not (webhook.owner == caller.subject or (webhook.owner == EVERYBODY and caller.is_admin)):
@@ -43,7 +46,9 @@ async def find_webhook(ports: Ports, limits: WorkLimits, caller: Principal, webh
 async def create_webhook(
     ports: Ports, limits: WorkLimits, caller: Principal, url: str, types: Sequence[EventType], owner: str | None
 ) -> Webhook:
-    """`owner`: EVERYBODY, or None for the caller.
+    """Creates a webhook that sends events of these types to `url`.
+
+    `owner`: EVERYBODY, or None for the caller.
 
     Raises Forbidden, and what `WebClient.check` and `add_webhook` do.
     """
@@ -75,7 +80,9 @@ async def change_webhook(
     types: list[EventType] | None,
     enabled: bool | None,
 ) -> Webhook:
-    """`webhook` comes from `find_webhook`.
+    """Changes a webhook's address or event types, or whether it is enabled.
+
+    `webhook` comes from `find_webhook`.
 
     None keeps a field. Raises WebhookNotFound, and what `WebClient.check` does.
     """
@@ -91,7 +98,10 @@ async def change_webhook(
 
 
 async def delete_webhook(ports: Ports, limits: WorkLimits, caller: Principal, webhook_id: str) -> None:
-    """Raises WebhookNotFound."""
+    """Deletes a webhook that the caller may manage.
+
+    Raises WebhookNotFound.
+    """
     webhook = await find_webhook(ports, limits, caller, webhook_id)
     async with limits.changes.slot(caller.subject):
         if not await ports.webhooks.remove_webhook(webhook.id):
@@ -102,7 +112,9 @@ async def delete_webhook(ports: Ports, limits: WorkLimits, caller: Principal, we
 async def list_deliveries(
     ports: Ports, limits: WorkLimits, caller: Principal, webhook: Webhook, before: UUID | None, limit: int
 ) -> Sequence[Delivery]:
-    """`webhook` comes from `find_webhook`.
+    """Returns a page of a webhook's deliveries.
+
+    `webhook` comes from `find_webhook`.
 
     The newest event comes first.
     """
@@ -111,7 +123,10 @@ async def list_deliveries(
 
 
 async def send_test_event(ports: Ports, limits: WorkLimits, caller: Principal, webhook_id: str) -> Delivery:
-    """Raises WebhookNotFound, and InvalidParameter if the webhook is disabled."""
+    """Sends a test event to a webhook.
+
+    Raises WebhookNotFound, and InvalidParameter if the webhook is disabled.
+    """
     webhook = await _find_enabled(ports, limits, caller, webhook_id)
     # The event is about no image.
     event = Event(
@@ -129,7 +144,10 @@ async def send_test_event(ports: Ports, limits: WorkLimits, caller: Principal, w
 async def retry_delivery(
     ports: Ports, limits: WorkLimits, caller: Principal, webhook_id: str, event_id: str
 ) -> Delivery:
-    """Raises WebhookNotFound, and InvalidParameter if the webhook is disabled."""
+    """Has an event delivered to a webhook again.
+
+    Raises WebhookNotFound, and InvalidParameter if the webhook is disabled.
+    """
     webhook = await _find_enabled(ports, limits, caller, webhook_id)
     async with limits.changes.slot(caller.subject):
         delivery = await ports.webhooks.retry_delivery(webhook.id, _parse_id(event_id))

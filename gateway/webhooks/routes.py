@@ -57,7 +57,8 @@ class WebhookChanges(BaseModel):
 
 
 class WebhookResource(BaseModel):
-    """A webhook. `disabled_reason` is null unless the service has disabled it. `created_by` is an account, if it is known."""
+    """A webhook. `disabled_reason` is null unless the service has disabled it. \
+`created_by` is an account, if it is known."""
 
     id: UUID
     owner: str
@@ -151,7 +152,8 @@ async def read_one(caller: Caller, gateway: InGateway, webhook_id: WebhookId, re
 
 
 async def change(caller: Caller, gateway: InGateway, webhook_id: WebhookId, request: Request) -> Response:
-    """Change the address or the events, disable a webhook, or enable it again. Then it also gets what has waited for it."""
+    """Change the address or the events, disable a webhook, or enable it again. \
+Then it also gets what has waited for it."""
     webhook = await manage_webhooks.find_webhook(gateway.ports, gateway.limits, caller, webhook_id)
     body = await json_body(request, WebhookChanges)
     changed = await manage_webhooks.change_webhook(

@@ -124,7 +124,8 @@ async def _unsupported(request: Request, gateway: Gateway, pictures: CloudPictur
         raise BadRequest("Private and authenticated pictures aren't supported. This server has only the type upload.")
     # An application may take a 404 to mean that the picture is gone.
     raise BadRequest(
-        f"{request.method} {path[:100]} isn't supported. This server has upload, destroy and rename, and in the admin API "
+        f"{request.method} {path[:100]} isn't supported. "
+        "This server has upload, destroy and rename, and in the admin API "
         "ping, resource, resources, resources_by_ids, resources_by_tag and delete_resources."
     )
 

@@ -73,7 +73,8 @@ class CloudRequestBody:
             raise self._too_large()
         if not found or int(found[1]) or int(found[2]) + 1 != int(found[3]):
             raise BadRequest(
-                f"A file in several chunks isn't supported. In Go and PHP, add chunk_size={self._max_bytes} to the query of "
+                "A file in several chunks isn't supported. "
+                f"In Go and PHP, add chunk_size={self._max_bytes} to the query of "
                 "CLOUDINARY_URL. In other SDKs, pass that chunk_size to upload_large."
             )
 

@@ -206,7 +206,8 @@ async def folder_page(
     cursor: FolderCursor = None,
     owner: Owner = None,
 ) -> Response:
-    """The next level of your image keys, up to the first slash after `key_prefix`, sorted; with the role `admin`, everybody's."""
+    """The next level of your image keys, up to the first slash after `key_prefix`, sorted; \
+with the role `admin`, everybody's."""
     require_json(request.headers)
     prefix = checked_key(key_prefix, "key_prefix") or ""
     after = None if cursor is None else folder_in(cursor, prefix, caller.subject, owner)

@@ -60,7 +60,8 @@ def renditions_router() -> APIRouter:
 async def make_rendition(
     caller: Caller, gateway: InGateway, image_id: ImageId, name: Name, request: Request
 ) -> Response:
-    """Make one more picture from an upload, under a name of your choice. Nothing is made twice; one that failed is tried again.
+    """Make one more picture from an upload, under a name of your choice. Nothing is made twice; \
+one that failed is tried again.
 
     With `remake`, the picture is made again, with new steps or its own."""
     image = await gateway.image(caller, image_id)
@@ -102,7 +103,8 @@ async def read_rendition(
 async def remove_rendition(caller: Caller, gateway: InGateway, image_id: ImageId, name: Name) -> Response:
     """Delete a rendition that was added after the upload. A link to its picture has that made again.
 
-    The picture stays if another name refers to it, its watermark is deleted or in the trash, or today's limits refuse it."""
+    The picture stays if another name refers to it, its watermark is deleted or in the trash, \
+or today's limits refuse it."""
     await gateway.image(caller, image_id)
     async with gateway.limits.changes.slot(caller.subject):
         await delete_rendition(gateway.ports, image_id, name, gateway.renditions)

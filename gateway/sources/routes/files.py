@@ -35,7 +35,9 @@ _OF_EVERY_FILE = {
 async def file_response(
     request: Request, gateway: Gateway, client: Client, parsed: ParsedRequest, tag: str
 ) -> Response:
-    """`tag`: the path's, for purges of a CDN.
+    """Returns the response with a source's file, or with the range that was asked for.
+
+    `tag`: the path's, for purges of a CDN.
 
     Raises HTTPException (416), PreconditionFailed, and what `SourceFiles.open` does.
     """
@@ -73,7 +75,9 @@ async def file_response(
 
 
 def _check_unchanged(request: Request, file: FilePart) -> None:
-    """Raises PreconditionFailed.
+    """Checks that the file meets the request's If-Match or If-Unmodified-Since.
+
+    Raises PreconditionFailed.
 
     Some clients resume a download with these conditions, and would join two versions.
     """

@@ -115,7 +115,8 @@ _parse_cached = lru_cache(maxsize=2048)(_parse)
 
 
 async def show_by_path(request: Request) -> Response:
-    """A source's picture, in the size that imgix's parameters ask for. It is fetched and made on the first request, and kept."""
+    """A source's picture, in the size that imgix's parameters ask for. \
+It is fetched and made on the first request, and kept."""
     gateway = await gateway_of(request)
     path = request.scope["raw_path"].decode(errors="replace")
     query = request.scope["query_string"].decode(errors="replace")

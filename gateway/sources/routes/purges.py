@@ -48,7 +48,8 @@ def purges_router() -> APIRouter:
 
 
 async def purge(caller: Caller, gateway: InGateway, request: Request) -> Response:
-    """Forget the pictures of a path in one of your sources, so that the next request asks the origin. Your work stays."""
+    """Forget the pictures of a path in one of your sources, so that the next request asks the origin. \
+Your work stays."""
     body = await json_body(request, PurgeRequest, MAX_BODY_BYTES)
     settings = gateway.settings
     if body.url and not body.key:

@@ -110,7 +110,8 @@ async def put_announced_file(secret: str, gateway: InGateway, request: Request) 
 async def complete_upload(
     caller: Caller, gateway: InGateway, upload_id: ImageId, request: Request, key: KeyHeader = None
 ) -> Response:
-    """Make an image of the file that was sent, with the checks and the promise of an upload. Repeat it to get the same image."""
+    """Make an image of the file that was sent, with the checks and the promise of an upload. \
+Repeat it to get the same image."""
     request_id = request.state.request_id
     complete = partial(
         complete_direct_upload, gateway.ports, gateway.limits, gateway.uploads, caller, upload_id, key, request_id
