@@ -141,7 +141,10 @@ class _Messages:
         self._free.release()
 
     async def receive_unless_deferring(self, source: JobSource, outage: BrokerOutage, fitness: Fitness) -> None:
-        """A worker that defers to its peers closes its deliveries, or the broker would keep a share of the messages for it."""
+        """Closes the deliveries of a worker that defers to its peers.
+
+        Otherwise the broker would keep a share of the messages for it.
+        """
         while True:
             changed = fitness.next_change()
             # Deferring is no outage: the dispatcher must still send messages, for the other workers.
@@ -177,7 +180,10 @@ class _Messages:
         task.add_done_callback(self.running.discard)
 
     async def _run(self, delivery: Delivery) -> None:
-        """Decides when the message is acknowledged: when its job has ended, or at the claim if that job is claimed ahead."""
+        """Decides when the message is acknowledged.
+
+        That is when its job has ended, or at the claim if that job is claimed ahead.
+        """
         task = asyncio.current_task()
         outcome = MessageOutcome.REQUEUE
         is_acknowledged = False

@@ -1,4 +1,7 @@
-"""Finds out what `trim`, `fill:auto` and `fill:face` cut off before any frame is drawn, because all frames must lose the same."""
+"""Finds out what `trim`, `fill:auto` and `fill:face` cut off.
+
+This happens before any frame is drawn, because all frames must lose the same.
+"""
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -20,7 +23,9 @@ from worker.imaging.subject.focus import focus_of
 def with_cuts(
     requested: Processing, size: Size, frames: Callable[[], Iterator[Frame]], count: int, limits: Limits
 ) -> Processing:
-    """Returns the processing with a crop in place of each `trim`, and in an animation a focal point in place of each `auto` and `face`.
+    """Returns the processing with a crop in place of each `trim`.
+
+    In an animation, a focal point takes the place of each `auto` and `face`.
 
     `size` is that of the upright original, and `frames` returns its `count` frames anew with each call. Raises
     InvalidProcessing if a step can't be done with what a trim leaves.
@@ -82,10 +87,8 @@ def _crop(images: Iterator[Image.Image], size: Size, step: Trim) -> Crop:
         bands = (_on_magenta(image) if step.colour else _premultiplied(image)).split()
         border = border or [band.getpixel((0, 0)) for band in bands]
         if (box := _differing(bands, border, float(step.amount))) is not None:
-            left = min(left, box[0])
-            top = min(top, box[1])
-            right = max(right, box[2])
-            bottom = max(bottom, box[3])
+            left, top = min(left, box[0]), min(top, box[1])
+            right, bottom = max(right, box[2]), max(bottom, box[3])
     if right == 0:
         return Crop(width=size[0], height=size[1], x=0, y=0)
     if step.equal_x:
@@ -129,6 +132,5 @@ def _clipped(step: Crop, size: Size) -> Crop:
 
     It has at least one pixel.
     """
-    x = min(step.x, size[0] - 1)
-    y = min(step.y, size[1] - 1)
+    x, y = min(step.x, size[0] - 1), min(step.y, size[1] - 1)
     return Crop(width=min(step.width, size[0] - x), height=min(step.height, size[1] - y), x=x, y=y)

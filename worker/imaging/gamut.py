@@ -1,4 +1,7 @@
-"""Decides whether a picture with `gamut:p3` is rendered in Display P3, and adapts the colours that the processing adds."""
+"""Decides whether a picture with `gamut:p3` is rendered in Display P3.
+
+It also adapts the colours that the processing adds.
+"""
 
 from dataclasses import replace
 from functools import cache

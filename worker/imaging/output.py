@@ -1,4 +1,7 @@
-"""Turns processed frames into a file: with the processing's quality, within its `max-bytes`, and with the credit and the gamut."""
+"""Turns processed frames into a file.
+
+The file has the processing's quality, stays within its `max-bytes`, and has the credit and the gamut.
+"""
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

@@ -1,4 +1,6 @@
-"""What a page shows while a picture loads: its mean colour, and a ThumbHash, which describes a blurred picture in about 25 bytes.
+"""What a page shows while a picture loads: its mean colour, and a ThumbHash.
+
+A ThumbHash describes a blurred picture in about 25 bytes.
 
 Source of the format, and of the numbers here: https://github.com/evanw/thumbhash
 """
@@ -70,7 +72,9 @@ def _over(below: Any, colours: Any, alpha: Any) -> Any:
 
 
 def _thumbhash(colours: Any, alpha: Any, size: Size) -> bytes:
-    """`colours`: the rows of red, green and blue, or of gray; `alpha`: those of the transparency, if any.
+    """Returns a picture's ThumbHash.
+
+    `colours`: the rows of red, green and blue, or of gray; `alpha`: those of the transparency, if any.
 
     All from 0 to 1.
     """
@@ -117,7 +121,10 @@ def _cosines(count: int, length: int) -> Any:
 
 
 class _Channel:
-    """What the hash says of a channel: its mean, its strongest wave, and each wave as a part of that, from 0 to 15 around 7.5."""
+    """What the hash says of a channel.
+
+    That is its mean, its strongest wave, and each wave as a part of that, from 0 to 15 around 7.5.
+    """
 
     def __init__(self, waves: Any) -> None:
         down, across = waves.shape

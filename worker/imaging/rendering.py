@@ -159,7 +159,8 @@ def _check_length(content: bytes, limits: Limits) -> None:
     if len(content) > limits.result_bytes:
         raise PictureRefused(
             FailureCode.LIMIT_EXCEEDED,
-            f"The result would have more than {readable_size(limits.result_bytes)}. Ask for a smaller picture, or for a format "
+            f"The result would have more than {readable_size(limits.result_bytes)}. "
+            "Ask for a smaller picture, or for a format "
             "that compresses it better, such as webp.",
         )
 

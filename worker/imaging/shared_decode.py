@@ -67,7 +67,10 @@ def share(files: Files, text: str, limits: Limits) -> None:
 def decode_or_share(
     files: Files, data: bytes, requested: Processing, limits: Limits, *, is_quick: bool = False
 ) -> tuple[Header, Iterator[Frame]]:
-    """Opens a picture like `open_picture`, but uses the shared picture if it is large enough and has the right gamut, or else the process's last picture."""
+    """Opens a picture like `open_picture`, but reuses decoded pixels.
+
+    It uses the shared picture if that is large enough and has the right gamut, or else the process's last picture.
+    """
     if files.shared and size_of(files.shared):
         header = header_of(data, requested, limits)
         resize = requested.leading_resize

@@ -59,7 +59,10 @@ class View:
         return self.then(size, (across, 0, -left * across, 0, down, -top * down))
 
     def around(self, size: Size, margin: int) -> Box:
-        """Returns where a drawing of that size lies in this view's pixels, with `margin` times its size on each side."""
+        """Returns where a drawing of that size lies in this view's pixels.
+
+        It adds `margin` times the drawing's size on each side.
+        """
         a, b, c, d, e, f = self.transform
         corners = [(share * size[0], share * size[1]) for share in (-margin, 1 + margin)]
         # Rounded, so that an error in the last digit adds no pixel.

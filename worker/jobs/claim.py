@@ -13,7 +13,10 @@ SLOW_SECONDS = 0.5
 
 
 class NotBegun(Exception):
-    """The worker leaves a job or a message to others, because it is stopping, defers to its peers, or has claimed too much."""
+    """The worker leaves a job or a message to others.
+
+    It is stopping, defers to its peers, or has claimed too much.
+    """
 
 
 @dataclass(eq=False, slots=True)

@@ -1,4 +1,7 @@
-"""The jobs of one image that a worker has claimed together: which is next, their leases, and the release of those it leaves."""
+"""The jobs of one image that a worker has claimed together.
+
+This covers which is next, their leases, and the release of those that the worker leaves.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection
@@ -69,7 +72,10 @@ class ClaimedImage:
             task.result()
 
     async def next_job(self) -> Job | None:
-        """Returns the claimed job, and then the image's other waiting ones, until none is left or the image's turn is over."""
+        """Returns the claimed job, and then the image's other waiting ones.
+
+        It ends when none is left or the image's turn is over.
+        """
         if self._turn_ends_at is None:
             await self._claim_others()
             with suppress(InvalidProcessing):  # a later version's step: that rendition's own attempt reports it

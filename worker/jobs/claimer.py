@@ -69,7 +69,8 @@ class Claimer:
                     if not jobs and message is not NO_MESSAGE:
                         PROCESSED.labels("not-claimed").inc()
                         log.info(
-                            "job not claimed: the image is gone, final, claimed by another worker, or has enough other messages"
+                            "job not claimed: the image is gone, final, claimed by another worker, "
+                            "or has enough other messages"
                         )
             with ExitStack() as stack:
                 yield [
@@ -87,7 +88,10 @@ class Claimer:
         )
 
     def record_jobless_messages(self, count: int) -> None:
-        """`count`: how many more messages the queues have than there are unfinished jobs."""
+        """Records how many messages have no job.
+
+        `count`: how many more messages the queues have than there are unfinished jobs.
+        """
         self._jobless_messages = count
 
     @property

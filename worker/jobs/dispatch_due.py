@@ -36,7 +36,10 @@ CLAIM_WITHIN = timedelta(seconds=1)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DispatchPolicy:
-    """`stale_after`: how long an image waits in the queue before its message may be lost."""
+    """The rules for sending a job's message again.
+
+    `stale_after`: how long an image waits in the queue before its message may be lost.
+    """
 
     stale_after: timedelta
     retry: RetryPolicy
@@ -62,7 +65,9 @@ async def dispatch_due(
 async def refill_queues(
     ports: Ports, stale_after: timedelta, claim_within: timedelta = CLAIM_WITHIN, *, is_idle: bool = False
 ) -> None:
-    """Sends the next jobs' messages again: soon if the queues are empty, and after `stale_after` if they may be nearly so.
+    """Sends the next jobs' messages again.
+
+    It does so soon if the queues are empty, and after `stale_after` if they may be nearly so.
 
     `is_idle`: this worker gets no messages, so those in the queues may be stuck.
     """
@@ -126,7 +131,9 @@ async def _dispatch_all(
 async def _dispatch(
     ports: Ports, tally: Tally, policy: DispatchPolicy, job: Job, sent: set[Hashable], *, lacks_broker: bool
 ) -> None:
-    """`sent`: the groups that already have a message.
+    """Sends a due job's message or dead letter, or gives the job up.
+
+    `sent`: the groups that already have a message.
 
     One message covers all of a group's renditions, except quarantined ones.
     """
@@ -136,7 +143,10 @@ async def _dispatch(
         DISPATCHED.labels("dead-letter").inc()
         return
     if job.crashes:
-        detail = f"Processing was attempted {job.attempts} times. The last {job.crashes} times, the worker died. Tell the operator."
+        detail = (
+            f"Processing was attempted {job.attempts} times. The last {job.crashes} times, the worker died. "
+            "Tell the operator."
+        )
         if await give_up(
             ports, tally, policy.retry, job, Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=detail), None
         ):

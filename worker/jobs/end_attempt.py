@@ -56,7 +56,9 @@ STORE_AGAIN_SECONDS = 1.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProcessPolicy:
-    """`database_timeout`: how long a worker waits for an unavailable database, to record that an outage ended its attempt.
+    """The times and limits for processing a job.
+
+    `database_timeout`: how long a worker waits for an unavailable database, to record that an outage ended its attempt.
 
     Otherwise the image would wait until the lease ends, and the attempt would count as a crash.
     `stale_after`: how long an image waits in the queue before its message may be lost.
@@ -139,7 +141,10 @@ async def ending_errors(
     # any other error is a mistake in this program, and not the picture's fault
     except Exception as error:  # noqa: BLE001
         log.error("attempt ended by an error in the program", exc_info=error)
-        detail = "An error in the service keeps it from processing this picture. The picture is not to blame. Tell the operator."
+        detail = (
+            "An error in the service keeps it from processing this picture. The picture is not to blame. "
+            "Tell the operator."
+        )
         cause = Cause(DelayCode.PROGRAM_ERROR, f"An error in the program: {type(error).__name__}.")
         await _retry_after_outage(ports, tally, recovery, policy, job, detail, cause, PROGRAM_ERROR)
 

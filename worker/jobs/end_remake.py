@@ -24,7 +24,11 @@ from common.usecases.free_results import can_be_made_again
 
 
 async def complete_remake(ports: Ports, tally: Tally, job: Job, result: Result, today: RenderLimits) -> None:
-    """Raises RemakePending if another job has to end first, PictureRefused, and RenderInterrupted if the store loses a file."""
+    """Puts a remake's result in place of the old picture.
+
+    Raises RemakePending if another job has to end first, PictureRefused, and RenderInterrupted if the store loses a
+    file.
+    """
     await _check_stored(ports, result.key, result.size_bytes)
     try:
         await _swap_in(ports, tally, job, result, today)

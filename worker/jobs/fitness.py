@@ -13,7 +13,9 @@ MAX_PAUSE_SECONDS = 5.0
 
 
 class Fitness:
-    """`is_unfit`: the worker can't use the object store or its temporary folder.
+    """Whether this worker can do jobs at the moment.
+
+    `is_unfit`: the worker can't use the object store or its temporary folder.
 
     `defers_to_peers`: it is unfit while another worker is fit. So it receives and claims nothing, and only finishes its
     jobs.

@@ -18,7 +18,10 @@ BATCH = 500
 
 
 class Recovery:
-    """Knows when this worker was last fit, and until when it resumes the jobs of an outage, by the event loop's clock."""
+    """Knows when this worker was last fit, and until when it resumes the jobs of an outage.
+
+    Both times are by the event loop's clock.
+    """
 
     def __init__(self) -> None:
         self._fit_at: float | None = None

@@ -16,7 +16,10 @@ MAX_FILES = 3 + MAX_MARKS
 
 
 class Files(NamedTuple):
-    """`shared` has the pixels that the renditions of `source` begin from (see shared_decode.py), if there are any; it may be empty.
+    """The files that a render works with.
+
+    `shared` has the pixels that the renditions of `source` begin from (see shared_decode.py), if there are any; it may
+    be empty.
 
     `marks`: one for each of the processing's marks. `last`: only a render process has one.
     """

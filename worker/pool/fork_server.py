@@ -32,7 +32,9 @@ REQUEST = struct.Struct("Q")
 
 
 class _Forked(NamedTuple):
-    """`ended` is a pipe that nothing is written to.
+    """A process that the fork server has started.
+
+    `ended` is a pipe that nothing is written to.
 
     It becomes readable when the process ends.
     """

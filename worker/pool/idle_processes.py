@@ -35,7 +35,10 @@ def default_idle_bytes() -> int:
 
 @dataclass(slots=True, eq=False)
 class _Idle:
-    """`size_bytes` is None until it is measured."""
+    """A render process that waits for work.
+
+    `size_bytes` is None until it is measured.
+    """
 
     process: RenderProcess
     since: float

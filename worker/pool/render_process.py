@@ -96,7 +96,11 @@ class PluginFault:
 
 
 Outcome = Rendered | Measured | None | Failure | DiskFull | PluginFault | str
-"""A child's response: the function's result, why the picture is refused, that the disk is full, a plugin's mistake, or the traceback of an error in this program."""
+"""A child's response.
+
+It is the function's result, why the picture is refused, that the disk is full, a plugin's mistake, or the traceback of
+an error in this program.
+"""
 
 
 def memory_bytes() -> tuple[int, int]:
@@ -131,7 +135,10 @@ def render_in_child(last: LastPicture, descriptors: list[int], request: ChildReq
     except MemoryError:
         return Failure(
             code=FailureCode.MEMORY_LIMIT,
-            detail="Rendering this picture takes more memory than a picture may have. Send a smaller picture, or ask for less.",
+            detail=(
+                "Rendering this picture takes more memory than a picture may have. "
+                "Send a smaller picture, or ask for less."
+            ),
         )
     except Exception as error:  # noqa: BLE001 - whatever it is, the worker must hear of it
         if isinstance(error, OSError) and error.errno in DISK_FULL:

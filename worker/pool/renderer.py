@@ -197,7 +197,10 @@ class RenderPool:
         cpu_seconds: float,
         how: dict[str, object],
     ) -> Outcome:
-        """Raises RenderFailed if the child ends, and Unavailable if none begins or the fork server ends again and again."""
+        """Runs the function in a child, and returns its response.
+
+        Raises RenderFailed if the child ends, and Unavailable if none begins or the fork server ends again and again.
+        """
         settings = self._settings
         request = ChildRequest(
             mark_count=len(files.marks),
@@ -337,10 +340,16 @@ class RenderPool:
         log.error("renderer crashed", exit_code=exit_code)
         kinds = {*map(_format_of, (files.source, *files.marks))} if -exit_code in _ABORTS else set()
         if Format.PDF in kinds:
-            detail = "This page of the PDF takes more memory than a picture may have, or is damaged. Ask for a smaller picture."
+            detail = (
+                "This page of the PDF takes more memory than a picture may have, or is damaged. "
+                "Ask for a smaller picture."
+            )
             return PictureRefused(FailureCode.MEMORY_LIMIT, detail)
         if Format.SVG in kinds:
-            detail = "Drawing this SVG takes more memory than a picture may have. Simplify its filters, or ask for a smaller picture."
+            detail = (
+                "Drawing this SVG takes more memory than a picture may have. "
+                "Simplify its filters, or ask for a smaller picture."
+            )
             return PictureRefused(FailureCode.MEMORY_LIMIT, detail)
         return crashed()
 

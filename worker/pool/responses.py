@@ -33,7 +33,10 @@ def crashed() -> RenderInterrupted:
 
 
 def parse_response(line: bytes) -> Outcome | int:
-    """Raises ValueError if it isn't a response, or could do harm in a header or a page."""
+    """Parses a line that a child has sent.
+
+    Raises ValueError if it isn't a response, or could do harm in a header or a page.
+    """
     response = _RESPONSE.validate_json(line, strict=True)
     if isinstance(response, Failure):
         # The database refuses a NUL, and the broker a long header.

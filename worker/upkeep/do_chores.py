@@ -35,7 +35,9 @@ KEEP_TICKETS_FOR = timedelta(days=7)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UpkeepPolicy:
-    """`grace`: how long an object must be superfluous before the sweep removes it.
+    """The operator's rules for what upkeep removes, and when.
+
+    `grace`: how long an object must be superfluous before the sweep removes it.
 
     `keep_for`: None keeps images for ever.
     `preset_marks`: the images that presets and DEFAULT_PROCESSING use as watermarks, which never expire.
@@ -152,6 +154,9 @@ async def sweep_if_due(ports: Ports, policy: UpkeepPolicy, pause: Callable[[floa
 
 
 def _set_metric(without_object: int, good_for: timedelta) -> None:
-    """Sets the metric to NaN after `good_for`: another worker may do the next sweep, and an old number would be wrong."""
+    """Sets the metric to NaN after `good_for`.
+
+    Another worker may do the next sweep, and an old number would be wrong.
+    """
     end = time.monotonic() + good_for.total_seconds()
     ROWS_WITHOUT_OBJECT.set_function(lambda: without_object if time.monotonic() < end else math.nan)

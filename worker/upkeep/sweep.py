@@ -1,4 +1,6 @@
-"""Remove what nothing refers to: expired idempotency keys, objects that no row names, and the files of ended direct uploads.
+"""Removes what nothing refers to.
+
+That is expired idempotency keys, objects that no row names, and the files of ended direct uploads.
 
 This reads the keys in both buckets and the rows side by side, all in the order of their ids, so memory stays small. An
 object is superfluous if it has no row, or if its row is final and names another object. Such an object is removed only
@@ -182,7 +184,10 @@ async def _forget_without_image(ports: Ports, variants: list[VariantId], *, dry_
 
 
 def _has_earlier_picture(unknown: list[tuple[Bucket, str]], oldest: UUID | None) -> bool:
-    """Returns whether an original is older than every row, and unlike a failed upload's: it has a result, or was kept for long."""
+    """Returns whether an original is older than every row, and unlike a failed upload's.
+
+    It is unlike one if it has a result, or was kept for long.
+    """
     processed = {_id_in(key) for bucket, key in unknown if bucket is Bucket.PROCESSED}
     originals = (_id_in(key) for bucket, key in unknown if bucket is Bucket.RAW and not key.startswith(INCOMING))
     earlier = (each for each in originals if oldest is None or each < oldest)

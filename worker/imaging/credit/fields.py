@@ -184,7 +184,10 @@ def in_exif(exif: bytes) -> Credit:
 
 
 def in_xmp(xmp: bytes) -> Credit:
-    """Raises ElementTree.ParseError, and what `_xml_of` does."""
+    """Returns the credit in an XMP packet.
+
+    Raises ElementTree.ParseError, and what `_xml_of` does.
+    """
     # A byte that was left out could join its neighbours to markup that `_xml_of` hasn't seen.
     text = text_of(_xml_of(xmp), errors="replace")
     root = ElementTree.fromstring(text)  # noqa: S314 # nosec B314  # without a DOCTYPE, there are no entities

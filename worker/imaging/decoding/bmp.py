@@ -62,13 +62,11 @@ def _without_runs(data: bytes, start: int, size: Size) -> bytes:
         elif (code := colours[at]) == _END:
             break
         elif code == _END_OF_ROW:
-            x = 0
-            y = y + 1
+            x, y = 0, y + 1
             at = at + 1
             continue
         elif code == _SKIP:
-            x = x + lengths[at + 1]
-            y = y + colours[at + 1]
+            x, y = x + lengths[at + 1], y + colours[at + 1]
             at = at + 2
             continue
         else:

@@ -1,4 +1,6 @@
-"""Decodes a camera's raw file with rawpy (LibRaw): its embedded picture if that is large enough, else the sensor's data.
+"""Decodes a camera's raw file with rawpy (LibRaw).
+
+It takes the embedded picture if that is large enough, else the sensor's data.
 
 The library is an extra, so only `load` and the functions import it. Source: LibRaw's "Data structures" (`flip`,
 `pixel_aspect`). A DNG's default crop is ignored, so edges that other programs hide may show.
@@ -40,7 +42,10 @@ _SRGB_CURVE = (2.4, 12.92)
 # The factors by which the light may be multiplied: from two stops darker to eight brighter.
 _EXPOSURES = [2 ** (step / 32) for step in range(-2 * 32, 8 * 32 + 1)]
 _SAMPLE_SIDE = 128
-_UNKNOWN = "The raw file is damaged, or its camera or compression isn't supported. Send the whole file, or export it as a JPEG."
+_UNKNOWN = (
+    "The raw file is damaged, or its camera or compression isn't supported. "
+    "Send the whole file, or export it as a JPEG."
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,8 +121,7 @@ def _check_size(size: Size, limits: Limits) -> None:
 
 
 def _sensor(raw: RawPy, data: bytes, embedded: _Source | None, limits: Limits) -> _Source:
-    width = raw.sizes.width
-    height = raw.sizes.height
+    width, height = raw.sizes.width, raw.sizes.height
     aspect = raw.sizes.pixel_aspect
     size = (width, int(height / aspect + 0.5)) if 0 < aspect < 1 else (int(width * max(1, aspect) + 0.5), height)
 

@@ -15,7 +15,7 @@ _OUT_OF_MEMORY = re.compile(
 
 
 def check_memory(size_bytes: int) -> None:
-    """Raises MemoryError if this many bytes aren't free.
+    """Checks that this many bytes are free, and raises MemoryError if not.
 
     Some libraries report damage when they run out of memory, so this comes first.
     """

@@ -61,7 +61,10 @@ def mixed(light: Any, weights: Any) -> Any:
 
 @cache
 def _tables(is_hlg: bool) -> tuple[Any, Any, Any]:
-    """Returns light by signal (HLG's without its gamma), the part of white by cd/m², and sRGB's level by part of white."""
+    """Returns the tables that lead from a signal to sRGB.
+
+    They give light by signal (HLG's without its gamma), the part of white by cd/m², and sRGB's level by part of white.
+    """
     steps = np.linspace(0, 1, _TOP + 1)
     light = [hlg_luminance(step) ** (1 / _HLG_GAMMA) if is_hlg else pq_luminance(step) for step in steps.tolist()]
     compressed = [below_white(luminance) for luminance in range(_TOP + 1)]

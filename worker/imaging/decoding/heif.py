@@ -1,4 +1,6 @@
-"""Decodes HEIC with libheif, and AVIF with libavif: the file's main picture or frames, with tiles, transparency, and 10 or 12 bits.
+"""Decodes HEIC with libheif, and AVIF with libavif.
+
+It reads the file's main picture or frames, with tiles, transparency, and 10 or 12 bits.
 
 If coded pixels are missing, or the memory for them, both libraries make up the rest and report nothing. So this checks
 first that everything is there.
@@ -217,7 +219,9 @@ def _box(name: bytes, *contents: bytes) -> bytes:
 
 
 def _check_units(coded: bytes) -> None:
-    """Raises Damaged if the coded pixels break HEVC's rules: each unit begins with its length, doesn't end with a zero, and never has three zeros in a row.
+    """Checks that the coded pixels follow HEVC's rules, and raises Damaged if not.
+
+    Each unit begins with its length, doesn't end with a zero, and never has three zeros in a row.
 
     What is missing after a broken download is all zeros.
 

@@ -1,4 +1,6 @@
-"""Makes ICC profiles for files that describe their colours by a few numbers and have no profile, and for results in Display P3.
+"""Makes ICC profiles.
+
+They are for files that describe their colours by a few numbers and have no profile, and for results in Display P3.
 
 Light that is brighter than white is compressed: white surfaces stay nearly white, and lights keep some of their shape.
 Sources: ITU-T H.273 (numbers of primaries and transfer characteristics); ITU-R BT.2100, tables 4 and 5 (PQ, HLG), and
@@ -73,7 +75,10 @@ def numbered(primaries: int, transfer: int) -> bytes:
 
 
 def hdr_numbers(profile: bytes) -> tuple[int, int] | None:
-    """Returns the primaries and transfer characteristics in the profile's tag `cicp`, or None unless it names PQ or HLG."""
+    """Returns the primaries and transfer characteristics in the profile's tag `cicp`.
+
+    Returns None unless it names PQ or HLG.
+    """
     numbers = profile.partition(_CICP)[2][:2]
     return (numbers[0], numbers[1]) if len(numbers) == 2 and numbers[1] in (PQ, HLG) else None
 
@@ -213,7 +218,10 @@ def _file(points: Sequence[Point], curve: bytes, *more_tags: tuple[bytes, bytes]
 
 
 def _text(text: str) -> bytes:
-    """`text` has an even length, because the next tag must begin at a multiple of four bytes."""
+    """Returns a profile's tag that holds the text.
+
+    `text` has an even length, because the next tag must begin at a multiple of four bytes.
+    """
     return struct.pack(">4s4xII4sII", b"mluc", 1, 12, b"enUS", 2 * len(text), 28) + text.encode("utf-16-be")
 
 

@@ -29,7 +29,7 @@ _ONLY_EMPTY_BLOCKS = b"\xff\xc4\0\x14\x10\1" + bytes(15) + b"\xe0"
 
 
 def check_whole_jpeg(jpeg: bytes, header: JpegHeader) -> None:
-    """Raises Damaged if any of its pixels are missing."""
+    """Checks that none of the JPEG's pixels are missing, and raises Damaged if any are."""
     mode, raw_mode = MODES[len(header.samplings)]
     smallest = ceil_div(header.size[0], 8), ceil_div(header.size[1], 8)
     draw_jpeg(jpeg, header, Image.new(mode, smallest), raw_mode, 8)
@@ -62,7 +62,9 @@ def draw_jpeg(
 
 
 def _check_last_bytes(jpeg: bytes, scans: Scans) -> None:
-    """Raises Damaged if the last bytes of coded data are missing in a file without an end marker.
+    """Checks that a file without an end marker has the last bytes of its coded data.
+
+    Raises Damaged if they are missing.
 
     In that case, the picture's last rows depend on which bytes take their place.
     """

@@ -154,8 +154,7 @@ class Scans:
         """
         missing = self._missing[name]
         if not self.header.is_progressive:
-            first = 0
-            last = 63
+            first, last = 0, 63
             high = 0
             low = 0
         if high and any(bits != high for bits in missing[first : last + 1]):

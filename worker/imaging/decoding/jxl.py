@@ -195,7 +195,10 @@ class _Decoder:
         return converted
 
     def _choose_colours(self, info: Info, *, to_p3: bool) -> tuple[bytes | None, bool]:
-        """Returns the pixels' profile, and whether they need sRGB's curve first: 8 bits of linear light would show bands."""
+        """Returns the pixels' profile, and whether they need sRGB's curve first.
+
+        8 bits of linear light would show bands.
+        """
         colours = _Colours()
         is_numbered = not self.call("GetColorAsEncodedProfile", _OF_PIXELS, byref(colours))
         primaries = _DISPLAY_P3 if (colours.primaries, colours.white) == (_P3, _D65) else colours.primaries

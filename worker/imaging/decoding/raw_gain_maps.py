@@ -44,7 +44,9 @@ _STRIP_ROWS = 64
 
 @dataclass(frozen=True, slots=True)
 class _GainMap:
-    """`gains` are by row, column and plane.
+    """A grid of factors that correct a part of the sensor's data.
+
+    `gains` are by row, column and plane.
 
     `origin` and `spacing` are fractions of the picture's height and width.
     """

@@ -59,7 +59,10 @@ _MAX_BLOCK = 8
 
 
 def decode_tiff(data: bytes, header: TiffHeader, processing: Processing, *, is_quick: bool = False) -> Iterator[Frame]:
-    """`is_quick`: an opaque picture first shrinks by taking the means of blocks, which is a little less exact."""
+    """Decodes a TIFF.
+
+    `is_quick`: an opaque picture first shrinks by taking the means of blocks, which is a little less exact.
+    """
     image = None
     profile = profile_for(data, header, processing)
     number = header.directory.number

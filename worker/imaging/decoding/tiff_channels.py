@@ -1,4 +1,6 @@
-"""Takes the colours and the transparency from a TIFF with more than four channels, or a gray one with more than one, or a deep one.
+"""Takes the colours and the transparency from a TIFF's channels.
+
+This is for a TIFF with more than four channels, a gray one with more than one, or a deep one.
 
 Pillow has no mode for most such pixels. So libtiff only decompresses them, as a gray picture with a pixel for each
 byte.

@@ -71,7 +71,9 @@ def contrast(frame: VideoFrame) -> int:
 
 
 def to_picture(frame: VideoFrame, pixel_aspect: Fraction, size: Size, orientation: int) -> Image.Image:
-    """`size` is the video's before it is turned.
+    """Turns a video's frame into an upright picture in sRGB.
+
+    `size` is the video's before it is turned.
 
     A frame of another shape is fitted into it between black bars, as players do.
     """
@@ -86,8 +88,7 @@ def to_picture(frame: VideoFrame, pixel_aspect: Fraction, size: Size, orientatio
 
 
 def _bars(inner: Size, outer: Size) -> tuple[int, int, int, int]:
-    across = outer[0] - inner[0]
-    down = outer[1] - inner[1]
+    across, down = outer[0] - inner[0], outer[1] - inner[1]
     return across // 2, down // 2, across - across // 2, down - down // 2
 
 

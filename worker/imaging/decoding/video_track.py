@@ -171,7 +171,10 @@ class Track:
 
     def _check_size(self, size: Size) -> None:
         if size[0] * size[1] > self._limits.pixels:
-            detail = f"The video has {size[0]} × {size[1]} pixels; {self._limits.pixels} in all are allowed. Make it smaller."
+            detail = (
+                f"The video has {size[0]} × {size[1]} pixels; {self._limits.pixels} in all are allowed. "
+                "Make it smaller."
+            )
             raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail)
 
 

@@ -25,7 +25,10 @@ _DURATIONS = {(b"moov", b"mvhd"): 24, (b"moov", b"trak", b"tkhd"): 28}
 def write_animated_avif(
     output: io.BytesIO, frames: Iterator[Frame], loops: int, quality: int, effort: Effort, **metadata: bytes
 ) -> None:
-    """`metadata`: `exif`, `xmp` and `icc_profile`."""
+    """Writes the frames to `output` as an animated AVIF.
+
+    `metadata`: `exif`, `xmp` and `icc_profile`.
+    """
     encoder = None
     round_ms = 0
     for frame in frames:

@@ -227,7 +227,10 @@ class _Screen:
     def _indexed(
         self, image: Image.Image, needed: Image.Image, visible: Image.Image
     ) -> tuple[_Patch, Image.Image, bool]:
-        """Returns a patch without holes, a mask of where it is right, which covers `needed`, and whether it is exact there."""
+        """Returns a patch without holes, a mask of where it is right, and whether it is exact there.
+
+        The mask covers `needed`.
+        """
         is_opaque = not has_alpha(image) or visible.getextrema()[0] == 255
         wants_hole = not is_opaque or self._meant is not None or (self._moves and has_alpha(image))
         if image.mode in ("L", "LA"):

@@ -25,7 +25,9 @@ _MIN_EDGES = 1 / 6
 
 
 class Demand(NamedTuple):
-    """The most that an encoder takes: CPU seconds for a megapixel that is flat, further seconds for one that is all detail, and memory.
+    """The most time and memory that an encoder takes.
+
+    The time is CPU seconds for a megapixel that is flat, and further seconds for one that is all detail.
 
     The times are about twice those of a slow server.
     """
@@ -36,7 +38,10 @@ class Demand(NamedTuple):
 
 
 def suits_graphics_encoder(image: Image.Image, demand: Demand, passes: int) -> bool:
-    """Returns whether the picture is a graphic, and the render's limits leave room to encode it `passes` times with that demand."""
+    """Returns whether the picture is a graphic, and the render's limits leave room to encode it.
+
+    There must be room for `passes` times with that demand.
+    """
     detail = _detail_of_graphic(image)
     if detail is None:
         return False

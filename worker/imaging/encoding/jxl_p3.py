@@ -17,7 +17,9 @@ _PIECE_BYTES = 1 << 16
 
 
 def encode_in_p3(pixels: Any, quality: int | None, effort: int) -> bytes:
-    """`pixels`: an array of RGB or RGBA.
+    """Encodes the pixels as JPEG XL in Display P3.
+
+    `pixels`: an array of RGB or RGBA.
 
     `quality`: None loses nothing. Raises MemoryError, the only cause for libjxl to fail.
     """

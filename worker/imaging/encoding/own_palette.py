@@ -48,7 +48,10 @@ def with_new_palette(image: Image.Image, effort: Effort) -> bytes | None:
 
 
 def _chosen(image: Image.Image) -> np.ndarray:
-    """Returns the colours of flat areas, and then always the colour that is missed most, until none is or the palette is full."""
+    """Returns the colours of flat areas, and then always the colour that is missed most.
+
+    It stops when none is missed or the palette is full.
+    """
     colours = np.empty(0, "<u4")
     counts = np.empty(0, np.intp)
     for box in strips(image):

@@ -60,7 +60,9 @@ def colours_in(image: Image.Image, max_colours: int, mask: Image.Image | None = 
 
 
 def looked_up(image: Image.Image, palette: Palette) -> tuple[Image.Image, Image.Image]:
-    """Returns the indices of an RGB or RGBA picture, and a mask of the pixels that have exactly a colour of the palette.
+    """Returns the indices of an RGB or RGBA picture, and a mask.
+
+    The mask shows the pixels that have exactly a colour of the palette.
 
     The indices of the others mean nothing.
     """

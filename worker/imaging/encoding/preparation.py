@@ -42,7 +42,10 @@ def with_colours_spread(image: Image.Image) -> Image.Image:
 
 
 def _filled(image: Image.Image, visible: Image.Image, factors: tuple[int, ...]) -> Image.Image:
-    """Returns a copy whose pixels outside of the mask come from ever smaller copies, in which the visible parts have grown."""
+    """Returns a copy with new pixels outside of the mask.
+
+    They come from ever smaller copies, in which the visible parts have grown.
+    """
     if factors:
         factor = factors[0]
         small = _grown(image.reduce(factor))  # `reduce` weighs colours by alpha, so hidden ones don't count

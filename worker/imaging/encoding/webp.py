@@ -101,7 +101,10 @@ def write_animated_webp(
 
 
 def _changes(sent: Image.Image, image: Image.Image, quality: int | None, effort: Effort) -> _Patch | None:
-    """Returns the blocks in which the picture differs visibly from what was sent so far, if any, and draws them on `sent`."""
+    """Returns the blocks in which the picture differs visibly from what was sent so far, if any.
+
+    It also draws them on `sent`.
+    """
     found = _changed_blocks(sent, image, tolerance=0 if quality is None else min(6, (100 - quality) // 5))
     if found is None:
         return None
@@ -117,7 +120,10 @@ def _changes(sent: Image.Image, image: Image.Image, quality: int | None, effort:
 
 
 def _changed_blocks(sent: Image.Image, image: Image.Image, tolerance: int) -> tuple[Box, Image.Image] | None:
-    """Returns the rectangle around the blocks in which a colour differs by more than the tolerance, or alpha at all, and their mask."""
+    """Returns the rectangle around the blocks that differ, and their mask.
+
+    A block differs if a colour does by more than the tolerance, or alpha at all.
+    """
     box = changed_box(sent, image)
     if box is None:
         return None

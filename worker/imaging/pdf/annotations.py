@@ -47,8 +47,7 @@ def cover_redactions(bitmap: Any, canvas: Size, page: Any, box: Box) -> None:
     rectangle = pdfium().FS_RECTF()
 
     def pixel_at(x: float, y: float) -> tuple[int, int]:
-        across = ctypes.c_int()
-        down = ctypes.c_int()
+        across, down = ctypes.c_int(), ctypes.c_int()
         library.FPDF_PageToDevice(page, *box[:2], box[2] - box[0], box[3] - box[1], 0, x, y, across, down)
         return min(max(across.value, 0), canvas[0]), min(max(down.value, 0), canvas[1])
 

@@ -51,7 +51,10 @@ def pdfium() -> Any:
     Raises PictureRefused if it isn't installed.
     """
     if (library := load()) is None:
-        detail = "This installation can't draw PDF, because the package pypdfium2 is missing. Ask the operator to install it."
+        detail = (
+            "This installation can't draw PDF, because the package pypdfium2 is missing. "
+            "Ask the operator to install it."
+        )
         raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail, lacking=abilities.PDFIUM)
     library.FPDF_InitLibraryWithConfig(library.FPDF_LIBRARY_CONFIG(version=2))
     library.FPDF_SetSystemFontInfo(_font_callbacks(library))

@@ -175,7 +175,9 @@ def _opened(data: bytes) -> Iterator[Any]:
     if not (document := library.FPDF_LoadMemDocument64(data, len(data), None)):
         details = {
             library.FPDF_ERR_PASSWORD: "The PDF needs a password. Save a copy without one, and send that.",
-            library.FPDF_ERR_SECURITY: "The PDF needs a password or a certificate. Save a copy without one, and send that.",
+            library.FPDF_ERR_SECURITY: (
+                "The PDF needs a password or a certificate. Save a copy without one, and send that."
+            ),
         }
         usual = "The PDF is damaged or cut off, and can't be opened. Send the whole file."
         raise PictureRefused(FailureCode.CORRUPT_IMAGE, details.get(library.FPDF_GetLastError(), usual))

@@ -34,7 +34,10 @@ _Reference = tuple[bytes, int, tuple[int, ...]]
 
 @dataclass(frozen=True, slots=True)
 class _Item:
-    """`properties` are whole boxes."""
+    """An item of an AVIF file.
+
+    `properties` are whole boxes.
+    """
 
     kind: bytes
     content: bytes
@@ -125,8 +128,7 @@ def _grid(layout: bytes, size: Size, tile_size: Size) -> bytes:
 
     Raises NotReusable if its tiles reach beyond the picture.
     """
-    rows = layout[2] + 1
-    columns = layout[3] + 1
+    rows, columns = layout[2] + 1, layout[3] + 1
     require(size == (columns * tile_size[0], rows * tile_size[1]))
     return struct.pack(">xBBBII", 1, rows - 1, columns - 1, *size)
 

@@ -25,7 +25,7 @@ class NotReusable(Exception):
 
 
 def require(condition: object) -> None:
-    """Raises NotReusable if the condition is false."""
+    """Checks that the condition is true, and raises NotReusable if not."""
     if not condition:
         raise NotReusable
 

@@ -84,7 +84,9 @@ def _pieces(data: bytes, header: JpegHeader) -> Iterator[tuple[int, bytes, bytes
 
 
 def _check_all_is_needed(pieces: list[Piece], header: JpegHeader) -> None:
-    """Raises NotReusable if libjpeg finishes a stretch of coded data before its last byte.
+    """Checks that libjpeg needs each stretch of coded data up to its last byte.
+
+    Raises NotReusable if it finishes one earlier.
 
     The rest may be more rows, or a file.
 

@@ -22,7 +22,10 @@ _INFLATED_AT_ONCE = 4096
 
 
 def bare_png(data: bytes, header: PngHeader, image: Image.Image) -> bytes:
-    """Raises NotReusable for surplus rows, and for colours under full transparency."""
+    """Returns the PNG with only the chunks that its pixels need.
+
+    Raises NotReusable for surplus rows, and for colours under full transparency.
+    """
     require(not hides_colours(image, is_lossy=False))
     numbers = struct.pack(">IIBBBBB", *header.size, header.depth, header.colour_type, 0, 0, header.is_interlaced)
     head = png.SIGNATURE + chunk_of(b"IHDR", numbers)

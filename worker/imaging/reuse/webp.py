@@ -20,7 +20,11 @@ _HAS_ALPHA = 0x10
 
 
 def bare_webp(data: bytes, header: WebpHeader, image: Image.Image) -> bytes:
-    """Raises NotReusable for a second picture, for bytes behind a stream inside its chunk, and for colours under full transparency."""
+    """Returns the WebP with only its picture.
+
+    Raises NotReusable for a second picture, for bytes behind a stream inside its chunk, and for colours under full
+    transparency.
+    """
     found = chunks_between(FileBytes(header.kind, data, Limits()), _FIRST_CHUNK_AT, header.end)
     chunks = [(name, data[start:end]) for name, start, end in found if name in (_LOSSY, _LOSSLESS, _ALPHA, _FRAME)]
     require([name for name, _ in chunks] in ([_LOSSY], [_LOSSLESS], [_ALPHA, _LOSSY]))

@@ -39,8 +39,7 @@ def marked(image: Image.Image, step: LoadedMark) -> Image.Image:
 
 def _layer(mark: Image.Image, size: Size, lefts: range, tops: range) -> tuple[Image.Image, int, int]:
     """Returns all copies of the mark as one picture, cut to what lies within `size`, and its left and top edge."""
-    left = max(0, lefts[0])
-    top = max(0, tops[0])
+    left, top = max(0, lefts[0]), max(0, tops[0])
     width = max(1, min(size[0], lefts[-1] + mark.width) - left)
     height = max(1, min(size[1], tops[-1] + mark.height) - top)
     row = Image.new(mark.mode, (width, mark.height))

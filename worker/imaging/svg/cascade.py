@@ -18,12 +18,13 @@ Style = dict[str, str]
 """An element's own properties, without those that it inherits."""
 
 _ATTRIBUTES = (COLOURS - {"background-color"}) | frozenset(
-    """alignment-baseline baseline-shift clip-path clip-rule color-interpolation color-interpolation-filters direction display
-    dominant-baseline fill-opacity fill-rule filter flood-opacity font-family font-size font-size-adjust font-stretch font-style
-    font-variant font-weight letter-spacing marker-end marker-mid marker-start mask mask-type opacity overflow paint-order
-    shape-rendering stop-opacity stroke-dasharray stroke-dashoffset stroke-linecap stroke-linejoin stroke-miterlimit stroke-opacity
-    stroke-width text-anchor text-decoration text-rendering transform-origin unicode-bidi vector-effect visibility word-spacing
-    writing-mode""".split()  # noqa: SIM905 - a list would take fifty lines
+    """alignment-baseline baseline-shift clip-path clip-rule color-interpolation color-interpolation-filters direction
+    display dominant-baseline fill-opacity fill-rule filter flood-opacity font-family font-size font-size-adjust
+    font-stretch font-style font-variant font-weight letter-spacing marker-end marker-mid marker-start mask mask-type
+    opacity overflow paint-order shape-rendering stop-opacity stroke-dasharray stroke-dashoffset stroke-linecap
+    stroke-linejoin stroke-miterlimit stroke-opacity stroke-width text-anchor text-decoration text-rendering
+    transform-origin unicode-bidi vector-effect visibility word-spacing writing-mode
+    """.split()  # noqa: SIM905 - a list would take fifty lines
 )
 # resvg reads these only in `style`.
 _IN_STYLE = frozenset(

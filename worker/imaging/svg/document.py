@@ -246,7 +246,10 @@ def parsed(data: bytes) -> Element:
 
 
 def _decoded(data: bytes) -> str:
-    """A file that was saved again as UTF-8 often still declares UTF-16, so only its first bytes can say that it is UTF-16."""
+    """Returns the file's text.
+
+    A file that was saved again as UTF-8 often still declares UTF-16, so only its first bytes can say that it is UTF-16.
+    """
     declared = _DECLARED_ENCODING.match(data[:200])
     if not declared or declared[1].lower().startswith(b"utf"):
         return text_of(data)

@@ -81,7 +81,10 @@ class Drawing:
         if self._has_deep_layers:
             own = canvas_for_layers(own, view.around(self._size, 0))
             if _pixels(own) > max(_LARGEST_CANVAS, 4 * view.size[0] * view.size[1]):
-                detail = "The SVG's nested layers can't be enlarged so much. Crop a larger part, or ask for a smaller picture."
+                detail = (
+                    "The SVG's nested layers can't be enlarged so much. "
+                    "Crop a larger part, or ask for a smaller picture."
+                )
                 raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail)
         if self._filters is None:
             return self._on_canvas(view, own)

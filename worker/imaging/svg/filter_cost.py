@@ -91,7 +91,8 @@ class FilterCost:
         if seconds > MAX_SECONDS:
             raise PictureRefused(
                 FailureCode.LIMIT_EXCEEDED,
-                f"The SVG's filters would take about {math.ceil(seconds)} seconds to draw at this size, which is too long. "
+                f"The SVG's filters would take about {math.ceil(seconds)} seconds to draw at this size, "
+                "which is too long. "
                 "Ask for a smaller picture, or use fewer filters, a smaller radius or fewer octaves.",
             )
 

@@ -50,7 +50,10 @@ def break_cycles(root: Element) -> None:
 
 
 def _inherit(element: Element, inherited: dict[str, str]) -> None:
-    """Writes out the references that the content of a pattern, a marker or a mask inherits from the elements around it."""
+    """Writes out the references that the content of a pattern, a marker or a mask inherits.
+
+    They come from the elements around it.
+    """
     inherited = inherited | {
         name: element.attrib[name] for name in _INHERITED if element.get(name, "inherit") != "inherit"
     }
@@ -115,5 +118,8 @@ def _remove(element: Element, attribute: str, name: str) -> None:
 
 
 def _refusal(what: str) -> PictureRefused:
-    detail = f"The SVG can't be drawn: its gradients, patterns, masks, clip paths or filters {what}. Simplify it, or send a PNG."
+    detail = (
+        f"The SVG can't be drawn: its gradients, patterns, masks, clip paths or filters {what}. "
+        "Simplify it, or send a PNG."
+    )
     return PictureRefused(FailureCode.LIMIT_EXCEEDED, detail)

@@ -1,4 +1,7 @@
-"""Removes the references to other files from CSS: style sheets, `style` attributes, and the values of other attributes."""
+"""Removes the references to other files from CSS.
+
+That covers style sheets, `style` attributes, and the values of other attributes.
+"""
 
 import re
 from collections.abc import Callable, Iterator

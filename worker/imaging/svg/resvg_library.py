@@ -40,11 +40,17 @@ def load(fonts_folder: str | None) -> None:
 
 
 def resvg() -> Any:
-    """Raises PictureRefused if it isn't installed."""
+    """Imports and returns the package resvg.
+
+    Raises PictureRefused if it isn't installed.
+    """
     try:
         return import_module("resvg")
     except (ImportError, OSError) as error:
-        detail = "This installation can't draw SVG, because the package resvg is missing. Send a PNG, or ask the operator to install it."
+        detail = (
+            "This installation can't draw SVG, because the package resvg is missing. "
+            "Send a PNG, or ask the operator to install it."
+        )
         # This code concerns one rendition, and doesn't call the file damaged.
         raise PictureRefused(FailureCode.LIMIT_EXCEEDED, detail, lacking=abilities.RESVG) from error
 

@@ -44,7 +44,9 @@ class _Strip(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _PreparedText(Text):
-    """`strips`, if given, caches the drawing for each picture size.
+    """A text step with what is needed to draw it.
+
+    `strips`, if given, caches the drawing for each picture size.
 
     `convert` changes the drawing's colours from sRGB.
     """
@@ -153,7 +155,8 @@ def _markup(block: Block, step: Text) -> str:
             )
             opacity = int(step.color[6:] or "ff", 16) / 255
             parts.append(
-                f'<image {place} opacity="{opacity}" preserveAspectRatio="none" href="data:image/png;base64,{picture}"/>'
+                f'<image {place} opacity="{opacity}" preserveAspectRatio="none" '
+                f'href="data:image/png;base64,{picture}"/>'
             )
         else:
             outlines.append(_outline(glyph, block.scale))

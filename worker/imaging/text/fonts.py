@@ -143,7 +143,11 @@ def font_for(letter: str, preferred: list[Font], *, bold: bool) -> Font | None:
 
 
 def files_for_svg(family_lists: Iterable[str], characters: Iterable[str]) -> Iterator[bytes]:
-    """Yields the bundled fonts, the families of FONTS_DIR that the lists name, and fonts for the characters that those lack."""
+    """Yields the fonts to choose from.
+
+    These are the bundled fonts, the families of FONTS_DIR that the lists name, and fonts for the characters that those
+    lack.
+    """
     given = {name.strip(" '\"").casefold() for names in family_lists for name in names.split(",")}
     named = {FAMILY.casefold(), *(_GENERIC.get(name, name) for name in given)}
     chosen = [file for file in _files() if not file.is_systems and any(names & named for names in file.families)]

@@ -137,7 +137,10 @@ def _letters(paragraph: str, preferred: list[Font], bold: bool) -> list[_Letter]
 def _missing(character: str) -> PictureRefused:
     name = f"U+{ord(character):04X} {unicodedata.name(character, '')}".strip()
     shown = f"{character} ({name})" if character.isprintable() else name
-    detail = f"No font has the character {shown}. Leave it out, or ask the operator to put a font that has it into FONTS_DIR."
+    detail = (
+        f"No font has the character {shown}. "
+        "Leave it out, or ask the operator to put a font that has it into FONTS_DIR."
+    )
     return PictureRefused(FailureCode.MISSING_FONT, detail, lacking=abilities.FONTS)
 
 
