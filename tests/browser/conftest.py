@@ -36,7 +36,10 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 @pytest.fixture(scope="package")
 def browser() -> Iterator[Browser]:
-    """Not for the whole session, because Playwright's event loop runs meanwhile, and asynchronous tests couldn't run theirs."""
+    """Runs the browser, but not for the whole session.
+
+    Playwright's event loop runs meanwhile, and asynchronous tests couldn't run theirs.
+    """
     with started_browser() as browser:
         yield browser
 

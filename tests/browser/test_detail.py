@@ -91,7 +91,10 @@ def test_nothing_typed_is_lost_and_it_stays_text(page, stack):
     )
     expect(detail.locator("#made-count")).to_have_text("1")
     expect(alt).to_have_value('A "red" <b> & [more]')
-    pattern = r'<img src="(\S+)" srcset="\1 400w" sizes="\(max-width: 400px\) 100vw, 400px" width="400" height="200" .* alt="(.*)">'
+    pattern = (
+        r'<img src="(\S+)" srcset="\1 400w" sizes="\(max-width: '
+        r'400px\) 100vw, 400px" width="400" height="200" .* alt="(.*)">'
+    )
     assert re.fullmatch(pattern, copied(page, "<img>"))[2] == "A &quot;red&quot; &lt;b&gt; &amp; [more]"
     assert re.fullmatch(r'!\[A "red" \\<b> \\& \\\[more\\]]\(http\S+\)', copied(page, "Markdown"))
     assert re.fullmatch(r'curl -o "typed.jpg" "http\S+/format:jpeg"', copied(page, "curl"))
@@ -361,7 +364,10 @@ def test_the_address_of_the_page_cannot_make_it_ask_for_another_path(page, stack
 
 
 def test_an_svg_is_shown_and_its_original_gets_no_address_that_opens(page, stack):
-    content = b'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 200 100"><rect width="200" height="100" fill="red"/></svg>'
+    content = (
+        b'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 200 100">'
+        b'<rect width="200" height="100" fill="red"/></svg>'
+    )
     image = stored(stack, "logo.svg", processing="resize:20", content=content)
     detail = opened(page, stack, image)
     page.evaluate(

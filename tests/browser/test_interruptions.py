@@ -1,4 +1,7 @@
-"""What happens to the page when something ends or breaks in the middle: nothing is lost, and it says what is the matter."""
+"""What happens to the page when something ends or breaks in the middle.
+
+Nothing is lost, and it says what is the matter.
+"""
 
 from collections.abc import Iterator
 from pathlib import Path

@@ -20,7 +20,8 @@ await links.srcset(image, [400], { ratio: 1, expiresAt: new Date(), private: tru
 const remaking: boolean | undefined = (await service.remake(image, "thumb")).remaking
 await service.link(image, "flip", { expiresIn: 60, private: true })
 await new SourceUrls("http://localhost/s/a").url("a.jpg", { w: 400, expiresAt: new Date() })
-const signed: string = await new SourceUrls("http://localhost/s/a", "key").url("a.jpg", { w: 400, fit: "max", expiresIn: 60 })
+const signed: string = await new SourceUrls("http://localhost/s/a", "key").url("a.jpg", { w: 400, fit: "max", \
+expiresIn: 60 })
 await new SourceUrls("http://localhost/s/a").srcset("a.png", [400], { lossless: true, cs: "origin", sepia: 80 })
 const unsigned: string = createLoader("http://localhost/s/a", { parameters: { q: 60 } })({ src: "a.jpg", width: 400 })
 createLoader({ prefixes: { "/": "http://localhost/s/a", "/account/": null } })({ src: "/a.jpg", width: 400 })

@@ -102,7 +102,10 @@ def test_only_what_is_near_the_window_is_drawn(page: Page, stack: Stack) -> None
         }
     }""")
 
-    drawn = """[...document.querySelectorAll(".name")].filter((name) => name.checkVisibility({ contentVisibilityAuto: true })).length"""
+    drawn = (
+        '[...document.querySelectorAll(".name")]'
+        ".filter((name) => name.checkVisibility({ contentVisibilityAuto: true })).length"
+    )
     # No group but the last ends in the middle of a row.
     assert page.locator("#pictures ul").evaluate_all("(all) => all.map((ul) => ul.childElementCount)") == [120] * 4 + [
         20

@@ -24,7 +24,8 @@ from tests.support.polling import wait_until
 GUIDE = (Path(__file__).parents[2] / "docs/guides/sources.md").read_text().partition("## A whole media folder")[2]
 DOCUMENT = pdf(pdf_page())
 SEEK = """async video => {
-    if (!video.readyState) await new Promise((resolve, reject) => { video.onloadedmetadata = resolve; video.onerror = reject })
+    if (!video.readyState) await new Promise((resolve, reject) => { video.onloadedmetadata = resolve; \
+video.onerror = reject })
     video.currentTime = 15
     await new Promise(resolve => video.onseeked = resolve)
     return [video.seekable.end(0), video.currentTime, video.videoWidth]
@@ -74,7 +75,8 @@ def test_the_guides_site_shows_all_its_files(page, service_url, tmp_path):
         opened = page.locator("a").evaluate(
             """async link => {
                 const response = await fetch(link.href, {headers: {Range: 'bytes=0-4'}})
-                return [response.headers.get('Content-Type'), response.headers.get('Content-Range'), await response.text()]
+                return [response.headers.get('Content-Type'), response.headers.get('Content-Range'), \
+await response.text()]
             }"""
         )
         assert opened == ["application/pdf", f"bytes 0-4/{len(DOCUMENT)}", "%PDF-"]

@@ -29,7 +29,10 @@ def test_the_new_picture_takes_the_place_of_the_cached_one(page, stack):
     old = photo_jpeg(360, 180)
     overwrite(stack, "processed-images", image, old)
     with closing(sqlite3.connect(stack.folder / "data/images.db", timeout=30)) as database, database:
-        change = "UPDATE images SET result_sha256 = ?, result_size_bytes = ?, version = version + 1 WHERE filename = 'old.jpg'"
+        change = (
+            "UPDATE images SET result_sha256 = ?, result_size_bytes = ?, version = version + 1 "
+            "WHERE filename = 'old.jpg'"
+        )
         database.execute(change, (hashlib.sha256(old).hexdigest(), len(old)))
     stack.http.patch(image["links"]["self"], headers=stack.as_user(), json={"tags": ["uncached"]})
     button = make_again(page, stack, image)

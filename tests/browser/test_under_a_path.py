@@ -27,7 +27,10 @@ def configuration(port, gateway_port):
     )[1]
     folders = "".join(f"{kind}_temp_path temporary;" for kind in ("client_body", "proxy", "fastcgi", "scgi", "uwsgi"))
     server = f"listen 127.0.0.1:{port}; {location.replace(':3000', f':{gateway_port}')}"
-    return f"daemon off; master_process off; pid nginx.pid; events {{}} http {{ access_log off; {folders} server {{ {server} }} }}"
+    return (
+        "daemon off; master_process off; pid nginx.pid; "
+        f"events {{}} http {{ access_log off; {folders} server {{ {server} }} }}"
+    )
 
 
 @pytest.fixture(scope="module")

@@ -1,4 +1,7 @@
-"""Two minutes of what `scripts/chaos` does for as long as it is told: random faults under load, and an audit of every promise."""
+"""Two minutes of what `scripts/chaos` does for as long as it is told.
+
+It makes random faults under load, and audits every promise.
+"""
 
 import io
 from pathlib import Path

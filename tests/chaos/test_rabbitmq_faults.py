@@ -1,4 +1,6 @@
-"""A broker that stops, forgets, loses its confirms, or takes nothing more: uploads go on, and every accepted image ends.
+"""A broker that stops, forgets, loses its confirms, or takes nothing more.
+
+Uploads go on, and every accepted image ends.
 
 What the queue's adapter does about each fault is tested with less around it, in
 `tests/integration/test_queue_outages.py`.

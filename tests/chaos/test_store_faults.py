@@ -1,4 +1,7 @@
-"""MinIO cut off, silent or full: uploads are refused in bounded time, and every accepted image ends, with no attempt spent on the outage."""
+"""Uploads are refused in bounded time while MinIO is cut off, silent or full.
+
+Every accepted image ends, with no attempt spent on the outage.
+"""
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

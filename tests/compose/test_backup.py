@@ -45,9 +45,8 @@ def backup(stack, tmp_path_factory):
 
 
 def assert_is_back(stack, backup, later=()):
-    user = {
-        "Authorization": f"Bearer {stack.token('ImageProcessor', 'api-gateway-client', 'administrator', backup.password)}"
-    }
+    bearer_token = stack.token("ImageProcessor", "api-gateway-client", "administrator", backup.password)
+    user = {"Authorization": f"Bearer {bearer_token}"}
     assert stack.wait_for(user, [backup.image["id"]]) == [backup.image]
     assert stack.http.get(backup.image["links"]["original"], headers=user).content == PHOTO
     linked = httpx.get(backup.image["result"]["url"], timeout=30)

@@ -19,7 +19,10 @@ def source_url(stack, tmp_path):
     pictures.chmod(0o755)
     shutil.copy(ROOT / "samples/sample.jpg", pictures)
     (pictures / "sample.jpg").chmod(0o644)
-    fill = ". /run/secrets/client.env; mc mb --ignore-existing minio/next-site; mc cp /pictures/sample.jpg minio/next-site/photos/"
+    fill = (
+        ". /run/secrets/client.env; mc mb --ignore-existing minio/next-site; "
+        "mc cp /pictures/sample.jpg minio/next-site/photos/"
+    )
     stack.compose(
         "run",
         "--rm",

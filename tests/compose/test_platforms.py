@@ -1,4 +1,7 @@
-"""Both set-ups of docs/guides/platforms.md, with its variables, in containers that can write only to a /tmp in memory."""
+"""Both set-ups of docs/guides/platforms.md, with its variables.
+
+The containers can write only to a /tmp in memory.
+"""
 
 import io
 import re

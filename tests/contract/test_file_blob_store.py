@@ -1,4 +1,7 @@
-"""What FileBlobStore promises beyond the port: nothing half-written, nothing left behind, nothing outside its folder."""
+"""What FileBlobStore promises beyond the port.
+
+Nothing is half-written, left behind, or outside its folder.
+"""
 
 import asyncio
 import fcntl

@@ -1,4 +1,7 @@
-"""What the stores promise of idempotency keys, of every adapter and the fake: an owner's key is one image's, and no more."""
+"""What the stores promise of idempotency keys, of every adapter and the fake.
+
+An owner's key is one image's, and no more.
+"""
 
 import asyncio
 from dataclasses import replace

@@ -1,4 +1,7 @@
-"""What the stores promise of deletion, of every adapter and the fake: from the mark on, nobody finds the row or writes to it."""
+"""What the stores promise of deletion, of every adapter and the fake.
+
+From the mark on, nobody finds the row or writes to it.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable

@@ -1,4 +1,7 @@
-"""Any history of calls gives the same results in the fake and in SQLite, and keeps the promises about an image's life."""
+"""Any history of calls gives the same results in the fake and in SQLite.
+
+It also keeps the promises about an image's life.
+"""
 
 import asyncio
 import shutil

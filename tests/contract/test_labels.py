@@ -230,7 +230,10 @@ async def test_an_image_without_renditions_keeps_the_best_placeholder_of_its_lat
     usual = await world.uploaded()
 
     async def after(image_id, steps, color, size=(8, 6)):
-        """Returns the image's colour after a link's picture is completed, and whether readers were told of a new version."""
+        """Returns the image's colour after a link's picture is completed.
+
+        Also returns whether readers were told of a new version.
+        """
         before = await world.images.get(image_id)
         requested = further_rendition(
             before, parse(steps), world.app.state.gateway.renditions, Priority.HIGH, AskedBy.LINK

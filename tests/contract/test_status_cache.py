@@ -20,7 +20,10 @@ from tests.support.builders import image
 
 @dataclass
 class Cache:
-    """`let_pass`: makes what is known of the image so many seconds older."""
+    """A status cache whose entries a test can age.
+
+    `let_pass`: makes what is known of the image so many seconds older.
+    """
 
     port: StatusCache
     let_pass: Callable[[UUID, float], Awaitable[None]]

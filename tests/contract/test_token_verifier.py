@@ -1,4 +1,7 @@
-"""What both issuers' tokens and their verifier promise: the embedded mode's, and a real Keycloak's by a real password grant."""
+"""What both issuers' tokens and their verifier promise.
+
+The tokens are the embedded mode's, and a real Keycloak's from a real password grant.
+"""
 
 import json
 from collections.abc import AsyncIterator, Awaitable, Callable

@@ -1,4 +1,7 @@
-"""One stack a session for each way of running, each on names of its own: database, vhost and cache are made and dropped again."""
+"""One stack a session for each way of running, each on names of its own.
+
+Database, vhost and cache are made and dropped again.
+"""
 
 import asyncio
 import copy

@@ -1,4 +1,7 @@
-"""The contract's endpoints as a client meets them, on the running service: deletion, idempotency, waiting, negotiation."""
+"""The contract's endpoints as a client meets them, on the running service.
+
+The tests cover deletion, idempotency, waiting, negotiation.
+"""
 
 import io
 import os

@@ -94,7 +94,10 @@ def fresh_stack(tmp_path: Path) -> Iterator[Stack]:
 
 @pytest.mark.timeout(600)
 def test_the_description_is_true(fresh_stack: Stack, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Schemathesis finds nothing: responses to valid and invalid requests made from /openapi.json match that description."""
+    """Responses match /openapi.json.
+
+    Schemathesis makes valid and invalid requests from that description.
+    """
     # given a token that lasts as long as this test may take
     monkeypatch.setattr("common.adapters.dev_issuer.ACCESS_SECONDS", 600)
     token = open_dev_issuer(embedded_settings(fresh_stack.port, fresh_stack.folder / "data")).issue("user")[

@@ -37,9 +37,8 @@ def test_an_erased_account_leaves_no_trace_and_another_loses_nothing(stack, tmp_
     account = f"leaving-{uuid4().hex[:8]}"
     secret = uuid4().hex
     other = stack.as_user("other")
-    hers = {
-        "Authorization": f"Bearer {on_ports(stack, lambda ports: add_api_key(ports.api_keys, account, account, Role.USER))}"
-    }
+    bearer_token = on_ports(stack, lambda ports: add_api_key(ports.api_keys, account, account, Role.USER))
+    hers = {"Authorization": f"Bearer {bearer_token}"}
     sent = stack.upload(hers, JPEG, f"{secret}.jpg", tag=secret, key=f"{secret}/a", metadata=f'{{"note": "{secret}"}}')
     gone = stack.final(hers, sent.json()["id"])
     kept = stack.final(other, stack.upload(other, JPEG).json()["id"])
@@ -84,9 +83,8 @@ def test_erasing_an_admin_ends_and_stops_their_webhook_for_everybody(stack):
     account = f"leaving-{uuid4().hex[:8]}"
     admin = stack.as_user("admin-user")
     other = stack.as_user("other")
-    hers = {
-        "Authorization": f"Bearer {on_ports(stack, lambda ports: add_api_key(ports.api_keys, account, account, Role.ADMIN))}"
-    }
+    bearer_token = on_ports(stack, lambda ports: add_api_key(ports.api_keys, account, account, Role.ADMIN))
+    hers = {"Authorization": f"Bearer {bearer_token}"}
     path = f"/api/v1/accounts/{account}"
 
     def upload(caller):

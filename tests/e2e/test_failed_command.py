@@ -1,4 +1,7 @@
-"""`image-processor failed`, as an operator uses it on a running service: failed images are listed, shown and retried."""
+"""`image-processor failed`, as an operator uses it on a running service.
+
+Failed images are listed, shown and retried.
+"""
 
 import json
 import os

@@ -1,4 +1,7 @@
-"""Hostile files among good ones, on the running service: each is refused, or ends and says why; the good ones never notice."""
+"""Hostile files among good ones, on the running service.
+
+Each is refused, or ends and says why; the good ones never notice.
+"""
 
 import io
 import random

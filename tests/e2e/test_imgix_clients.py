@@ -62,7 +62,8 @@ console.log(JSON.stringify({
 """
 UNPIC = """
 import { transformUrl } from "unpic";
-console.log(JSON.stringify(JSON.parse(process.argv[1]).map((options) => transformUrl({ provider: "imgix", ...options }))));
+console.log(JSON.stringify(JSON.parse(process.argv[1]).map((options) => transformUrl({ provider: "imgix", \
+...options }))));
 """
 
 

@@ -17,7 +17,8 @@ pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("imgproxy")]
 DATA = Path(__file__).parents[1] / "data/dialects"
 SIGN = """
 import { generateImageUrl } from "@imgproxy/imgproxy-node";
-console.log(generateImageUrl({ endpoint: "http://localhost/", key: "6b6579", salt: "73616c74", ...JSON.parse(process.argv[2]) }));
+console.log(generateImageUrl({ endpoint: "http://localhost/", key: "6b6579", salt: "73616c74", \
+...JSON.parse(process.argv[2]) }));
 """
 
 

@@ -1,4 +1,7 @@
-"""The user's story, the same on both ways of running: a picture goes in with a token and comes out 800 px wide and gray."""
+"""The user's story, the same on both ways of running.
+
+A picture goes in with a token and comes out 800 px wide and gray.
+"""
 
 import hashlib
 import io

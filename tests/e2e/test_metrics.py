@@ -1,4 +1,6 @@
-"""What dashboards, alerts and objectives name is really exported: by a gateway, a worker, RabbitMQ and MinIO in use, as Prometheus reads them with our own configuration.
+"""What dashboards, alerts and objectives name is really exported.
+
+It comes from a gateway, a worker, RabbitMQ and MinIO in use, as Prometheus reads them with our own configuration.
 
 And what is exported does not grow with what is asked for.
 """
@@ -45,7 +47,10 @@ Series = tuple[str, tuple[tuple[str, str], ...]]
 
 @dataclass
 class Observed:
-    """`metrics`: where gateway and worker have theirs."""
+    """A running stack and the Prometheus that watches it.
+
+    `metrics`: where gateway and worker have theirs.
+    """
 
     stack: Stack
     metrics: dict[str, str]

@@ -28,7 +28,10 @@ from tests.support.video_files import video
 
 ROOT = Path(__file__).parents[2]
 EXAMPLE = ROOT / "examples/moderation"
-MEANS = "means (float[1, 3, H, W] pixels) => (float[1, 3] scores) { scores = ReduceMean <axes = [2, 3], keepdims = 0> (pixels) }"
+MEANS = (
+    "means (float[1, 3, H, W] pixels) => (float[1, 3] scores) { "
+    "scores = ReduceMean <axes = [2, 3], keepdims = 0> (pixels) }"
+)
 example = SimpleNamespace(**runpy.run_path(str(EXAMPLE / "moderate.py")))
 
 
@@ -240,7 +243,10 @@ def test_colours_under_transparent_pixels_are_seen_or_not_published(server, serv
 
 @pytest.mark.parametrize(("failure", "status"), [("os.kill(os.getpid(), 9)", -signal.SIGKILL), ("float('nan')", 1)])
 def test_a_poison_picture_goes_to_a_person(server, service, run, tmp_path, failure, status):
-    code = f"import os\ndef classify(picture): return dict(fine=0, red={failure} if picture.getpixel((0, 0))[0] > 200 else 0)"
+    code = (
+        "import os\ndef classify(picture): return dict(fine=0, "
+        f"red={failure} if picture.getpixel((0, 0))[0] > 200 else 0)"
+    )
     (tmp_path / "frail.py").write_text(code)
     poison = upload(service, picture("red"))
     harmless = upload(service, picture("blue"))

@@ -67,7 +67,10 @@ class Overload:
             return list(pool.map(lambda _: self.stack.upload(self.user, content, **form), range(count)))
 
     def start_worker(self) -> None:
-        """Returns once it works, so that the tests' time limits are for the images and not for the start of a program."""
+        """Returns once it works.
+
+        The tests' time limits are then for the images and not for the start of a program.
+        """
         log = self.stack.start_worker().log
         wait_until(lambda: "worker started" in log.read_text(), "the worker to start", 90)
 

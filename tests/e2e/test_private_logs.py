@@ -137,7 +137,10 @@ def locked_out(
     keycloak_url: str,
     tmp_path: Path,
 ) -> Iterator[Stack]:
-    """A gateway and a worker with secrets of their own, at addresses where nobody is, or where the services know others."""
+    """A gateway and a worker with secrets of their own.
+
+    They are given addresses where nobody is, or where the services know others.
+    """
     urls = {"POSTGRES_URL": postgres_url, "REDIS_URL": redis_url, "RABBITMQ_URL": rabbitmq_url}
     addresses = {name: urlsplit(url).netloc.rpartition("@")[2] for name, url in urls.items()} | {
         "MINIO_ENDPOINT": minio_endpoint

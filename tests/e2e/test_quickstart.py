@@ -1,4 +1,7 @@
-"""`scripts/quickstart` where nothing is prepared: a fresh checkout, an empty home, and no tools but those that a Mac has, too."""
+"""`scripts/quickstart` where nothing is prepared.
+
+It gets a fresh checkout, an empty home, and no tools but those that a Mac has, too.
+"""
 
 import os
 import shutil

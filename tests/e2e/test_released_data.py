@@ -71,7 +71,10 @@ def renew_tickets(folder, services):
 
 
 def move_origin(folder, services):
-    """A copy's validator begins with a checksum of its file's absolute path, and that of another origin is never shown."""
+    """A copy's validator begins with a checksum of its file's absolute path.
+
+    A copy of another origin is never shown.
+    """
     checksum = f"{zlib.crc32(f'{folder}/origin/pets/cat.jpg'.encode()):08x}"
     moved = f"'{checksum}' || substr(copy_validator, 9)"
     # a number

@@ -1,4 +1,7 @@
-"""A gateway and a worker of the last release change the same images' names as today's programs, and no picture is lost."""
+"""A gateway and a worker of the last release change the same images' names as today's programs.
+
+No picture is lost.
+"""
 
 import asyncio
 from concurrent.futures import ThreadPoolExecutor

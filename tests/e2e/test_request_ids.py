@@ -46,7 +46,10 @@ async def create_queues(url: str) -> None:
 
 @pytest.fixture
 def split(settings: Settings, tmp_path: Path) -> Iterator[Stack]:
-    """A gateway that does not reach the broker, and a worker that does: so the dispatcher is part of every picture's life."""
+    """A gateway that does not reach the broker, and a worker that does.
+
+    So the dispatcher is part of every picture's life.
+    """
     with own_services(settings) as addresses:
         migrate(addresses)
         asyncio.run(create_queues(addresses["RABBITMQ_URL"]))

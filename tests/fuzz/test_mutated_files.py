@@ -1,4 +1,6 @@
-"""Thousands of broken files through the gateway's header check and the worker's real child processes: refused or rendered whole, in time, by children that stay alive and small.
+"""Thousands of broken files through the gateway's header check and the worker's real child processes.
+
+Each is refused or rendered whole, in time, by children that stay alive and small.
 
 `FUZZ_FILES` and `FUZZ_SEED` say how many and which; scripts/fuzz runs it for longer. A file that did harm is kept in
 fuzz-failures, and belongs into tests/data/fuzz once it is mended, where it is a seed and is tried whole each time.

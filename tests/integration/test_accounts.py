@@ -1,4 +1,6 @@
-"""The files in accounts/, applied to the real services: the programs can do their work with these rights, and nothing else.
+"""The files in accounts/, applied to the real services.
+
+The programs can do their work with these rights, and nothing else.
 
 All names are a test's own, so that they don't touch what else is on the services.
 """

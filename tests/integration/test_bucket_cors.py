@@ -15,7 +15,10 @@ from tests.support.sockets import Server, http_response
 SHOP = "https://shop.example"
 ALLOWING = f"<AllowedHeader>*</AllowedHeader><AllowedMethod>PUT</AllowedMethod><AllowedOrigin>{SHOP}</AllowedOrigin>"
 OURS = f"<CORSRule><ID>image-processor</ID>{ALLOWING}<ExposeHeader>ETag</ExposeHeader></CORSRule>"
-THEIRS = "<CORSRule><AllowedOrigin>*</AllowedOrigin><AllowedMethod>GET</AllowedMethod><MaxAgeSeconds>9</MaxAgeSeconds></CORSRule>"
+THEIRS = (
+    "<CORSRule><AllowedOrigin>*</AllowedOrigin><AllowedMethod>GET</AllowedMethod>"
+    "<MaxAgeSeconds>9</MaxAgeSeconds></CORSRule>"
+)
 
 
 def document(rules):

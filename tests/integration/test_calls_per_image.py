@@ -1,4 +1,6 @@
-"""What an image costs in calls to the services, counted on the wire; and that none of them needs a connection of its own.
+"""What an image costs in calls to the services, counted on the wire.
+
+None of them needs a connection of its own.
 
 The straight path goes from an upload to its acknowledged message: it is taken in, published, received, rendered,
 stored, completed, and whoever waits for it is told. Counted are, of a gateway and a worker together: in PostgreSQL

@@ -30,7 +30,8 @@ case "$*" in
     inspect*config-hash*) echo "old tag $(sed -n "s/^$2 //p" "$HERE/hashes")" ;;
     "inspect -f {{.Image}}"*) echo old ;;
     "inspect -f {{.Config.Image}}"*) echo tag ;;
-    inspect*Health*" $STARTING") [ "$(grep -c "Health.* $STARTING$" "$HERE/commands")" -gt "$CHECKS" ] && echo running healthy ;;
+    inspect*Health*" $STARTING") [ "$(grep -c "Health.* $STARTING$" "$HERE/commands")" -gt "$CHECKS" ] \
+&& echo running healthy ;;
     inspect*Health*) echo running healthy ;;
     "start $STARTING") for _ in $(seq "$CHECKS"); do echo "Health $STARTING"; done >> "$HERE/commands" ;;
     exec*" unfinished") echo "$UNFINISHED" ;;

@@ -41,7 +41,10 @@ def test_every_question_goes_to_the_provisioned_data_source(dashboard: dict[str,
 
 
 def test_gauges_that_every_worker_reports_are_never_summed(dashboard: dict[str, Any]) -> None:
-    gauges = "backlog|oldest_seconds|dispatch_lag_seconds|queue_depth|rows_without_object|webhook_undelivered_seconds|workers_wanted"
+    gauges = (
+        "backlog|oldest_seconds|dispatch_lag_seconds|queue_depth|"
+        "rows_without_object|webhook_undelivered_seconds|workers_wanted"
+    )
     for place, text in expressions(dashboard).items():
         for around in re.findall(rf"(\w+)(?: by \([^)]*\))? ?\(image_processor_(?:{gauges})", text):
             assert around == "max", place

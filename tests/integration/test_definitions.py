@@ -1,4 +1,7 @@
-"""`rabbitmq/definitions.json` is what the program declares; with it, an account that may declare nothing can do everything."""
+"""`rabbitmq/definitions.json` is what the program declares.
+
+With it, an account that may declare nothing can do everything.
+"""
 
 import asyncio
 import json

@@ -1,4 +1,7 @@
-"""Direct uploads behave the same on every way that the file takes: to MinIO, through nginx to MinIO, and to the gateway."""
+"""Direct uploads behave the same on every way that the file takes.
+
+It goes to MinIO, through nginx to MinIO, and to the gateway.
+"""
 
 import asyncio
 import re

@@ -1,4 +1,6 @@
-"""Nothing that a gateway or a worker does keeps its event loop from turning: they are used on real services under a watch.
+"""Nothing that a gateway or a worker does keeps its event loop from turning.
+
+They are used on real services under a watch.
 
 A finding counts when it comes with every use. What comes less often is a first use, which may read a file or build a
 table.

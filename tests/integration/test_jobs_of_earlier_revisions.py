@@ -29,8 +29,10 @@ STATES = {
     "retried by an operator": ("processing", 7, 6, 0, 6),
 }
 IDS = {name: UUID(int=number) for number, name in enumerate(STATES, 1)}
-_COLUMNS = """id, owner, filename, content_type, size_bytes, sha256, width, height, processing, priority, version, created_at,
-    updated_at, request_id, dispatch_after, sent_to, sent_at, status, attempts, forgiven, outages, sent_attempts, failure_code"""
+_COLUMNS = """id, owner, filename, content_type, size_bytes, sha256, width, height, processing, priority, version, \
+created_at,
+    updated_at, request_id, dispatch_after, sent_to, sent_at, status, attempts, forgiven, outages, sent_attempts, \
+failure_code"""
 _TIME = "'2026-01-02 03:04:05.000000'"
 # An image is due again some time after its message was sent.
 _DUE = "'2026-01-02 03:14:05.000000'"
@@ -61,7 +63,8 @@ async def _migrate_with_images(url: str) -> None:
             failure = "'corrupt-image'" if status == "failed" else "NULL"
             await connection.exec_driver_sql(
                 # named above
-                f"INSERT INTO images ({_COLUMNS}) VALUES ('{image_id}', 'alice', 'cat.jpg', 'image/jpeg', 1, '0', 1, 1, '', "  # noqa: S608
+                f"INSERT INTO images ({_COLUMNS}) "  # noqa: S608
+                f"VALUES ('{image_id}', 'alice', 'cat.jpg', 'image/jpeg', 1, '0', 1, 1, '', "
                 f"'normal', 1, {_TIME}, {_TIME}, '', {_DUE}, 'normal', {_TIME}, '{status}', {counts}, {failure})"
             )
     await engine.dispose()

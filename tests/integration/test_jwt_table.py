@@ -1,4 +1,7 @@
-"""Every wrong token against the whole gateway: 401 with one challenge; and a real Keycloak's tokens, of which only the right ones come in."""
+"""Every wrong token against the whole gateway gets 401 with one challenge.
+
+Of a real Keycloak's tokens, only the right ones come in.
+"""
 
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import replace

@@ -1,4 +1,7 @@
-"""The embedded mode on its real server: no page of a web site gets a token or a picture out of it, by whatever name it calls."""
+"""The embedded mode on its real server.
+
+No page of a web site gets a token or a picture out of it, by whatever name it calls.
+"""
 
 import json
 from collections.abc import AsyncIterator

@@ -1,4 +1,7 @@
-"""The revisions, on both databases: they make what the program expects, can be undone, and bear being run at the same time."""
+"""The revisions, on both databases.
+
+They make what the program expects, can be undone, and bear being run at the same time.
+"""
 
 import asyncio
 import subprocess
@@ -276,7 +279,11 @@ def _tables(connection: Connection) -> set[str]:
 
 
 def _definitions(connection: Connection) -> dict[str, object]:
-    """Of all tables: the columns with type, nullness and default, the constraints, and as the database words them, the indexes and triggers."""
+    """Describes all tables.
+
+    That is the columns with type, nullness and default, the constraints, and as the database words them, the indexes
+    and triggers.
+    """
     inspector = inspect(connection)
     found: dict[str, object] = {}
     for name in sorted(_tables(connection) - {"alembic_version"}):

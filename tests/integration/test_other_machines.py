@@ -133,7 +133,8 @@ def test_setup_prefers_a_python_with_all_wheels(minors, chosen, warns, tmp_path)
     for minor in minors:
         pretend = f"import sys, venv; sys.version_info = 3, {minor}; sys.executable = '$0'; exec(sys.stdin.read())"
         (tools / f"python3.{minor}").write_text(
-            f'#!/bin/sh\ncase $1 in -) exec "{sys.executable}" -c "{pretend}" "$2" ;; -m) echo {minor}; exit 1 ;; esac\n'
+            f'#!/bin/sh\ncase $1 in -) exec "{sys.executable}" -c "{pretend}" "$2" ;; '
+            f"-m) echo {minor}; exit 1 ;; esac\n"
         )
         (tools / f"python3.{minor}").chmod(0o755)
     (tools / "python3").symlink_to(f"python3.{minors[0]}")

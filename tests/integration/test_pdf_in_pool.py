@@ -16,8 +16,10 @@ from worker.imaging.text import fonts
 from worker.pool.renderer import RenderPool
 
 _JAPANESE = (
-    "/Subtype /Type0 /BaseFont /MS-Gothic /Encoding /UniJIS-UCS2-H /DescendantFonts [<</Type /Font /Subtype /CIDFontType2 "
-    "/BaseFont /MS-Gothic /CIDSystemInfo <</Registry (Adobe) /Ordering (Japan1) /Supplement 2>> /FontDescriptor <</Flags 4>> >>]"
+    "/Subtype /Type0 /BaseFont /MS-Gothic /Encoding /UniJIS-UCS2-H "
+    "/DescendantFonts [<</Type /Font /Subtype /CIDFontType2 "
+    "/BaseFont /MS-Gothic /CIDSystemInfo <</Registry (Adobe) /Ordering "
+    "(Japan1) /Supplement 2>> /FontDescriptor <</Flags 4>> >>]"
 )
 
 

@@ -1,4 +1,7 @@
-"""Plugins in real render processes: they load before the sandbox closes, and their mistakes are told apart from damaged files."""
+"""Plugins in real render processes.
+
+They load before the sandbox closes, and their mistakes are told apart from damaged files.
+"""
 
 import pytest
 from structlog.testing import capture_logs

@@ -566,7 +566,8 @@ async def main(folder):
     async with RenderPool(load(worker_processes=2), obey) as pool:
         print("started", flush=True)
         folders = folder / "a", folder / "b"
-        renders = [asyncio.create_task(pool.render(each / "wait", each / "target", parse("flip"), "alice")) for each in folders]
+        renders = [asyncio.create_task(pool.render(each / "wait", each / "target", parse("flip"), \
+"alice")) for each in folders]
         await stop.wait()
         print("stopping", flush=True)
         await asyncio.gather(*renders)

@@ -1,4 +1,4 @@
-"""nginx/ before the real Keycloak, and the configurations that the documents give for the firewall and the object store."""
+"""nginx/ before the real Keycloak, and the documented configurations for the firewall and the object store."""
 
 import json
 import re

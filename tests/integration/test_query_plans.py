@@ -55,7 +55,10 @@ Call = Callable[[SqlStores], Awaitable[object]]
 
 @dataclass(frozen=True, slots=True)
 class Explained:
-    """`plan` is the one that a connection comes to keep for a statement; `rows_read` what it reads, of the table or an index.
+    """How the database runs a statement.
+
+    `plan` is the one that a connection comes to keep for a statement; `rows_read` what it reads, of the table or an
+    index.
 
     `is_kept` is false if PostgreSQL plans each call again.
     """
@@ -125,15 +128,18 @@ def _rows_read(lines: list[str]) -> list[float]:
 
 # 100,000 images of 200 owners, one a second, of which 3 failed and 100 wait; 50 of these are due.
 _MANY_ROWS = """
-INSERT INTO images (id, owner, status, filename, content_type, size_bytes, sha256, width, height, processing, priority, fence,
-                    attempts, outages, version, result_key, failure_code, created_at, updated_at, due_at, request_id, queued_at)
+INSERT INTO images (id, owner, status, filename, content_type, size_bytes, sha256, width, height, processing, \
+priority, fence,
+                    attempts, outages, version, result_key, failure_code, created_at, updated_at, due_at, request_id, \
+queued_at)
 SELECT (lpad(to_hex(1700000000000 + n * 1000), 12, '0') || '7000' || '8' || substr(md5(n::text), 1, 15))::uuid,
        'owner-' || n % 200, status, 'cat.jpg', 'image/jpeg', 1, repeat('0', 64), 1, 1, '', 'normal', 1, 1, 0, 1,
        CASE WHEN status = 'completed' THEN 'a/1' END, CASE WHEN status = 'failed' THEN 'corrupt-image' END,
        to_timestamp(1700000000 + n), to_timestamp(1700000000 + n),
        CASE WHEN status = 'queued' THEN now() + (n - 50000) * interval '1 s' END, '', to_timestamp(1700000000 + n)
 FROM (
-    SELECT n, CASE WHEN n IN (1000, 2000, 3001) THEN 'failed' WHEN n % 1000 = 7 THEN 'queued' ELSE 'completed' END AS status
+    SELECT n, CASE WHEN n IN (1000, 2000, 3001) THEN 'failed' WHEN n % 1000 = 7 THEN 'queued' \
+ELSE 'completed' END AS status
     FROM generate_series(1, 100000) AS n
 ) AS numbered
 """
@@ -142,7 +148,8 @@ FROM (
 # 20,000 idempotency keys of the last 25 hours, of which those of the last 24 are alive.
 _MANY_KEYS = """
 INSERT INTO idempotency_keys (owner, key, fingerprint, image_id, created_at)
-SELECT 'owner-' || n % 200, n::text, '1', gen_random_uuid(), now() - n * interval '4.5 s' FROM generate_series(1, 20000) AS n
+SELECT 'owner-' || n % 200, n::text, '1', gen_random_uuid(), now() - n * interval '4.5 s' \
+FROM generate_series(1, 20000) AS n
 """
 
 
@@ -316,7 +323,10 @@ async def test_a_sources_bytes_are_added_up_and_freed_by_their_index(empty: str)
 
 
 async def test_variants_are_recorded_added_up_and_freed_by_their_indexes(large: str) -> None:
-    many = "SELECT id, 'v' || n, 'shop-' || get_byte(uuid_send(id), 15) % 4, n, 1, now() FROM images, generate_series(1, 2) AS n"
+    many = (
+        "SELECT id, 'v' || n, 'shop-' || get_byte(uuid_send(id), 15) % 4, n, 1, now() "
+        "FROM images, generate_series(1, 2) AS n"
+    )
     await execute(large, f"INSERT INTO variants (image_id, name, source, size_bytes, use_score, made_at) {many}")
     await execute(large, "VACUUM ANALYZE variants")
     uses = {VariantId(id_of(number), "v3"): VariantUse(1, datetime.now(UTC)) for number in range(500, 505)}
@@ -365,8 +375,10 @@ async def test_the_trash_and_earlier_versions_are_found_by_their_indexes(large: 
 
 # Of 20,000 images, the oldest 5,000 are in `archive/`, and a few others have the tag `rare`.
 _MANY_FOLDERS = """
-UPDATE images SET sha256 = md5(id::text) || md5(''), tags = CASE WHEN n % 2000 = 1 THEN '["common","rare"]' ELSE '["common"]' END,
-    key = CASE WHEN n <= 5000 THEN 'archive/' || n WHEN n % 2000 = 0 THEN 'small/' || n WHEN n % 2000 = 2 THEN 'photos/z/' || n
+UPDATE images SET sha256 = md5(id::text) || md5(''), tags = CASE WHEN n % 2000 = 1 THEN '["common","rare"]' \
+ELSE '["common"]' END,
+    key = CASE WHEN n <= 5000 THEN 'archive/' || n WHEN n % 2000 = 0 THEN 'small/' || n \
+WHEN n % 2000 = 2 THEN 'photos/z/' || n
                WHEN n % 2 = 0 THEN 'photos/IMG_' || n ELSE 'products/' || n || '/front' END
 FROM (SELECT id AS its_id, row_number() OVER (ORDER BY id) AS n FROM images) AS numbered WHERE id = its_id
 """
@@ -715,8 +727,10 @@ async def test_due_jobs_are_taken_without_reading_a_backlog_that_came_after_anal
 
 # Source: PostgreSQL's manual, "The Autovacuum Daemon". It looks only once a minute, which is too long for a test.
 _CHANGES_UNTIL_ANALYZE = """
-WITH own (name, setting) AS (SELECT options.* FROM pg_class, pg_options_to_table(reloptions) AS options WHERE relname = 'images'),
-     used AS (SELECT name, coalesce(own.setting, server.setting) AS setting FROM pg_settings AS server LEFT JOIN own USING (name))
+WITH own (name, setting) AS (SELECT options.* FROM pg_class, pg_options_to_table(reloptions) AS options \
+WHERE relname = 'images'),
+     used AS (SELECT name, coalesce(own.setting, server.setting) AS setting \
+FROM pg_settings AS server LEFT JOIN own USING (name))
 SELECT (SELECT setting::float FROM used WHERE name = 'autovacuum_analyze_threshold')
      + (SELECT setting::float FROM used WHERE name = 'autovacuum_analyze_scale_factor') * reltuples
 FROM pg_class WHERE relname = 'images'
@@ -954,7 +968,8 @@ _MANY_NAMES = (
 )
 _MANY_ENTRIES = """
 INSERT INTO audit_entries (id, at, actor, action, account, filename_hash, key_hash)
-SELECT gen_random_uuid(), now(), 'user:a', 'image.delete', 'a', md5(n::text), md5(n::text) FROM generate_series(1, 10000) AS n
+SELECT gen_random_uuid(), now(), 'user:a', 'image.delete', 'a', md5(n::text), md5(n::text) \
+FROM generate_series(1, 10000) AS n
 """
 
 

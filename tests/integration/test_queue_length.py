@@ -1,4 +1,7 @@
-"""`scripts/queue_length` on the real RabbitMQ: the number that workers are scaled by goes up and down with the backlog."""
+"""`scripts/queue_length` on the real RabbitMQ.
+
+The number that workers are scaled by goes up and down with the backlog.
+"""
 
 import asyncio
 import json

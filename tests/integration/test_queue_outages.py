@@ -1,4 +1,7 @@
-"""A broker that refuses, breaks, falls silent or forgets: sending fails in bounded time, and both sides come back by themselves."""
+"""A broker that refuses, breaks, falls silent or forgets.
+
+Sending fails in bounded time, and both sides come back by themselves.
+"""
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable
@@ -59,7 +62,10 @@ def publishes(result: str) -> float:
 
 
 class Cable:
-    """What lies between a client and the broker: it can fall silent without being cut, and speak in the broker's name."""
+    """What lies between a client and the broker.
+
+    It can fall silent without being cut, and speak in the broker's name.
+    """
 
     def __init__(self, url: str) -> None:
         parts = urlsplit(url)

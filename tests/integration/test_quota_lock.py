@@ -1,4 +1,7 @@
-"""An upload holds its owner's quota lock for one round trip, or two after a long wait, and the quota is exact all the same."""
+"""An upload holds its owner's quota lock for one round trip, or two after a long wait.
+
+The quota is exact all the same.
+"""
 
 import asyncio
 import random

@@ -1,4 +1,7 @@
-"""Today's code offers all that each release did: routes, their description, commands, flags, settings, metrics and the client."""
+"""Today's code offers all that each release did.
+
+That is routes, their description, commands, flags, settings, metrics and the client.
+"""
 
 import json
 import re

@@ -1,4 +1,6 @@
-"""The runbook on restoring, carried out: PostgreSQL as it was at the backup, RabbitMQ and Redis empty, and a worker that heals what came apart.
+"""The runbook on restoring, carried out.
+
+PostgreSQL as it was at the backup, RabbitMQ and Redis empty, and a worker that heals what came apart.
 
 The services are real; the objects are in a folder of the test's own, because it sweeps.
 """

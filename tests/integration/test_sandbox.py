@@ -1,4 +1,7 @@
-"""What somebody can do who runs their own code in a render process, and that pictures come out of the sandbox unchanged."""
+"""What somebody can do who runs their own code in a render process.
+
+Also, pictures come out of the sandbox unchanged.
+"""
 
 import ctypes
 import fcntl

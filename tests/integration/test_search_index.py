@@ -39,7 +39,8 @@ PIECES = [
     "l\u2019été",
 ]
 PIECES += ["ƛɤx", "Łódź", "\uff21\uff22\ufb01", "ab\ufdfacd", "ab" + "\u20d0" * 31 + "cd"]
-REFUSE = """CREATE FUNCTION refuse() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN RAISE insufficient_privilege; END $$;
+REFUSE = """CREATE FUNCTION refuse() RETURNS event_trigger LANGUAGE plpgsql \
+AS $$ BEGIN RAISE insufficient_privilege; END $$;
 CREATE EVENT TRIGGER refuse ON ddl_command_start WHEN TAG IN ('CREATE EXTENSION') EXECUTE FUNCTION refuse()"""
 
 

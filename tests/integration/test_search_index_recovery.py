@@ -126,7 +126,10 @@ async def test_index_is_built_once_the_server_allows_the_extension(url):
 
 
 async def test_invalid_index_is_rebuilt_while_writes_go_on(url):
-    builds = "SELECT count(*) FROM pg_stat_progress_create_index WHERE datname = current_database() AND current_locker_pid > 0"
+    builds = (
+        "SELECT count(*) FROM pg_stat_progress_create_index "
+        "WHERE datname = current_database() AND current_locker_pid > 0"
+    )
 
     async def waits_or_ended():
         return running.done() or await value(url, builds)

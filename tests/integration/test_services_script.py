@@ -1,4 +1,6 @@
-"""scripts/services as a program: what it says and refuses, and that it never takes another's process for one of its own.
+"""scripts/services as a program: what it says and refuses.
+
+It never takes another's process for one of its own.
 
 Each test has a folder of its own for the state, so that services which run for other tests stay as they are.
 """

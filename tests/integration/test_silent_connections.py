@@ -1,4 +1,7 @@
-"""Open connections to Redis or a broker go silent, and new ones work: as after a failover, or when a NAT forgets them."""
+"""Open connections to Redis or a broker go silent, and new ones work.
+
+That happens after a failover, or when a NAT forgets them.
+"""
 
 import asyncio
 import socket

@@ -1,4 +1,7 @@
-"""Small files reach a render process through memory, large ones through the disk, and it can't change either afterwards."""
+"""Small files reach a render process through memory, large ones through the disk.
+
+The process can't change either afterwards.
+"""
 
 import hashlib
 import os

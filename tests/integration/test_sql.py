@@ -37,7 +37,8 @@ from tests.support.sockets import Server, free_port, silence
 
 HOUR = timedelta(hours=1)
 COMPLETE = """
-UPDATE images SET status = 'completed', completed_at = now(), due_at = NULL, result_key = 'key', result_content_type = 'image/png',
+UPDATE images SET status = 'completed', completed_at = now(), due_at = NULL, result_key = 'key', \
+result_content_type = 'image/png',
     result_width = 1, result_height = 1, result_size_bytes = 1
 WHERE id = $1
 """

@@ -1,4 +1,7 @@
-"""The SQL adapter's calls of several statements happen wholly or not at all, and leave their connection as they found it."""
+"""The SQL adapter's calls of several statements happen wholly or not at all.
+
+They leave their connection as they found it.
+"""
 
 import asyncio
 import sqlite3
@@ -20,11 +23,16 @@ from tests.support.stores import SqlStores
 
 HOUR = timedelta(hours=1)
 KEY = IdempotencyKey(text="a key", fingerprint="1" * 64)
-USE_KEY = "INSERT INTO idempotency_keys (owner, key, fingerprint, image_id, created_at) VALUES ('alice', 'a key', '2', {}, {})"
+USE_KEY = (
+    "INSERT INTO idempotency_keys (owner, key, fingerprint, image_id, created_at) "
+    "VALUES ('alice', 'a key', '2', {}, {})"
+)
 ADD_ROW = """
-INSERT INTO images (id, owner, status, filename, content_type, size_bytes, sha256, width, height, processing, priority, fence,
+INSERT INTO images (id, owner, status, filename, content_type, size_bytes, sha256, width, height, processing, \
+priority, fence,
                     attempts, outages, version, created_at, updated_at, due_at, request_id)
-VALUES ($1, 'alice', 'uploaded', 'cat.jpg', 'image/jpeg', 1, '0', 1, 1, '', 'normal', 0, 0, 0, 1, now(), now(), now(), '')
+VALUES ($1, 'alice', 'uploaded', 'cat.jpg', 'image/jpeg', 1, '0', 1, 1, '', 'normal', 0, 0, 0, 1, now(), now(), \
+now(), '')
 """
 WAITING = f"SELECT count(*) {OTHERS} AND wait_event_type = 'Lock'"
 

@@ -1,4 +1,7 @@
-"""Messages whose properties the SDK cannot read, as other programs may write them: nobody's connection ends over one, and it goes to the dead letters."""
+"""Messages whose properties the SDK cannot read, as other programs may write them.
+
+Nobody's connection ends over one, and it goes to the dead letters.
+"""
 
 import struct
 from collections.abc import AsyncIterator

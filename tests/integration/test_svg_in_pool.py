@@ -59,7 +59,8 @@ async def test_css_html_and_pictures_need_no_further_module(tmp_path):
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux limits the memory")
 async def test_a_filter_that_needs_too_much_memory_fails_for_good(tmp_path):
     content = (
-        b'<svg width="10" height="10"><filter id="f" x="-99" y="-99" width="999" height="999"><feGaussianBlur stdDeviation="9"/>'
+        b'<svg width="10" height="10"><filter id="f" x="-99" y="-99" width="999" height="999">'
+        b'<feGaussianBlur stdDeviation="9"/>'
         b'</filter><rect width="10" height="10" filter="url(#f)"/></svg>'
     )
     async with RenderPool(Settings(worker_processes=1, render_memory_bytes=1 << 28)) as pool:

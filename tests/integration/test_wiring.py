@@ -18,7 +18,8 @@ from common.config.settings import load
 
 async def main():
     settings = load(mode="embedded", data_dir=sys.argv[1], storage_type="local", storage_path=sys.argv[1] + "/blobs",
-                    sources={"a": {"origin": "s3://bucket", "public": True}, "b": "http://localhost:1", "c": "/nowhere"})
+                    sources={"a": {"origin": "s3://bucket", "public": True}, "b": "http://localhost:1", \
+"c": "/nowhere"})
     async with wiring.open_ports(settings, wiring.open_dev_issuer(settings)) as ports:
         await ports.blobs.check()
 

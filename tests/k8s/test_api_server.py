@@ -1,4 +1,7 @@
-"""A real API server takes every overlay, each choice of components and the flat file; it stores the development overlay."""
+"""A real API server takes every overlay, each choice of components and the flat file.
+
+It stores the development overlay.
+"""
 
 import json
 import shutil

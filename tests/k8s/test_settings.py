@@ -1,4 +1,7 @@
-"""What manifests and compose files set is what the programs read: no variable nobody knows, no value that would stop a start."""
+"""What manifests and compose files set is what the programs read.
+
+No variable is unknown, and no value would stop a start.
+"""
 
 import os
 import re

@@ -1,4 +1,7 @@
-"""Who may do what, over every operation there is: generated from the description and the routes, so that a new one is in it."""
+"""Who may do what, over every operation there is.
+
+The table is generated from the description and the routes, so that a new one is in it.
+"""
 
 from collections.abc import AsyncIterator, Iterator, Mapping
 from dataclasses import replace

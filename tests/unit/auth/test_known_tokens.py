@@ -1,4 +1,7 @@
-"""A token that was found good is not judged in full again, and is refused all the same as soon as a new judgement would."""
+"""A token that was found good is not judged in full again.
+
+It is refused all the same as soon as a new judgement would.
+"""
 
 import asyncio
 import tracemalloc

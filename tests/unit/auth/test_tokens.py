@@ -1,4 +1,7 @@
-"""Which tokens the verifier takes: a table of attacks, each refused for its own reason, next to the tokens that must pass."""
+"""Which tokens the verifier takes.
+
+Each attack in the table is refused for its own reason, next to the tokens that must pass.
+"""
 
 import pytest
 

@@ -43,7 +43,10 @@ def check(tmp_path):
         ("/a%20b.jpg?w=1", CAT),
         ('  "https://me:secret@IMG.example.com:443/a%20b.jpg?w=1#top",', HOSTED),
         (
-            '192.0.2.1 - - [02/Jan/2026:03:04:05 +0000] "GET /a\\x20b.jpg?w=1 HTTP/1.1" 200 9 "http://a/b.png" "GET /c"',
+            (
+                '192.0.2.1 - - [02/Jan/2026:03:04:05 +0000] "GET '
+                '/a\\x20b.jpg?w=1 HTTP/1.1" 200 9 "http://a/b.png" "GET /c"'
+            ),
             CAT,
         ),
         (
@@ -166,7 +169,8 @@ def test_report_without_settings(check):
   no options: 1 of 1
 
 In the way, most frequent first:
-        2    25 %  watermark without a signature: sign the URL, or put the mark in a preset or in the source's `defaults`
+        2    25 %  watermark without a signature: sign the URL, \
+or put the mark in a preset or in the source's `defaults`
                      /unsafe/filters:watermark(m.png,0,0,0)/a.jpg
         1  12.5 %  blur without a signature: add blur to the source's `unsigned`
                      /a.jpg?blur=9

@@ -1,4 +1,7 @@
-"""`image-processor failed` ends wrong usage and outages with one line and the right exit code; texts of users stay text."""
+"""`image-processor failed` ends wrong usage and outages with one line and the right exit code.
+
+Texts of users stay text.
+"""
 
 import json
 import sys

@@ -8,7 +8,10 @@ from standardwebhooks import Webhook
 from image_processor_client import InvalidWebhook, verify_webhook
 from tests.support.webhooks import SECRET
 
-BODY = b'{"id": "e1", "type": "image.completed", "timestamp": "2026-01-01T00:00:00Z", "data": {"filename": "\xc3\x96l.jpg"}}'
+BODY = (
+    b'{"id": "e1", "type": "image.completed", "timestamp": '
+    b'"2026-01-01T00:00:00Z", "data": {"filename": "\xc3\x96l.jpg"}}'
+)
 
 
 def headers(seconds_ago: float = 0, secret: str = SECRET, body: bytes = BODY) -> dict[str, str]:

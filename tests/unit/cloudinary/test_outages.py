@@ -1,4 +1,7 @@
-"""Whichever call to a port fails, before or after it took effect: no picture is lost, and a second request does the rest."""
+"""Whichever call to a port fails, before or after it took effect.
+
+No picture is lost, and a second request does the rest.
+"""
 
 from itertools import count
 from unittest.mock import patch

@@ -1,4 +1,7 @@
-"""What somebody can do without the secret: with an upload preset, or with a signature that was meant for another request."""
+"""What somebody can do without the secret.
+
+They have an upload preset, or a signature that was meant for another request.
+"""
 
 import asyncio
 import re

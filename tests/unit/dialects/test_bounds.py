@@ -100,7 +100,10 @@ def test_width_is_rounded_to_a_listed_one(query, original, expected):
 
 
 def is_within_bounds(processing, size, slack=0):
-    """`slack`: pixels on each side, for rounding."""
+    """Says whether the steps keep the picture within the size limits.
+
+    `slack`: pixels on each side, for rounding.
+    """
     before = size
     for step, after in processing.sizes(size):
         if isinstance(step, Resize) and (after[0] > before[0] or after[1] > before[1]):

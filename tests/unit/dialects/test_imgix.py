@@ -194,7 +194,8 @@ def test_other_options_are_listed_as_ignored():
 @pytest.mark.parametrize(
     "query",
     "w=-1 w=wide w=1e999 h=inf w=٤ w64=%25 dpr=11 ar=0:1 ar=1:0 ar=1:2:3 fp-x=2 rect=1,2,3 rect=0,0,0,9 flip=x "  # noqa: SIM905 (shorter)
-    "rot=45 bg=fffff blur=-1 bri=101 corner-radius=1,2 frame=a q=101 fm=heic expires=soon preset=none steps=blur steps=flip||flip "
+    "rot=45 bg=fffff blur=-1 bri=101 corner-radius=1,2 frame=a q=101 "
+    "fm=heic expires=soon preset=none steps=blur steps=flip||flip "
     "preset=tight&w=9".split(),
 )
 def test_bad_value_names_its_parameter(query):
@@ -214,7 +215,9 @@ def test_lengths_and_counts_are_bounded():
 
 @pytest.mark.slow
 def test_any_query_is_refused_or_gives_steps_that_a_worker_reads():
-    names = "w h w h dpr ar fit crop fp-x fp-z rect rot bg blur sharp bri sat px corner-radius q fm dl expires steps w64".split()  # noqa: SIM905 (shorter)
+    names = (  # noqa: SIM905 (shorter)
+        "w h w h dpr ar fit crop fp-x fp-z rect rot bg blur sharp bri sat px corner-radius q fm dl expires steps w64"
+    ).split()
     numbers = ("0", "1", "2", "90", ".5", "0.0000001", "1e-99", "333.3", "99999", "999999999999")
     others = (
         "",

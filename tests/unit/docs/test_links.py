@@ -1,4 +1,7 @@
-"""Every link of the documentation, and every runbook of an alert, leads to a file that is there and to a heading that it has."""
+"""Every link of the documentation, and every runbook of an alert, leads somewhere.
+
+The file is there, and it has the heading.
+"""
 
 import re
 from functools import cache

@@ -1,4 +1,7 @@
-"""The header check and the worker's decoders, which read the same headers each in their own way, see the same picture."""
+"""The header check and the worker's decoders see the same picture.
+
+They read the same headers, each in their own way.
+"""
 
 import random
 from pathlib import Path

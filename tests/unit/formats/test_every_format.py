@@ -230,7 +230,9 @@ _BUSY: dict[str, Callable[[], bytes]] = {
 @pytest.mark.slow
 @pytest.mark.parametrize("name", _BUSY)
 def test_a_header_made_to_keep_us_busy_costs_little_time(name: str, tmp_path: Path) -> None:
-    """Compares the thread's own processor time with that of a loop over as many bytes, so the machine's speed doesn't matter.
+    """Compares the thread's own processor time with that of a loop over as many bytes.
+
+    So the machine's speed doesn't matter.
 
     The best of three counts, because other virtual machines can take a processor away without the system noticing.
     """

@@ -1,4 +1,7 @@
-"""Query parameters that are not there: refused by name on every route of images, after the token and before anything else."""
+"""Query parameters that are not there are refused by name on every route of images.
+
+That happens after the token and before anything else.
+"""
 
 from collections.abc import AsyncIterator
 from typing import Any
@@ -54,8 +57,8 @@ async def test_it_says_which_there_are(world: World) -> None:
     response = await world.get("/api/v1/images?page=2")
 
     assert (
-        "cursor, earlier, former_key, key, key_prefix, limit, name, only_earlier, order, owner, q, sha256, status, tag, trashed"
-        in response.json()["detail"]
+        "cursor, earlier, former_key, key, key_prefix, limit, name, "
+        "only_earlier, order, owner, q, sha256, status, tag, trashed" in response.json()["detail"]
     )
 
 

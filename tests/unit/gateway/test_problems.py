@@ -102,7 +102,9 @@ def test_a_more_special_error_is_of_its_parents_kind() -> None:
         (
             Forbidden("Only for admins."),
             {
-                "www-authenticate": 'Bearer realm="ImageProcessor", error="insufficient_scope", error_description="Only for admins."'
+                "www-authenticate": (
+                    'Bearer realm="ImageProcessor", error="insufficient_scope", error_description="Only for admins."'
+                )
             },
         ),
         (RemakePending(), {"retry-after": "5"}),

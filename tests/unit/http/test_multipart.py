@@ -1,4 +1,7 @@
-"""The body of an upload, however it is cut into chunks: one picture to a spool, in flat memory, and nothing left behind."""
+"""The body of an upload, however it is cut into chunks.
+
+One picture goes to a spool, in flat memory, and nothing is left behind.
+"""
 
 import asyncio
 import contextlib

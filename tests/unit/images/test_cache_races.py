@@ -1,4 +1,6 @@
-"""Readers through the cache never see a status go backwards, however their steps and a worker's fall between each other.
+"""Readers through the cache never see a status go backwards.
+
+That holds however their steps and a worker's fall between each other.
 
 A reader asks the cache, or else reads the row and caches it, and then responds. A worker commits the next version and
 then puts it into the cache.
@@ -17,7 +19,10 @@ Step = Callable[[], Awaitable[None]]
 
 
 class Race:
-    """`row` is what is committed; `responses` says, for each reader, when it asked, when it responded, and which version."""
+    """The state of a race between readers and a worker.
+
+    `row` is what is committed; `responses` says, for each reader, when it asked, when it responded, and which version.
+    """
 
     def __init__(self, cache: StatusCache) -> None:
         self.cache = cache

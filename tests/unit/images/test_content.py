@@ -1,4 +1,7 @@
-"""The bytes: whole, in part, or not again where the client has them; and the store is asked for no more than is sent."""
+"""The bytes: whole, in part, or not again where the client has them.
+
+The store is asked for no more than is sent.
+"""
 
 from typing import Any
 

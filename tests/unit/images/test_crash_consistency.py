@@ -1,4 +1,6 @@
-"""Whatever fails, stops or dies at whichever call to a port: once workers have done what is left to do, all promises are kept.
+"""Whatever fails, stops or dies at whichever call to a port.
+
+Once workers have done what is left to do, all promises are kept.
 
 Each deed is swept over all of its calls; what it calls, in order, is written beside it. A deed with a failure inside,
 as of a commit whose response is lost, is there for the calls that tidy up after it.
@@ -65,7 +67,10 @@ LONG = timedelta(hours=1)
 
 
 class Life(World):
-    """`image`, where there is one: the one that the deed is about."""
+    """A world in which one deed is done and the promises are checked.
+
+    `image`, where there is one: the one that the deed is about.
+    """
 
     image: Image
 
@@ -101,7 +106,10 @@ Do = Callable[[Life, Ports], Awaitable[object]]
 
 @dataclass(frozen=True, slots=True)
 class Deed:
-    """`again`: what whoever did it does where it has not been done; None for the deed itself."""
+    """An action to interrupt, with its preparation and the calls that it makes.
+
+    `again`: what whoever did it does where it has not been done; None for the deed itself.
+    """
 
     prepare: Callable[[Life], Awaitable[None]]
     do: Do
@@ -504,7 +512,10 @@ DEEDS = {
     "retry an image": Deed(
         one_that_failed,
         retry_one,
-        f"cache.get {SHOWN} catalog.all_jobs renditions.retry_renditions cache.get {SHOWN} queue.publish dispatch.mark_queued",
+        (
+            f"cache.get {SHOWN} catalog.all_jobs renditions.retry_renditions "
+            f"cache.get {SHOWN} queue.publish dispatch.mark_queued"
+        ),
     ),
     "sweep": Deed(
         litter, clean, f"upkeep.scan upkeep.scan_variants {WALKED} upkeep.forget_expired_keys {REMOVED} {REMOVED}"

@@ -1,4 +1,7 @@
-"""Deleting an image: nothing of it survives, in whatever state it was, whatever was at work on it, and whatever fails meanwhile."""
+"""Deleting an image.
+
+Nothing of it survives, in whatever state it was, whatever was at work on it, and whatever fails meanwhile.
+"""
 
 import asyncio
 import dataclasses
@@ -152,7 +155,10 @@ async def swept_over_worker(
     what: Callable[[Image], Awaitable[object]],
     ending: tuple[type[BaseException], ...] = (),
 ) -> list[str]:
-    """Processes one image after the other and does `what` at the first call to a port, the second, … → the calls' names."""
+    """Processes one image after the other and does `what` at the first call to a port, the second, …
+
+    Returns the calls' names.
+    """
     names: list[str] = []
     for call in count(1):
         image = await world.submit(dataclasses.replace(world.upload, idempotency_key=f"key {call}"))

@@ -1,4 +1,7 @@
-"""Images' lives in any order of steps: two workers, two dispatchers, clients, readers, an operator and the upkeep, each of which stops between any two calls, goes on later, or dies, while messages are lost, repeated and out of order, leases end, and services are unavailable.
+"""Images' lives in any order of steps.
+
+There are two workers, two dispatchers, clients, readers, an operator and the upkeep. Each stops between any two calls,
+goes on later, or dies, while messages are lost, repeated and out of order, leases end, and services are unavailable.
 
 The real use cases on the fakes. Not in it: a broker's or a database's own failures, which the contract tests and those
 of real faults are for; and an upload that takes longer than the sweeper's grace, which `sweep` says cannot be.
@@ -101,7 +104,10 @@ class LossyWorld(World):
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """What a reader was shown: when it asked, when it got the response, and the version; None if there was no such image."""
+    """What a reader was shown.
+
+    It holds when it asked, when it got the response, and the version; None if there was no such image.
+    """
 
     image_id: UUID
     asked: int

@@ -1,4 +1,7 @@
-"""Reading: the resource and its status, with the headers that caches and clients go by; what holds for every read; the end."""
+"""Reading: the resource and its status, with the headers that caches and clients go by.
+
+The tests also cover what holds for every read, and the end.
+"""
 
 import time
 from typing import Any

@@ -1,4 +1,7 @@
-"""Animations that other programs made (tests/data/animations/README.md says how), through every output that keeps them."""
+"""Animations that other programs made, through every output that keeps them.
+
+tests/data/animations/README.md says how they were made.
+"""
 
 import io
 from dataclasses import dataclass
@@ -19,7 +22,10 @@ SQUARES = (RED, GREEN, BLUE)
 
 @dataclass(frozen=True)
 class Made:
-    """`loops`: how often it is shown in all, 0 for ever; `ground`: what is around the squares."""
+    """An animation that another program made, and what it should show.
+
+    `loops`: how often it is shown in all, 0 for ever; `ground`: what is around the squares.
+    """
 
     name: str
     loops: int
@@ -47,7 +53,11 @@ MADE = [
 
 
 def _shown(content: bytes) -> tuple[list[list[Any]], list[float], int]:
-    """→ of each frame what is in the middle of each square (None where nothing is), the milliseconds, how often it is shown."""
+    """Returns what an animation shows.
+
+    That is what is in the middle of each square of each frame (None where nothing is), the milliseconds, and how often
+    it is shown.
+    """
     picture = Image.open(io.BytesIO(content))
     frames = []
     times = []

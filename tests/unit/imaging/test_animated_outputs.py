@@ -1,4 +1,7 @@
-"""What is written of an animation: as many frames and as long as was read, colours as they are, and in little memory."""
+"""What is written of an animation.
+
+It has as many frames and is as long as was read, keeps its colours, and takes little memory.
+"""
 
 import io
 import random

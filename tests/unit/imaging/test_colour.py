@@ -207,8 +207,15 @@ def _ycck(picture: Image.Image, **options: Any) -> bytes:
 @pytest.mark.parametrize("encode", [jpeg, _ycck, _tiff])
 def test_inks_without_a_profile(tmp_path: Path, encode: Callable[..., bytes]) -> None:
     """White paper stays white."""
-    inks = {(0, 0, 0, 0): WHITE, (255, 0, 0, 0): (0, 255, 255), (0, 255, 0, 0): (255, 0, 255), (0, 0, 255, 0): (255, 255, 0),
-            (0, 0, 0, 255): (0, 0, 0), (0, 0, 0, 128): (127, 127, 127), (255, 255, 0, 0): BLUE}  # fmt: skip
+    inks = {
+        (0, 0, 0, 0): WHITE,
+        (255, 0, 0, 0): (0, 255, 255),
+        (0, 255, 0, 0): (255, 0, 255),
+        (0, 0, 255, 0): (255, 255, 0),
+        (0, 0, 0, 255): (0, 0, 0),
+        (0, 0, 0, 128): (127, 127, 127),
+        (255, 255, 0, 0): BLUE,
+    }
     for ink, colour in inks.items():
         result = image(tmp_path, encode(Image.new("CMYK", (32, 32), ink)), "flip|format:png")
         assert is_near(result.getpixel((16, 16)), colour, by=4), ink

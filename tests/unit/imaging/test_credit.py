@@ -65,7 +65,10 @@ def test_every_format_gets_it_and_keeps_its_pixels(kind, frames, steps):
 @pytest.mark.parametrize("kind", ["jpeg", "png", "webp", "avif", "tiff", "gif", "jxl"])
 def test_credit_line_licence_and_label_need_no_author_and_go_into_xmp_alone(kind):
     # An attribute, an element and a resource: programs write all three.
-    fields = f'<w:WebStatement>{escape(LICENCE)}</w:WebStatement><i:DigitalSourceType r:resource="{GENERATED}"/><p:City>secret</p:City>'
+    fields = (
+        f"<w:WebStatement>{escape(LICENCE)}</w:WebStatement>"
+        f'<i:DigitalSourceType r:resource="{GENERATED}"/><p:City>secret</p:City>'
+    )
     source = saved("JPEG", xmp=xmp(fields, f'{NAMESPACES} p:Credit="{escape(LINE)}"'))
 
     made = result(source, f"format:{kind}")

@@ -187,7 +187,10 @@ def test_all_frames_share_the_crop_of_the_first_that_shows_something(tmp_path, s
 
 
 def test_an_svg_is_drawn_at_the_size_of_the_crop(tmp_path):
-    svg = b'<svg xmlns="http://www.w3.org/2000/svg" width="64" height="32"><rect x="40" y="8" width="4" height="4" fill="red"/></svg>'
+    svg = (
+        b'<svg xmlns="http://www.w3.org/2000/svg" width="64" height="32">'
+        b'<rect x="40" y="8" width="4" height="4" fill="red"/></svg>'
+    )
 
     assert image(tmp_path, svg, f"{AVATAR}:down").getchannel("A").getbbox() == MIDDLE
 

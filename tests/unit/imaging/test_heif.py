@@ -60,7 +60,10 @@ def test_gray_stays_gray_at_any_depth(name: str, tmp_path: Path) -> None:
 
 
 def test_libheif_gets_one_tile_at_a_time_and_no_other_box_of_the_file(tmp_path: Path) -> None:
-    """It has read and written beyond its memory for a transparency with a second size, or with transparencies of its own."""
+    """It has read and written beyond its memory for some transparencies.
+
+    Those have a second size, or transparencies of their own.
+    """
     mark = box(b"mark")
     items = [item(HEVC, mark), item(GRAY, ALPHA, mark), item(GRAY, ALPHA)]
     content = of_items(items, (b"auxl", 2, [1]), (b"auxl", 3, [2]), (b"auxl", 1, [3])) + box(b"meta", bytes(4), mark)

@@ -1,4 +1,7 @@
-"""What holds whatever the format: sizes, limits, no metadata, never half a picture, and nothing but a refusal for what is none."""
+"""What holds whatever the format.
+
+That is sizes, limits, no metadata, never half a picture, and nothing but a refusal for what is none.
+"""
 
 import io
 import struct

@@ -64,8 +64,7 @@ def _scribbles(chance, mode, alphas):
     picture = Image.new("RGBA", size, (9, 9, 9, chance.choice(alphas)))
     for _ in range(7):
         for _ in range(chance.randrange(4)):
-            x = chance.randrange(size[0])
-            y = chance.randrange(size[1])
+            x, y = chance.randrange(size[0]), chance.randrange(size[1])
             side = chance.choice((1, 4, 30))
             picture.paste((*chance.randbytes(3), chance.choice(alphas)), (x, y, x + side, y + side))
         yield picture.convert(mode)

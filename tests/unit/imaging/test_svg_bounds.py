@@ -35,7 +35,10 @@ def large(width, height):
 
 
 def badge(region='x="0" y="0" width="500" height="83"'):
-    body = f'<rect width="500" height="80" fill="red" filter="url(#s)"/><filter id="s" filterUnits="userSpaceOnUse" {region}>'
+    body = (
+        '<rect width="500" height="80" fill="red" filter="url(#s)"/>'
+        f'<filter id="s" filterUnits="userSpaceOnUse" {region}>'
+    )
     return svg(f"{body}{SHADOW}</filter>", 'width="500" height="80"')
 
 

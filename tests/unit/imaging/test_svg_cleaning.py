@@ -39,15 +39,25 @@ def clean(body):
 @pytest.mark.parametrize(
     "body",
     [
-        '<style>.图层{fill:url(#Dégradé_3)}</style><linearGradient id="Dégradé_3"/><g id="image(1)@2x" class="图层 a:b"/>',
-        '<path id="p"/><text xml:lang="ja" xml:space="preserve"> a<textPath href="#p"><tspan>b</tspan>c</textPath></text>',
+        (
+            "<style>.图层{fill:url(#Dégradé_3)}</style>"
+            '<linearGradient id="Dégradé_3"/><g id="image(1)@2x" class="图层 a:b"/>'
+        ),
+        (
+            '<path id="p"/><text xml:lang="ja" xml:space="preserve"> a<textPath href="#p">'
+            "<tspan>b</tspan>c</textPath></text>"
+        ),
         '<animateMotion dur="1s"><mpath href="#p"/></animateMotion><set href="#a" attributeName="fill" to="red"/>',
         '<use><animate attributeName="href" values="#a; #b"/></use>',
         '<filter href="#other"><feImage href="#a" result="image(1)"/></filter><g filter="url(&quot;#a b&quot;)"/>',
-        '<style>@media (min-width:1px){[data-look="neo"]&gt;g{fill:red}}</style><g data-look="neo" aria-label="url(a)"/>',
+        (
+            '<style>@media (min-width:1px){[data-look="neo"]&gt;g{fill:red}}</style>'
+            '<g data-look="neo" aria-label="url(a)"/>'
+        ),
         f"<style>@font-face{{src:url(data:font/woff2;base64,{FONT})}}</style>",
         label(
-            '<style>b{color:red}</style><font color="red">a &lt; b</font><br/><table><tr><td colspan="2">c</td></tr></table>'
+            '<style>b{color:red}</style><font color="red">a &lt; '
+            'b</font><br/><table><tr><td colspan="2">c</td></tr></table>'
         ),
         label('<math xmlns="http://www.w3.org/1998/Math/MathML"><msqrt><mi>x</mi></msqrt></math>'),
         '<switch><foreignObject requiredExtensions="urn:editor"/><g/></switch>',
@@ -160,16 +170,19 @@ def words(text):
 
 
 TAGS = words("""
-    svg g a use image feImage style STYLE title desc set animate script SCRIPT handler foreignObject foreignObject div p img
+    svg g a use image feImage style STYLE title desc set animate script SCRIPT handler foreignObject foreignObject \
+div p img
     table form input button iframe object embed link meta base video noscript xmp math mi annotation-xml mglyph
 """)
 NAMES = words("""
-    href HREF xlink:href xml:base src srcset style style fill values to onload ONLOAD onbegin action background poster data
+    href HREF xlink:href xml:base src srcset style style fill values to onload ONLOAD onbegin action background \
+poster data
     srcdoc is
 """)
 PIECES = [
     *words("""
-        url( URL( u\\72l( \\75rl( \\\\u\\\\72l( image-set( src( @import @\\69mport @namespace //far/ //far/ javascript:far ) ( ;
+        url( URL( u\\72l( \\75rl( \\\\u\\\\72l( image-set( src( @import @\\69mport @namespace //far/ //far/ \
+javascript:far ) ( ;
         { } " ' \\ /* */ / *= # #a u+a \\1 \\d800 \\3b a: data:text/html,far </style> <script> <img/src=far> <!-- ]]> &
     """),
     " ",

@@ -33,7 +33,10 @@ def drawn(tmp_path):
 
 
 def html(content, style="", attributes='width="120" height="80"'):
-    return f'<foreignObject {attributes}><div xmlns="http://www.w3.org/1999/xhtml" style="{style}">{content}</div></foreignObject>'
+    return (
+        f"<foreignObject {attributes}>"
+        f'<div xmlns="http://www.w3.org/1999/xhtml" style="{style}">{content}</div></foreignObject>'
+    )
 
 
 # The expected values are Chromium's, except the last: a colour that the service can't compute gets its fallback.
@@ -72,7 +75,10 @@ def test_colours_and_their_fallbacks(colour, expected, drawn):
     "sheet",
     [
         ":root{fill:red} @media (prefers-color-scheme:dark){:root{fill:#fff}}",
-        "@media screen and (prefers-color-scheme:light) and (100px &lt;= width){rect{fill:red}} @media print{rect{fill:blue}}",
+        (
+            "@media screen and (prefers-color-scheme:light) and (100px "
+            "&lt;= width){rect{fill:red}} @media print{rect{fill:blue}}"
+        ),
         "@media not all and (min-width:121px){rect{fill:red}}",
         "@supports (color:oklch(0 0 0)){rect{fill:red}} @supports not (color:red){rect{fill:blue}}",
         "svg > :is(rect,path):not(.b):nth-of-type(1){fill:red} style ~ .a:hover{fill:blue}",
@@ -154,9 +160,15 @@ def test_a_label_is_drawn_as_its_text(drawn):
 
 
 def test_a_flexbox_centres_its_label_on_a_point(drawn):
-    style = "display:flex;align-items:unsafe center;justify-content:center;width:1px;height:1px;padding-top:20px;margin:0 80px"
+    style = (
+        "display:flex;align-items:unsafe "
+        "center;justify-content:center;width:1px;height:1px;padding-top:20px;margin:0 80px"
+    )
     label = html('<div style="white-space:nowrap">H H</div>', style, 'width="100%" height="100%"')
-    warning = '<switch><g requiredFeatures="http://www.w3.org/TR/SVG11/feature#Extensibility"/><text y="70">No HTML</text></switch>'
+    warning = (
+        '<switch><g requiredFeatures="http://www.w3.org/TR/SVG11/feature#Extensibility"/>'
+        '<text y="70">No HTML</text></switch>'
+    )
 
     left, top, right, bottom = drawn(f'<switch>{label}<text y="70">H...</text></switch>{warning}').getbbox()
 
@@ -220,7 +232,8 @@ NAMES = (
 )
 PIECES = """var( --c rgb( color( color-mix( light-dark( oklch( hsl( calc( min( scale( url( conic-gradient(
     :not( :nth-child( :lang( ( ) ) ) , ,
-    in srgb hsl from red none 0 1 -1 1e999 50% 2px 1e30em 9deg + * / ' #a .a [ ] { } ; : \\ @media width = flex""".split()  # noqa: SIM905
+    in srgb hsl from red none 0 1 -1 1e999 50% 2px 1e30em 9deg + * / ' #a .a [ ] { } ; : \\ \
+@media width = flex""".split()  # noqa: SIM905
 
 
 @pytest.mark.slow
@@ -233,5 +246,8 @@ def test_any_css_is_drawn_or_refused(drawn):
     for _ in range(150):
         style = ";".join(f"{chance.choice(NAMES)}:{noise()}" for _ in range(2))
         with suppress(PictureRefused):
-            body = f'<style>{noise()}{{fill:red}}</style><style media="{noise()}"/><rect style="{style}"/>{html("a", style)}'
+            body = (
+                f'<style>{noise()}{{fill:red}}</style><style media="{noise()}"/>'
+                f'<rect style="{style}"/>{html("a", style)}'
+            )
             assert drawn(body).size == (120, 80)

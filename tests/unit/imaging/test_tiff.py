@@ -155,7 +155,10 @@ def test_a_fax_with_an_early_end_is_refused(tmp_path: Path) -> None:
 
 
 def test_a_fax_with_empty_runs_has_as_many_rows_as_were_counted(tmp_path: Path) -> None:
-    """libtiff finds a change of colour where one of the runs above is empty, so it runs out of codes before the last row."""
+    """libtiff finds a change of colour where one of the runs above is empty.
+
+    So it runs out of codes before the last row.
+    """
     # given runs of 2, 2, 0 and 2 pixels and a rest, then a row that passes two of them, and more rows like that
     two_white = "0111"
     two_black = "11"

@@ -161,8 +161,7 @@ def test_a_mark_is_decoded_once_for_all_steps_and_no_larger_than_they_need(marke
     result = marked("|".join([*steps, between, f"{STEP}:center:0.5"]), BLACK, saved(quarters(1000, 100))).convert("RGB")
 
     assert [each.leading_resize.width for each in decoded] == [result.width // 2]
-    x = result.width // 2
-    y = result.height // 2
+    x, y = result.width // 2, result.height // 2
     assert is_near(corners(result.crop((x - 50, y - 5, x + 50, y + 5))), [RED, GREEN, BLUE, WHITE], 20)
 
 

@@ -17,7 +17,9 @@ CAUSES = {
     "The image's file is archived. Restore it with the object store's own tools.": "archived-file",
     "A worker lacks fonts, and leaves the picture to others. Tried by: kind-0123abcd": "passed-on",
     "A worker lacks a plugin, or is too old for swirl:3: unknown step.": "missing-ability",
-    "fill:face and redact:faces need models that the worker lacks. Run `image-processor models install` on it.": "missing-ability",
+    (
+        "fill:face and redact:faces need models that the worker lacks. Run `image-processor models install` on it."
+    ): "missing-ability",
     "It waits for another rendition of the image.": "other-rendition",
     "The worker was stopped while it processed the image.": "worker-lost",
     "An error in the program: KeyError.": "program-error",

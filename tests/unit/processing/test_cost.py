@@ -1,4 +1,7 @@
-"""What takes too long is refused at the upload; what people ask for is not, up to the largest pictures that are taken."""
+"""What takes too long is refused at the upload.
+
+What people ask for is not, up to the largest pictures that are taken.
+"""
 
 from uuid import UUID
 

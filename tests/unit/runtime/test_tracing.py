@@ -1,4 +1,7 @@
-"""Spans: off by default, trees by the calls or by `traceparent`, whatever that says; and the log names the one that is open."""
+"""Spans: off by default, trees by the calls or by `traceparent`, whatever that says.
+
+The log names the one that is open.
+"""
 
 import json
 import threading

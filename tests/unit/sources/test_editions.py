@@ -1,4 +1,7 @@
-"""Variants that earlier releases rendered wrongly are made again, and only a current worker's picture gets the new name."""
+"""Variants that earlier releases rendered wrongly are made again.
+
+Only a current worker's picture gets the new name.
+"""
 
 from dataclasses import replace
 from unittest.mock import Mock, patch

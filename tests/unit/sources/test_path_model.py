@@ -46,7 +46,9 @@ class Memory:
 
 @dataclass
 class Model:
-    """`file`: what the origin has.
+    """The expected state of one path.
+
+    `file`: what the origin has.
 
     `content`: what the image with the path's key has.
     """

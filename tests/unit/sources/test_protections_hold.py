@@ -127,7 +127,10 @@ class ProtectedSource:
 
 @pytest.fixture(autouse=True)
 def face_detector(monkeypatch):
-    """Finds SECRET, but only in the whole upright picture: a real detector may miss a face that is cut, turned or small."""
+    """Finds SECRET, but only in the whole upright picture.
+
+    A real detector may miss a face that is cut, turned or small.
+    """
     monkeypatch.setattr("worker.imaging.steps.redaction.heads_in", lambda image: [SECRET] * (image.size == SIZE))
 
 

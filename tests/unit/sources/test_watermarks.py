@@ -1,4 +1,7 @@
-"""Watermarks in the URLs of imgix, imgproxy and thumbor: their steps, who may choose them, and where their pictures come from."""
+"""Watermarks in the URLs of imgix, imgproxy and thumbor.
+
+The tests cover their steps, who may choose them, and where their pictures come from.
+"""
 
 import random
 from dataclasses import replace

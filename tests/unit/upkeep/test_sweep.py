@@ -43,7 +43,10 @@ def world(tmp_path: Path) -> World:
 async def swept(
     world: World, ports: Ports | None = None, meanwhile: Callable[[], Awaitable[object]] | None = None, **options: bool
 ) -> Findings:
-    """`meanwhile` happens during the grace."""
+    """Runs a sweep and returns its findings.
+
+    `meanwhile` happens during the grace.
+    """
 
     async def pause(seconds: float) -> bool:
         world.let_pass(timedelta(seconds=seconds))

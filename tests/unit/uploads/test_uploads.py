@@ -395,7 +395,10 @@ async def test_an_upload_cut_off_by_a_stop_leaves_nothing(world: World) -> None:
 async def test_nothing_of_a_refused_upload_is_kept_while_its_response_is_sent(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A client can leave the response unread for half a minute, and an error's traceback holds the variables of every function."""
+    """A client can leave the response unread for half a minute.
+
+    An error's traceback holds the variables of every function.
+    """
     parsed: WeakSet[object] = WeakSet()
     kept = []
 
