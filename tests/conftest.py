@@ -39,7 +39,7 @@ SHARED_STACKS = {"stack", "embedded_stack", "serve_stack", "services_stack"}
 
 
 def pytest_configure() -> None:
-    """No test, and no program that a test starts, uses this machine's AWS account or asks a cloud's metadata address."""
+    """Keeps tests, and the programs that they start, from this machine's AWS account and cloud metadata addresses."""
     for name in [name for name in os.environ if name.startswith("AWS_")]:
         del os.environ[name]
     os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
@@ -91,7 +91,10 @@ def shared_routes() -> Iterator[None]:
 
 @pytest.fixture(scope="session", autouse=True)
 def shared_authorities():
-    """httpx would read all certificate authorities for each client and each `httpx.get`, which takes longer than most tests."""
+    """Keeps httpx from reading all certificate authorities again and again.
+
+    It would do so for each client and each `httpx.get`, which takes longer than most tests.
+    """
     usual = cache(lambda trust_env, *_: httpx.create_ssl_context(trust_env=trust_env))
 
     def context(verify, cert, trust_env):
@@ -134,7 +137,9 @@ def no_new_files() -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Leaves to `scripts/test --all` what needs the real Keycloak, repeats, property tests, and all rows of a table but the first.
+    """Leaves some tests to `scripts/test --all`.
+
+    They are what needs the real Keycloak, repeats, property tests, and all rows of a table but the first.
 
     Also gives tests that share programs to one process.
     """

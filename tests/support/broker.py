@@ -13,7 +13,10 @@ MANAGEMENT_PORT = 15672
 
 
 class Broker:
-    """`url`: the virtual host, for AMQP clients."""
+    """A RabbitMQ virtual host that a test inspects and controls.
+
+    `url`: the virtual host, for AMQP clients.
+    """
 
     def __init__(self, url: str, vhost: str, api: httpx.AsyncClient) -> None:
         self.url = url
@@ -58,7 +61,9 @@ class Broker:
 
 @asynccontextmanager
 async def open_broker(rabbitmq_url: str) -> AsyncIterator[Broker]:
-    """`rabbitmq_url`: any virtual host of the broker, by a user who may administer it.
+    """Makes a virtual host for a test, and yields its Broker.
+
+    `rabbitmq_url`: any virtual host of the broker, by a user who may administer it.
 
     What it makes is gone on exit.
     """

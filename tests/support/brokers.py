@@ -27,7 +27,10 @@ QUEUES = ("high", "normal", "low", "dead")
 
 
 class Queues:
-    """`settings` lead to them, and `address` names the one with the broker's port."""
+    """The queues of a test's own.
+
+    `settings` lead to them, and `address` names the one with the broker's port.
+    """
 
     proxy_kind = Proxy
 

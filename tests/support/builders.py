@@ -11,7 +11,10 @@ from common.domain.rendition import Cause, DelayCode, Failure, FailureCode, Imag
 
 
 def job(**changes: Any) -> Job:
-    """`changes` may also name the fields of its upload."""
+    """Builds a job with default values.
+
+    `changes` may also name the fields of its upload.
+    """
     now = datetime.now(UTC).replace(microsecond=0)
     values: dict[str, Any] = {
         "id": uuid7(),

@@ -21,7 +21,7 @@ class _Census(Counter):
 
 
 def census():
-    """Returns the numbers of tasks, threads, descriptors and each type's objects, and the length of each large container."""
+    """Counts tasks, threads, descriptors, each type's objects, and the items of each large container."""
     for each in gc.get_objects():
         if type(each) is _LRU_CACHE and each.cache_info().maxsize:
             each.cache_clear()

@@ -49,7 +49,10 @@ class Either:
 
 
 def either(kind: type[Client | AsyncClient], url: str, login: Any, transport: Any = None, **limits: Any) -> Either:
-    """`transport`: responds in place of the network."""
+    """Builds a sync or an async client behind one interface.
+
+    `transport`: responds in place of the network.
+    """
     if transport is not None:
         http = httpx.Client if kind is Client else httpx.AsyncClient
         limits["http"] = http(transport=transport, trust_env=False)

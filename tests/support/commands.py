@@ -1,4 +1,7 @@
-"""Runs `image-processor` commands in the test's own process, which takes a moment, where another process takes seconds to start."""
+"""Runs `image-processor` commands in the test's own process.
+
+That takes a moment, where another process takes seconds to start.
+"""
 
 import io
 import os
@@ -21,7 +24,10 @@ class Ended(NamedTuple):
 
 
 def run_command(*arguments: str, environment: Mapping[str, str] | None = None, cwd: Path | None = None) -> Ended:
-    """`environment`: what is added to this process's."""
+    """Runs a command in this process, and returns how it ended.
+
+    `environment`: what is added to this process's.
+    """
     output = io.StringIO()
     errors = io.StringIO()
     with (

@@ -1,4 +1,6 @@
-"""Floods port 443 from one address, and prints as JSON how many connections got through, and whether another address then does.
+"""Floods port 443 from one address.
+
+It prints as JSON how many connections got through, and whether another address then does.
 
 Run it in a network namespace of its own. With `held`, connections stay open and come slowly. With `closed`, they come
 fast.

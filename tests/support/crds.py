@@ -34,7 +34,10 @@ class CustomResources:
     files: Sequence[Path]
 
     def validate(self, document: dict[str, Any]) -> None:
-        """Raises AssertionError where a field is wrong or unknown."""
+        """Checks that a document fits its custom resource definition.
+
+        Raises AssertionError where a field is wrong or unknown.
+        """
         group, _, version = document["apiVersion"].partition("/")
         for path in self.files:
             definition = _definition(path)

@@ -27,7 +27,8 @@ def exif(fields=None):
 def xmp(content, attributes=""):
     return (
         '<x:xmpmeta xmlns:x="adobe:ns:meta/"><r:RDF xmlns:r="http://www.w3.org/1999/02/22-rdf-syntax-ns#">'
-        f'<r:Description xmlns:d="http://purl.org/dc/elements/1.1/" {attributes}>{content}</r:Description></r:RDF></x:xmpmeta>'
+        f'<r:Description xmlns:d="http://purl.org/dc/elements/1.1/" {attributes}>{content}'
+        "</r:Description></r:RDF></x:xmpmeta>"
     ).encode()
 
 

@@ -55,7 +55,10 @@ class DataFolder:
         self.run(work)
 
     def add_lost_copy(self, content):
-        """Adds a source's copy with a size, as a power loss may leave them: the original is cut, and the size is missing."""
+        """Adds a source's copy with a size, as a power loss may leave them.
+
+        The original is cut, and the size is missing.
+        """
         image_id = self.add(content)
         query(
             self.path,

@@ -22,7 +22,10 @@ PORTS = (
 
 
 class Disturbed:
-    """`ports`: the same as those given, but `what` is done just before their call number `on_call` takes effect, or just after.
+    """Wraps ports so that one of their calls is disturbed.
+
+    `ports`: the same as those given, but `what` is done just before their call number `on_call` takes effect, or just
+    after.
 
     Calls are counted from 1, over all the ports; `calls` are the names of those there were, and `at` that of the
     disturbed one. Each step of what is iterated is a call.

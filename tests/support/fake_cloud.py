@@ -81,7 +81,9 @@ class _Renderer(FakeRenderer):
 
 
 class Shop:
-    """`world`: the gateway.
+    """A gateway on fakes, with a source that takes Cloudinary's calls.
+
+    `world`: the gateway.
 
     The source `shop` belongs to alice, and has the cloud `demo` and the preset `visitors`.
     """
@@ -125,7 +127,9 @@ async def _work(world):
 
 @asynccontextmanager
 async def cloud(settings=None, beside=None, ports=None, **fields):
-    """`fields`: of the source.
+    """Runs a gateway with the source `shop`.
+
+    `fields`: of the source.
 
     `beside`: further sources. `ports`: those that replace the fakes' own.
     """

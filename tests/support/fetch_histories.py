@@ -21,7 +21,9 @@ _WEIGHTS = {"request": 9, "change": 7, "end": 2, "end_last": 4, "work": 3, "purg
 
 
 class Step(NamedTuple):
-    """`choice` picks the version, the file, the fetch or the replacement.
+    """One event in a history of fetches.
+
+    `choice` picks the version, the file, the fetch or the replacement.
 
     A step that is impossible at its time does nothing.
     """
@@ -45,7 +47,10 @@ def steps_of(seed):
 
 @dataclass
 class _Request:
-    """`earliest`: the step in which the fetch that it shows may have begun at the earliest, because of `reason`."""
+    """A request in a history, with how fresh its response must be.
+
+    `earliest`: the step in which the fetch that it shows may have begun at the earliest, because of `reason`.
+    """
 
     task: asyncio.Task[httpx.Response]
     began: int

@@ -1,4 +1,6 @@
-"""Stacks that start sooner: their programs are forked from a process that has done the imports, and SQLite is migrated already.
+"""Stacks that start sooner.
+
+Their programs are forked from a process that has done the imports, and SQLite is migrated already.
 
 Use stack.py to test a first start, imports, Python's own variables, another installation, or GATEWAY_PROCESSES.
 """

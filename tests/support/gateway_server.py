@@ -19,7 +19,10 @@ DRAIN_SECONDS = 1
 
 
 class Server:
-    """`stop`: set to have it drain and end."""
+    """A gateway that listens on a real port.
+
+    `stop`: set to have it drain and end.
+    """
 
     def __init__(self, world: World, port: int) -> None:
         self.world = world

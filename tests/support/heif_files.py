@@ -71,7 +71,11 @@ def heif(
     kind: bytes | None = None,
     brand: bytes = b"",
 ) -> bytes:
-    """`grid`: how many times it is shown beside and below itself; `size`: of the whole, where it is not as large as the tiles."""
+    """Builds a HEIF file around a coded picture.
+
+    `grid`: how many times it is shown beside and below itself; `size`: of the whole, where it is not as large as the
+    tiles.
+    """
     tiles = grid[0] * grid[1]
     size = size or (picture.size[0] * grid[0], picture.size[1] * grid[1])
     kinds = [kind or picture.kind] if tiles == 1 else [picture.kind] * tiles + [b"grid"]

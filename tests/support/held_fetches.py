@@ -51,7 +51,9 @@ _POLICY = ProcessPolicy(lease=timedelta(minutes=10), retry=RetryPolicy(), stale_
 
 @dataclass(eq=False)
 class HeldFetch:
-    """`saw`: what the origin had when it was asked.
+    """A fetch that waits until the test lets it end.
+
+    `saw`: what the origin had when it was asked.
 
     `began` and `ended` are numbers of steps.
     """

@@ -1,4 +1,7 @@
-"""`image-processor push` that can't end too early: it sends the picture last.jpg only once its working folder has a file `go`."""
+"""`image-processor push` that can't end too early.
+
+It sends the picture last.jpg only once its working folder has a file `go`.
+"""
 
 import asyncio
 import os

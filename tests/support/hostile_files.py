@@ -33,7 +33,10 @@ def filled(head: bytes, piece: bytes, tail: bytes = b"") -> bytes:
 def jpeg_with_frame(
     size: Size = (16, 16), *, marker: int = 0xC0, bits: int = 8, samplings: Sequence[int] = (0x22, 0x11, 0x11)
 ) -> bytes:
-    """A picture of 16 × 16 whose frame header says something else: another size, way of coding, depth, or sampling by component."""
+    """Builds a picture of 16 × 16 whose frame header says something else.
+
+    That may be another size, way of coding, depth, or sampling by component.
+    """
     whole = photo_jpeg(16, 16)
     start = whole.index(b"\xff\xc0")
     (length,) = struct.unpack_from(">H", whole, start + 2)
@@ -111,7 +114,10 @@ def gif(screen: Size, frames: Sequence[Box], *, before: bytes = b"", trailer: by
 
 
 def gif_frame(box: Box, pixels: int | None = None) -> bytes:
-    """`pixels`: how many it really has, where that is not all of them."""
+    """Builds one frame of a GIF.
+
+    `pixels`: how many it really has, where that is not all of them.
+    """
     count = box[2] * box[3] if pixels is None else pixels
     # Codes of three bits: 4 starts the table anew, so that it never grows to codes of four.
     bits = "".join(f"{code:03b}"[::-1] for code in [4, 0] * count + [5])
@@ -326,7 +332,10 @@ def ico(*pictures: bytes) -> bytes:
 
 
 def icon_bitmap(picture: Image.Image, mask: Image.Image | None = None) -> bytes:
-    """`mask` is set where the picture is transparent."""
+    """Encodes a picture as an icon's bitmap.
+
+    `mask` is set where the picture is transparent.
+    """
     picture.save(saved := io.BytesIO(), "DIB")
     bitmap = saved.getvalue()
     rows = (mask or Image.new("1", picture.size)).tobytes("raw", "1", (picture.width + 31) // 32 * 4, -1)

@@ -16,7 +16,10 @@ TOKEN_SECONDS = 15
 
 @dataclass
 class KeycloakRealm:
-    """`http` has Keycloak's address as its base."""
+    """A Keycloak realm that a test works on.
+
+    `http` has Keycloak's address as its base.
+    """
 
     http: httpx.Client
     name: str

@@ -9,7 +9,9 @@ import httpx
 def login_page(
     keycloak: httpx.Client, gateway_url: str = "http://localhost:3000", cookies: str = "", **more: str
 ) -> httpx.Response:
-    """`cookies`: of the same browser's earlier page.
+    """Requests Keycloak's login page as a browser would.
+
+    `cookies`: of the same browser's earlier page.
 
     `more`: further parameters.
     """

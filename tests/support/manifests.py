@@ -152,7 +152,10 @@ def selects(selector: Mapping[str, Any], labels: Mapping[str, str]) -> bool:
 
 
 def secrets_of(name: str) -> dict[str, dict[str, str]]:
-    """Every Secret by its name: those that are rendered, and in production those that its example tells the operator to make."""
+    """Returns every Secret by its name.
+
+    They are those that are rendered, and in production those that its example tells the operator to make.
+    """
     documents = of_kind(rendered(name), "Secret")
     if name.startswith("prod"):
         example = (K8S / "overlays" / "prod" / "secrets.example.yaml").read_text()

@@ -1,4 +1,7 @@
-"""Tokens and key sets made with `cryptography` alone, so that they come from another program than the one under test."""
+"""Tokens and key sets made with `cryptography` alone.
+
+So they come from another program than the one under test.
+"""
 
 import base64
 import hmac

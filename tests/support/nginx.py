@@ -18,7 +18,9 @@ NGINX = ROOT / "scripts/nginx"
 
 @dataclass(frozen=True)
 class Nginx:
-    """`port` leads to the gateway.
+    """A running nginx in front of a gateway.
+
+    `port` leads to the gateway.
 
     `process` is the master, whose children do the work.
     """

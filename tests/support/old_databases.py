@@ -8,12 +8,15 @@ from tests.support.databases import execute, transaction
 
 # With the columns of revision 0019. Seven owners, and a key in two folders for every other image.
 _IMAGES = """
-INSERT INTO images (id, owner, status, filename, content_type, size_bytes, sha256, width, height, processing, priority, fence,
+INSERT INTO images (id, owner, status, filename, content_type, size_bytes, sha256, width, height, processing, \
+priority, fence,
                     attempts, outages, version, result_key, created_at, updated_at, due_at, queued_at, request_id, key,
                     result_content_type, result_size_bytes, result_sha256, result_width, result_height)
 SELECT (lpad(to_hex(1700000000000 + n), 12, '0') || '70008000000000000000')::uuid, 'owner-' || n % 7,
-       CASE WHEN waits THEN 'queued' ELSE 'completed' END, 'cat.jpg', 'image/jpeg', 1, md5(n::text) || md5(n::text), 1, 1, 'flip',
-       'normal', 1, 1, 0, 1, CASE WHEN NOT waits THEN 'a/1' END, now(), now(), CASE WHEN waits THEN now() + interval '1 h' END,
+       CASE WHEN waits THEN 'queued' ELSE 'completed' END, 'cat.jpg', 'image/jpeg', 1, \
+md5(n::text) || md5(n::text), 1, 1, 'flip',
+       'normal', 1, 1, 0, 1, CASE WHEN NOT waits THEN 'a/1' END, now(), now(), \
+CASE WHEN waits THEN now() + interval '1 h' END,
        CASE WHEN waits THEN now() END, '', CASE WHEN n % 2 = 0 THEN 'products/' || n || '/front.jpg' END,
        'image/jpeg', 1, repeat('0', 64), 1, 1
 FROM (SELECT n, n <= {waiting} AS waits FROM generate_series(1, {count}) AS n) AS numbered;

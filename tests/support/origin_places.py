@@ -64,17 +64,29 @@ async def place(request, tmp_path, site):
         return
     if request.param == "folder":
         address = tmp_path / "my media"
-        put = lambda path, content: write(address / path, content)
-        fail = lambda: shutil.rmtree(address)
+
+        def put(path, content):
+            write(address / path, content)
+
+        def fail():
+            shutil.rmtree(address)
     elif request.param == "bucket":
         bucket = request.getfixturevalue("bucket")
         address = f"s3://{bucket.name}/my%20media"
-        put = lambda path, content: bucket.put(f"my media/{path}", content)
+
+        def put(path, content):
+            bucket.put(f"my media/{path}", content)
+
         fail = bucket.remove
     else:
         address, site.validator = f"{site.url}/my media", request.param
-        put = lambda path, data: site.files.update({f"/my media/{path}": data})
-        fail = lambda: setattr(site, "status", 503)
+
+        def put(path, data):
+            site.files.update({f"/my media/{path}": data})
+
+        def fail():
+            site.status = 503
+
     async with origin_at(address) as origin:
         yield SimpleNamespace(origin=origin, put=put, fail=fail)
 

@@ -16,7 +16,9 @@ from common.ports.origin import FilePart, LocalFile, OriginFile
 
 @dataclass
 class FakeOrigin:
-    """`opened`: the path of every call of `open`, whatever came of it.
+    """An origin whose files are in memory.
+
+    `opened`: the path of every call of `open`, whatever came of it.
 
     A file with a `target` is named by that.
     """

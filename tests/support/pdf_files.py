@@ -25,7 +25,9 @@ def stream(content, entries=""):
 
 
 def pdf(*pages, catalog="", objects=(), trailer=""):
-    """`objects` get the numbers from 3 on.
+    """Builds a PDF from pages.
+
+    `objects` get the numbers from 3 on.
 
     A page that is None is one whose object is missing.
     """

@@ -25,7 +25,9 @@ async def measure(source, *_):
 
 @asynccontextmanager
 async def office(**fields):
-    """`measured`: the account of each request to measure.
+    """Runs a shop whose requests to measure are recorded.
+
+    `measured`: the account of each request to measure.
 
     `is_down`: no worker replies to those.
     """

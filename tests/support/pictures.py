@@ -66,8 +66,7 @@ def _draw_shapes(picture: Image.Image, dice: random.Random) -> None:
     draw = ImageDraw.Draw(picture)
     (width, height) = picture.size
     for _ in range(12):
-        x = dice.randrange(width)
-        y = dice.randrange(height)
+        x, y = dice.randrange(width), dice.randrange(height)
         radius = dice.randrange(1, max(2, min(width, height) // 6))
         box = (x - radius, y - radius, x + radius, y + radius)
         colour = (dice.randrange(40, 216), dice.randrange(40, 216), dice.randrange(40, 216))
@@ -145,7 +144,10 @@ def with_exif(whole: bytes, exif: bytes) -> bytes:
 
 
 def exif_bomb() -> bytes:
-    """A few hundred kilobytes whose 5,000 entries each claim nearly all of the block: gigabytes for whoever follows them."""
+    """Builds a block of a few hundred kilobytes whose 5,000 entries each claim nearly all of it.
+
+    That makes gigabytes for whoever follows them.
+    """
     size = 400_000
     entries = b"".join(struct.pack(">HHII", 0x8000 + tag, 7, size - 70_000, 65_000) for tag in range(5000))
     return (b"MM\0*" + struct.pack(">IH", 8, 5000) + entries).ljust(size, b"\0")
@@ -184,7 +186,9 @@ def _srgb_profile(name: bytes) -> tuple[bytearray, dict[bytes, int]]:
 def tiff_file(
     fields: Mapping[int, tuple[int, ...]], *pieces: bytes, order: str = "<", places: tuple[int, int] = (273, 279)
 ) -> bytes:
-    """A TIFF put together by hand: the strips (or tiles, with their own two tags for `places`), one behind the other, and then the directory.
+    """Puts a TIFF together by hand.
+
+    The strips (or tiles, with their own two tags for `places`) come one behind the other, and then the directory.
 
     All numbers are longs, which every reader must take. Source: TIFF 6.0, section 2.
     """

@@ -11,8 +11,7 @@ def sizing_step(random, size, most):
     Many of them keep a side or the whole size.
     """
     width, height = (random.choice((side, side * 2, max(1, side // 2), random.randint(1, most))) for side in size)
-    width = min(width, 16_384)
-    height = min(height, 16_384)
+    width, height = min(width, 16_384), min(height, 16_384)
     part = min(width, size[0], 16_384), min(height, size[1], 16_384)
     down = random.choice(("", ":down"))
     position = random.choice(POSITIONS)

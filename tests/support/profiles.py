@@ -1,4 +1,6 @@
-"""ICC profiles put together by hand from published numbers, and what their colours are in sRGB, by arithmetic of their own.
+"""ICC profiles put together by hand from published numbers.
+
+What their colours are in sRGB is worked out by arithmetic of their own.
 
 Sources: ICC.1:2022 (profiles, Bradford adaptation in annex E); IEC 61966-2-1 (sRGB); SMPTE EG 432-1 with D65 (Display
 P3); Adobe RGB (1998) Color Image Encoding, 4.3.
@@ -33,9 +35,13 @@ def _product(one: Matrix, other: Matrix) -> Matrix:
 def _inverse(m: Matrix) -> Matrix:
     """By cofactors."""
     cofactors = [
-        [m[(i + 1) % 3][(j + 1) % 3] * m[(i + 2) % 3][(j + 2) % 3] - m[(i + 1) % 3][(j + 2) % 3] * m[(i + 2) % 3][(j + 1) % 3]
-         for j in range(3)] for i in range(3)
-    ]  # fmt: skip
+        [
+            m[(i + 1) % 3][(j + 1) % 3] * m[(i + 2) % 3][(j + 2) % 3]
+            - m[(i + 1) % 3][(j + 2) % 3] * m[(i + 2) % 3][(j + 1) % 3]
+            for j in range(3)
+        ]
+        for i in range(3)
+    ]
     determinant = sum(a * b for a, b in zip(m[0], cofactors[0], strict=True))
     return [[cofactors[column][row] / determinant for column in range(3)] for row in range(3)]
 

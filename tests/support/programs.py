@@ -30,7 +30,10 @@ def run_privileged(*command):
         done = subprocess.run(command, capture_output=True, text=True)
         if not done.returncode:
             return
-        reason = f"needs the right to run {command[0]}, as root has outside a container or in a privileged one: {done.stderr.strip()}"
+        reason = (
+            f"needs the right to run {command[0]}, as root has outside a container or in a privileged one: "
+            f"{done.stderr.strip()}"
+        )
     else:
         reason = f"{command[0]} is not installed"
     (pytest.fail if os.environ.get("CI") else pytest.skip)(reason)

@@ -1,4 +1,8 @@
-"""What is promised of every image, held against all that is in a World: by a client that remembers each response, by a reader that remembers what it saw, and by the rows' history."""
+"""What is promised of every image, held against all that is in a World.
+
+It is checked by a client that remembers each response, by a reader that remembers what it saw, and by the rows'
+history.
+"""
 
 from collections import Counter
 from datetime import timedelta
@@ -100,7 +104,10 @@ class Promises:
         return [job for job in marked if job]
 
     async def until_quiet(self) -> None:
-        """Time passes, and what workers do is done, until nothing is left to do; readers look at everything all the time."""
+        """Lets time pass, and does what workers do, until nothing is left to do.
+
+        Readers look at everything all the time.
+        """
         for _ in range(4 * STALE // STEP):
             self.world.let_pass(STEP)
             await finish_due_deletions(self.world.ports)

@@ -39,14 +39,20 @@ class Selector:
 
 @dataclass
 class Query:
-    """`groupings`: the labels by which something is added up or put together."""
+    """The selectors and groupings of a PromQL query.
+
+    `groupings`: the labels by which something is added up or put together.
+    """
 
     selectors: list[Selector] = field(default_factory=list)
     groupings: set[str] = field(default_factory=set)
 
 
 def read_query(text: str) -> Query:
-    """Raises ValueError where a bracket is not closed, or a selector has no name."""
+    """Reads the selectors and groupings from a PromQL query.
+
+    Raises ValueError where a bracket is not closed, or a selector has no name.
+    """
     tokens = [token for token in _TOKEN.findall(text) if not token.startswith("#")]
     query = Query()
     place = 0

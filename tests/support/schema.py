@@ -17,7 +17,8 @@ from tests.support.databases import postgres_database
 SCHEMA_FILE = Path(__file__).parents[2] / "migrations" / "schema.sql"
 HEADER = """\
 -- The PostgreSQL schema at revision {revision}, for reading. scripts/schema writes this file from migrations/versions/.
--- common/adapters/sql/images/tables.py explains the columns, and common/domain/sentinels.py the values with a second meaning."""
+-- common/adapters/sql/images/tables.py explains the columns, \
+and common/domain/sentinels.py the values with a second meaning."""
 
 _TABLES = """
     SELECT oid, relname, reloptions FROM pg_class
@@ -25,7 +26,8 @@ _TABLES = """
 _COLUMNS = """
     SELECT concat_ws(
         ' ', attname, format_type(atttypid, atttypmod),
-        (SELECT 'COLLATE ' || quote_ident(collname) FROM pg_collation WHERE oid = attcollation AND collname <> 'default'),
+        (SELECT 'COLLATE ' || quote_ident(collname) FROM pg_collation WHERE oid = attcollation \
+AND collname <> 'default'),
         'DEFAULT ' || pg_get_expr(adbin, adrelid, true), CASE WHEN attnotnull THEN 'NOT NULL' END
     )
     FROM pg_attribute LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum)

@@ -1,4 +1,7 @@
-"""Gives schemathesis real pictures, and keeps the addresses that it makes up from the service, which would call them."""
+"""Gives schemathesis real pictures, and keeps the addresses that it makes up from the service.
+
+The service would call them.
+"""
 
 import io
 from pathlib import Path

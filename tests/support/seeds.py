@@ -1,4 +1,6 @@
-"""The whole files that mutations start from: every format, and within it every way of storing pixels that takes code of its own.
+"""The whole files that mutations start from.
+
+They cover every format, and within it every way of storing pixels that takes code of its own.
 
 Small ones, so that many can be tried. The files in tests/data, made by other programs, are among them.
 """

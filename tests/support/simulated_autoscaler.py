@@ -35,7 +35,10 @@ SHED_COUNTS_SECONDS = 15
 
 
 class Cluster:
-    """`replicas` has the time and the result of each decision, `refusals` their times, and `waits` each picture's seconds."""
+    """A simulated cluster that scales its replicas.
+
+    `replicas` has the time and the result of each decision, `refusals` their times, and `waits` each picture's seconds.
+    """
 
     def __init__(self, seed, render_seconds, *, by_path):
         self.replicas = [(0, MIN_REPLICAS)]

@@ -18,7 +18,9 @@ from tests.support.virtual_time import now
 
 
 class Service:
-    """`far_seconds`: work that needs no process, as with a far store.
+    """A simulated service whose work takes set times.
+
+    `far_seconds`: work that needs no process, as with a far store.
 
     `body_seconds`: a wait for the client's body.
 

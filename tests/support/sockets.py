@@ -11,7 +11,9 @@ Handler = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]
 
 
 def free_port() -> int:
-    """A port nobody listens on, and that Linux gives to nobody else for a minute: a program takes seconds until it listens.
+    """Returns a port that nobody listens on, and that Linux gives to nobody else for a minute.
+
+    A program takes seconds until it listens.
 
     A closed connection keeps it, in TIME_WAIT. That doesn't hinder a server, which sets SO_REUSEADDR.
     """
@@ -128,7 +130,10 @@ async def request_line(reader: asyncio.StreamReader) -> str:
 def http_response(
     status: str, body: bytes = b"", content_type: str = "application/xml", length: int | None = None
 ) -> bytes:
-    """`length`: the one announced, where it is not the body's."""
+    """Builds the bytes of an HTTP response.
+
+    `length`: the one announced, where it is not the body's.
+    """
     announced = len(body) if length is None else length
     return f"HTTP/1.1 {status}\r\nContent-Type: {content_type}\r\nContent-Length: {announced}\r\n\r\n".encode() + body
 

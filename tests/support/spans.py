@@ -13,7 +13,9 @@ from common.observability.tracing import recording
 
 @dataclass(frozen=True)
 class Seen:
-    """`parent` is None for a root.
+    """A span that a test has seen.
+
+    `parent` is None for a root.
 
     Ids in hex, times in nanoseconds since 1970.
     """

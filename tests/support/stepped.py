@@ -24,7 +24,9 @@ class Outage(StrEnum):
 
 
 class Stepped:
-    """`unavailable`: the outage of each port, by its name in Ports.
+    """An actor whose calls to the ports go on one step at a time.
+
+    `unavailable`: the outage of each port, by its name in Ports.
 
     `lost`: whether one of this actor's calls met an outage.
     """

@@ -53,8 +53,7 @@ def random_options(chance: random.Random, *, trims=False):
         return maybe(0.15, "-") + (maybe(0.25, "0", "0", "orig") or str(chance.choice(SIDES)))
 
     def area():
-        left = chance.randrange(150)
-        top = chance.randrange(150)
+        left, top = chance.randrange(150), chance.randrange(150)
         return f"{left}x{top}:{left + chance.randrange(50, 400)}x{top + chance.randrange(50, 400)}"
 
     filters = [

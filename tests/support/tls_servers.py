@@ -1,4 +1,6 @@
-"""PostgreSQL, Redis, RabbitMQ and MinIO of a test module's own that speak TLS alone, by certificates of a CA made for them.
+"""PostgreSQL, Redis, RabbitMQ and MinIO of a test module's own that speak TLS alone.
+
+Their certificates come from a CA made for them.
 
 The same programs as scripts/services starts, in a folder of their own on free ports. Certificates are for `localhost`
 and for no other name, so that 127.0.0.1 is a server that responds under a wrong one.
@@ -23,7 +25,10 @@ ROOT = os.geteuid() == 0
 
 
 class TlsServers:
-    """`ca_file`: the CA of their certificates; `other_ca_file`: one that has signed nothing here."""
+    """The servers that speak TLS, with their certificates.
+
+    `ca_file`: the CA of their certificates; `other_ca_file`: one that has signed nothing here.
+    """
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder

@@ -1,4 +1,6 @@
-"""Tokens by name: those that are refused, each with the reason that is given, and those that are good, each with its roles.
+"""Tokens by name.
+
+Those that are refused each have the reason that is given, and those that are good each have their roles.
 
 The verifier is held to the table alone, and the whole gateway once more.
 """

@@ -131,8 +131,7 @@ def sound(*, has_cover=False):
         if has_cover:
             cover = output.add_stream("mjpeg")
             encoder = cover.codec_context
-            encoder.width = 96
-            encoder.height = 64
+            encoder.width, encoder.height = 96, 64
             encoder.pix_fmt = "yuvj420p"
             cover.disposition = av.stream.Disposition.attached_pic
             packets += cover.encode(av.VideoFrame.from_image(quarters())) + cover.encode()

@@ -1,4 +1,6 @@
-"""The command line with a watch over its event loop: what keeps the loop's thread from turning is written down as it happens.
+"""The command line with a watch over its event loop.
+
+What keeps the loop's thread from turning is written down as it happens.
 
     WATCHED=FILE python -m tests.support.watched gateway
 

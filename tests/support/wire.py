@@ -18,7 +18,9 @@ Protocol = Callable[[Callable[[str], None]], Reading]
 
 @dataclass
 class Wire:
-    """`address`: of the proxy.
+    """The connections and calls that a proxy has counted.
+
+    `address`: of the proxy.
 
     `calls`: how many by name, since whoever looks has last cleared it.
     """

@@ -1,4 +1,7 @@
-"""All fakes, with what a client, a worker and the dispatcher do to them, and a clock that stands still until it is turned."""
+"""All fakes, with what a client, a worker and the dispatcher do to them.
+
+Their clock stands still until it is turned.
+"""
 
 import dataclasses
 import hashlib
@@ -52,7 +55,10 @@ DISPATCH = DispatchPolicy(stale_after=STALE, retry=RETRY)
 
 
 class RecordedDatabase(FakeDatabase):
-    """`history`: all that each row has been, in order."""
+    """A fake database that remembers every version of its rows.
+
+    `history`: all that each row has been, in order.
+    """
 
     def __init__(self, clock: Callable[[], datetime]) -> None:
         super().__init__(clock)
@@ -159,7 +165,10 @@ async def submitted(
 
 
 class World:
-    """`upload` is what alice sends."""
+    """All fakes, with the actions of a client, a worker and the dispatcher.
+
+    `upload` is what alice sends.
+    """
 
     def __init__(self, folder: Path) -> None:
         self.now = datetime.now(UTC)

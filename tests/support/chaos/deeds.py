@@ -345,7 +345,8 @@ def lock_sqlite(system: System, dice: random.Random) -> End:
 
 
 SESSIONS_ENDED = """
-    SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()
+    SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() \
+AND pid <> pg_backend_pid()
 """
 
 

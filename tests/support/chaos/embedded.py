@@ -36,7 +36,9 @@ def picture(number: int) -> bytes:
 
 
 class Embedded:
-    """`accepted`: the ids of the images that got a 202.
+    """A client that uploads to an embedded stack and checks the outcome.
+
+    `accepted`: the ids of the images that got a 202.
 
     `objects`: counts the stored objects, if they aren't in the data folder.
     """
@@ -85,7 +87,10 @@ class Embedded:
         return [*(self.data / "blobs" / ".incoming").iterdir()]
 
     def audit(self) -> None:
-        """All that was accepted is completed, right and told; after a sweep there is only an upload and a result of each."""
+        """Checks that all that was accepted is completed, right and told.
+
+        After a sweep there is only an upload and a result of each.
+        """
         for image_id in self.accepted:
             self._check_picture(image_id)
         assert {image["id"] for image in self.images()} == set(self.accepted)

@@ -36,7 +36,9 @@ SLOW_BYTES = 100_000.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fault:
-    """`part` of the system is befallen, for `seconds` (from, to).
+    """A fault that a chaos run can cause.
+
+    `part` of the system is befallen, for `seconds` (from, to).
 
     `begin` → how it ends.
     """
@@ -49,7 +51,9 @@ class Fault:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Planned:
-    """`at` and `seconds`: when it begins after the start, and how long it stays.
+    """A fault with its place in a run's schedule.
+
+    `at` and `seconds`: when it begins after the start, and how long it stays.
 
     `seed`: of what it leaves to chance.
     """
@@ -207,7 +211,10 @@ OF_SERVE = [
 
 
 def faults_of_serve(pictures: str, *, cloud: bool) -> list[Fault]:
-    """`pictures`: folder or bucket."""
+    """Returns the faults that apply to `serve`.
+
+    `pictures`: folder or bucket.
+    """
     return OF_SERVE + [fault for fault in FAULTS + OF_A_CLOUD * cloud if fault.part == "minio" and pictures == "bucket"]
 
 

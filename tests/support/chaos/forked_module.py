@@ -18,7 +18,10 @@ def can_fork(program: Sequence[str]) -> bool:
 
 
 class ForkedModule(forked.ForkedProcess):
-    """`program`: a command line that `can_fork` accepts."""
+    """A forked process that runs the product's command or a Python module.
+
+    `program`: a command line that `can_fork` accepts.
+    """
 
     def __init__(self, arguments: list[str], environment: dict[str, str], log: Path, program: Sequence[str]) -> None:
         if program == (PROGRAM,):

@@ -30,7 +30,9 @@ class Span:
 
 
 class Injection:
-    """`active`: the fault that is there now, by the part that it befalls.
+    """Causes faults in a system, and records them.
+
+    `active`: the fault that is there now, by the part that it befalls.
 
     `failed`: what could not be done. `ended_by_themselves`: programs that nobody had ended.
     """

@@ -18,14 +18,19 @@ from worker.upkeep.sweep import Findings, sweep
 T = TypeVar("T")
 DEAD_LETTERS = "images.dead"
 ROWS = """
-    SELECT id, filename, status, failure_code, result_key, result_sha256, result_width, result_height, attempts, deleted,
-           due_at, created_at, updated_at, upload_id, processing, owner, sha256, key, wanted_key, tags, focus, metadata_json
+    SELECT id, filename, status, failure_code, result_key, result_sha256, result_width, result_height, \
+attempts, deleted,
+           due_at, created_at, updated_at, upload_id, processing, owner, sha256, key, wanted_key, tags, focus, \
+metadata_json
     FROM images
 """
 
 
 class Inventory:
-    """`settings`: the direct addresses of a system's database, virtual host, cache and object store."""
+    """Reads what a system has stored.
+
+    `settings`: the direct addresses of a system's database, virtual host, cache and object store.
+    """
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings

@@ -20,7 +20,9 @@ KEYS = {f"chaos/{path}.png" for path in range(0, PATHS, 2)}
 
 
 class Labeller:
-    """`authorization` returns the owner's headers, and may block.
+    """A client that changes the labels of images during a run.
+
+    `authorization` returns the owner's headers, and may block.
 
     `accepted`: how many changes got a 200.
     """

@@ -124,7 +124,10 @@ class Accepted:
 
 
 class Ledger:
-    """`file`: a line of JSON for each 202, in the order they came."""
+    """The record of what the service told its clients.
+
+    `file`: a line of JSON for each 202, in the order they came.
+    """
 
     def __init__(self, file: Path) -> None:
         self.failovers = Failovers()
@@ -205,7 +208,10 @@ class Judgement:
 
 
 def judge(accepted: Collection[Accepted], rows: Mapping[str, Row], wrong_responses: Sequence[str] = ()) -> Judgement:
-    """`wrong_responses`: those that belong to no image."""
+    """Compares the accepted uploads with the rows that are stored.
+
+    `wrong_responses`: those that belong to no image.
+    """
     lost: dict[str, list[str]] = {}
     wrong: dict[str, list[str]] = {f"answer {number}": [text] for number, text in enumerate(wrong_responses, 1)}
     promised = {entry.image_id for entry in accepted}

@@ -1,4 +1,7 @@
-"""What should be nothing, or as at the start, when a run is over: objects without rows, messages, connections, memory."""
+"""What should be nothing, or as at the start, when a run is over.
+
+That is objects without rows, messages, connections and memory.
+"""
 
 from collections.abc import Mapping
 

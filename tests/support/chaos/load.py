@@ -1,4 +1,6 @@
-"""The clients of a chaos run: they upload, repeat, read, fetch and delete, and check every response against the promises.
+"""The clients of a chaos run.
+
+They upload, repeat, read, fetch and delete, and check every response against the promises.
 
 The same seed gives the same uploads at the same moments. What the clients then do depends on the responses, as with any
 client.
@@ -70,7 +72,10 @@ class Order:
 
 
 def make_orders(seed: int, rate: float, seconds: float, samples: dict[str, list[Sample]]) -> Iterator[Order]:
-    """`rate` a second on average, at random moments."""
+    """Yields the orders for a run's uploads.
+
+    `rate` a second on average, at random moments.
+    """
     dice = random.Random(f"orders {seed}")
     at = dice.expovariate(rate)
     number = 0
@@ -97,7 +102,9 @@ def make_orders(seed: int, rate: float, seconds: float, samples: dict[str, list[
 
 
 class Load:
-    """`urls`: of the gateways, at any of which everything can be asked.
+    """The clients that send a run's uploads and check the responses.
+
+    `urls`: of the gateways, at any of which everything can be asked.
 
     `authorization` is kept fresh from outside.
     """

@@ -54,7 +54,9 @@ WRONG, MISSING, WITHOUT_OBJECT, HALF, WITHOUT_ROW = VERDICTS = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NewPictures:
-    """`responses`: by status.
+    """The outcome of a run's requests for new pictures.
+
+    `responses`: by status.
 
     `in_time`: those of the `kills` that came while a picture was still to be sent or stored, by their victim. `found`:
     what is amiss, for each of VERDICTS.
@@ -247,7 +249,9 @@ class Newcomers:
             self._found[verdict] += [case for case in cases if case not in self._found[verdict]]
 
     def judge(self, rows: Iterable[Row], objects_without_row: int) -> NewPictures:
-        """`rows`: those of both sources.
+        """Audits the new pictures, and returns the outcome.
+
+        `rows`: those of both sources.
 
         Nothing may be under way.
         """

@@ -1,4 +1,7 @@
-"""`serve` as the system of a chaos run: one program with API keys, SQLite, and pictures in its folder or behind a proxy."""
+"""`serve` as the system of a chaos run.
+
+It is one program with API keys, SQLite, and pictures in its folder or behind a proxy.
+"""
 
 import asyncio
 import math

@@ -38,7 +38,9 @@ class Version(NamedTuple):
 
 
 class Origin(ThreadingHTTPServer):
-    """`versions`: of each path, by its number.
+    """An unreliable web origin whose files change.
+
+    `versions`: of each path, by its number.
 
     `failure`: one of FAILURES, or None. `done`: the changes and failed responses.
 

@@ -1,4 +1,6 @@
-"""A TCP proxy that does to connections what networks and dying services do: cut, freeze, delay, throttle, lose one direction.
+"""A TCP proxy that does to connections what networks and dying services do.
+
+It can cut, freeze, delay, throttle, and lose one direction.
 
 It runs in a thread with an event loop of its own, so that tests with and without one use it alike. Its methods return
 once what they ask for is in force.
@@ -65,7 +67,10 @@ class Proxy:
         self._thread.join()
 
     def _run(self) -> None:
-        """The runner ends what is still under way when the loop is stopped, such as connections that were just accepted."""
+        """Runs the proxy's event loop.
+
+        The runner ends what is still under way when the loop is stopped, such as connections that were just accepted.
+        """
         with asyncio.Runner(loop_factory=lambda: self._loop) as runner:
             runner.get_loop().run_forever()
 
@@ -121,7 +126,9 @@ class Proxy:
 
     @contextmanager
     def withholding(self, marks: Sequence[bytes]) -> Iterator[None]:
-        """Holds each piece for the server that contains a mark, and resets its connection in the end, so it never arrives.
+        """Holds each piece for the server that contains a mark.
+
+        Its connection is reset in the end, so it never arrives.
 
         `heal` doesn't end this, so it can be there together with another fault.
         """

@@ -119,7 +119,10 @@ def wait_until_delivered(system: System) -> None:
 
 
 def judge_told(receiver: Receiver, accepted: Collection[Accepted], rows: Mapping[str, Row]) -> list[str]:
-    """Returns what is wrong: a final image that wasn't told, an event that isn't so, or one that came with several ids."""
+    """Returns what is wrong with the events.
+
+    That is a final image that wasn't told, an event that isn't so, or one that came with several ids.
+    """
     ids: dict[tuple[str, str], set[str]] = defaultdict(set)
     for message in receiver.received:
         event = json.loads(message.body)

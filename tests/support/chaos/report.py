@@ -1,4 +1,7 @@
-"""The outcome of a chaos run, as a table on the terminal, as JSON and as markdown; and the exit code that follows from it."""
+"""The outcome of a chaos run, and the exit code that follows from it.
+
+It is shown as a table on the terminal, as JSON and as markdown.
+"""
 
 import json
 from collections import Counter
@@ -50,7 +53,11 @@ class Times:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Report:
-    """`leftovers`: what should be nothing, or as at the start, once all is over; `logs`: the folder of all processes' logs."""
+    """The outcome of a chaos run.
+
+    `leftovers`: what should be nothing, or as at the start, once all is over; `logs`: the folder of all processes'
+    logs.
+    """
 
     seed: int
     minutes: float
@@ -185,7 +192,8 @@ class Report:
         workers = f"{self.rate:g} uploads a second, 2 gateways, {self.workers} workers"
         mode, load = (f"--serve {self.serve}", f"{self.rate:g} uploads a second") if self.serve else (broker, workers)
         lines = [
-            f"`scripts/chaos --minutes {self.minutes:g} --seed {self.seed} {mode}{'' if self.cloud else ' --no-cloud'}`: {load}.",
+            f"`scripts/chaos --minutes {self.minutes:g} --seed {self.seed} {mode}"
+            f"{'' if self.cloud else ' --no-cloud'}`: {load}.",
             f"Versions: {versions}.",
             "",
             "| | |",

@@ -329,7 +329,8 @@ def main(
         Path | None, typer.Option(metavar="DIR", help="for all processes' logs; default: below chaos-results/")
     ] = None,
 ) -> None:
-    """Random faults under a steady load of good and bad pictures, on real processes and services; then an audit of every promise.
+    """Random faults under a steady load of good and bad pictures, \
+on real processes and services; then an audit of every promise.
 
     Clients upload files, and visitors request pictures by path from an unreliable origin. Meanwhile, it kills and
     pauses programs, adds a worker with a wrong password, locks the database, and cuts off or wipes services. Leases and

@@ -37,7 +37,9 @@ RENDER_MEMORY_BYTES = 1 << 28
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sample:
-    """`result`: what it becomes.
+    """A file to upload, with its expected outcome.
+
+    `result`: what it becomes.
 
     Without one, it fails with one of `codes`, or, where there are none, is refused as an upload.
     """
@@ -90,8 +92,7 @@ def choose(samples: dict[str, list[Sample]], dice: random.Random) -> Sample:
 
 def _good(dice: random.Random) -> list[tuple[str, bytes, str]]:
     def some(kind: str, **options: Any) -> bytes:
-        width = dice.randrange(120, 240)
-        height = dice.randrange(80, 160)
+        width, height = dice.randrange(120, 240), dice.randrange(80, 160)
         return _saved(photo(width, height, dice.randrange(1000)), kind, **options)
 
     frames = [photo(48, 36, seed) for seed in range(4)]

@@ -1,4 +1,6 @@
-"""Another set of real services beside the usual one (`scripts/services --beside`), to be stopped, killed, paused and wiped.
+"""Another set of real services, to be stopped, killed, paused and wiped.
+
+It runs beside the usual one (`scripts/services --beside`).
 
 There may be a few sets on a machine; who finds none free waits. All methods block until what they ask for has happened.
 """

@@ -1,4 +1,6 @@
-"""A real program whose clock steps, by so many seconds at each SIGUSR2: `python -m tests.support.chaos.stepping -240 worker`.
+"""A real program whose clock steps, by so many seconds at each SIGUSR2.
+
+For example: `python -m tests.support.chaos.stepping -240 worker`.
 
 For it and all its libraries `time.time` and `datetime.now` tell the wrong time from then on, as after a correction by
 an operator. What measures durations does not notice, as the system's own monotonic clock would not. Its renderer is

@@ -1,4 +1,6 @@
-"""Gateways and workers as real processes whose services are reached through proxies, so that each can be killed, paused or cut off.
+"""Gateways and workers as real processes whose services are reached through proxies.
+
+So each can be killed, paused or cut off.
 
 Leaving `running_system` ends every process it started. Its services are the caller's; in them it has a database and a
 virtual host of its own, and the whole of the cache and the object store.
@@ -111,7 +113,9 @@ class ForkedProgram(Program, ForkedModule):
 
 
 class System:
-    """`proxies`: by service, `keycloak` too.
+    """The gateways and workers of a run, with their services and proxies.
+
+    `proxies`: by service, `keycloak` too.
 
     `gateways` and `workers` stay the same ones when they are started again.
 
@@ -221,7 +225,10 @@ class System:
         return _sum_of(self.http.get(f"{program.url}/metrics").text, name, labels) - _sum_of(earlier, name, labels)
 
     def audit(self, within_seconds: float) -> None:
-        """Everything accepted is final in that time, and as its picture demands; and nothing is left that should not be."""
+        """Checks that everything accepted is final in that time, and as its picture demands.
+
+        Nothing may be left that should not be.
+        """
         rows = wait_until_idle(self, within_seconds)
         found = judge(list(self.ledger.accepted.values()), rows, self.ledger.wrong_responses)
         problems = {"lost": found.lost, "stuck": found.stuck, "wrong": found.wrong, "duplicates": found.duplicates}
@@ -282,7 +289,9 @@ def wait_until_idle(system: System, seconds: float) -> dict[str, Row]:
 def running_system(
     folder: Path, servers: Servers, *, gateways: int = 1, workers: int = 1, **settings: str
 ) -> Iterator[System]:
-    """`settings`: more of them, in capitals as in the environment.
+    """Starts gateways and workers behind proxies, and yields their System.
+
+    `settings`: more of them, in capitals as in the environment.
 
     The usual Keycloak is asked for tokens.
     """
@@ -333,7 +342,10 @@ def _prepare(system: System, name: str) -> None:
 
 
 def lasting_port(servers: Servers, taken: set[int]) -> int:
-    """Returns a port that stays free while its program starts: below Linux's ephemeral ports, in this service set's range."""
+    """Returns a port that stays free while its program starts.
+
+    It is below Linux's ephemeral ports, in this service set's range.
+    """
     first = 30_000 + 900 * (servers.postgres.set.number - 1)
     while True:
         port = random.choice([each for each in range(first, first + 900) if each not in taken])

@@ -67,7 +67,9 @@ def source_settings(origin: Origin, new_files: Path) -> dict[str, str]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ByPath:
-    """`responses`: by status.
+    """The outcome of a run's requests for pictures by path.
+
+    `responses`: by status.
 
     `origin`: its changes and failed responses. `found`: what is amiss, for each of VERDICTS.
     `labels`: how many changes of copies the service has accepted.
@@ -219,7 +221,10 @@ class Visitors:
         return None
 
     def _judge_error(self, path: int, status: str, shown: int | None, began: float) -> str | None:
-        """`shown`: the version that had been seen when the request began."""
+        """Returns what is wrong with an error response, or None if it is allowed.
+
+        `shown`: the version that had been seen when the request began.
+        """
         versions = self._origin.versions[path]
         ends = [version.since for version in versions[1:]] + [time.monotonic()]
         deletions = {number: ends[number] for number, version in enumerate(versions) if version.kind == DELETED}
@@ -239,7 +244,10 @@ class Visitors:
         return self._origin.lapses.get((path, kind), -math.inf) > moment - AFTERMATH_SECONDS
 
     def judge(self, rows: Mapping[str, Row]) -> ByPath:
-        """`rows`: those of the source's owner."""
+        """Audits the copies of the origin's pictures, and returns the outcome.
+
+        `rows`: those of the source's owner.
+        """
         live = [row for row in rows.values() if not row.deleted]
         images = defaultdict(list)
         for row in live:

@@ -10,7 +10,10 @@ class NotLoopback(Exception):
 
 
 def allow_only_loopback(patch=setattr):
-    """`patch` may be `monkeypatch.setattr`, which ends the guard with the test."""
+    """Makes sockets refuse every host but loopback.
+
+    `patch` may be `monkeypatch.setattr`, which ends the guard with the test.
+    """
     for name in ("getaddrinfo", "gethostbyname", "gethostbyname_ex"):
         patch(socket, name, _guarded(getattr(socket, name), lambda host, *_, **__: host))
     for name in ("connect", "connect_ex"):

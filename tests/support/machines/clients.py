@@ -51,7 +51,9 @@ class Balancer(Connections):
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """`failure` is empty if the response had the finished result.
+    """One attempt of a client to get a result.
+
+    `failure` is empty if the response had the finished result.
 
     The times are those of time.time(), as in the logs.
     """

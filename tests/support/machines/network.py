@@ -123,7 +123,8 @@ def make_machines(count: int, data: Path, logs: Path) -> list[Machine]:
     """
     if os.getppid() != 1 or ip("-brief address show up"):
         raise SystemExit(
-            "This changes the network and /etc/hosts, so it needs namespaces of its own. Use scripts/chaos --machines 3."
+            "This changes the network and /etc/hosts, so it needs namespaces of its own. "
+            "Use scripts/chaos --machines 3."
         )
     machines = [Machine(number, data, logs) for number in range(1, count + 1)]
     names = "".join(f"{each.ip} {each.name}\n{each.ip} {STORE}\n" for each in machines)

@@ -142,7 +142,8 @@ class Run:
             start, end = pulse.longest_pause(kind, began, time.time())
             last = max([needed, *(each.began for each in pulse.attempts if each.kind == kind and each.failure)])
             say(
-                f"  {kind}s: {end - start:.0f} s without a result, until {max(end - needed, 0):.0f} s after PostgreSQL and MinIO "
+                f"  {kind}s: {end - start:.0f} s without a result, until {max(end - needed, 0):.0f} s "
+                "after PostgreSQL and MinIO "
                 f"worked (aim: {AIM_SECONDS} s). None failed that began over {last - needed:.0f} s after they worked."
             )
 

@@ -69,7 +69,10 @@ def _reads_files_with_pillow_simd(commit):
 
 
 def _simd_compiler():
-    """Returns the command that `scripts/setup` compiles with, or None where pillow-simd doesn't build with its codecs."""
+    """Returns the command that `scripts/setup` compiles with.
+
+    It is None where pillow-simd doesn't build with its codecs.
+    """
     if (sys.platform, platform.machine()) != ("linux", "x86_64") or not shutil.which("cc"):
         return None
     source = "".join(f"#include <{header}>\n" for header in ("Python.h", "stdio.h", *CODEC_HEADERS))
