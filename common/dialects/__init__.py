@@ -1,4 +1,6 @@
-"""Dialects read what a URL asks for: imgix's parameters, which are also ours, and the paths of imgproxy, thumbor and Cloudinary.
+"""Dialects read what a URL asks for.
+
+They read imgix's parameters, which are also ours, and the paths of imgproxy, thumbor and Cloudinary.
 
 They do no I/O. Each has a `parse` that returns a `UrlOptions`.
 It raises InvalidParameter for all that can be refused without the picture.

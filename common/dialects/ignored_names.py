@@ -13,13 +13,14 @@ from common.dialects.imgproxy import option_names
 from common.dialects.notes import Escaped, IgnoredUse, Note, UnknownValue
 
 _IMGIX = (
-    "fit crop fill auto page exp high shad usm usmrad vib nr nrs htn or orient min-w min-h min-width min-height trim-alpha "
-    "trim-color trim-md trim-sd fill-max faceindex facepad upscale transparency chromasub colorquant cs dpi fps loop reverse skip "
+    "fit crop fill auto page exp high shad usm usmrad vib nr nrs htn or orient min-w min-h min-width min-height "
+    "trim-alpha trim-color trim-md trim-sd fill-max faceindex facepad upscale transparency chromasub colorquant cs dpi "
+    "fps loop reverse skip "
     # With these, imgix sends another type of file.
     "palette colors faces rasterize-bypass video-thumbnail "
     # These are ignored only after an `&amp;`.
-    "w h dpr ar fp-x fp-y fp-z rect flip rot bg fill-color blur sharp bri con sat px corner-radius frame q fm mark txt preset "
-    "steps expires s"
+    "w h dpr ar fp-x fp-y fp-z rect flip rot bg fill-color blur sharp bri con sat px corner-radius frame q fm mark "
+    "txt preset steps expires s"
 )
 _IMGPROXY = (
     "strip_metadata keep_copyright preserve_hdr enforce_thumbnail color_profile resizing_algorithm unsharp_masking "

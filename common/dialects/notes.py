@@ -5,7 +5,10 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class IgnoredUse:
-    """An option that is ignored only with this `argument`, such as `=clamp`, or under a `condition`, such as ` with offsets`."""
+    """An option that is ignored only with this `argument`, or under a `condition`.
+
+    An argument may be `=clamp`, for example, and a condition ` with offsets`.
+    """
 
     name: str
     argument: str = ""

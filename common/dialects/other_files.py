@@ -13,9 +13,9 @@ from common.formats import Format
 
 _OF_PICTURES = re.compile(
     r"""
-      [whq] | dpr | ar | fit | crop | fp-[xyz] | rect | flip | rot | bg | blur | sharp | bri | con | sat | px | corner-radius
-    | frame | fm | auto | page | preset | steps | mark | txt | trim | pad | max-[wh] | face-(blur|pixel)
-    | video-thumbnail
+      [whq] | dpr | ar | fit | crop | fp-[xyz] | rect | flip | rot | bg | blur | sharp | bri | con
+    | sat | px | corner-radius | frame | fm | auto | page | preset | steps | mark | txt | trim | pad | max-[wh]
+    | face-(blur|pixel) | video-thumbnail
     """,
     re.VERBOSE,
 )

@@ -24,7 +24,8 @@ from common.formats import Size
 
 _OTHER_FRAMING = "another crop or size than that of the source's `defaults`"
 _UNTRACEABLE = (
-    f"The hidden area can't be found with {_OTHER_FRAMING}, because it follows a trim, an automatic crop or a plugin's step. "
+    f"The hidden area can't be found with {_OTHER_FRAMING}, because it follows a trim, "
+    "an automatic crop or a plugin's step. "
     "In `defaults`, move that step into `steps` behind the `redact`, and measure the area anew in the original. "
     "Or sign a URL below /s/ with a `redact` of its own. An empty steps= shows the area."
 )

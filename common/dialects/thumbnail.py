@@ -65,8 +65,7 @@ class Thumbnail(NamedTuple):
         """
         white = _rows_of(on_white)
         black = _rows_of(on_black)
-        across = _cells(len(white[0]) // 3)
-        down = _cells(len(white))
+        across, down = _cells(len(white[0]) // 3), _cells(len(white))
         # The place within the cell varies, or regular stripes could be missed.
         choose = Random(0).choice  # noqa: S311
         places = [_off_edge(white, choose(xs), choose(ys)) for ys in down for xs in across]
@@ -100,7 +99,10 @@ def _mean_in(rows: list[bytes], xs: range, ys: range) -> tuple[int, ...]:
 
 
 def _off_edge(rows: list[bytes], x: int, y: int) -> tuple[int, int]:
-    """Returns the place itself, or, if its colour lies between those of two neighbours, that of the more similar one."""
+    """Returns the place itself, or that of a neighbour.
+
+    If its colour lies between those of two neighbours, the more similar one is taken.
+    """
     places = [
         (max(x - 1, 0), y),
         (min(x + 1, len(rows[0]) // 3 - 1), y),

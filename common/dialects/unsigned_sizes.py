@@ -215,7 +215,10 @@ def _has_small_margins(steps: list[Step], size: Size, original: Size) -> bool:
 
 
 def _tightened(processing: Processing, original: Size) -> list[Step]:
-    """Gives a canvas that is too large the least size of its shape that holds the picture, so that the free space shrinks first."""
+    """Gives a canvas that is too large the least size of its shape that holds the picture.
+
+    That way, the free space shrinks first.
+    """
     steps: list[Step] = []
     before = original
     for index, (step, _) in enumerate(processing.sizes(original)):

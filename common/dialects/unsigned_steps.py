@@ -37,7 +37,9 @@ _SAMPLE = Original(Format.PNG, (1200, 800), frames=2)
 
 
 def check_unsigned(options: UrlOptions, allowed: Collection[str] = (), *, presets_only: bool = False) -> None:
-    """Raises SignatureNeeded, which names what needs a signature.
+    """Checks that the options are allowed without a signature.
+
+    Raises SignatureNeeded, which names what needs a signature.
 
     It needs no picture, so a refused request fetches none.
 

@@ -102,7 +102,10 @@ class UrlParser:
         return replace(request, options=replace(request.options, ignored=ignored), simpler=simpler)
 
     def _parse(self, path: str, query: str, left_out: Collection[str] = ()) -> ParsedRequest:
-        """`left_out`: options of imgproxy that are ignored."""
+        """Parses a URL in the dialect that its path belongs to.
+
+        `left_out`: options of imgproxy that are ignored.
+        """
         if path.startswith(CLOUDINARY):
             request = self._by_cloud(path, query)
         else:

@@ -16,9 +16,10 @@ from common.formats import Size
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Mark:
-    """`address`: a percent-encoded URL, or with `is_path` a path in the picture's source.
+    """A watermark that a URL asks for.
 
-    `own_size`: a width and a height as fractions of the mark's own, which replace those of the placement; 0 for none.
+    `address`: a percent-encoded URL, or with `is_path` a path in the picture's source. `own_size`: a width and a height
+    as fractions of the mark's own, which replace those of the placement; 0 for none.
     `dpr`: returns the factor for the placement's pixels, given the size of the picture's original.
     `is_operators`: the settings name it for all pictures, so it may belong to another owner than they do.
     """

@@ -20,9 +20,9 @@ NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._@-]{0,63}")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ApiKey:
-    """`account`: the owner of the images that it works with.
+    """A key that lets a caller use the API in a role.
 
-    `last_used_on`: a day in UTC.
+    `account`: the owner of the images that it works with. `last_used_on`: a day in UTC.
     """
 
     name: str

@@ -68,6 +68,9 @@ def hash_filename(filename: str) -> str:
 
 
 def erased_actor(actor: str, account: str) -> str:
-    """Returns what stays of an actor when the account is erased: its kind, and the log's hash of the person or the account."""
+    """Returns what stays of an actor when the account is erased.
+
+    That is its kind, and the log's hash of the person or the account.
+    """
     kind, _, name = actor.partition(":")
     return f"{kind}:{pseudonym(name if kind == 'user' else account)}"

@@ -1,4 +1,7 @@
-"""A change of what a caller says about an image: its file name, tags, metadata, focus and key, and whether it is in the trash."""
+"""A change of what a caller says about an image.
+
+That is its file name, tags, metadata, focus and key, and whether it is in the trash.
+"""
 
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -13,9 +16,10 @@ from common.errors import PreconditionFailed
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Change:
-    """`filename` and `tags` replace the image's, unless they are None.
+    """What a caller wants to change about an image.
 
-    `metadata` is a merge patch, so None removes all of it.
+    `filename` and `tags` replace the image's, unless they are None. `metadata` is a merge patch, so None removes all of
+    it.
     `focus` counts only with `sets_focus`, because None removes it, and likewise `key`. `trashed`: None leaves that as
     it is.
     `versions`: the image must have one of them; None means any. `is_readable`: a worker has read the image's file.

@@ -79,7 +79,9 @@ def encoding_milliseconds(output: Format, effort: Effort, size: Size, frames: in
 def check_cost(
     processing: Processing, given: Format, size: Size, frames: int, limit_seconds: float, marks: MarkSizes | None = None
 ) -> None:
-    """Raises InvalidProcessing if rendering takes more CPU seconds than the limit, and names what takes most.
+    """Checks that rendering takes no more CPU seconds than the limit.
+
+    Raises InvalidProcessing otherwise, and names what takes most.
 
     Call `check_size` first. A mark that isn't in `marks` counts as small.
     """
@@ -218,7 +220,10 @@ def _search_milliseconds(size: Size) -> float:
 
 
 def _weight(size: Size) -> float:
-    """Returns the picture's megapixels, or more for a large picture, because each of its megapixels costs more (see TWICE_AT)."""
+    """Returns the picture's megapixels, or more for a large picture.
+
+    Each megapixel of a large picture costs more (see TWICE_AT).
+    """
     megapixels = size[0] * size[1] / 1e6
     return megapixels * (1 + megapixels / TWICE_AT)
 
@@ -231,7 +236,10 @@ def estimated_seconds(job: Job) -> float:
 
 
 def turn_costs(jobs: Sequence[Job]) -> list[int]:
-    """Returns for each of an image's jobs the milliseconds of a turn that begins with it, and goes on with the later ones."""
+    """Returns for each of an image's jobs the milliseconds of a turn that begins with it.
+
+    The turn goes on with the later jobs.
+    """
     costs = []
     later = 0.0
     for job in reversed(jobs):

@@ -5,7 +5,10 @@ from statistics import fmean
 
 
 def pictures_per_process(fetch_seconds: float, render_seconds: float) -> float:
-    """Returns how many pictures keep a process busy: the one that it renders, and those that it renders during one fetch."""
+    """Returns how many pictures keep a process busy.
+
+    They are the one that it renders, and those that it renders during one fetch.
+    """
     return (fetch_seconds + render_seconds) / render_seconds if render_seconds else 1
 
 

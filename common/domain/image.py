@@ -299,9 +299,9 @@ class Image(Upload):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IdempotencyKey:
-    """`text` is the key that the caller chose.
+    """A key by which a repeated upload is recognised.
 
-    `fingerprint` identifies the upload that it was used for.
+    `text` is the key that the caller chose. `fingerprint` identifies the upload that it was used for.
     """
 
     text: str
@@ -320,7 +320,10 @@ class Usage:
 
     @classmethod
     def of(cls, *, images: int, renditions: int, picture_bytes: int) -> "Usage":
-        """Very many tiny or failed renditions count for their rows instead, so that a quota also protects the database."""
+        """Returns the usage that counts towards a quota, which is usually the pictures' bytes.
+
+        Very many tiny or failed renditions count for their rows instead, so that a quota also protects the database.
+        """
         return cls(images=images, stored_bytes=max(picture_bytes, RENDITION_BYTES * (renditions - FREE_RENDITIONS)))
 
     @staticmethod
@@ -331,9 +334,10 @@ class Usage:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Retention:
-    """`trash_for` counts from when an image was trashed.
+    """How long images are kept.
 
-    `keep_for` counts from its upload, also in the trash; None is for ever.
+    `trash_for` counts from when an image was trashed. `keep_for` counts from its upload, also in the trash; None is for
+    ever.
     """
 
     trash_for: timedelta = timedelta(days=TRASH_DAYS)

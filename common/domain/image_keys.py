@@ -40,12 +40,18 @@ def admitted(image: Image, holder: Image | None) -> Image:
 
 
 def defers_to_waiting(image: Upload, holder: Upload | None) -> bool:
-    """Whether an earlier upload that still waits for a copy's key counts as the holder, so that a repeated upload finds it."""
+    """Whether an earlier upload that still waits for a copy's key counts as the holder.
+
+    If it does, a repeated upload finds it.
+    """
     return holder is not None and _displaces(image, holder) and not asks_to_replace(image)
 
 
 def check_key(image: Upload, holder: Upload | None) -> None:
-    """Raises KeyTaken if a new upload has other bytes than the upload that holds its key, and may not replace it."""
+    """Checks that a new upload may have its key.
+
+    Raises KeyTaken if it has other bytes than the upload that holds the key, and may not replace it.
+    """
     if holder and not (image.copy or holder.copy or asks_to_replace(image)) and image.sha256 != holder.sha256:
         raise KeyTaken(holder.id)
 
@@ -93,7 +99,10 @@ def rival_ids(image: Upload, holder: Upload | None) -> set[UUID]:
 
 
 def _is_or_succeeds(holder: Upload, target_id: UUID, accepted: Sequence[UUID]) -> bool:
-    """Version 3 succeeds version 2 even if it `replaces` version 1, which it does if 2 was still waiting when 3 came."""
+    """Whether the holder is the target, or a later version of it.
+
+    Version 3 succeeds version 2 even if it `replaces` version 1, which it does if 2 was still waiting when 3 came.
+    """
     if target_id in (holder.id, holder.replaces):
         return True
     if holder.replaces is None or holder.is_copy:
@@ -194,7 +203,10 @@ def check_arrival(image: Image, holder: Image, *, is_move: bool, is_pinned: bool
     elif is_pinned:
         why = "It is a source's copy with labels, a focus, renditions or links of yours. Delete it"
     elif not (is_readable or has_been_read(image)) or (is_move and image.status is ImageStatus.FAILED):
-        why = "It is a source's copy, and your image has failed or hasn't proved readable. Upload a good file under this key"
+        why = (
+            "It is a source's copy, and your image has failed or hasn't proved readable. "
+            "Upload a good file under this key"
+        )
     else:
         return
     raise KeyTaken(holder.id, f"The image {holder.id} has this key. {why}, or choose another key.")

@@ -166,7 +166,10 @@ def linked_text(processing: Processing, *, picks_format: bool) -> str:
 
 
 def seconds_left(expires_at: datetime | None) -> int | None:
-    """Raises LinkExpired."""
+    """Returns the seconds until a link ends, or None if it never does.
+
+    Raises LinkExpired if it has ended.
+    """
     if expires_at is None:
         return None
     left = expires_at.timestamp() - time.time()

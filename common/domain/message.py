@@ -21,9 +21,9 @@ TRACEPARENT = "traceparent"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JobMessage:
-    """`job_id` is sent as `image_id`.
+    """The message that asks a worker to do a job.
 
-    For a first rendition, the two are the same.
+    `job_id` is sent as `image_id`. For a first rendition, the two are the same.
     `request_id` is the message's correlation id, so that the logs tell a picture's whole life. `traceparent` is the
     sender's span. `queue` is the queue that the message came from. `is_quarantined`: the worker processes nothing else
     meanwhile.
@@ -41,7 +41,10 @@ def encode(message: JobMessage) -> bytes:
 
 
 def decode(body: bytes, request_id: str | None, queue: Priority | None = None) -> JobMessage:
-    """Raises UnreadableMessage."""
+    """Reads a job's message from the body that the broker delivered.
+
+    Raises UnreadableMessage.
+    """
     try:
         content = json.loads(body)
         job_id = UUID(content["image_id"])

@@ -163,7 +163,10 @@ class Processing:
         )
 
     def applied_to(self, given: Format) -> "Processing":
-        """Returns what is done with an upload of the given format: `:down` doesn't limit a vector, which is sharp at any size."""
+        """Returns what is done with an upload of the given format.
+
+        `:down` doesn't limit a vector, which is sharp at any size.
+        """
         if not given.is_drawn:
             return self
         return replace(
@@ -171,7 +174,7 @@ class Processing:
         )
 
     def split_at_drawing(self, size: Size) -> tuple["Processing", "Processing"]:
-        """Returns the steps at the start that only cut, scale and turn a vector, and what is done with its pixels after that.
+        """Returns the steps at the start that only cut, scale and turn a vector, and what is then done with its pixels.
 
         Hidden areas are among the first if they are then enlarged. A reduction would spread their pixels, so it comes
         later.

@@ -20,7 +20,8 @@ def protection_gaps(sources: Collection[Source]) -> Iterator[Gap]:
     for source in (each for each in sources if each.is_protected and each.origin):
         if sent := sorted(source.files & {"pdf", *VIDEOS}):
             yield Gap(
-                f"{source.name} sends its {', '.join(sent)} files unchanged, without the watermark or redaction of its `defaults`",
+                f"{source.name} sends its {', '.join(sent)} files unchanged, "
+                "without the watermark or redaction of its `defaults`",
                 "If they need that protection, remove them from `files`.",
             )
         for other in (each for each in sources if each.public and each.defaults != source.defaults):

@@ -1,4 +1,7 @@
-"""The quality of lossy formats: translates it from JPEG's scale to the others, and finds the one that fits into `max-bytes`."""
+"""The quality of lossy formats.
+
+This translates it from JPEG's scale to the others, and finds the one that fits into `max-bytes`.
+"""
 
 from collections.abc import Callable
 from itertools import pairwise
@@ -18,7 +21,9 @@ def same_look(quality: int, output: Format) -> int:
 
 
 def fitted(write: Callable[[int], bytes], quality: int, max_bytes: int) -> bytes:
-    """Returns the file with the highest quality up to `quality` that has at most `max_bytes`, or else the one with quality 1.
+    """Returns the file with the highest quality up to `quality` that has at most `max_bytes`.
+
+    If there is none, it returns the one with quality 1.
 
     `write` returns the file for a quality. This bisects, so it calls `write` at most `1 + max_retries(quality)` times.
     """

@@ -11,7 +11,8 @@ from uuid import UUID
 
 
 class ImageStatus(StrEnum):
-    """An image is `uploaded` once it is safe, `queued` once the broker has its message, then `processing`, and at last `completed`
+    """An image is `uploaded` once it is safe, `queued` once the broker has its message, then `processing`, and \
+at last `completed`
     or `failed`."""
 
     UPLOADED = "uploaded"
@@ -47,7 +48,8 @@ class Priority(StrEnum):
 
 
 class AskedBy(StrEnum):
-    """What asked for a rendition first: the upload itself, a later request that gave it a name, or a link, which gives none."""
+    """What asked for a rendition first: the upload itself, a later request that gave it a name, or a link, \
+which gives none."""
 
     UPLOAD = "upload"
     NAME = "name"

@@ -26,7 +26,10 @@ class Need:
 
 
 def estimate_need(workers: Collection[Report], waiting: int) -> Need:
-    """Returns the busy processes divided by TARGET_BUSY, plus those that would clear the `waiting` jobs and calls in a minute.
+    """Returns how many processes are needed.
+
+    That is the busy processes divided by TARGET_BUSY, plus those that would clear the `waiting` jobs and calls in a
+    minute.
 
     `workers`: the last reports of the running workers. Unfit ones don't count, because they may only be repeating
     failed work.

@@ -29,9 +29,9 @@ DIGEST_MARK = "\\"
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class Source:
-    """`origin` ends with a slash.
+    """A place from which pictures are fetched, and the rules for showing them.
 
-    It begins with `http://`, `https://` or `s3://`, or is a folder's absolute path.
+    `origin` ends with a slash. It begins with `http://`, `https://` or `s3://`, or is a folder's absolute path.
 
     `fallback`: the path that is shown when there is no picture. `widths`: ascending; empty if unsigned requests may
     have any.

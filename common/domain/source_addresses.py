@@ -39,7 +39,8 @@ def locate(sources: Collection[Source], address: str, *, is_signed: bool = False
         return path_in(source, rest, quote(query, safe=punctuation, errors="replace"))
     if is_chosen_by_query(address):
         raise ImageNotFound(
-            "The picture's address has a query instead of a file's name. Only a signed URL passes it on, and only to a web server."
+            "The picture's address has a query instead of a file's name. "
+            "Only a signed URL passes it on, and only to a web server."
         )
     return path_in(source, rest)
 

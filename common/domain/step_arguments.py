@@ -101,13 +101,17 @@ def read_id(text: str) -> UUID | None:
 
 
 def read_position(text: str, after: str) -> Point:
-    """`after`: what comes before the position, for the error."""
+    """Reads a position's name or a point.
+
+    `after`: what comes before the position, for the error.
+    """
     if text in POSITIONS:
         return POSITIONS[text]
     point = _POINT.fullmatch(text)
     if point is None:
         raise InvalidProcessing(
-            f"after {after} may come {', '.join(POSITIONS)}, or a point from 0x0 (top left) to 1x1 (bottom right), as in 0.3x0.7."
+            f"after {after} may come {', '.join(POSITIONS)}, or a point from 0x0 (top left) to 1x1 (bottom right), "
+            "as in 0.3x0.7."
         )
     return Decimal(plain(Decimal(point[1]))), Decimal(plain(Decimal(point[2])))
 

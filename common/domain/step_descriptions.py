@@ -28,7 +28,10 @@ class ArgumentFacts(NamedTuple):
 
 
 class StepFacts(NamedTuple):
-    """`arguments` is None for a step with a grammar of its own."""
+    """A step's description, examples and arguments.
+
+    `arguments` is None for a step with a grammar of its own.
+    """
 
     name: str
     description: str

@@ -63,7 +63,10 @@ class Ticket:
         return f"{INCOMING}{self.id}"
 
     def check_uploads_left(self) -> None:
-        """Raises TicketExpired."""
+        """Checks that the ticket has uploads left.
+
+        Raises TicketExpired otherwise.
+        """
         if self.is_used_up:
             raise TicketExpired("This ticket's uploads are used up. Ask for a new ticket.")
 
@@ -104,7 +107,10 @@ class TicketUsage:
         )
 
     def check_free_space_for(self, ticket: Ticket, max_stored_bytes: int) -> None:
-        """Raises TooManyTickets."""
+        """Checks that the quota has room for another ticket.
+
+        Raises TooManyTickets otherwise.
+        """
         if not self.has_free_space_for(ticket, max_stored_bytes):
             raise TooManyTickets(
                 f"Your {self.tickets} tickets and direct uploads take all the room that your quota has for them. "

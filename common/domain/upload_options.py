@@ -49,16 +49,23 @@ class UploadOptions:
 
 
 def check_name(name: str) -> None:
-    """Raises InvalidParameter."""
+    """Checks that a rendition may have this name.
+
+    Raises InvalidParameter otherwise.
+    """
     if not _NAME.fullmatch(name):
         raise InvalidParameter(
             "rendition",
-            "write NAME=STEPS or the name of a preset; a name is up to 32 of a-z, 0-9, _ and -, and begins with a letter",
+            "write NAME=STEPS or the name of a preset; "
+            "a name is up to 32 of a-z, 0-9, _ and -, and begins with a letter",
         )
 
 
 def checked_priority(text: str, caller: Principal, high_priority_role: str | None) -> Priority:
-    """Raises InvalidParameter, and Forbidden if the caller may not use it."""
+    """Returns the priority that the text names.
+
+    Raises InvalidParameter if it names none, and Forbidden if the caller may not use it.
+    """
     try:
         priority = Priority(text)
     except ValueError:

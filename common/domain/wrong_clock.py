@@ -19,9 +19,9 @@ def is_far_ahead(stored: datetime, now: datetime) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class RetentionClock:
-    """`ran_at`: when retention and the trash last ran.
+    """The times by which retention notices that the clock has jumped.
 
-    `paused_at`: when a gap was first noticed since then.
+    `ran_at`: when retention and the trash last ran. `paused_at`: when a gap was first noticed since then.
     """
 
     ran_at: datetime

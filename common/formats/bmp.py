@@ -39,9 +39,9 @@ _INSTEAD = "an uncompressed BMP with 24 bits a pixel, or as PNG"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BmpHeader(Header):
-    """`profile`: where an embedded ICC profile is.
+    """What a BMP file says about its picture.
 
-    `runs_at`: where the pixels begin if they are run-length coded.
+    `profile`: where an embedded ICC profile is. `runs_at`: where the pixels begin if they are run-length coded.
     """
 
     profile: Extent | None

@@ -1,4 +1,6 @@
-"""Reads the two facts in EXIF that decide how a picture looks: which way up it is, and whether its colours are Adobe RGB.
+"""Reads the two facts in EXIF that decide how a picture looks.
+
+They are which way up it is, and whether its colours are Adobe RGB.
 
 This isn't a general parser. Such a parser follows the offset of every entry, and a hostile block of a few kilobytes
 then costs gigabytes.

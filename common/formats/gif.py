@@ -28,9 +28,9 @@ _CODE_SIZES = range(1, 13)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GifFrame(StoredFrame):
-    """`colours`: where its colour table is.
+    """One frame as a GIF file stores it.
 
-    `control`: its transparency, among others, as the file has it.
+    `colours`: where its colour table is. `control`: its transparency, among others, as the file has it.
     """
 
     colours: Extent

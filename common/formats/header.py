@@ -29,9 +29,10 @@ Box = tuple[int, int, int, int]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Header:
-    """`size` is the picture's as it is stored, before EXIF's `orientation` is applied.
+    """What a file says about its picture, read without decoding pixels.
 
-    `loops` says how often an animation is shown; 0 means for ever.
+    `size` is the picture's as it is stored, before EXIF's `orientation` is applied. `loops` says how often an animation
+    is shown; 0 means for ever.
     """
 
     kind: Format
@@ -138,7 +139,9 @@ class FileBytes:
         return self.content[at : at + length]
 
     def check_end(self, end: int) -> None:
-        """Raises UnsupportedMedia if compressed pixels end behind the end of the file.
+        """Checks that compressed pixels end within the file.
+
+        Raises UnsupportedMedia otherwise.
 
         The last few bytes may be missing: only a decoder knows whether they contain pixels.
         """
@@ -146,7 +149,9 @@ class FileBytes:
             raise self.cut_off()
 
     def check_size(self, size: Size) -> None:
-        """Raises an error if one frame of that size is over the limit.
+        """Checks that one frame of that size is within the limit.
+
+        Raises TooLarge otherwise, and UnsupportedMedia if it has no pixels.
 
         Call this before anything whose time or memory depends on the size.
         """
@@ -159,13 +164,17 @@ class FileBytes:
             )
 
     def check_frames(self, size: Size, frames: int) -> None:
-        """Raises TooLarge if there are too many frames, or too many pixels in all of them."""
+        """Checks the number of frames, and the pixels in all of them.
+
+        Raises TooLarge if there are too many of either.
+        """
         width, height = size
         if frames > self.limits.frames:
             raise TooLarge(f"The {self.kind.name} has more than {self.limits.frames} frames. Send fewer.")
         if width * height * frames > self.limits.total_pixels:
             raise TooLarge(
-                f"The {self.kind.name} has {frames} frames of {width} × {height} pixels; {self.limits.total_pixels} in all are "
+                f"The {self.kind.name} has {frames} frames of {width} × {height} pixels; "
+                f"{self.limits.total_pixels} in all are "
                 "allowed. Make it smaller, or send fewer frames."
             )
 

@@ -59,9 +59,10 @@ class Layer:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HeifHeader(Header):
-    """`part` is what the file shows of the decoded picture, whose size is `coded_size`.
+    """What a HEIC or AVIF file says about its picture.
 
-    `size` is that of the part, before the orientation is applied.
+    `part` is what the file shows of the decoded picture, whose size is `coded_size`. `size` is that of the part, before
+    the orientation is applied.
 
     `profile`: an ICC profile. `colours`: the numbers of primaries and transfer characteristics in ITU-T H.273.
     `layers`: the colours and perhaps the transparency if the coding is HEVC, and none for AV1. `matrix`: H.273's number
@@ -140,7 +141,10 @@ class _Items:
         )
 
     def _checked_size(self, item: int) -> Size:
-        """Raises TooLarge if the picture or its tiles are over the limits."""
+        """Returns an item's size.
+
+        Raises TooLarge if the picture or its tiles are over the limits.
+        """
         tiles = self._tiles(item)
         limit = self._file.limits.total_pixels
         size = self._size_of(item)
@@ -159,8 +163,7 @@ class _Items:
         if self._kinds.get(item) == _GRID:
             # It begins with a version and flags.
             layout = Span(self._file, *self._extents(item)[0]).take(4)
-            rows = layout[2] + 1
-            columns = layout[3] + 1
+            rows, columns = layout[2] + 1, layout[3] + 1
             if self._alphas(set(tiles)) or any(self._shown(one, tile_size) != ((0, 0, *tile_size), 1) for one in tiles):
                 raise self._file.unsupported("tiles that are cut, turned or transparent one by one", "JPEG")
         if rows * columns != len(items) or columns * tile_size[0] < size[0] or rows * tile_size[1] < size[1]:

@@ -1,4 +1,6 @@
-"""The boxes of a HEIC or AVIF file that list its items, their references, and the properties that say how they are shown.
+"""The boxes of a HEIC or AVIF file that describe its items.
+
+They list the items, their references, and the properties that say how they are shown.
 
 Sources: ISO/IEC 14496-12, 8.11; ISO/IEC 23008-12, 6.5 (properties).
 """
@@ -211,8 +213,7 @@ def _part(box: Span, size: Size) -> tuple[int, int, int, int]:
     width, height, x, y = (Fraction(*number) for number in numbers)
     left = int((size[0] - width) / 2 + x)
     top = int((size[1] - height) / 2 + y)
-    right = left + round(width)
-    bottom = top + round(height)
+    right, bottom = left + round(width), top + round(height)
     if not (0 <= left < right <= size[0] and 0 <= top < bottom <= size[1]):
         raise box.file.damaged("the part to show reaches beyond the picture")
     return left, top, right - left, bottom - top

@@ -37,9 +37,9 @@ class Bitmap:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IcoHeader(Header):
-    """`extent`: where the largest picture is.
+    """What an ICO file says about its largest picture.
 
-    The positions in `picture` count from its start.
+    `extent`: where the largest picture is. The positions in `picture` count from its start.
     """
 
     extent: Extent

@@ -49,9 +49,10 @@ _INSTEAD = "a baseline or progressive JPEG with Huffman coding and 8 bits a samp
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JpegHeader(Header):
-    """`samplings`: for the number of each component, how finely it is sampled, across and down.
+    """What a JPEG file says about its picture.
 
-    `scans_at`: where the first scan's marker is. `restart_interval`: how many units of a scan lie between two restarts;
+    `samplings`: for the number of each component, how finely it is sampled, across and down. `scans_at`: where the
+    first scan's marker is. `restart_interval`: how many units of a scan lie between two restarts;
     0 if there are none.
     `height_at`: where the two bytes of the height are. `table_numbers`: each component's quantization table.
     """
@@ -134,7 +135,9 @@ def find_marker(content: Content, at: int) -> tuple[int, int] | None:
 
 
 def with_jfif(bare: bytes, header: JpegHeader, max_bytes: int) -> bytes:
-    """Adds JFIF's segment to a file whose metadata were removed, because python-docx and others know a JPEG only by JFIF or EXIF.
+    """Adds JFIF's segment to a file whose metadata were removed.
+
+    python-docx and others know a JPEG only by JFIF or EXIF.
 
     Returns the file as it is if it has the segment, is neither gray nor YCbCr, or would have more than `max_bytes`.
     """
@@ -153,7 +156,10 @@ def is_gray_or_ycbcr(jpeg: bytes, header: JpegHeader) -> bool:
 
 
 def leading_segments(jpeg: bytes) -> Iterator[tuple[int, bytes]]:
-    """Yields the marker and the contents of each segment before the first scan, for a file that `read_jpeg` has accepted."""
+    """Yields the marker and the contents of each segment before the first scan.
+
+    The file must be one that `read_jpeg` has accepted.
+    """
     at = 2
     while (found := find_marker(jpeg, at)) and found[0] != SCAN:
         marker, start = found

@@ -162,7 +162,9 @@ class Traits:
     is_lossy: bool = False
     default_quality: int = DEFAULT_QUALITY
     same_look: tuple[tuple[int, int], ...] = ()
-    """JPEG's quality, and the one that looks the same on photos: between that of equal SSIMULACRA2 and that of equal PSNR.
+    """JPEG's quality, and the one that looks the same on photos.
+
+    The latter lies between that of equal SSIMULACRA2 and that of equal PSNR.
 
     Links find their stored renditions by these figures, so a change would change what they show.
     """

@@ -44,9 +44,10 @@ Chunk = tuple[bytes, Extent]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PngHeader(Header):
-    """`stored_frames`: the frames of an animation, or the still picture.
+    """What a PNG file says about its picture.
 
-    `chunks`: where the chunks are that describe colours, by name.
+    `stored_frames`: the frames of an animation, or the still picture. `chunks`: where the chunks are that describe
+    colours, by name.
     """
 
     depth: int
@@ -113,8 +114,7 @@ def _chunks(data: FileBytes) -> Iterator[Chunk]:
     while name != b"IEND" and (not name or at + 8 <= data.size):
         data.spend(_STEPS_A_CHUNK)
         length, name = data.unpack(">I4s", at)
-        start = at + 8
-        end = at + 8 + length
+        start, end = at + 8, at + 8 + length
         if not name.isalpha():
             raise data.damaged("a chunk has an impossible name")
         if name[:1].isupper() and name not in _CRITICAL:

@@ -14,7 +14,8 @@ _BASE64 = re.compile(rb"(?=.*[A-Z]{2})(?=.*[a-z])(?:base64,)?[\w+/%\\-]{44}[\w+/
 _ADDRESS = re.compile(rb"(?:blob:|file:/|[a-z][a-z0-9+.-]*://)\S[^\0\r\n]*", re.IGNORECASE)
 # What JavaScript, PHP, Python, Ruby, Java, .NET and Dart print for an object or a missing value, and JSON.
 _OBJECT = re.compile(
-    rb"\[object \w+\]|(?:undefined|null|NaN|None|nil|Array|Resource id #\d+)\Z|<_io\.|<[\w.]+ object at |b['\"].*\\x|#<[A-Z]"
+    rb"\[object \w+\]|(?:undefined|null|NaN|None|nil|Array|Resource id #\d+)\Z"
+    rb"|<_io\.|<[\w.]+ object at |b['\"].*\\x|#<[A-Z]"
     rb"|(?:\[B|[\w.$]+)@[0-9a-f]{1,8}\Z|System\.[\w.\[\]]+\Z|Instance of '|\[?\{\s*[\"'}]"
 )
 # The signatures of JPEG and PNG, after bytes above 127 were dropped or became question marks, or line ends were
@@ -26,7 +27,10 @@ _MIN_CONVERTED_CHARACTERS = 4
 
 
 def text_refusal(head: bytes) -> UnsupportedMedia | None:
-    """Returns the error for text that was sent in place of a file of no known format, or None if it is something else."""
+    """Returns the error for text that was sent in place of a file of no known format.
+
+    It returns None if it is something else.
+    """
     text = head.removeprefix(codecs.BOM_UTF8).strip().strip(b"\"'")
     if _DATA_URL.match(text):
         return UnsupportedMedia(
@@ -40,7 +44,8 @@ def text_refusal(head: bytes) -> UnsupportedMedia | None:
         )
     if _OBJECT.match(text):
         return UnsupportedMedia(
-            "This is text in place of a file: an object or a missing value. Send the file's bytes; in a browser, a File or Blob."
+            "This is text in place of a file: an object or a missing value. "
+            "Send the file's bytes; in a browser, a File or Blob."
         )
     if _CHANGED_SIGNATURE.match(head) or is_converted(head):
         return conversion_refusal()

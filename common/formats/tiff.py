@@ -89,9 +89,10 @@ _INSTEAD = "an uncompressed RGB TIFF with 8 bits a sample, or as PNG"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TiffHeader(Header):
-    """`piece`: the size of a tile or strip; the last strip may have fewer rows.
+    """What a TIFF file says about its picture.
 
-    `offsets` and `lengths`: where each piece is in the file.
+    `piece`: the size of a tile or strip; the last strip may have fewer rows. `offsets` and `lengths`: where each piece
+    is in the file.
     """
 
     directory: Directory
@@ -213,7 +214,7 @@ def _offsets_and_lengths(
 
 
 def _check_pieces(data: FileBytes, header: TiffHeader) -> None:
-    """Raises an error if a strip or tile is missing in the file, or if an uncompressed one has too few bytes."""
+    """Checks that the file has every strip or tile, and that each uncompressed one has enough bytes."""
     is_plain = header.compression == PLAIN
     for offset, length, rows in zip(header.offsets, header.lengths, header.rows(), strict=True):
         expected_bytes = header.row_bytes * rows if is_plain else 1

@@ -111,7 +111,9 @@ def allowing(kinds: Iterable[Format]) -> Iterator[None]:
 
 
 def refuse_raw(data: FileBytes, directory: Directory) -> None:
-    """Raises UnsupportedMedia for raw files of cameras.
+    """Checks that the file isn't a camera's raw file.
+
+    Raises UnsupportedMedia for such files.
 
     They look like TIFFs, but their first page is only a preview.
     """

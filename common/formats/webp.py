@@ -31,9 +31,10 @@ Chunk = tuple[bytes, int, int]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WebpHeader(Header):
-    """`has_holes`: whether a part of an animation is covered by no frame at times, and so is transparent.
+    """What a WebP file says about its picture.
 
-    `end`: where the last whole chunk ends. `photo`: the chunk with the pixels, if it is a lossy still without
+    `has_holes`: whether a part of an animation is covered by no frame at times, and so is transparent. `end`: where the
+    last whole chunk ends. `photo`: the chunk with the pixels, if it is a lossy still without
     transparency.
     """
 

@@ -201,7 +201,10 @@ def _processing(actions: Sequence[Action], output: Processing, names_format: boo
 
 
 def _in_writable_format(processing: Processing, original: Original) -> Processing:
-    """Picks another format for a picture that is too large to be written in its own, so that an upload's URL always works."""
+    """Picks another format for a picture that is too large to be written in its own.
+
+    That way, an upload's URL always works.
+    """
     kind = original.kind
     if not kind.is_written or processing.output_format(kind) is not kind:
         return processing

@@ -22,10 +22,11 @@ IGNORED = re.compile(
     r"""
       ar | c | co | cs | dl | dn | g | x | y | z
     | e_( art | (assist|simulate)_colorblind | (auto_)?enhance | auto_(brightness|color|contrast) | blackwhite | blue
-        | brightness_hsb | cartoonify | fill_light | gamma | gen_restore | green | hue | improve | loop | negate | oil_paint
-        | ordered_dither | recolor | red | (adv_)?redeye | replace_color | sepia | tint | unsharp_mask | upscale | vibrance
-        | viesus_correct | anti_removal )
-    | fl_( animated | any_format | apng | awebp | force_icc | immutable_cache | keep_(attribution|iptc) | lossy | png(8|24|32)
+        | brightness_hsb | cartoonify | fill_light | gamma | gen_restore | green | hue | improve
+        | loop | negate | oil_paint | ordered_dither | recolor | red | (adv_)?redeye | replace_color | sepia | tint
+        | unsharp_mask | upscale | vibrance | viesus_correct | anti_removal )
+    | fl_( animated | any_format | apng | awebp | force_icc | immutable_cache
+         | keep_(attribution|iptc) | lossy | png(8|24|32)
          | preserve_transparency | progressive | rasterize | relative | text_(disallow_overflow|no_trim) | tiff8_lzw )
     """,
     re.VERBOSE,
@@ -96,7 +97,10 @@ class Parameters:
         number = number_in(text)
         is_side = name in ("w", "h")
         if number is None or abs(number) > MAX_KEPT_SIDE or (is_side and number <= 0):
-            advice = f"takes up to {MAX_KEPT_SIDE} pixels or a fraction, as in {name}_400 or {name}_0.5; expressions aren't supported"
+            advice = (
+                f"takes up to {MAX_KEPT_SIDE} pixels or a fraction, as in {name}_400 or {name}_0.5; "
+                "expressions aren't supported"
+            )
             raise InvalidParameter(name, advice)
         return Length(number, is_relative="." in text and abs(number) <= (_LARGEST_MULTIPLE if is_side else 1))
 

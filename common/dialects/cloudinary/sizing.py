@@ -135,8 +135,7 @@ def read_sizing(given: Parameters, dpr: Fraction, applied_dpr: Fraction) -> Sizi
     `applied_dpr`: the factor that earlier resizes have applied.
     """
     mode = given.choice("c", MODES) or "scale"
-    width = given.length("w")
-    height = given.length("h")
+    width, height = given.length("w"), given.length("h")
     ratio = _ratio(given.text("ar"))
     if not (width or height or ratio):
         if mode in ("crop", "thumb") and (
@@ -148,8 +147,7 @@ def read_sizing(given: Parameters, dpr: Fraction, applied_dpr: Fraction) -> Sizi
     offset = (_NO_OFFSET, _NO_OFFSET)
     zoom = None
     if mode == "crop" or gravity == "xy_center":
-        x = given.length("x")
-        y = given.length("y")
+        x, y = given.length("x"), given.length("y")
         gravity = gravity or ("north_west" if x or y else "")
         offset = (x or _NO_OFFSET, y or _NO_OFFSET)
     if gravity == "face":

@@ -286,7 +286,10 @@ def merged(first: Processing, second: Processing) -> Processing:
 
 
 def keeps_preset(preset: Processing, asked: Processing) -> bool:
-    """Whether a URL's output changes only what PRESETS_ONLY allows: the format, the quality, and a page if the preset has none."""
+    """Whether a URL's output changes only what PRESETS_ONLY allows.
+
+    That is the format, the quality, and a page if the preset has none.
+    """
     allowed = Processing(format=asked.format, quality=asked.quality, page=preset.page or asked.page)
     return merged(preset, asked) == merged(preset, allowed)
 

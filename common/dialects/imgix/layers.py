@@ -43,10 +43,8 @@ def read_marks(given: Query) -> tuple[Mark, ...]:
     x, y = _places(given)
     (width, own_width), (height, own_height) = _side(given, "mark-w"), _side(given, "mark-h")
     if scale := given.number("mark-scale", 0, 100, "20"):
-        width = Extent.percent(float(scale))
-        height = _WHOLE
-        own_width = 0
-        own_height = 0
+        width, height = Extent.percent(float(scale)), _WHOLE
+        own_width, own_height = 0, 0
     has_size = bool(scale or width.number or height.number or own_width or own_height)
     down = given.choice("mark-fit", ("clip", "max")) == "max" or not has_size
     alpha = given.number("mark-alpha", 0, 100, "50")

@@ -49,7 +49,8 @@ _REFUSED = re.compile(
     r"""
       (mark|txt|blend|mask|border|object-removal|(bg|background)-(remove|removal|replace))(-.*)?
     | mark(align|alpha|base|fit|h|pad|scale|tile|w|x|y) | m(a|alph|b|f|h|p|s|tile|w|x|y)?
-    | txt(align|clip|clr|color|fit|font|lead|line|lineclr|linecolor|pad|shad|size|track|width|x|y) | t(a|c|cl|f|l|p|sh|sz|t)?
+    | txt(align|clip|clr|color|fit|font|lead|line|lineclr|linecolor|pad|shad|size|track|width|x|y)
+    | t(a|c|cl|f|l|p|sh|sz|t)?
     | blend(align|alpha|clr|color|crop|fit|h|mode|pad|size|w|x|y) | b(a|alph|c|f|h|m|p|s|w|x|y)?
     | (lp|license-plate)-blur | fp-debug
     """,
@@ -61,7 +62,8 @@ _IGNORED = re.compile(
     r"""
       exp | gam | high | hue | invert | shad | usm(rad)? | vib | nrs? | duotone(-alpha)? | htn | monochrome | sepia
     | or(ient)? | (min|max)-(w|h|width|height) | pad(-(left|right|top|bottom))? | trim(-?(alpha|color|md|pad|sd|tol))?
-    | fill-(gen|generative|gradient|max)(-.*)? | grid-(colors|size) | transparency | faces | face(index|pad) | upscale(-fallback)?
+    | fill-(gen|generative|gradient|max)(-.*)? | grid-(colors|size) | transparency | faces
+    | face(index|pad) | upscale(-fallback)?
     | ch | chromasub | colorquant | cs | dpi | iptc | jpe?g-progressive | lossless | palette | colors | prefix
     | fps | interval | loop | reverse | skip | (pdf-)?annotation | rasterize-bypass | svg-sanitize | video-.*
     """,

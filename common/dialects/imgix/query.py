@@ -122,7 +122,11 @@ def decoded_pair(pair: str) -> tuple[str, str]:
 
 
 def _from_base64(value: str) -> str:
-    """Returns a text that no parameter takes if the value isn't base64, so that a name which isn't imgix's raises no error."""
+    """Decodes a value that is written in base64.
+
+    If it isn't base64, the result is a text that no parameter takes, so that a name which isn't imgix's raises no
+    error.
+    """
     digits = value.replace(" ", "+").rstrip("=")
     try:
         return b64decode(digits + "=" * (-len(digits) % 4), altchars="-_", validate=True).decode()

@@ -1,4 +1,7 @@
-"""Finds the usual slips in a query: parameters that do nothing at imgix either, although their writer expects an effect."""
+"""Finds the usual slips in a query.
+
+They are parameters that do nothing at imgix either, although their writer expects an effect.
+"""
 
 from collections.abc import Mapping
 from itertools import product

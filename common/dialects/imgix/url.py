@@ -17,9 +17,9 @@ _ADDRESS = re.compile(r"https?(?:(://)|(?::|%3A)%2F%2F)", re.IGNORECASE)
 
 
 class Signing(NamedTuple):
-    """`query` is what the signature covers.
+    """Whether and how a URL is signed.
 
-    `token`: the source's `imgix_token`, if the signature is imgix's.
+    `query` is what the signature covers. `token`: the source's `imgix_token`, if the signature is imgix's.
     """
 
     query: str

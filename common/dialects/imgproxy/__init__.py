@@ -245,7 +245,10 @@ def _segments(path: str) -> list[str]:
 
 
 def _restored(path: str) -> str:
-    """Undoes what proxies do to a path, as imgproxy does: they encode the options' colons, and merge the slashes after a scheme."""
+    """Undoes what proxies do to a path, as imgproxy does.
+
+    They encode the options' colons, and merge the slashes after a scheme.
+    """
     options, plain, address = path.partition("/plain/")
     address = _MERGED_SLASHES.sub(lambda found: "local:///" if found[1] == "local" else f"{found[1]}://", address)
     return options.replace("%3A", ":") + plain + address

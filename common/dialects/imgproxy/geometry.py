@@ -33,7 +33,10 @@ class Layout:
 
 
 def layout_of(options: Options, size: Size) -> Layout:
-    """`size`: of the upright original."""
+    """Returns the layout that the options give a picture.
+
+    `size` is that of the upright original.
+    """
     width, height = options.turned(size)
     cropped = _in_ratio(options, (_cropped(width, options.crop[0]), _cropped(height, options.crop[1])), (width, height))
     across, down, dpr = _scales(options, cropped)
@@ -83,8 +86,7 @@ def _scales(options: Options, size: Size) -> tuple[float, float, float]:
     dpr = options.dpr
     if not options.enlarge:
         if (excess := max(across, down)) > 1:
-            across = across / excess
-            down = down / excess
+            across, down = across / excess, down / excess
             # A dpr below 1 counts from the asked size, unless the picture has to keep its share of a canvas.
             dpr *= 1 if options.extend else excess
         dpr = min(dpr, 1 / max(across, down))
@@ -96,8 +98,7 @@ def _scales(options: Options, size: Size) -> tuple[float, float, float]:
 def _fitting_scales(options: Options, size: Size) -> tuple[float, float]:
     width = options.width or size[0]
     height = options.height or size[1]
-    across = width / size[0]
-    down = height / size[1]
+    across, down = width / size[0], height / size[1]
     if options.resizing_type == "force":
         return across, down
     if not (options.width and options.height):

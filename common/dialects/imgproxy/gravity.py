@@ -93,7 +93,10 @@ class Gravity:
         return self.x.start(whole[0], part[0], dpr), self.y.start(whole[1], part[1], dpr)
 
     def before(self, degrees: int, mirror: bool, flip: bool) -> "Gravity":
-        """Returns the same place in the picture as it was before it was rotated clockwise, and then mirrored and flipped."""
+        """Returns the same place in the picture as it was before it was turned.
+
+        The picture was rotated clockwise, and then mirrored and flipped.
+        """
         x = self.x.reversed() if mirror else self.x
         y = self.y.reversed() if flip else self.y
         for _ in range(degrees // 90):

@@ -71,7 +71,10 @@ def _underlay(options: Options) -> str:
 
 
 def impossible_with_trim(options: Options) -> list[str]:
-    """Returns the combinations whose steps would depend on the size that the trim leaves, which only the worker knows."""
+    """Returns the combinations whose steps would depend on the size that the trim leaves.
+
+    Only the worker knows that size.
+    """
     is_trimmed_before = any(each.trim is not None for each in options.earlier)
     if options.trim is None and not is_trimmed_before:
         return []

@@ -51,9 +51,9 @@ _ENCODED_SEPARATOR = re.compile("%(?:3A|2[89C])", re.IGNORECASE)
 
 @dataclass(frozen=True, slots=True)
 class Config:
-    """`key`: thumbor's SECURITY_KEY.
+    """The operator's settings for thumbor's URLs.
 
-    Without it, no signature is valid.
+    `key`: thumbor's SECURITY_KEY. Without it, no signature is valid.
     """
 
     key: bytes | None = field(default=None, repr=False)

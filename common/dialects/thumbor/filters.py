@@ -74,9 +74,9 @@ class Effect(NamedTuple):
 
 @dataclass(slots=True)
 class Filters:
-    """`effects` are in the URL's order.
+    """What the filters of a thumbor URL ask for.
 
-    `switches`: the other filters without arguments. `focal`: areas of the original.
+    `effects` are in the URL's order. `switches`: the other filters without arguments. `focal`: areas of the original.
     """
 
     effects: list[Effect] = field(default_factory=list)

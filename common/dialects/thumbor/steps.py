@@ -57,7 +57,10 @@ class _Plan:
     background: Colour | None = None
 
     def add(self, step: str) -> None:
-        """Raises InvalidProcessing."""
+        """Appends a step, and notes the size that it leaves.
+
+        Raises InvalidProcessing.
+        """
         self.size = parse(step).steps[0].size_after(self.size)
         self.steps.append(step)
 
@@ -101,7 +104,10 @@ def beyond_trim(layout: Layout, filters: Filters) -> list[str]:
 
 
 def processing_for(layout: Layout, filters: Filters, original: Original) -> Processing:
-    """Raises InvalidProcessing."""
+    """Translates a URL's layout and filters into the processing of this original.
+
+    Raises InvalidProcessing.
+    """
     plan = _Plan(original.size, is_trimmed=layout.trim is not None)
     area = _area(layout.area, original.size)
     if plan.size != (size := (area[2] - area[0], area[3] - area[1])):
@@ -127,7 +133,9 @@ def processing_for(layout: Layout, filters: Filters, original: Original) -> Proc
 
 
 def geometry_of(layout: Layout, filters: Filters, original: Original) -> tuple[Box, Size, tuple[float, float] | None]:
-    """Returns the manual crop, the size before the filters, and the point that a crop to that size keeps, if there is such a crop.
+    """Returns the manual crop, the size before the filters, and the point that a crop to that size keeps.
+
+    There is a point only if there is such a crop.
 
     It is for a layout without a trim. Only a worker finds what `smart` keeps, so that counts as the centre.
     """
@@ -148,8 +156,7 @@ def _area(asked: Box, size: Size) -> Box:
 
     If there is none, thumbor doesn't crop.
     """
-    left = asked[0]
-    top = asked[1]
+    left, top = asked[0], asked[1]
     right = min(asked[2], size[0])
     bottom = min(asked[3], size[1])
     return (left, top, right, bottom) if left < right and top < bottom else (0, 0, *size)
@@ -205,7 +212,10 @@ def _fit_trimmed(plan: _Plan, layout: Layout) -> None:
 
 
 def _position(layout: Layout, filters: Filters, original: Original, area: Box) -> str:
-    """Returns what a crop to the box keeps: focal areas, or else what `smart` finds, the alignment, or the image's own focus."""
+    """Returns what a crop to the box keeps.
+
+    That is the focal areas, or else what `smart` finds, the alignment, or the image's own focus.
+    """
     weighted = [
         ((box[0] + box[2]) // 2, (box[1] + box[3]) // 2, (box[2] - box[0]) * (box[3] - box[1])) for box in filters.focal
     ]

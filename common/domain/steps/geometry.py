@@ -29,7 +29,8 @@ DEFAULT_ZOOM = Decimal(2)
 
 
 class Fit(StrEnum):
-    """How a picture fits into a box: `fit` keeps all of it inside the box, `fill` covers the box and cuts off the rest, and `stretch` changes the aspect ratio."""
+    """How a picture fits into a box: `fit` keeps all of it inside the box, `fill` covers the box and cuts off \
+the rest, and `stretch` changes the aspect ratio."""
 
     FIT = "fit"
     FILL = "fill"

@@ -19,16 +19,16 @@ _ARGUMENTS = re.compile(
     rf"(:(?P<blend>{KEEP_ALPHA}|{UNDER}))?"
 )
 _HOW = (
-    "takes a colour as RRGGBBAA. For a gradient, add down, up, left, right or degrees, and perhaps where it starts and stops, "
-    "as in overlay:000000cc:down:0.5:1."
+    "takes a colour as RRGGBBAA. For a gradient, add down, up, left, right or degrees, "
+    "and perhaps where it starts and stops, as in overlay:000000cc:down:0.5:1."
 )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Overlay(Step):
-    """`colour`: RRGGBBAA.
+    """Lays a colour or a gradient over the picture.
 
-    With `degrees`, it fades in along that direction, between the fractions `start` and `stop`.
+    `colour`: RRGGBBAA. With `degrees`, it fades in along that direction, between the fractions `start` and `stop`.
 
     `blend`: KEEP_ALPHA leaves transparency as it is, and UNDER lays the colour behind the picture.
     """

@@ -54,7 +54,8 @@ class Recolor(Step):
                     raise InvalidProcessing("takes two colours as RRGGBB, as in recolor:duotone:400060:ffd0a0.")
                 return cls(effect="duotone", amount=_percent(percent), colours=(dark[-6:], light[-6:]))
         raise InvalidProcessing(
-            "takes sepia[:PERCENT], invert, hue:DEGREES, gamma:G or duotone:DARK:LIGHT[:PERCENT], as in recolor:sepia:80."
+            "takes sepia[:PERCENT], invert, hue:DEGREES, gamma:G or duotone:DARK:LIGHT[:PERCENT], "
+            "as in recolor:sepia:80."
         )
 
     @property

@@ -16,7 +16,10 @@ PIXELATE = "pixelate"
 _ARGUMENTS = re.compile(
     r"(faces?|(?P<area>[0-9]+x[0-9]+\+[0-9]+\+[0-9]+))(:(?P<word>blur|pixelate)|:#?(?P<colour>[0-9a-f]{6}))?"
 )
-_HOW = "takes faces or an area, and then perhaps blur, pixelate or a colour, as in redact:faces or redact:400x300+10+20:000000."
+_HOW = (
+    "takes faces or an area, and then perhaps blur, pixelate or a colour, "
+    "as in redact:faces or redact:400x300+10+20:000000."
+)
 
 # The detector sees a square of this many pixels. Neighbouring squares overlap by a small face.
 TILE = 192
@@ -77,8 +80,7 @@ class Redact(Step):
 
 def covering(x: Fraction | float, y: Fraction | float, width: Fraction | float, height: Fraction | float) -> Crop:
     """Returns the smallest area of whole pixels that has this rectangle."""
-    left = math.floor(x)
-    top = math.floor(y)
+    left, top = math.floor(x), math.floor(y)
     return Crop(x=left, y=top, width=max(1, math.ceil(x + width) - left), height=max(1, math.ceil(y + height) - top))
 
 

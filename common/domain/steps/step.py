@@ -62,7 +62,10 @@ class Step:
         return False
 
     def size_after(self, size: Size) -> Size:
-        """Raises InvalidProcessing if the step can't be done with a picture of that size."""
+        """Returns the picture's size after this step.
+
+        Raises InvalidProcessing if the step can't be done with a picture of that size.
+        """
         return size
 
     def size_between(self, before: Size, after: Size) -> Size:

@@ -47,7 +47,8 @@ class Watermark(Step):
             return cls(image_id=image_id, placement=placement, opacity=read_decimal(opacity, "an opacity", "0", "1"))
         if not 1 <= len(arguments) <= 4 or (image_id := read_id(arguments[0])) is None:
             raise InvalidProcessing(
-                "takes the id of an uploaded image; a position, a scale and an opacity may follow, as in watermark:ID:top:0.3:0.5."
+                "takes the id of an uploaded image; a position, a scale and an opacity may follow, "
+                "as in watermark:ID:top:0.3:0.5."
             )
         position, scale, opacity = [*arguments, "", "", ""][1:4]
         usual = cls(image_id=image_id)
