@@ -20,7 +20,10 @@ Focus = Annotated[list[Annotated[float, Field(ge=0, le=1)]], Field(min_length=2,
 
 
 class Addresses(NamedTuple):
-    """Where a rendition's result can be fetched without a token: `presigned` for a while, or None if the store can't make such a URL, and `link` for ever."""
+    """Where a rendition's result can be fetched without a token.
+
+    `presigned` works for a while, or is None if the store can't make such a URL. `link` works for ever.
+    """
 
     presigned: str | None
     link: str
@@ -46,7 +49,10 @@ class ImageResult(BaseModel):
     url: str = Field("", description="a link for pages, mails and CDNs, which works without a token")
 
     def add(self, addresses: Addresses, content: str) -> None:
-        """`content`: where it can be fetched with a token."""
+        """Fills in the result's addresses.
+
+        `content`: where it can be fetched with a token.
+        """
         self.download_url, self.url = addresses.presigned or content, addresses.link
 
 
@@ -81,7 +87,8 @@ class RenditionResource(BaseModel):
 class Placeholder(BaseModel):
     """What a page shows while the picture loads: its mean colour, and a ThumbHash in base64.
 
-    After `processing=none`, it describes the first picture that is made. If that was cropped, turned or recoloured, it changes
+    After `processing=none`, it describes the first picture that is made. If that was cropped, turned or recoloured, \
+it changes
     once more, with the first picture that is only resized."""
 
     color: str
@@ -110,7 +117,8 @@ class StatusResource(ImageState):
 
 
 class ImageResource(ImageState):
-    """`width` and `height` are of the upright picture, in pixels. `processing`, `attempts` and `result` are those of the first
+    """`width` and `height` are of the upright picture, in pixels. `processing`, `attempts` and `result` are those of \
+the first
     rendition, whose name is `rendition`. `status` and `error` are those of all renditions that the upload asked for."""
 
     model_config = ConfigDict(json_schema_serialization_defaults_required=True)

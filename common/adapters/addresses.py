@@ -18,7 +18,10 @@ MAX_DEMOTED = 16
 
 
 class Address(NamedTuple):
-    """`host` is the name that TLS must check, and `ip` is one of its addresses."""
+    """One address at which a server can be reached.
+
+    `host` is the name that TLS must check, and `ip` is one of its addresses.
+    """
 
     host: str
     port: int

@@ -29,8 +29,9 @@ _DATABASE_ERRORS = (Unavailable, NotMigrated, WrongConfiguration)
 
 
 class ApiKeyVerifier:
-    """`issuer` verifies whatever isn't a key; without one, only keys work.
+    """Verifies API keys.
 
+    `issuer` verifies whatever isn't a key; without one, only keys work.
     `clock` returns seconds since 1970.
     """
 

@@ -1,4 +1,4 @@
-"""What the brokers' adapters share: the metrics of publishing, headers as bytes, and round-robin between the priorities."""
+"""What the brokers' adapters share: publishing metrics, headers as bytes, and round-robin between priorities."""
 
 from collections import deque
 from collections.abc import Iterator, Mapping

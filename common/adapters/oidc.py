@@ -29,8 +29,9 @@ _AUTHENTIK_ACR = "goauthentik.io/providers/oauth2/default"
 
 
 def read_discovery(document: bytes, issuer: str) -> Endpoints:
-    """Raises ValueError unless the document is this issuer's (OpenID Connect Discovery, section 4.3).
+    """Returns the endpoints that a discovery document names.
 
+    Raises ValueError unless the document is this issuer's (OpenID Connect Discovery, section 4.3).
     `issuer` has no slash at its end. The document may add one, as Auth0's does.
     """
     found = json.loads(document)

@@ -15,7 +15,10 @@ POLL_SECONDS = 0.25
 
 @asynccontextmanager
 async def silence_timeout(seconds: float, progress: Callable[[], object]) -> AsyncIterator[None]:
-    """Raises TimeoutError when `progress` has returned the same value for so many seconds."""
+    """Limits how long a block may go without progress.
+
+    Raises TimeoutError when `progress` has returned the same value for so many seconds.
+    """
     loop = asyncio.get_running_loop()
     step = min(seconds / 8, POLL_SECONDS)
     timer: asyncio.TimerHandle
@@ -52,8 +55,9 @@ class Line:
     """
 
     def __init__(self, timeout_seconds: float) -> None:
-        """`timeout_seconds`: the limit of a transfer.
+        """Starts with room for MIN_TRANSFERS transfers.
 
+        `timeout_seconds`: the limit of a transfer.
         Waiting for a stalled server adds at most a quarter to it.
         """
         self.slow_moves = 0

@@ -35,7 +35,8 @@ class GatewaySettings(BaseModel, title="Gateway", defer_build=True):
     max_concurrent_uploads: int = Field(
         200,
         ge=1,
-        description="maximum uploads that a gateway process receives at once; twice as many may wait. One account can use nine "
+        description="maximum uploads that a gateway process receives at once; twice as many may wait. "
+        "One account can use nine "
         "tenths of both, so that it can't shut out the others",
     )
     max_connections_bytes: int = Field(
@@ -46,17 +47,20 @@ class GatewaySettings(BaseModel, title="Gateway", defer_build=True):
     max_concurrent_waits: int = Field(
         5000,
         ge=1,
-        description="maximum requests that wait for a picture (Prefer: wait) in a gateway process. One account can use nine "
+        description="maximum requests that wait for a picture (Prefer: wait) in a gateway process. "
+        "One account can use nine "
         "tenths of them, so that it can't shut out the others",
     )
     rate_limit: str = Field(
         "6000/minute",
-        description="how many requests an account may make, as in 100/second, or off for no limit; `standalone` has no limit by "
+        description="how many requests an account may make, as in 100/second, or off for no limit; "
+        "`standalone` has no limit by "
         "default",
     )
     gateway_proxies: list[str] = Field(
         [],
-        description="addresses and networks of your proxies, whose X-Forwarded-For the gateway believes; the word private means "
+        description="addresses and networks of your proxies, whose X-Forwarded-For the gateway believes; "
+        "the word private means "
         "all private networks; default: none",
     )
     hide_metrics: bool = Field(
@@ -66,7 +70,8 @@ class GatewaySettings(BaseModel, title="Gateway", defer_build=True):
     cors_origins: list[str] = Field([], description="web origins whose pages may call the API; * allows all")
     import_hosts: list[str] = Field(
         [],
-        description="hosts from which pictures may be imported by URL. * allows all public hosts, but a host in a private network"
+        description="hosts from which pictures may be imported by URL. * allows all public hosts, "
+        "but a host in a private network"
         " must be named; default: none",
     )
     import_seconds: float = Field(

@@ -35,17 +35,20 @@ class LoginSettings(BaseModel, title="Login", defer_build=True):
     oidc_admin_role: str = Field("admin", description="exact name of the role that makes a token an admin's")
     oidc_required_role: str | None = Field(
         None,
-        description="if this is set, a token needs this role or OIDC_ADMIN_ROLE; default: every valid token is accepted",
+        description="if this is set, a token needs this role or OIDC_ADMIN_ROLE; default: "
+        "every valid token is accepted",
     )
     oidc_owner_claim: str = Field(
         "sub",
         min_length=1,
-        description="claim that names the account; people with the same value share their images. Users must not be able to edit "
+        description="claim that names the account; people with the same value share their images. "
+        "Users must not be able to edit "
         "it, or they could enter any account",
     )
     oidc_client_id: str | None = Field(
         None,
-        description="public client with which the web page and /docs log people in at OIDC_ISSUER; default: the first of "
+        description="public client with which the web page and /docs log people in at OIDC_ISSUER; default: "
+        "the first of "
         "OIDC_AUDIENCE",
     )
     oidc_scopes: list[str] = Field(
@@ -58,7 +61,8 @@ class LoginSettings(BaseModel, title="Login", defer_build=True):
     jwks_cooldown_seconds: float = Field(10, gt=0, description="shortest time between two fetches of the keys")
     high_priority_role: str | None = Field(
         None,
-        description="if this is set, only admins and users with this role may ask for priority=high; default: everybody may",
+        description="if this is set, only admins and users with this role may ask for priority=high; default: "
+        "everybody may",
     )
 
     @field_validator("oidc_issuer")

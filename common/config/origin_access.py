@@ -1,4 +1,7 @@
-"""How a source's origin relates to this service's own storage: whose account reads it, and which files it must never show."""
+"""How a source's origin relates to this service's own storage.
+
+That decides whose account reads it, and which files it must never show.
+"""
 
 import os
 from collections.abc import Iterable

@@ -21,7 +21,8 @@ class PictureSettings(BaseModel, title="Pictures", defer_build=True):
     max_file_bytes: int = Field(
         52_428_800,
         ge=1,
-        description="largest file of direct uploads, tickets, imports and sources; if you set only MAX_UPLOAD_BYTES, that value "
+        description="largest file of direct uploads, tickets, imports and sources; if you set only MAX_UPLOAD_BYTES, "
+        "that value "
         "applies here too",
     )
     max_pixels: int = Field(
@@ -43,16 +44,19 @@ class PictureSettings(BaseModel, title="Pictures", defer_build=True):
     )
     presets_only: bool = Field(
         False,
-        description="refuse every processing that is not a preset; an upload that names no processing is still accepted",
+        description="refuse every processing that is not a preset; "
+        "an upload that names no processing is still accepted",
     )
     default_processing: str = Field(
         DEFAULT,
-        description="processing of an upload that names no processing and no rendition. Give steps, a preset as @NAME, or none to"
+        description="processing of an upload that names no processing and no rendition. Give steps, "
+        "a preset as @NAME, or none to"
         " store only the original",
     )
     keep_copyright: bool = Field(
         False,
-        description="copy the author, copyright, credit line, licence and the label of a generated picture into new results; all "
+        description="copy the author, copyright, credit line, "
+        "licence and the label of a generated picture into new results; all "
         "other metadata is still removed",
     )
 

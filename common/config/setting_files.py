@@ -1,4 +1,4 @@
-"""Reads settings from other places than environment variables: from files with one secret each, and from `config.yaml`."""
+"""Reads settings that aren't in environment variables: from files with one secret each, and from `config.yaml`."""
 
 import codecs
 import logging
@@ -42,7 +42,9 @@ _INSTEAD = {
     "imgproxy_return_attachment": f"{_AS_A_PRESET}att:1.",
     "imgproxy_keep_copyright": "Set KEEP_COPYRIGHT instead.",
     "imgproxy_presets_path": "Put the file's lines into IMGPROXY_PRESETS, separated by commas.",
-    "imgproxy_watermark_data": "Save the picture in a source, and name it in IMGPROXY_WATERMARK_PATH or IMGPROXY_WATERMARK_URL.",
+    "imgproxy_watermark_data": (
+        "Save the picture in a source, and name it in IMGPROXY_WATERMARK_PATH or IMGPROXY_WATERMARK_URL."
+    ),
 } | {
     f"imgproxy_fallback_image_{form}": "Save the picture in each source, and name it in the source's field `fallback`."
     for form in ("data", "path", "url")
@@ -52,7 +54,7 @@ logger = logging.getLogger(__name__)
 
 
 def check_authority(variable: str, url: str) -> None:
-    """Raises WrongConfiguration if the URL's host or port is malformed.
+    """Checks that the URL's host and port are well-formed, or raises WrongConfiguration.
 
     Libraries would show the wrong part, which may belong to a password.
     """
@@ -143,7 +145,8 @@ def warn_of_misspellings(
                 _warn_of_peers_setting(name, known, where)
             elif name == "cloudinary_url":
                 warn_once(
-                    f"CLOUDINARY_URL in {where} is only for your application. A source takes it as its field cloudinary_url."
+                    f"CLOUDINARY_URL in {where} is only for your application. "
+                    "A source takes it as its field cloudinary_url."
                 )
             else:
                 _name_nearest(name, known, where, likeness)
@@ -171,7 +174,10 @@ def warn_once(message: str) -> None:
 
 
 def config_file(settings_cls: type[BaseSettings], dotenv: PydanticBaseSettingsSource) -> InitSettingsSource:
-    """Reads `config.yaml` or else `config.yml` if it exists, or the file that `CONFIG_FILE` names, which has to exist."""
+    """Reads `config.yaml` or else `config.yml` if it exists, or the file that `CONFIG_FILE` names.
+
+    A named file has to exist.
+    """
     named = os.environ.get("CONFIG_FILE") or (
         dotenv.env_vars.get("config_file") if isinstance(dotenv, EnvSettingsSource) else None
     )

@@ -279,7 +279,10 @@ def load_draft(**overrides: Any) -> Settings:
 
 
 def load(**overrides: Any) -> Settings:
-    """Raises WrongConfiguration, whose text is one line that names the variable."""
+    """Reads and checks the settings.
+
+    Raises WrongConfiguration, whose text is one line that names the variable.
+    """
     load_plugins()  # presets and sources may name their steps
     try:
         return Settings(**overrides)

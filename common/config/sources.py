@@ -29,7 +29,8 @@ _HEX_LIST = re.compile(r"(?:[0-9A-Fa-f]{2})+(?:,(?:[0-9A-Fa-f]{2})+)*")
 class SourceSettings(BaseModel, title="Sources", defer_build=True):
     sources: dict[str, SourceFields] = Field(
         {},
-        description="folders, buckets and web servers whose pictures are shown at /s/NAME/PATH. Write NAME=ORIGIN, or give each "
+        description="folders, buckets and web servers whose pictures are shown at /s/NAME/PATH. Write NAME=ORIGIN, "
+        "or give each "
         "name its fields in JSON or YAML. SOURCES_FILE can name a file with the JSON",
     )
     imgproxy_host: HostName | None = Field(
@@ -82,7 +83,8 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
     )
     imgproxy_watermark_url: str | None = Field(
         None,
-        description="address of the picture that imgproxy's `wm` draws, in place of a file; it must be under a source's origin",
+        description="address of the picture that imgproxy's `wm` draws, in place of a file; "
+        "it must be under a source's origin",
     )
     imgproxy_watermark_opacity: float = Field(1, gt=0, le=1, description="factor for the opacity of imgproxy's `wm`")
     thumbor_host: HostName | None = Field(
@@ -177,7 +179,8 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
         for name in self.sources:
             if (cloud := self._cloud(name)) and len(cloud.api_secret) < 16:
                 warn_once(
-                    f"SOURCES: {name}: cloudinary_url: its secret is so short that a stranger may guess it. Use your real one."
+                    f"SOURCES: {name}: cloudinary_url: its secret is so short that a stranger may guess it. "
+                    "Use your real one."
                 )
         if self.cloudinary_host and not clouds:
             warn_once("CLOUDINARY_HOST has no effect without a source that has cloudinary_url.")
@@ -200,7 +203,8 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
             )
         if address and not self._is_in_a_source(address):
             warn_once(
-                f"IMGPROXY_WATERMARK_{'PATH' if path else 'URL'} isn't under any source's origin, so URLs with `wm` are refused. "
+                f"IMGPROXY_WATERMARK_{'PATH' if path else 'URL'} isn't under any source's origin, "
+                "so URLs with `wm` are refused. "
                 "Put the picture into a source, or add a source for it."
             )
 
@@ -313,7 +317,7 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
         return owner
 
     def _check_hosts(self, own_url: str) -> None:
-        """Raises WrongConfiguration unless each host has one use.
+        """Checks that each host has one use, or raises WrongConfiguration.
 
         `own_url`: the gateway's address.
         """
@@ -332,7 +336,10 @@ class SourceSettings(BaseModel, title="Sources", defer_build=True):
         for name, given in self.sources.items():
             origin = urlsplit(given.address or "")
             if origin.scheme in ("http", "https") and origin.netloc in uses.keys() - {own, "localhost", "127.0.0.1"}:
-                problem = f"{origin.netloc} is a host of this service, which would ask itself; name the server that has the files"
+                problem = (
+                    f"{origin.netloc} is a host of this service, which would ask itself; "
+                    "name the server that has the files"
+                )
                 raise WrongConfiguration("SOURCES", f"{name}: origin: {problem}")
 
 

@@ -43,12 +43,14 @@ class StorageSettings(BaseModel, title="Storage", defer_build=True):
     )
     minio_public_endpoint: str | None = Field(
         None,
-        description="address from which clients download straight from the store, without a token. For MinIO, it must be a proxy "
+        description="address from which clients download straight from the store, without a token. For MinIO, "
+        "it must be a proxy "
         "that passes only GET and HEAD; default: downloads go through the gateway",
     )
     minio_upload_endpoint: str | None = Field(
         None,
-        description="where clients send direct uploads. Give the store's address, or the word proxy if nginx at PUBLIC_URL passes"
+        description="where clients send direct uploads. Give the store's address, "
+        "or the word proxy if nginx at PUBLIC_URL passes"
         " them to the store; by default, or with off, they go to the gateway",
     )
     minio_access_key: SecretStr = Field(SecretStr(DEVELOPMENT_KEY), description="MinIO access key")
@@ -58,12 +60,14 @@ class StorageSettings(BaseModel, title="Storage", defer_build=True):
     )
     s3_credentials: Literal["auto", "keys", "aws"] = Field(
         "auto",
-        description="how to log in to the store: keys uses MINIO_ACCESS_KEY and MINIO_SECRET_KEY, and aws uses AWS's chain of "
+        description="how to log in to the store: keys uses MINIO_ACCESS_KEY and MINIO_SECRET_KEY, "
+        "and aws uses AWS's chain of "
         "credentials. auto chooses aws if the endpoint is at AWS and no keys are set",
     )
     s3_addressing_style: AddressingStyle = Field(
         "auto",
-        description="where URLs name the bucket, also for sources and `import`: in the path, or in the host name (virtual). auto "
+        description="where URLs name the bucket, also for sources and `import`: in the path, "
+        "or in the host name (virtual). auto "
         "chooses virtual for AWS, Alibaba, Tigris and Tencent COS",
     )
     s3_bucket_name: str | None = Field(None, description="one bucket for originals and results; default: two buckets")
@@ -78,7 +82,8 @@ class StorageSettings(BaseModel, title="Storage", defer_build=True):
     )
     imgproxy_use_s3: bool = Field(
         False,
-        description="imgproxy's setting, which `serve` reads too: buckets are at AWS, unless another setting names an endpoint",
+        description="imgproxy's setting, which `serve` reads too: buckets are at AWS, "
+        "unless another setting names an endpoint",
     )
     imgproxy_s3_endpoint: str | None = Field(
         None, description="imgproxy's setting, which `serve` uses with AWS's credentials if MINIO_ENDPOINT isn't set"

@@ -50,8 +50,9 @@ class QuotaExceeded(ImageProcessorError):
     """The caller would have more stored than allowed."""
 
     def __init__(self, stored_bytes: int, size_bytes: int, max_stored_bytes: int) -> None:
-        """`stored_bytes`: what the caller has stored without this picture.
+        """Words the refusal, with advice that fits the sizes.
 
+        `stored_bytes`: what the caller has stored without this picture.
         `size_bytes`: what it adds, with its results.
         """
         advice = "Delete images that you no longer need, or ask for smaller results."

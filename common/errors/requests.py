@@ -61,8 +61,9 @@ class InvalidProcessing(ImageProcessorError):
     """
 
     def __init__(self, detail: str, *, step: str = "", code: str | None = None, lacking: str | None = None) -> None:
-        """`step` may have its arguments, as in resize:800.
+        """Words the error, and names the step at fault, if any.
 
+        `step` may have its arguments, as in resize:800.
         It is put before `detail`.
         """
         super().__init__(f"{step}: {detail}" if step else detail, lacking=lacking)

@@ -37,7 +37,10 @@ class Unavailable(TryLater):
         lacking: str | None = None,
         diagnosis: Diagnosis | None = None,
     ) -> None:
-        """`service` is its role: database, object store, queue, cache or identity provider."""
+        """Records which service has failed, and why.
+
+        `service` is its role: database, object store, queue, cache or identity provider.
+        """
         super().__init__(service, reason, detail, lacking=lacking)
         self.diagnosis = diagnosis
 

@@ -37,5 +37,6 @@ class KeyTaken(ImageProcessorError):
     def __init__(self, image_id: object, detail: str | None = None) -> None:
         super().__init__(
             detail
-            or f"The image {image_id} has this key, and other bytes. Send replace=true to replace it, or choose another key."
+            or f"The image {image_id} has this key, and other bytes. Send replace=true to replace it, "
+            "or choose another key."
         )

@@ -63,7 +63,9 @@ def _iso_time(seconds: int) -> str:
 
 
 def log_loop_error(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-    """An exception handler that logs as the default one does, except for a name lookup that fails after its caller has left.
+    """An exception handler that logs as the default one does.
+
+    The exception is a name lookup that fails after its caller has left.
 
     When a connection attempt times out, uvloop doesn't cancel the future of its lookup, and nobody else can reach that
     future. This happens when a service's container stops, because its name then takes seconds to fail. The caller has

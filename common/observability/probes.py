@@ -29,7 +29,8 @@ async def health(request: Request) -> JSONResponse:
 async def ready(request: Request) -> JSONResponse:
     """Whether the program can do its work: `503` if the database or the object store is unavailable.
 
-    `checks` has a line for each dependency: "ok", "unavailable" (down or too slow), "full" (its memory or disk has run low),
+    `checks` has a line for each dependency: "ok", "unavailable" (down or too slow), "full" (its memory or disk has \
+run low),
     "misconfigured", "not migrated" or "failing" (see the log). The `status` "degraded" means that reads still work.
     So do uploads, unless `fitness` says that the program can't write."""
     dependencies: Dependencies = request.app.state.dependencies

@@ -32,7 +32,10 @@ def _from_zero(metric: M, *values: str) -> M:
 
 
 def _counter(name: str, meaning: str, **label: Iterable[str]) -> Counter:
-    """`label`: the name of the only label, with all its values."""
+    """Returns a counter whose series all start at zero.
+
+    `label`: the name of the only label, with all its values.
+    """
     return _from_zero(Counter(name, meaning, label), *chain(*label.values()))
 
 

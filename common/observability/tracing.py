@@ -45,7 +45,9 @@ def propagate_w3c_alone() -> None:
 
 @contextmanager
 def exporting(endpoint: str | None, program: str) -> Iterator[None]:
-    """Sends spans to the collector at `endpoint` (OTLP over HTTP) inside the `with` block; with None, there are no traces.
+    """Sends spans to the collector at `endpoint` (OTLP over HTTP) inside the `with` block.
+
+    With None, there are no traces.
 
     The SDK's variables work as usual: OTEL_SERVICE_NAME, OTEL_RESOURCE_ATTRIBUTES, OTEL_TRACES_SAMPLER and so on.
     Raises WrongConfiguration if the SDK refuses one.

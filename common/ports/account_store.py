@@ -21,7 +21,10 @@ class AccountStore(Protocol):
         """Returns up to `limit` accounts that have images, also in the trash, in the database's order of texts."""
 
     async def has_data(self, account: str) -> bool:
-        """Whether the account has a name, image, ticket, webhook, API key, quota, audit entry or event but `image.deleted`."""
+        """Whether anything of the account is stored.
+
+        That is a name, image, ticket, webhook, API key, quota, audit entry or any event but `image.deleted`.
+        """
 
     async def begin_erasure(self, account: str) -> None:
         """Records the erasure unless it is under way, and removes the account's API keys, in one transaction.
@@ -42,7 +45,10 @@ class AccountStore(Protocol):
         """Whether a job is left, also one that is marked as deleted."""
 
     async def has_untried_deletions(self, account: str) -> bool:
-        """Whether an enabled webhook of the account still awaits its first attempt at `image.deleted` or `image.invalidated`."""
+        """Whether an enabled webhook of the account still awaits its first attempt at announcing a removal.
+
+        Those events are `image.deleted` and `image.invalidated`.
+        """
 
     async def tickets_of(self, account: str, limit: int) -> Sequence[Ticket]:
         """Returns up to `limit` tickets and direct uploads."""
@@ -50,7 +56,9 @@ class AccountStore(Protocol):
     async def remove_tickets(self, tickets: Sequence[Ticket]) -> None: ...
 
     async def remove_records(self, account: str, limit: int) -> int:
-        """Removes and counts up to `limit` rows of a kind: API or idempotency keys, names, quotas, webhooks, deliveries or events.
+        """Removes and counts up to `limit` rows of a kind.
+
+        The kinds are API or idempotency keys, names, quotas, webhooks, deliveries and events.
 
         The names are the account's own, and those last seen with it.
         The events `image.deleted` stay. So do the deliveries that tell other webhooks of a deletion, and hold only ids.

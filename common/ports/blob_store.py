@@ -120,7 +120,9 @@ class BlobStore(Protocol):
         """
 
     def link(self, bucket: Bucket, key: str, content_type: str, disposition: str) -> str | None:
-        """Returns a presigned URL that anybody can use for LINK_SECONDS, and whose response has the given type and Content-Disposition.
+        """Returns a presigned URL that anybody can use for LINK_SECONDS.
+
+        Its response has the given type and Content-Disposition.
 
         Returns None if clients can't reach the store, or if there are no credentials that last so long. Waits for no
         request.

@@ -44,20 +44,26 @@ class DispatchStore(Protocol):
         """
 
     async def take_waiting(self, waited: timedelta, due_in: timedelta, limit: int) -> list[Job]:
-        """Of the `limit` jobs with the lowest turns, returns those whose message was sent at least `waited` ago, and records that it is sent now, to be stale after `due_in`.
+        """Of the `limit` jobs with the lowest turns, returns those whose message was sent at least `waited` ago.
+
+        Records that the message is sent now, to be stale after `due_in`.
 
         They keep their turns. Concurrent calls get different jobs.
         """
 
     async def make_stranded_due(self, limit: int) -> None:
-        """Makes jobs due whose message is stale, and whose image has no job with a turn, so that no worker would claim them.
+        """Makes jobs due whose message is stale, and whose image has no job with a turn.
+
+        No worker would claim them otherwise.
 
         Looks at each owner's `limit` oldest jobs, and goes on while it finds some. A new turn would come after those
         anyway.
         """
 
     async def end_outage_pauses(self, longer_than: timedelta, limit: int) -> int:
-        """Makes up to `limit` jobs due that would still pause for `longer_than`, and whose last error has one of OUTAGE_ENDINGS.
+        """Makes up to `limit` jobs due that would still pause for `longer_than` after an outage.
+
+        Those are the jobs whose last error has one of OUTAGE_ENDINGS.
 
         Returns how many. That attempt no longer counts, so a service that comes and goes makes no job fail sooner.
         """

@@ -42,7 +42,9 @@ class ImageKeyStore(Protocol):
         """
 
     async def finish_replacements(self, limit: int) -> list[Image]:
-        """Does what `JobStore.complete` and `fail` do about keys, for up to `limit` replacements that workers of earlier releases have ended.
+        """Does what `JobStore.complete` and `fail` do about keys, for up to `limit` replacements.
+
+        These are replacements that workers of earlier releases have ended.
 
         Each is one transaction. Returns the images that have changed.
         """

@@ -17,8 +17,9 @@ from common.domain.rendition import Rendered
 
 @dataclass(frozen=True, slots=True)
 class AddedImage:
-    """`image` is the new image, or the stored one that the upload repeats.
+    """The result of adding an image.
 
+    `image` is the new image, or the stored one that the upload repeats.
     `displaced`: the copy that lost its key, if any.
     """
 
@@ -100,7 +101,9 @@ class ImageStore(Protocol):
         """
 
     async def lend_placeholders(self, pictures: Mapping[UUID, tuple[bool, Rendered]]) -> list[Image]:
-        """Gives images without renditions the placeholders of their variants, as `JobStore.complete` does, and returns those that took one.
+        """Gives images without renditions the placeholders of their variants, as `JobStore.complete` does.
+
+        Returns those that took one.
 
         Each picture comes with whether it `shows_whole_picture`. The commit doesn't wait for the disk.
         """

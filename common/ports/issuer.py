@@ -1,4 +1,7 @@
-"""The ports to the issuer of tokens: what it says about itself, its last known public keys, and the check of its tokens."""
+"""The ports to the issuer of tokens.
+
+They cover what it says about itself, its last known public keys, and the check of its tokens.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -59,7 +62,10 @@ class IssuerKeyStore(Protocol):
         """
 
     async def load(self, address: str, max_age: timedelta) -> str | None:
-        """Returns the document, or None if it is missing, older than `max_age` or longer than MAX_DOCUMENT_CHARACTERS."""
+        """Returns the document.
+
+        Returns None if it is missing, older than `max_age` or longer than MAX_DOCUMENT_CHARACTERS.
+        """
 
 
 class TokenVerifier(Protocol):
@@ -76,4 +82,7 @@ class TokenVerifier(Protocol):
         """
 
     async def check(self) -> None:
-        """Raises Unavailable if the issuer does not respond, even while its known keys still verify tokens."""
+        """Checks that the issuer responds.
+
+        Raises Unavailable if it does not, even while its known keys still verify tokens.
+        """

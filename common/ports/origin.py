@@ -12,8 +12,9 @@ NO_SUCH_FILE = "image-processor-check.jpg"
 
 
 class OriginFile(NamedTuple):
-    """`size_bytes`: what the origin has announced, if anything.
+    """A file that an origin is sending.
 
+    `size_bytes`: what the origin has announced, if anything.
     `validator` is a short text that changes with the file, such as its ETag. It is empty if the origin gives none.
     """
 
@@ -23,8 +24,9 @@ class OriginFile(NamedTuple):
 
 
 class PartRequest(NamedTuple):
-    """`path` and `target` are a `SourcePath`'s.
+    """A request for an origin's file, or for a part of it.
 
+    `path` and `target` are a `SourcePath`'s.
     `piece_bytes`: how much to read at a time, where the origin has a choice.
 
     `allows`: whether a symbolic link or a redirect may lead to a decoded path. Outside of the origin, it gets only the
@@ -108,7 +110,7 @@ class Origin(Protocol):
         """
 
     async def check(self) -> None:
-        """Raises OriginFailed if the origin can't be reached, or refuses this service."""
+        """Checks that the origin can be reached and accepts this service, or raises OriginFailed."""
 
 
 class LocalOrigin(Origin, Protocol):

@@ -79,8 +79,9 @@ class RenderRequest:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RenderedPicture:
-    """`content` has at most SMALL_BYTES (see common/domain/variant.py).
+    """The picture that a render call has made.
 
+    `content` has at most SMALL_BYTES (see common/domain/variant.py).
     It is None if the picture is stored under `large_key`.
 
     `seconds`: how long it kept a render process busy. `fetch_seconds`: how long its original took to come from the

@@ -17,7 +17,9 @@ TRASH_CHORE = "trash"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Backlog:
-    """How much waits: the number of images with each unfinished status, and how many seconds ago the oldest of them was uploaded.
+    """How much waits.
+
+    It has the number of images with each unfinished status, and how many seconds ago the oldest of them was uploaded.
 
     `overdue_seconds`: how long the most overdue image has been due; 0 if none is. `undelivered_seconds`: the age of the
     oldest event that an enabled webhook is still to get, or 0. `claimable`: how many jobs a worker could take now.
@@ -33,7 +35,10 @@ class Backlog:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Standby:
-    """The standbys that commits wait for, as the server's configuration `names` them, and whether a commit was confirmed."""
+    """The standbys that commits wait for, and whether a commit was confirmed.
+
+    `names` has them as the server's configuration does.
+    """
 
     names: str
     confirms: bool
@@ -58,7 +63,10 @@ class Upkeep(Protocol):
     """
 
     async def scan(self, after: UUID | None, limit: int) -> Sequence[Job]:
-        """Returns up to `limit` jobs in the order of their ids, the oldest first, including those that are marked as deleted."""
+        """Returns up to `limit` jobs in the order of their ids, the oldest first.
+
+        Includes those that are marked as deleted.
+        """
 
     async def scan_variants(self, after: VariantId | None, limit: int) -> Sequence[VariantId]:
         """Returns up to `limit` recorded variants in the order of their ids, also of images that are gone."""
@@ -119,7 +127,9 @@ class Upkeep(Protocol):
         """
 
     async def databases_with_changed_collation(self) -> list[str]:
-        """Returns this database's name, and then those of the server's others that have the same outdated collation version.
+        """Returns the names of the server's databases that have the same outdated collation version as this one.
+
+        This database's name comes first.
 
         The names are quoted for SQL. If this database's version is current, the list is empty.
         """

@@ -59,7 +59,9 @@ class VariantStore(Protocol):
         """
 
     async def mark_used(self, source: str, job_ids: Collection[UUID], today: int) -> None:
-        """Increases the use score of these copies and legacy variants, and charges them to the source unless another pays.
+        """Increases the use score of these copies and legacy variants.
+
+        Charges them to the source unless another pays.
 
         May skip jobs that are being changed, and skips those that aren't a source's.
         """

@@ -21,7 +21,7 @@ class WebClient(Protocol):
     """
 
     def check(self, url: str) -> None:
-        """Raises AddressRefused if the address is refused without a DNS lookup."""
+        """Checks the address as far as is possible without a DNS lookup, and raises AddressRefused if it is refused."""
 
     async def post(self, url: str, headers: Mapping[str, str], body: bytes, owner: str) -> ResponseHead:
         """Returns the response's status and headers, and reads no more of it.

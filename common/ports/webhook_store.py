@@ -19,7 +19,10 @@ class WebhookStore(Protocol):
     """
 
     async def add_webhook(self, webhook: Webhook, max_webhooks: int) -> None:
-        """Raises TooManyWebhooks if its owner has `max_webhooks` already."""
+        """Stores a new webhook.
+
+        Raises TooManyWebhooks if its owner has `max_webhooks` already.
+        """
 
     async def webhook(self, webhook_id: UUID) -> Webhook | None: ...
 

@@ -1,4 +1,6 @@
-"""The ports that bound a gateway's request: slots for its work, a spool for its file, its caller's rate, and its waiting client.
+"""The ports that bound a gateway's request.
+
+They cover slots for its work, a spool for its file, its caller's rate, and its waiting client.
 
 docs/operations/limits.md lists the limits.
 """
@@ -101,7 +103,11 @@ class Slots(TaskQueue, Protocol):
 
 
 class WorkLimits(Protocol):
-    """`reads`, `changes` and `searches` limit queries, `transfers` calls to the object store, and `fetches` calls to origins."""
+    """The slots for each kind of a request's work.
+
+    `reads`, `changes` and `searches` limit queries, `transfers` calls to the object store, and `fetches` calls to
+    origins.
+    """
 
     @property
     def reads(self) -> Slots: ...

@@ -91,7 +91,7 @@ def copies_of(listener: socket.socket) -> list[socket.socket]:
 
 
 def allow_open_files() -> None:
-    """Raises this process's limit on open files, which begins at 1024 on many systems and at 256 on macOS."""
+    """Increases this process's limit on open files, which begins at 1024 on many systems and at 256 on macOS."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft != resource.RLIM_INFINITY and soft < OPEN_FILES:
         limit = OPEN_FILES if hard == resource.RLIM_INFINITY else min(OPEN_FILES, hard)
@@ -114,7 +114,10 @@ def server_config(
     lifespan: Literal["on", "off"] = "off",
     processes: int = 1,
 ) -> uvicorn.Config:
-    """`drain_seconds`: how long running requests may take after the server was told to stop."""
+    """Returns uvicorn's configuration for serving `app`.
+
+    `drain_seconds`: how long running requests may take after the server was told to stop.
+    """
     return uvicorn.Config(
         app,
         http=protocol,

@@ -28,7 +28,9 @@ async def announce(ports: Ports, job: Job, *deleted_with: Job) -> None:
 
 
 async def announce_images(ports: Ports, images: Iterable[Image]) -> None:
-    """Does the same for images that got or lost a key, were deleted over one, were trashed, or have a new focus or placeholder.
+    """Does the same for images that have changed in other ways.
+
+    They got or lost a key, were deleted over one, were trashed, or have a new focus or placeholder.
 
     Gateways remember which image a key means, and its focus.
     """

@@ -24,8 +24,9 @@ READY_SECONDS = 3.0
 
 @dataclass(frozen=True, slots=True)
 class Readiness:
-    """`checks`: for each dependency "ok", or another word that `_word_for` returns.
+    """The result of checking a program's dependencies.
 
+    `checks`: for each dependency "ok", or another word that `_word_for` returns.
     For `fitness`, the fault.
     """
 

@@ -24,8 +24,9 @@ FAILURES = (MinioAdminException, MinioException, HTTPError, OSError, ParseError,
 
 
 class MinioAccounts(Accounts):
-    """`locations`: where the programs keep objects, each as BUCKET or BUCKET/PREFIX.
+    """The programs' accounts in MinIO.
 
+    `locations`: where the programs keep objects, each as BUCKET or BUCKET/PREFIX.
     `origins`: locations that they only read.
     """
 
@@ -82,7 +83,10 @@ class MinioAccounts(Accounts):
             self._admin.user_add(access_key=self._app.name, secret_key=self._app.password)
             self._admin.policy_set(policy_name=name, user=self._app.name)
         reads = f", and reads {' and '.join(self._origins)}" if self._origins else ""
-        return f"{self._app.name} puts, reads, lists and deletes objects in {' and '.join(self._locations)}{reads} (policy {name})"
+        return (
+            f"{self._app.name} puts, reads, lists and deletes objects in "
+            f"{' and '.join(self._locations)}{reads} (policy {name})"
+        )
 
     def _remove(self, name: str) -> bool:
         with _translated():

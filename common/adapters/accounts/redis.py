@@ -37,7 +37,10 @@ class RedisAccounts(Accounts):
         return any(changed for changed, _ in asyncio.run(self._change_all("DELUSER", name)))
 
     async def _change_all(self, *command: str) -> list[tuple[bool, bool]]:
-        """Raises an error only after every server has been tried."""
+        """Sends a command that changes accounts to every server, replicas included.
+
+        Raises an error only after every server has been tried.
+        """
         try:
             pools = await asyncio.wait_for(self._servers.with_replicas(), self._seconds)
         except (RedisError, OSError) as error:

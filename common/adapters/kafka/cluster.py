@@ -46,7 +46,10 @@ DEFAULT_REPLICATION = -1
 
 @dataclass(frozen=True)
 class SaslAccount:
-    """`mechanism`: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512."""
+    """An account that logs in to Kafka with SASL.
+
+    `mechanism`: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512.
+    """
 
     username: str
     password: str = field(repr=False)
@@ -59,8 +62,9 @@ class SaslAccount:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cluster:
-    """`brokers`: each as HOST:PORT.
+    """The settings for using a Kafka cluster.
 
+    `brokers`: each as HOST:PORT.
     `topic`: how the topics' names begin.
     """
 

@@ -24,8 +24,9 @@ POLL_SECONDS = 0.1
 
 @dataclass(frozen=True, slots=True)
 class _Clients:
-    """`offsets` is in no group and reads nothing.
+    """The Kafka clients of one connection.
 
+    `offsets` is in no group and reads nothing.
     Setting `dropped` closes them all.
     """
 
@@ -52,7 +53,10 @@ class Connection:
             await clients.producer.send_and_wait(self._cluster.topic_of(queue), body, headers=list(headers))
 
     async def check(self) -> None:
-        """Raises WrongConfiguration if topics are missing and can't be created."""
+        """Checks that the cluster responds and has the topics.
+
+        Raises WrongConfiguration if topics are missing and can't be created.
+        """
         try:
             async with self._ready() as clients:
                 await partitions_of(clients.admin, self._cluster)

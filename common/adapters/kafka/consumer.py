@@ -37,7 +37,10 @@ MEMBERSHIP = {"session_timeout_ms": 10_000, "heartbeat_interval_ms": 1_000, "req
 
 
 class KafkaDelivery:
-    """`connection` is None for a borrowed message, which stays in its partition whether it is acknowledged or not."""
+    """A message that Kafka has delivered.
+
+    `connection` is None for a borrowed message, which stays in its partition whether it is acknowledged or not.
+    """
 
     def __init__(self, record: ConsumerRecord, priority: Priority, connection: Connection | None) -> None:
         self.body: bytes = record.value or b""

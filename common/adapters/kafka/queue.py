@@ -23,7 +23,8 @@ class KafkaQueue:
     """A JobQueue, a JobSource and a QueueGauge."""
 
     advice = (
-        "Is Kafka running, and can its advertised addresses be reached from here? Are KAFKA_BROKERS, KAFKA_TLS, the account and "
+        "Is Kafka running, and can its advertised addresses be reached from here? Are KAFKA_BROKERS, KAFKA_TLS, "
+        "the account and "
         "its rights as docs/operations/brokers.md says?"
     )
 
@@ -50,7 +51,10 @@ class KafkaQueue:
         return any(member.is_receiving for member in self._members)
 
     async def deliveries(self, capacity: int) -> AsyncGenerator[Delivery, None]:
-        """Raises WrongConfiguration if topics are missing and can't be created."""
+        """Joins the consumer group, and yields its messages.
+
+        Raises WrongConfiguration if topics are missing and can't be created.
+        """
         member = Member(self._cluster, self._connection)
         self._members.add(member)
         running = asyncio.create_task(member.run())

@@ -26,7 +26,10 @@ _FETCH_ERRORS = (httpx.HTTPError, httpx.InvalidURL, OSError, ValueError, Attribu
 
 
 class RemoteJwks:
-    """Fetches the keys when they are first needed, when they are `refresh_seconds` old, and when a token names an unknown key.
+    """A cache of the issuer's keys.
+
+    It fetches them when they are first needed, when they are `refresh_seconds` old, and when a token names an unknown
+    key.
 
     Only one fetch runs at a time, and `cooldown_seconds` pass before the next one, so made-up tokens can't flood
     Keycloak. Tokens with a known key never wait for a fetch. After a failed fetch the old keys stay in use. `clock` is
@@ -69,7 +72,7 @@ class RemoteJwks:
         return (await self._current(must_fetch=self._keys is None or kid not in self._keys)).get(kid)
 
     async def check(self) -> None:
-        """Raises Unavailable if the issuer doesn't respond.
+        """Checks that the issuer responds, and raises Unavailable if it doesn't.
 
         Old keys still verify tokens then, but nobody can log in.
 

@@ -49,8 +49,9 @@ _COMPACT_JWS = re.compile(r"([A-Za-z0-9_-]+)\.([A-Za-z0-9_-]+)\.([A-Za-z0-9_-]+)
 
 @dataclass(slots=True)
 class _Token:
-    """`verified_by`: the key that its signature was checked with.
+    """A token's header and claims.
 
+    `verified_by`: the key that its signature was checked with.
     Until then, `claims` is empty.
     """
 
@@ -242,7 +243,10 @@ def _owner(claims: dict[str, Any], name: str) -> str:
 
 
 def _only_name(claim: object) -> object:
-    """Keycloak writes an organization as its name, as an object with its attributes under its name, or as a list of these."""
+    """Returns the name in a claim that names only one organization.
+
+    Keycloak writes an organization as its name, as an object with its attributes under its name, or as a list of these.
+    """
     names: list[object] = []
     for each in claim if isinstance(claim, list) else [claim]:
         if isinstance(each, dict) and all(isinstance(attributes, dict) for attributes in each.values()):
@@ -255,7 +259,10 @@ def _only_name(claim: object) -> object:
 
 
 def _claim(claims: dict[str, Any], name: str) -> object:
-    """`name` is a claim, which may be a URL with dots in it, or else a path with dots between its parts."""
+    """Returns a claim's value, or `_MISSING`.
+
+    `name` is a claim, which may be a URL with dots in it, or else a path with dots between its parts.
+    """
     value: object = claims
     for part in [name] if name in claims and name != REALM_ROLES else name.split("."):
         value = value.get(part, _MISSING) if isinstance(value, dict) else _MISSING

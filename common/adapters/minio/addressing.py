@@ -11,8 +11,9 @@ _IP_ADDRESS = re.compile(r"[0-9.:]+|\[.*")
 
 
 def base_url(endpoint: str, region: str, addressing_style: str) -> BaseURL:
-    """`addressing_style`: auto, path or virtual.
+    """Returns the store's base URL, which names buckets in the path or in the host name.
 
+    `addressing_style`: auto, path or virtual.
     An IP address has no subdomains, so it always gets path. Raises ValueError.
     """
     url = BaseURL(endpoint=endpoint if "://" in endpoint else f"http://{endpoint}", region=region)

@@ -1,4 +1,6 @@
-"""Credentials from the settings, or from AWS's standard chain: environment, web identity, profile, container role, instance role.
+"""Credentials from the settings, or from AWS's standard chain.
+
+The chain is: environment, web identity, profile, container role, instance role.
 
 botocore finds and renews them, as it does for AWS's own tools. The providers of the MinIO SDK don't read
 `~/.aws/config`, renew only ten seconds before the end, and ask the metadata address even with

@@ -14,7 +14,7 @@ from common.ports.origin import NO_SUCH_FILE, Origin
 
 @asynccontextmanager
 async def time_limit(seconds: float, awaited: str = "whole file") -> AsyncIterator[None]:
-    """Raises OriginFailed when the time is up.
+    """Limits the time of a block, and raises OriginFailed when it is up.
 
     Another timeout in the block stays what it is.
     """

@@ -15,8 +15,9 @@ _GZIP_OR_ZLIB = zlib.MAX_WBITS | 32
 
 
 def is_compressed(content_encoding: str) -> bool:
-    """Raises OriginFailed for a compression that `decompressed` can't read.
+    """Whether a Content-Encoding names a compression.
 
+    Raises OriginFailed for a compression that `decompressed` can't read.
     Ignores other words, such as `utf-8`.
     """
     names = [name for name in content_encoding.lower().replace(",", " ").split() if name in _COMPRESSED]

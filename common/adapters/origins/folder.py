@@ -44,7 +44,10 @@ class _Piece(NamedTuple):
 
 
 class FolderOrigin:
-    """`hidden`: folders whose files count as missing, by whatever name they are reached."""
+    """An origin whose files are in a local folder.
+
+    `hidden`: folders whose files count as missing, by whatever name they are reached.
+    """
 
     def __init__(self, root: Path, time_limit_seconds: float, hidden: Collection[Path] = ()) -> None:
         self._root = root

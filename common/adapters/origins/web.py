@@ -60,8 +60,9 @@ class WebOrigin:
         missing: Collection[str] = (),
         hides: Callable[[str], bool] = lambda _: False,
     ) -> None:
-        """`prefix`: a percent-encoded URL that ends with a slash.
+        """Sets up access to the files under a URL.
 
+        `prefix`: a percent-encoded URL that ends with a slash.
         `login`: a user and password, for basic authentication.
 
         `missing`: the source's. `hides`: whether a decoded path belongs to a private source, so that no redirect may
@@ -219,7 +220,10 @@ class WebOrigin:
             raise _failure(error) from error
 
     def _check_not_private(self, url: str) -> None:
-        """Raises ImageNotFound if a redirect leads into a private source, by whatever scheme or port."""
+        """Checks that a redirect doesn't lead into a private source, by whatever scheme or port.
+
+        Raises ImageNotFound if it does.
+        """
         try:
             parts = urlsplit(url)
             own = urlsplit(self._prefix)
@@ -253,7 +257,10 @@ def _server_and_segments(url: str) -> tuple[object, list[str]]:
 
 
 def _validator(url: str, headers: Mapping[str, str]) -> str:
-    """Names the address too: after a redirect has changed, the old file's date or ETag says nothing about the new one."""
+    """Returns a validator that names the address too.
+
+    After a redirect has changed, the old file's date or ETag says nothing about the new one.
+    """
     name = next((name for name in _CONDITIONS if _USABLE.fullmatch(headers.get(name, ""))), None)
     return f"{_digest(url)} {name} {headers[name]}" if name else ""
 

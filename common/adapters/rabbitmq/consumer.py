@@ -56,7 +56,10 @@ class RabbitMqDelivery:
         await self._respond(self._channel.basic_reject(self._tag, requeue=False))
 
     async def _respond(self, sending: Awaitable[None]) -> None:
-        """Raises nothing: if the connection is lost, the broker delivers the message again."""
+        """Sends the response to a delivery.
+
+        Raises nothing: if the connection is lost, the broker delivers the message again.
+        """
         try:
             with translated():
                 async with asyncio.timeout(self._limit):

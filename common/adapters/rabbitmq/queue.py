@@ -58,7 +58,10 @@ class RabbitMqQueue:
     def __init__(
         self, url: str, time_limit_seconds: float, ca_file: Path | None = None, *, declares: bool = True
     ) -> None:
-        """Raises WrongConfiguration if `url` isn't valid."""
+        """Sets up the queue without connecting.
+
+        Raises WrongConfiguration if `url` isn't valid.
+        """
         self._broker = broker_at(url, ca_file, declares=declares)
         self._consumer = Consumer(self._broker, time_limit_seconds)
         self._limit = time_limit_seconds
@@ -83,7 +86,9 @@ class RabbitMqQueue:
             return dict(zip(QUEUES, await session.depths(list(QUEUES.values())), strict=True))
 
     async def check(self) -> None:
-        """Raises Unavailable if the broker can't be used, or WrongConfiguration if a wrong setting is the reason.
+        """Checks that the broker can be used.
+
+        Raises Unavailable if it can't, or WrongConfiguration if a wrong setting is the reason.
 
         `publish` treats both as an outage.
         """
@@ -104,7 +109,10 @@ class RabbitMqQueue:
         return self._consumer.is_receiving
 
     def deliveries(self, capacity: int) -> AsyncGenerator[Delivery, None]:
-        """Raises WrongConfiguration if a queue on the broker has other arguments than this program declares."""
+        """Yields the messages that the broker delivers.
+
+        Raises WrongConfiguration if a queue on the broker has other arguments than this program declares.
+        """
         return self._consumer.deliveries(capacity)
 
     async def close(self) -> None:

@@ -1,4 +1,6 @@
-"""Connections to the Redis that a URL names: at any address of its host, or wherever its sentinels say that the primary is.
+"""Connections to the Redis that a URL names.
+
+They go to any address of its host, or wherever its sentinels say that the primary is.
 
 The SDK's own pool for Sentinel asks one sentinel after another, so a silent one would use up a command's time.
 """
@@ -52,7 +54,10 @@ class RedisServers:
         self._tls = None if self._url.tls is None else SSLConnection(**trust | self._url.tls).ssl_context
 
     def primary(self, on_failover: Callable[[], Awaitable[None]] | None = None) -> BlockingConnectionPool:
-        """Each new connection asks the sentinels, if there are any, and calls `on_failover` if they name another server."""
+        """Returns a pool of connections to the primary.
+
+        Each new connection asks the sentinels, if there are any, and calls `on_failover` if they name another server.
+        """
         last: list[Host] = []
         addresses = self._addresses
 

@@ -90,7 +90,8 @@ elseif operation == 'take' then
     save(1)
     return {{best.id, best.account, read(best.id), best.tried_by or ''}}
 elseif operation == 'release' then
-    if call and not call.worker then call.taken, call.tried_by = nil, ARGV[3] save(1) publish('call') publish('reply ' .. id) end
+    if call and not call.worker then call.taken, call.tried_by = nil, ARGV[3] \
+save(1) publish('call') publish('reply ' .. id) end
 elseif operation == 'reply' then
     if not call then return 1 end
     local used = ARGV[5] + 0

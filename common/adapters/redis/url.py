@@ -43,7 +43,10 @@ class RedisUrl(NamedTuple):
 
 
 def read_url(variable: str, url: str) -> RedisUrl:
-    """Raises WrongConfiguration, which names `variable`."""
+    """Parses a Redis URL, with or without sentinels.
+
+    Raises WrongConfiguration, which names `variable`.
+    """
     sentinels = []
     name = ""
     try:

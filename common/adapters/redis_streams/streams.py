@@ -65,7 +65,10 @@ class RedisDelivery:
         await self._acknowledge([self.priority, DEAD], MAX_DEAD_ENTRIES, *self._fields)
 
     async def _acknowledge(self, queues: list[str], *copy: int | bytes) -> None:
-        """Raises nothing: an unacknowledged entry is reclaimed."""
+        """Acknowledges the entry.
+
+        Raises nothing: an unacknowledged entry is reclaimed.
+        """
         try:
             await self._redis.execute_command("EVAL", ACKNOWLEDGE, len(queues), *map(key_of, queues), self._id, *copy)
         except Unavailable as error:

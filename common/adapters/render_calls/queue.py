@@ -1,4 +1,7 @@
-"""The queue of render calls, which Redis and a table both implement, and its messages: a line of JSON, and then a file."""
+"""The queue of render calls, which Redis and a table both implement, and its messages.
+
+A message is a line of JSON, and then a file.
+"""
 
 from collections.abc import Collection
 from dataclasses import dataclass

@@ -53,7 +53,10 @@ class _Call(NamedTuple):
     taken_at: float
 
     def shares(self, pace: CallPace) -> int:
-        """Returns how many of a process's `calls_per_process` it counts for: all, if it needs no fetch or turns out slow."""
+        """Returns how many of a process's `calls_per_process` it counts for.
+
+        It counts for all, if it needs no fetch or turns out slow.
+        """
         return (
             pace.calls_per_process if self.has_file or time.monotonic() - self.taken_at > 2 * pace.call_seconds else 1
         )

@@ -1,4 +1,4 @@
-"""Makes PostgreSQL read the first rows of a backlog from the index that has their order, whatever its statistics say."""
+"""Makes PostgreSQL read a backlog's first rows from the index that has their order, whatever its statistics say."""
 
 from typing import Any
 

@@ -71,8 +71,9 @@ def look_up(host: str, port: int, flags: int = 0) -> list[str]:
 
 
 class HttpWebClient:
-    """`private_hosts`: the hosts that may be private.
+    """The client for HTTP calls to other servers.
 
+    `private_hosts`: the hosts that may be private.
     `time_limit_seconds`: the limit of one call, DNS included. `ca_file`: CAs that are trusted beside the system's.
     """
 
@@ -94,7 +95,10 @@ class HttpWebClient:
 
     @cached_property
     def _context(self) -> ssl.SSLContext:
-        """Made for the first call, because reading the system's CAs would double the time in which many programs start."""
+        """Returns the TLS context, which is made for the first call.
+
+        Reading the system's CAs at the start would double the time in which many programs start.
+        """
         context = trusting_also(self._ca_file)
         # With the DHE of TLS 1.2, a server could choose a key of any size. The owner's Share pays for the slower named
         # groups.

@@ -27,7 +27,10 @@ _ANY_PUBLIC_HOST = "*"
 
 
 class Response(NamedTuple):
-    """`url`: where the redirects have led."""
+    """The response to a download's request.
+
+    `url`: where the redirects have led.
+    """
 
     url: str
     head: ResponseHead
@@ -98,7 +101,10 @@ def target_of(url: str, location: str) -> str:
 
 
 def _size_of_file(head: ResponseHead) -> int | None:
-    """Raises ImportFailed if the response's body isn't the file."""
+    """Returns the file's size, if the response announces it.
+
+    Raises ImportFailed if the response's body isn't the file.
+    """
     if head.status not in (HTTPStatus.OK, HTTPStatus.NON_AUTHORITATIVE_INFORMATION):
         raise ImportFailed(f"The address responds with the status {head.status}. Check that it works without a login.")
     if any(name.strip() in _COMPRESSED for name in head.headers.get("content-encoding", "").lower().split(",")):

@@ -37,7 +37,10 @@ SQLITE_SCANS_AT_ONCE = 4
 
 
 class _CurrentTime(BindParameter[datetime]):
-    """A class of its own, because SQLAlchemy's cache of statements doesn't tell a parameter with a function from one with a value.
+    """A parameter whose value is the current time.
+
+    It is a class of its own, because SQLAlchemy's cache of statements doesn't tell a parameter with a function from one
+    with a value.
 
     If a statement had been compiled with a fixed time in this place, it would get NULL there.
     """

@@ -192,7 +192,12 @@ def cause_of(error: BaseException | None, *kinds: type[BaseException]) -> BaseEx
 
 
 def _translated(error: Exception, cause: BaseException) -> Exception:
-    """Translates what SQLAlchemy doesn't: asyncpg's errors by class, a server's by the first two characters of its SQLSTATE (https://www.postgresql.org/docs/current/errcodes-appendix.html), SQLite's by code (https://www.sqlite.org/rescode.html)."""
+    """Translates the errors that SQLAlchemy doesn't.
+
+    asyncpg's errors go by class, a server's by the first two characters of its SQLSTATE
+    (https://www.postgresql.org/docs/current/errcodes-appendix.html), and SQLite's by code
+    (https://www.sqlite.org/rescode.html).
+    """
     if isinstance(cause, asyncpg.ClientConfigurationError):
         return WrongConfiguration("POSTGRES_URL", cause.args[0])  # without the second line that str adds
     data_is_wrong = isinstance(cause, asyncpg.DataError) or (getattr(cause, "sqlstate", None) or "").startswith("22")

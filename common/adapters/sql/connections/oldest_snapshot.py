@@ -1,4 +1,7 @@
-"""Finds the session that holds events back, or keeps PostgreSQL from removing old row versions, which claims have to skip."""
+"""Finds the session that holds events back, or keeps PostgreSQL from removing old row versions.
+
+Claims have to skip those versions.
+"""
 
 from sqlalchemy import text
 

@@ -20,7 +20,10 @@ from common.observability.telemetry import log
 # A connection keeps its plans. One that was made while a table was small would go on reading all of it, however fast it
 # grows. Statements that have no index now seem costly, and must not be compiled for that.
 # A pooler invents the process id that it tells its client. Behind one, this sets nothing and returns no row.
-PLANNING = "SELECT set_config('enable_seqscan', 'off', false), set_config('jit', 'off', false) WHERE pg_backend_pid() = {pid:d}"
+PLANNING = (
+    "SELECT set_config('enable_seqscan', 'off', false), set_config('jit', 'off', false) "
+    "WHERE pg_backend_pid() = {pid:d}"
+)
 # By default, the server notices a lost machine after two hours, and keeps its locks until then. A choice made in
 # PostgreSQL stays. Probes find an idle connection. The timeout is for one whose last response is never acknowledged.
 _KEEPALIVES = """
@@ -34,9 +37,11 @@ PROBE_SECONDS = 5
 # needs PostgreSQL 17's timeout. BEGIN has already started the timer of a role's longer `transaction_timeout`. A new
 # value doesn't restart it, but 0 stops it.
 _TIMEOUTS = """
-    SELECT set_config('transaction_timeout', '0', true) WHERE current_setting('transaction_timeout', true)::interval > '{1:.0f}ms';
+    SELECT set_config('transaction_timeout', '0', true) \
+WHERE current_setting('transaction_timeout', true)::interval > '{1:.0f}ms';
     SELECT set_config(name, value, true) FROM (VALUES ('statement_timeout', '{0:.0f}ms'),
-        ('idle_in_transaction_session_timeout', '{1:.0f}ms'), ('transaction_timeout', '{1:.0f}ms')) AS timeouts (name, value)
+        ('idle_in_transaction_session_timeout', '{1:.0f}ms'), ('transaction_timeout', '{1:.0f}ms')) \
+AS timeouts (name, value)
     WHERE current_setting(name, true)::interval NOT BETWEEN '1ms' AND value::interval"""
 
 
@@ -129,7 +134,11 @@ def socket_of(connection: Any) -> Any:
 
 
 def _refuses_login(error: Exception) -> bool:
-    """PgBouncer reports a wrong password as a violation of the protocol (08P01), and Pgpool-II as an internal error (XX000)."""
+    """Whether an error says that the login was refused.
+
+    PgBouncer reports a wrong password as a violation of the protocol (08P01), and Pgpool-II as an internal error
+    (XX000).
+    """
     refusals = (
         asyncpg.InvalidAuthorizationSpecificationError,
         asyncpg.ProtocolViolationError,

@@ -229,7 +229,10 @@ class PostgresExecutor:
 
 
 def set_isolation(connection: Any, level: str) -> None:
-    """Unlike `execution_options`, this leaves no callback behind, of which a long-lived connection would collect millions."""
+    """Sets the connection's isolation level.
+
+    Unlike `execution_options`, this leaves no callback behind, of which a long-lived connection would collect millions.
+    """
     connection.dialect.set_isolation_level(connection.sync_connection.connection.dbapi_connection, level)
 
 

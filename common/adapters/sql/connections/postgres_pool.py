@@ -23,7 +23,8 @@ MAX_IDLE_SECONDS = 60.0
 # How many seconds ago each session last worked. Waiting for another machine isn't work, because that one may be lost.
 # A pooler invents the process id that it tells its client. Behind one, this returns no row.
 _ACTIVITY = """
-    SELECT NULLIF(pid, $1), CASE WHEN state = 'active' AND COALESCE(wait_event, '') NOT IN ('ClientRead', 'ClientWrite', 'SyncRep')
+    SELECT NULLIF(pid, $1), CASE WHEN state = 'active' AND COALESCE(wait_event, '') \
+NOT IN ('ClientRead', 'ClientWrite', 'SyncRep')
         THEN 0 ELSE date_part('epoch', now() - state_change) END
     FROM pg_stat_activity WHERE datname = current_database() AND pg_backend_pid() = $1"""
 

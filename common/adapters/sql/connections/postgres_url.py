@@ -49,8 +49,9 @@ WITHOUT_EFFECT = {
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)
 class PostgresUrl:
-    """`dsn`, `tls` and `connect_seconds` are for asyncpg, and `socket_options` for `setsockopt`.
+    """What a PostgreSQL URL says about how to connect.
 
+    `dsn`, `tls` and `connect_seconds` are for asyncpg, and `socket_options` for `setsockopt`.
     `prepares`: whether connections may keep prepared statements, if the URL says so. `without_effect`: the parameters
     that do nothing, and why.
     `hosts`: names and ports, or none if asyncpg has to find the server. `target`: the `target_session_attrs`, if any.
@@ -68,7 +69,7 @@ class PostgresUrl:
 
 
 def read_url(url: str, ca_file: Path | None) -> PostgresUrl:
-    """Raises WrongConfiguration.
+    """Parses a PostgreSQL URL, or raises WrongConfiguration.
 
     `ca_file`: see common/runtime/connections.py.
     """

@@ -24,7 +24,10 @@ CALLS_PER_HOP = 64
 
 
 class SqliteExecutor:
-    """`write_lock`: held by whoever writes in this process, because SQLite itself only polls for its lock."""
+    """Runs statements on a SQLite file, with separate lanes for lookups and writes.
+
+    `write_lock`: held by whoever writes in this process, because SQLite itself only polls for its lock.
+    """
 
     def __init__(self, path: str, time_limit_seconds: float, write_lock: asyncio.Lock) -> None:
         self._lookups = _Lane(_Reader(path, time_limit_seconds), asyncio.Lock())

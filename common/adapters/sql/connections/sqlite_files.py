@@ -25,7 +25,10 @@ _HAS_TRIGRAMS = "SELECT 1 FROM sqlite_master WHERE name = 'image_trigrams'"
 _INDEX_UNCHECKED = (
     "unable to validate the inverted index for FTS5 table main.image_trigrams: attempt to write a readonly database"
 )
-_VACUUM = "import sqlite3, sys; sqlite3.connect(sys.argv[1]).executescript('PRAGMA fullfsync = ON; VACUUM').connection.close()"
+_VACUUM = (
+    "import sqlite3, sys; sqlite3.connect(sys.argv[1]).executescript('PRAGMA fullfsync = ON; "
+    "VACUUM').connection.close()"
+)
 
 
 def check_version() -> None:

@@ -36,7 +36,10 @@ class Standby:
             self._cancelled.add(driver)
 
     def check_commit(self, driver: Any) -> None:
-        """Checks that nobody has cancelled the last commit's wait, which PostgreSQL reports as a success with a warning."""
+        """Checks that nobody has cancelled the last commit's wait.
+
+        PostgreSQL reports a cancelled wait as a success with a warning.
+        """
         if driver in self._cancelled:
             self._cancelled.discard(driver)
             raise Unavailable("database", "a commit's wait for the synchronous standby was cancelled")

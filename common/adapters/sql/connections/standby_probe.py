@@ -13,7 +13,8 @@ from common.adapters.sql.connections.database import Database
 from common.ports.upkeep import Standby
 
 _NAMES = text(
-    "SELECT current_setting('synchronous_standby_names') WHERE current_setting('synchronous_commit') NOT IN ('off', 'local')"
+    "SELECT current_setting('synchronous_standby_names') WHERE current_setting('synchronous_commit') NOT IN ('off', "
+    "'local')"
 )
 # Only a transaction that has changed a table waits for the standby.
 _WRITES = text("INSERT INTO chores (name, due_at) VALUES (:name, now())"), text("DELETE FROM chores WHERE name = :name")

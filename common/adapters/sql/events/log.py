@@ -117,7 +117,10 @@ class SqlEventLog:
         return (await self._db.execute(delete(EVENTS).where(_C.id.in_(old)))).rowcount
 
     def _visible(self, events: Select[Any], owner: str | None, after: Sequence[Any] | None = None) -> Select[Any]:
-        """`after`: the values of an event's `_order`."""
+        """Narrows a query to the events that the reader may see.
+
+        `after`: the values of an event's `_order`.
+        """
         if after is not None:
             events = events.where(tuple_(*_order(owner)) > tuple(after))
         if owner is not None:

@@ -35,7 +35,8 @@ _MOVING = text(f"""
         SELECT coalesce(max(position), {_FIRST_MOVED}) FROM events WHERE position <= {_LAST_MOVED}
     ) FROM (
         SELECT id, row_number() OVER (ORDER BY position, id) AS number FROM events
-        WHERE position > {_LAST_MOVED} AND (position <= :copied_by OR position > {_STORED_BY}) ORDER BY position, id LIMIT :count
+        WHERE position > {_LAST_MOVED} AND (position <= :copied_by OR position > {_STORED_BY}) \
+ORDER BY position, id LIMIT :count
     ) AS batch WHERE events.id = batch.id
 """)  # noqa: S608  # nosec B608 - only constants
 

@@ -41,8 +41,9 @@ class EventRow(SQLModel, table=True):
 
 
 class WebhookRow(SQLModel, table=True):
-    """`types`: a JSON array.
+    """A stored webhook.
 
+    `types`: a JSON array.
     `failing_since`: when the first attempt failed after the last success, if any.
     """
 

@@ -118,7 +118,10 @@ class SqlCatalog:
         *,
         is_exact: bool,
     ) -> list[Job]:
-        """`is_exact`: a condition names a key, a hash or ids."""
+        """Finds a page of uploads by their status, tags and other conditions.
+
+        `is_exact`: a condition names a key, a hash or ids.
+        """
         if tag_variants and not is_exact:
             uploads, searches = _by_tags(tag_variants, paging)
         else:
@@ -132,7 +135,10 @@ class SqlCatalog:
         return sorted(jobs.values(), key=lambda job: job.id, reverse=not paging.oldest_first)[: paging.limit]
 
     def _in_order(self, paging: Paging, *, is_broad: bool) -> Select[Any]:
-        """`is_broad`: no other index than the owner's serves the filters."""
+        """Returns the query for uploads in the order of the list.
+
+        `is_broad`: no other index than the owner's serves the filters.
+        """
         uploads = select(IMAGES).where(~_C.deleted, IS_FIRST)
         owner = paging.owner
         before = paging.before
@@ -251,7 +257,10 @@ def _with_status(uploads: Select[Any], status: ImageStatus | None) -> list[Selec
 
 @cache  # building it takes longer than executing it
 def joint_status_is(status: ImageStatus) -> ColumnElement[bool]:
-    """The condition that all renditions that the upload asked for have this status, taken together: see `ImageStatus.of_all`."""
+    """The condition that all renditions that the upload asked for have this status, taken together.
+
+    See `ImageStatus.of_all`.
+    """
     further = IMAGES.alias()
     of_upload = exists().where(is_further_of(_C.id, further), further.c.asked_by == AskedBy.UPLOAD)
 

@@ -165,7 +165,8 @@ def _folders(dialect: str, *, has_rows: bool) -> TextClause:
     )
     # Only constants are written into the text.
     first_from = f"""(
-        SELECT {folder} FROM image_folders WHERE owner = :folders_of AND depth = {level} AND {column} BETWEEN {{}} AND :high
+        SELECT {folder} FROM image_folders WHERE owner = :folders_of AND depth = {level} \
+AND {column} BETWEEN {{}} AND :high
         ORDER BY {column} LIMIT 1
     )""".format  # noqa: S608 # nosec B608
     return text(f"""

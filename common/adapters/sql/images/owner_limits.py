@@ -85,7 +85,7 @@ def adding_up() -> Select[Any]:
 async def check_quota(
     connection: AsyncConnection, owner: str, more_bytes: int, max_stored_bytes: int | None, announced_bytes: int = 0
 ) -> None:
-    """Raises QuotaExceeded if so many bytes more would take the owner over the limit, if there is one.
+    """Checks that so many bytes more keep the owner within the limit, if there is one, or raises QuotaExceeded.
 
     Call this before inserting what has them, in the same transaction. Other transactions that do the same for this
     owner wait until it ends.

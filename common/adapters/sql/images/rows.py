@@ -125,7 +125,9 @@ async def mark_rows_deleted(
 async def mark_many_deleted(
     db: Database, connection: AsyncConnection, image_ids: Sequence[UUID], due_in: timedelta
 ) -> list[list[Job]]:
-    """Does what `mark_rows_deleted` does for images that this transaction has locked, with as many statements as one takes.
+    """Does what `mark_rows_deleted` does for images that this transaction has locked.
+
+    It takes as many statements as one image does.
 
     The invalidations name no paths, so the images must not be a source's.
     """

@@ -1,4 +1,6 @@
-"""Checks an upload's quota as the last step before its commit, so that the owner's lock is held for two round trips at most.
+"""Checks an upload's quota as the last step before its commit.
+
+That way, the owner's lock is held for two round trips at most.
 
 The lock is that of `check_quota` in owner_limits.py. `lock_usage` takes it: see migrations/versions/0047_lock_usage.py.
 """

@@ -77,7 +77,10 @@ class JobGroup:
 
 @dataclass(frozen=True, slots=True)
 class Counted:
-    """`is_exact`: one statement has just read all of the jobs."""
+    """The result of counting jobs, by group.
+
+    `is_exact`: one statement has just read all of the jobs.
+    """
 
     groups: list[JobGroup]
     is_exact: bool

@@ -24,7 +24,8 @@ WAITING = text(
 )
 ACCOUNT = literal_column(
     "(CASE WHEN NOT coalesce(remake_is_for_link, asked_by = 'link') THEN 'images of ' "
-    "WHEN by_source AND coalesce(remake_priority, priority) <> 'high' THEN 'unsigned of ' ELSE 'links of ' END || owner)",
+    "WHEN by_source AND coalesce(remake_priority, "
+    "priority) <> 'high' THEN 'unsigned of ' ELSE 'links of ' END || owner)",
     Text,
 )
 URGENCY = literal_column(
@@ -63,7 +64,10 @@ def lowest_turn() -> ColumnElement[int]:
 
 
 def new_turn(account: ColumnElement[str], cost: ColumnElement[int], *, is_postgres: bool) -> ColumnElement[int]:
-    """Returns the turn of a job that begins to wait: the lowest waiting turn or its account's last one, plus its cost."""
+    """Returns the turn of a job that begins to wait.
+
+    That is the lowest waiting turn or its account's last one, plus its cost.
+    """
     last = by_turn(waiting(_C.turn), account, last_first=True).limit(ONE).scalar_subquery()
     larger = func.greatest if is_postgres else func.max
     return larger(func.coalesce(lowest_turn(), 0), func.coalesce(last, 0)) + cost

@@ -25,7 +25,8 @@ _WITHOUT_TIMEOUTS = """
     WHERE name IN ('statement_timeout', 'lock_timeout', 'idle_in_transaction_session_timeout', 'transaction_timeout')
 """
 _INDEX_BUILDS = text("""
-    SELECT CAST(CAST(index_relid AS regclass) AS text) AS index, phase, 100 * blocks_done / NULLIF(blocks_total, 0) AS percent,
+    SELECT CAST(CAST(index_relid AS regclass) AS text) AS index, phase, \
+100 * blocks_done / NULLIF(blocks_total, 0) AS percent,
            NULLIF(current_locker_pid, 0) AS waiting_for_session
     FROM pg_stat_progress_create_index WHERE datname = current_database()
 """)

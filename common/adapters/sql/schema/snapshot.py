@@ -30,8 +30,9 @@ _HAS_FILE = "sha256 IS NOT NULL"
 
 
 class StoredObject(NamedTuple):
-    """`size_bytes` is None for the file of a direct upload, which may not have been sent.
+    """An object that a snapshot's rows refer to.
 
+    `size_bytes` is None for the file of a direct upload, which may not have been sent.
     `is_cache`: a source can make it again, so it may be lost, or only in the source's folder.
     """
 
@@ -73,8 +74,9 @@ def copy_database(source: Path, target: Path) -> None:
 
 @contextmanager
 def open_snapshot(path: Path, *, is_checked: bool = False) -> Iterator["Snapshot"]:
-    """Raises Unavailable if the database is damaged or can't be read, also from the `with` block.
+    """Opens a SQLite file as a snapshot.
 
+    Raises Unavailable if the database is damaged or can't be read, also from the `with` block.
     `is_checked`: it was searched for damage already.
     """
     with _translated(), closing(sqlite3.connect(path)) as connection:

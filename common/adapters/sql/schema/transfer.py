@@ -59,8 +59,9 @@ _COLUMNS = """
 async def open_target(
     url: str, ca_file: Path | None, snapshot: Snapshot, fingerprint: str
 ) -> AsyncIterator["TransferTarget"]:
-    """`fingerprint` identifies the snapshot's content.
+    """Opens the database that a snapshot is transferred to.
 
+    `fingerprint` identifies the snapshot's content.
     Raises Unavailable, or NotMigrated at another revision.
     """
     engine = open_engine(url, 1, 0, ca_file)
