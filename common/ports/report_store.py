@@ -42,10 +42,8 @@ class FailureCount:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Minute:
-    """The work of one minute.
-
-    `waiting` includes delayed jobs: the most that were measured, or in the running minute, those now.
-    """
+    """The work of one minute. `waiting` includes delayed jobs: the most that were measured, or in the running \
+minute, those now."""
 
     at: datetime
     completed: int
