@@ -1,4 +1,4 @@
-"""Reads settings that aren't in environment variables: from files with one secret each, and from `config.yaml`."""
+"""Reads settings from files: those with one secret each, and `config.yaml`."""
 
 import codecs
 import logging

@@ -16,7 +16,7 @@ from common.formats import Size
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Mark:
-    """A watermark that a URL asks for.
+    """A watermark that a URL asks for, or that the settings add.
 
     `address`: a percent-encoded URL, or with `is_path` a path in the picture's source. `own_size`: a width and a height
     as fractions of the mark's own, which replace those of the placement; 0 for none.

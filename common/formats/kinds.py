@@ -100,10 +100,7 @@ class Traits:
     """The properties that differ between formats."""
 
     extensions: tuple[str, ...]
-    """Of files' names.
-
-    The first is the usual one.
-    """
+    """The extensions of its files' names, with the usual one first."""
     signature: bytes = b""
     """A regular expression for a file's first bytes.
 

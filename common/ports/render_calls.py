@@ -140,9 +140,9 @@ Any other code means that the file is over a limit, or that this page is damaged
 """
 AnyRequest = RenderRequest | MeasureRequest
 AnyReply = RenderedPicture | Measured | Failure
-"""Its `cpu_seconds` say what the call cost.
+"""A worker's reply to a call.
 
-They are None if no render process ran.
+Its `cpu_seconds` say what the call cost. They are None if no render process ran.
 A Failure concerns this request alone. If it blames a file, that is the watermark `mark_id`, or else the original.
 """
 RenderHandler = Callable[[AnyRequest], Awaitable[AnyReply]]

@@ -77,7 +77,7 @@ async def file_response(
 def _check_unchanged(request: Request, file: FilePart) -> None:
     """Checks that the file meets the request's If-Match or If-Unmodified-Since.
 
-    Raises PreconditionFailed.
+    Raises PreconditionFailed otherwise.
 
     Some clients resume a download with these conditions, and would join two versions.
     """
