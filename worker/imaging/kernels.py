@@ -25,7 +25,7 @@ _BLOCK_BYTES = (1 << 31) - 2 * _MAX_SIDE
 # pillow-simd's mean of a block with more pixels is wrong.
 _MAX_REDUCED_PIXELS = 1 << 16
 # The conversions that pillow-simd has vector code for. In the mode RGBa, colours are multiplied by their alpha.
-_FAST_CONVERSIONS = {("RGBA", "RGBa"), ("RGBa", "RGBA"), ("RGBA", "LA"), ("RGB", "L")}
+_FAST_CONVERSIONS = {("RGBA", "RGBa"), ("RGBa", "RGBA"), ("RGBA", "LA")}
 
 HAS_SIMD = cost.HAS_SIMD
 if HAS_SIMD:
