@@ -26,7 +26,7 @@ def run_sweep(settings: Settings, grace_seconds: float, *, dry_run: bool, howeve
         return True
 
     async def once(ports: Ports) -> None:
-        if ports.shares_blobs and not dry_run:
+        if ports.blobs.is_shared() and not dry_run:
             raise RequestFailed(
                 "The bucket may have another user, so nothing is removed. If it has none, run `claim-bucket`."
             )

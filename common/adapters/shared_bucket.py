@@ -18,5 +18,8 @@ class SharedBlobStore:
         if key.startswith(_PROBES):
             await self._blobs.delete(bucket, key)
 
+    def is_shared(self) -> bool:
+        return True
+
     def __getattr__(self, name: str) -> Any:
         return getattr(self._blobs, name)

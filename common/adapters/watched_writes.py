@@ -56,7 +56,7 @@ class WatchedBlobStore:
             self._trial = asyncio.create_task(self._try_writes())
             await asyncio.wait([self._trial], timeout=TRIAL_WAIT_SECONDS)
 
-    def fault(self) -> str | None:
+    def write_fault(self) -> str | None:
         return "can't write to the object store" if self._failing else None
 
     async def finish_trial(self) -> None:

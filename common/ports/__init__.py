@@ -5,7 +5,7 @@ through only if it shows a bug in this program. `check()` returns if the service
 raises `Unavailable` or `NotMigrated`, or `WrongConfiguration` if only an operator can correct the cause.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from common.domain.source import Source
@@ -91,10 +91,6 @@ class Ports(Stores):
     known_keys: KnownApiKeys | None = None
     is_audited: bool = True  # False with AUDIT_DAYS=0
     remembers_names: bool = True  # REMEMBER_NAMES
-    shares_blobs: bool = False  # another installation may need the objects, so `blobs.delete` leaves them
-    # on one server: raises Full if its disk is too full for new pictures
-    check_free_space: Callable[[], None] | None = None
-    store_fault: Callable[[], str | None] | None = None  # on one server: says so while its writes fail
     gauge: QueueGauge | None = None
     dead_letters: DeadLetters | None = None
     discovery: IssuerDiscovery | None = None  # only with an issuer other than Keycloak

@@ -161,3 +161,18 @@ class BlobStore(Protocol):
         """
 
     async def check(self) -> None: ...
+
+    def check_free_space(self) -> None:
+        """Raises Full if the server's disk is too full for new pictures.
+
+        Callers ask before they begin work whose result `put` would refuse. Only a single server watches its disk.
+        """
+
+    def write_fault(self) -> str | None:
+        """Returns a phrase for health reports while writes fail, or else None.
+
+        Only a single server watches its writes.
+        """
+
+    def is_shared(self) -> bool:
+        """Returns whether another installation may need the objects. If so, `delete` leaves those of images."""

@@ -71,7 +71,7 @@ class Dependencies:
         if consumes:
             self._checks["consumer"] = partial(_check_receiving, ports.messages)
         self._asked_at = -math.inf
-        self._fault = fault or ports.store_fault
+        self._fault = fault or ports.blobs.write_fault
         self._tasks: dict[str, asyncio.Task[str]] = {}
         self._last: dict[str, str] = {}
 
@@ -110,7 +110,8 @@ class Dependencies:
         return dict(self._tasks)
 
     def _fitness(self) -> dict[str, str]:
-        return {"fitness": fault} if self._fault and (fault := self._fault()) else {}
+        fault = self._fault()
+        return {"fitness": fault} if fault else {}
 
     async def _run_check(self, name: str, check: Callable[[], Awaitable[None]], time_limit_seconds: float) -> str:
         """Returns "ok", or what is wrong, and logs it if that has changed."""

@@ -98,9 +98,6 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
     return Ports(
         **vars(sql_stores(database)),
         blobs=cast(BlobStore, SharedBlobStore(blobs)) if is_shared else blobs,
-        shares_blobs=is_shared,
-        check_free_space=reserving.check_free_space,
-        store_fault=watched.fault,
         queue=queue,
         messages=queue,
         gauge=queue,

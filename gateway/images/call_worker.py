@@ -118,8 +118,7 @@ async def render_on_worker(
             marks = await check_marks(ports, image.owner, [steps], operators_marks)
     if policy:
         size_bytes = expected_bytes_of(image, steps, policy, sizes_of(marks))
-        if ports.check_free_space:
-            ports.check_free_space()  # the rest of the disk is for the results of accepted uploads
+        ports.blobs.check_free_space()  # the rest of the disk is for the results of accepted uploads
         if call.bill:
             await call.bill.admit(size_bytes)
     unpinned = await _store_marks(ports, limits, call.sender, marks)

@@ -103,8 +103,7 @@ class ResultRepairs:
             log.warning("a result is lost or damaged", image_id=str(rendition.image_id), key=loss.key)
         if refusal := self._refusals.get(loss.key):
             raise Unavailable(*refusal)
-        if self._ports.check_free_space:
-            self._ports.check_free_space()
+        self._ports.blobs.check_free_space()
         is_for_link = loss.account == visitors_of(rendition.owner)
         async with self._limits.changes.slot(loss.account):
             try:

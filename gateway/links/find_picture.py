@@ -229,8 +229,7 @@ class LinkedPictures:
             raise ImageNotFound
         if any(isinstance(step, AbsentStep) for step in steps.steps):
             parse(steps.canonical)  # raises the error that names the unknown step
-        if self._ports.check_free_space:
-            self._ports.check_free_space()  # the visitor would otherwise wait for a picture that can't be stored
+        self._ports.blobs.check_free_space()  # the visitor would otherwise wait for a picture that can't be stored
         return further_rendition(upload, steps, self._policy, Priority.HIGH, AskedBy.LINK)
 
     async def _add(self, key: Key, job: Job) -> LinkedPicture:

@@ -155,8 +155,7 @@ async def add_copy(ports: Ports, image: Image) -> bool:
 
     Returns False, and removes its file from the store, if it isn't added.
     """
-    if ports.check_free_space:
-        ports.check_free_space()
+    ports.blobs.check_free_space()
     try:
         is_added = await ports.images.add_copy(image)
     except Unavailable:

@@ -150,6 +150,15 @@ class FakeBlobStore:
     async def check(self) -> None:
         pass
 
+    def check_free_space(self):
+        """Does nothing: ReservingBlobStore watches the disk."""
+
+    def write_fault(self):
+        return None
+
+    def is_shared(self):
+        return False
+
     def _content(self, bucket: Bucket, key: str) -> bytes:
         try:
             return self.objects[bucket, key]

@@ -111,7 +111,7 @@ async def sweep(
         while (expired := await ports.upkeep.forget_expired_keys(BATCH)) > 0:
             found.keys_expired += expired
         KEYS_EXPIRED.inc(found.keys_expired)
-        if ports.shares_blobs:
+        if ports.blobs.is_shared():
             log.warning(
                 "nothing swept: the bucket may have another user; if it has none, run image-processor claim-bucket"
             )

@@ -179,6 +179,15 @@ class FileBlobStore:
 
         await self._call(try_out)
 
+    def check_free_space(self) -> None:
+        """Does nothing: ReservingBlobStore watches the disk."""
+
+    def write_fault(self) -> str | None:
+        return None
+
+    def is_shared(self) -> bool:
+        return False
+
     def _path_of(self, bucket: Bucket, key: str) -> str:
         parts = [part for part in key.split("/") if part not in ("", ".")]
         if not parts or key.startswith("/") or ".." in parts or "\0" in key:

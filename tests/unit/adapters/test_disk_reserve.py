@@ -82,12 +82,12 @@ async def test_server_reports_a_full_disk_when_uploads_stop(disk, tmp_path):
         with pytest.raises(Full):
             await ports.blobs.check()
         with pytest.raises(Full):
-            ports.check_free_space()
+            ports.blobs.check_free_space()
 
 
 async def test_new_size_is_refused_at_once_and_a_stored_one_is_served(disk, tmp_path):
     async with shop() as world:
-        object.__setattr__(world.ports, "check_free_space", store_in(tmp_path).check_free_space)
+        world.ports.blobs.check_free_space = store_in(tmp_path).check_free_space
         assert (await world.http.get(f"{CAT}?w=20")).status_code == 200
         disk.free = 0
         refused, stored = [await world.http.get(f"{CAT}?w={width}") for width in (30, 20)]

@@ -546,7 +546,8 @@ async def test_variants_hide_no_wrong_database(world):
 async def test_variants_stay_in_a_shared_bucket(world):
     await variant_of(world, uuid7(), 1, is_recorded=False)
 
-    await swept(world, dataclasses.replace(world.ports, shares_blobs=True))
+    world.blobs.is_shared = lambda: True
+    await swept(world)
 
     assert len(left(world)) == 1
 
