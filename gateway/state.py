@@ -93,7 +93,7 @@ class Gateway:
             if source.cloud
         }
         self.cloud_uploads = {name: self._uploads_to(pictures) for name, pictures in self.cloud_pictures.items()}
-        self.names = NameRecorder(ports)
+        self.names = NameRecorder(ports, is_enabled=settings.remember_names)
         self.selections = Selections(ports, self.limits.erasing)
         self.dependencies = Dependencies(ports, judges_tokens=not settings.api_keys_only, guard=guard)
         self.overview = SharedOverview(ports, self.dependencies, is_one_process=settings.is_one_process)

@@ -266,6 +266,7 @@ def upkeep_policy(settings: Settings) -> UpkeepPolicy:
         grace=timedelta(seconds=settings.sweep_grace_seconds),
         keep_for=settings.retention.keep_for,
         has_one_clock=settings.is_one_process,
+        remembers_names=settings.remember_names,
         trash_for=settings.retention.trash_for,
         keep_events_for=timedelta(days=settings.event_days),
         keep_audit_for=timedelta(days=settings.audit_days),

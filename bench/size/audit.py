@@ -130,7 +130,7 @@ def _measure(url: str, count: int, cpu_seconds: Callable[[], float]) -> dict[str
     database = Database(url, 1, TIMEOUT_SECONDS)
     times = {}
     # searches need only the stores
-    ports = cast(Ports, SimpleNamespace(**vars(sql_stores(database)), remembers_names=True))
+    ports = cast(Ports, SimpleNamespace(**vars(sql_stores(database))))
     with asyncio.Runner() as runner:
         try:
             for case, (filters, matches) in _cases(count).items():

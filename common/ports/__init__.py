@@ -89,8 +89,6 @@ class Ports(Stores):
     tokens: TokenVerifier
     web: WebClient
     known_keys: KnownApiKeys | None = None
-    is_audited: bool = True  # False with AUDIT_DAYS=0
-    remembers_names: bool = True  # REMEMBER_NAMES
     gauge: QueueGauge | None = None
     dead_letters: DeadLetters | None = None
     discovery: IssuerDiscovery | None = None  # only with an issuer other than Keycloak

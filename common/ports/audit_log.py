@@ -33,8 +33,12 @@ class AuditFilter:
 
 
 class AuditLog(Protocol):
+    @property
+    def keeps_picture_names(self) -> bool:
+        """Whether new entries may hold the hashes of a picture's file name and keys."""
+
     async def add_entries(self, entries: Sequence[AuditEntry]) -> None:
-        """Stores up to 2,900 entries with one statement."""
+        """Stores up to 2,900 entries with one statement, or none if the trail is switched off."""
 
     async def list_entries(self, only: AuditFilter, before: AuditPosition | None, limit: int) -> Sequence[AuditEntry]:
         """Returns the entries before that position, newest first."""

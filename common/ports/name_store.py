@@ -1,6 +1,6 @@
 """The port to people's names, by their tokens' `sub`.
 
-An erasure removes a name through AccountStore.
+An erasure removes a name through AccountStore. A store that is switched off remembers and finds no names.
 """
 
 from collections.abc import Collection

@@ -34,7 +34,7 @@ async def record_replacement(ports: Ports, actor: Actor, upload: Image, replaced
 
     async def read_and_record() -> None:
         replaced = None
-        if ports.is_audited and ports.remembers_names:
+        if ports.audit.keeps_picture_names:
             with suppress(Unavailable):
                 replaced = await ports.images.get(replaced_id)
         picture = PictureNames((replaced or upload).filename, _known_key(upload))
@@ -62,8 +62,6 @@ async def record_action(
     The write goes on if the caller is cancelled. If it fails, this logs the entry and raises nothing, because the
     change stands.
     """
-    if not ports.is_audited:
-        return
     entry = AuditEntry(
         id=uuid7(),
         at=datetime.now(UTC),
@@ -74,7 +72,7 @@ async def record_action(
         target=None if target is None else str(target),
         request_id=current_request_id(),
     )
-    if picture and ports.remembers_names:
+    if picture and ports.audit.keeps_picture_names:
         key_hash, old_key_hash = (hash_key(key) if key else None for key in (picture.key, picture.old_key))
         entry = replace(
             entry, filename_hash=hash_filename(picture.filename), key_hash=key_hash, old_key_hash=old_key_hash

@@ -19,7 +19,7 @@ from common.ports.broker import Broker, DeadLetters, QueueGauge
 from common.ports.issuer import TokenVerifier
 from common.ports.work_limits import RateLimiter
 from common.runtime.connections import trusting
-from common.wiring.database import database_url, migrate, migrate_with_copy, sql_stores
+from common.wiring.database import configured_stores, database_url, migrate, migrate_with_copy, sql_stores
 from common.wiring.login import discover_issuer, open_dev_issuer, open_login, with_api_keys
 from common.wiring.sources import open_budgets, open_origins
 from common.wiring.web import WebClientOnUse, open_downloader
@@ -96,7 +96,7 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
     blobs = cast(BlobStore, reserving)
     is_shared = settings.storage_type == "s3" and (settings.data_dir / SHARED_BUCKET).exists()
     return Ports(
-        **vars(sql_stores(database)),
+        **vars(configured_stores(settings, database)),
         blobs=cast(BlobStore, SharedBlobStore(blobs)) if is_shared else blobs,
         queue=queue,
         messages=queue,
@@ -115,8 +115,6 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
         sources=settings.named_sources,
         origins=open_origins(settings, stack),
         budgets=open_budgets(settings, _limiter_in_memory),
-        is_audited=settings.audit_days > 0,
-        remembers_names=settings.remember_names,
     )
 
 
@@ -156,7 +154,7 @@ def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool, f
     tokens, discovery = (None, None) if for_worker or not settings.has_issuer else open_login(settings, stack, keys)
     verifier = with_api_keys(tokens, database, stack)
     return Ports(
-        **vars(sql_stores(database)),
+        **vars(configured_stores(settings, database)),
         blobs=blobs,
         queue=queue,
         messages=queue,
@@ -175,8 +173,6 @@ def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool, f
         sources=settings.named_sources,
         origins=open_origins(settings, stack),
         budgets=open_budgets(settings, partial(_limiter_in_redis, redis)),
-        is_audited=settings.audit_days > 0,
-        remembers_names=settings.remember_names,
     )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -53,6 +54,20 @@ def sql_stores(database: Database) -> Stores:
         audit=audit.SqlAuditLog(database),
         names=names.SqlNameStore(database),
     )
+
+
+def configured_stores(settings: Settings, database: Database) -> Stores:
+    """Returns `sql_stores`, with the audit trail and people's names switched off if the settings say so."""
+    from common.adapters.sql.accounts.audit import SqlAuditLog
+    from common.adapters.switched_off import SwitchedOffAuditLog, SwitchedOffNameStore
+
+    stores = sql_stores(database)
+    if not settings.remember_names:
+        audit = SqlAuditLog(database, keeps_picture_names=False)
+        stores = replace(stores, names=SwitchedOffNameStore(stores.names), audit=audit)
+    if settings.audit_days <= 0:
+        stores = replace(stores, audit=SwitchedOffAuditLog(stores.audit))
+    return stores
 
 
 def database_url(settings: Settings) -> str:

@@ -14,7 +14,7 @@ MAX_NAMES = 100
 
 async def known_names(ports: Ports, subjects: Iterable[str]) -> dict[str, str]:
     wanted = set(filter(is_subject, subjects))
-    return await ports.names.names_of(wanted) if wanted and ports.remembers_names else {}
+    return await ports.names.names_of(wanted) if wanted else {}
 
 
 async def search_names(ports: Ports, caller: Principal, ids: Collection[str], beginning: str | None) -> dict[str, str]:
@@ -30,4 +30,4 @@ async def search_names(ports: Ports, caller: Principal, ids: Collection[str], be
         raise InvalidParameter("id", f"may be given {MAX_NAMES} times")
     if beginning is None:
         return await known_names(ports, ids)
-    return await ports.names.find_names(beginning.strip(), MAX_NAMES) if ports.remembers_names else {}
+    return await ports.names.find_names(beginning.strip(), MAX_NAMES)

@@ -34,15 +34,16 @@ class _Seen:
 class NameRecorder:
     """A name that is dropped, by a full queue or a stop, is noted again with its person's next request."""
 
-    def __init__(self, ports: Ports, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, ports: Ports, clock: Callable[[], float] = time.monotonic, *, is_enabled: bool = True) -> None:
         self._ports = ports
+        self._is_enabled = is_enabled
         self._clock = clock
         self._waiting: dict[str, _Seen] = {}
         self._written: OrderedDict[str, tuple[_Seen, float]] = OrderedDict()  # with when to write it again
         self._has_work = asyncio.Event()
 
     def note(self, caller: Principal) -> None:
-        if caller.name is None or not self._ports.remembers_names:
+        if caller.name is None or not self._is_enabled:
             return
         subject = caller.person or caller.subject
         seen = _Seen(caller.name, caller.subject)

@@ -6,6 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from common.adapters.switched_off import SwitchedOffNameStore
 from common.config.settings import Settings
 from common.domain.principal import Principal
 from gateway.accounts.read_names import search_names
@@ -117,12 +118,12 @@ async def test_only_unused_names_expire(world, images, monkeypatch):
 
 
 async def test_the_setting_hides_names_and_upkeep_removes_them(world, images):
-    ports = replace(world.ports, remembers_names=False)
+    ports = replace(world.ports, names=SwitchedOffNameStore(world.ports.names))
     admin = Principal(subject="admin", roles=frozenset({"admin"}))
     await images.remember_name("alice", "Alice")
 
     assert await search_names(ports, admin, ["alice"], None) == await search_names(ports, admin, [], "a") == {}
-    await do_chores(ports, upkeep_policy(Settings.model_construct()))
+    await do_chores(ports, upkeep_policy(Settings.model_construct(remember_names=False)))
     assert await images.names_of(["alice"]) == {}
 
 

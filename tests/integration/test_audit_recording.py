@@ -120,7 +120,7 @@ async def site_in(folder, entries):
     settings = folder_settings(folder)
     await asyncio.to_thread(migrate, settings)
     async with open_ports(settings) as ports:
-        real = {name: getattr(ports, name) for name in (*(each.name for each in fields(Stores)), "blobs", "is_audited")}
+        real = {name: getattr(ports, name) for name in (*(each.name for each in fields(Stores)), "blobs")}
         async with cloud(ports=real | {"web": SimpleNamespace(check=lambda _: None)}) as shop:
             shop.world.tokens.principals["carol-token"] = Principal(subject="alice", person="carol")
             yield Site(shop, entries)

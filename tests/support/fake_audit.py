@@ -24,6 +24,7 @@ def an_entry(**changes):
 class FakeAuditLog:
     def __init__(self):
         self.entries = []
+        self.keeps_picture_names = True
 
     async def add_entries(self, entries):
         self.entries.extend(entries)

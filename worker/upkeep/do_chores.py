@@ -44,6 +44,7 @@ class UpkeepPolicy:
     `keep_audit_for`: None keeps audit entries for ever.
     `paces_sweep`: a large library is swept less often than `sweep_every`.
     `has_one_clock`: the database runs in this process, so its clock can't confirm the time.
+    `remembers_names`: False removes all stored names of people.
     """
 
     sweep_every: timedelta
@@ -55,6 +56,7 @@ class UpkeepPolicy:
     preset_marks: frozenset[UUID] = frozenset()
     paces_sweep: bool = False
     has_one_clock: bool = False
+    remembers_names: bool = True
 
 
 async def do_chores(ports: Ports, policy: UpkeepPolicy) -> None:
@@ -79,7 +81,7 @@ async def do_chores(ports: Ports, policy: UpkeepPolicy) -> None:
             while await ports.paths.forget_paths(FETCHES_KEPT, PURGES_KEPT, FORGOTTEN_AT_ONCE) == FORGOTTEN_AT_ONCE:
                 pass
             await ports.accounts.forget_erasures(KEEP_ERASURES_FOR)
-            while not ports.remembers_names and await ports.names.forget_names(FORGOTTEN_AT_ONCE) == FORGOTTEN_AT_ONCE:
+            while not policy.remembers_names and await ports.names.forget_names(FORGOTTEN_AT_ONCE) == FORGOTTEN_AT_ONCE:
                 pass
             await ports.reports.forget_reports()
             while await ports.tickets.forget_tickets(KEEP_TICKETS_FOR, FORGOTTEN_AT_ONCE) == FORGOTTEN_AT_ONCE:

@@ -20,7 +20,7 @@ ANN = Principal(subject="a", name="Ann")
 
 @pytest.fixture
 def ports():
-    return SimpleNamespace(names=AsyncMock(), audit=FakeAuditLog(), is_audited=True, remembers_names=True)
+    return SimpleNamespace(names=AsyncMock(), audit=FakeAuditLog())
 
 
 def test_the_first_usable_claim_is_the_name():
@@ -86,8 +86,8 @@ async def test_names_are_written_in_the_background(ports):
 
 
 async def test_the_setting_stops_names_and_hashes(ports):
-    ports.remembers_names = False
-    recorder = NameRecorder(ports)
+    ports.audit.keeps_picture_names = False
+    recorder = NameRecorder(ports, is_enabled=False)
 
     recorder.note(ANN)
     await recorder.write_waiting()

@@ -21,8 +21,9 @@ _A = AUDIT_ENTRIES.c
 
 
 class SqlAuditLog:
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: Database, *, keeps_picture_names: bool = True) -> None:
         self._db = database
+        self.keeps_picture_names = keeps_picture_names
 
     async def add_entries(self, entries: Sequence[AuditEntry]) -> None:
         if entries:
