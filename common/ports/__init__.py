@@ -8,7 +8,6 @@ raises `Unavailable` or `NotMigrated`, or `WrongConfiguration` if only an operat
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from common.domain.source import Source
 from common.ports.account_store import AccountStore
 from common.ports.api_key_store import ApiKeyStore, KnownApiKeys
 from common.ports.audit_log import AuditLog
@@ -30,6 +29,7 @@ from common.ports.render_calls import RenderCalls
 from common.ports.rendition_store import RenditionStore
 from common.ports.report_store import ReportStore
 from common.ports.selection_store import SelectionStore
+from common.ports.source_list import SourceList
 from common.ports.status_cache import StatusCache, StatusNotifier
 from common.ports.ticket_store import TicketStore
 from common.ports.upkeep import Upkeep
@@ -88,13 +88,22 @@ class Ports(Stores):
     selections: SelectionStore
     tokens: TokenVerifier
     web: WebClient
+    sources: SourceList
+
+    # Absent if the tokens' verifier keeps no API keys in memory.
     known_keys: KnownApiKeys | None = None
+    # Absent if the broker can't count its waiting messages.
     gauge: QueueGauge | None = None
+    # Absent if the broker can't hand back the messages that it has set aside.
     dead_letters: DeadLetters | None = None
-    discovery: IssuerDiscovery | None = None  # only with an issuer other than Keycloak
+    # Present only if tokens come from an issuer other than Keycloak.
+    discovery: IssuerDiscovery | None = None
+    # Limits the rate of requests. Absent if the operator has set no limit.
     limiter: RateLimiter | None = None
-    downloader: Downloader | None = None  # only with IMPORT_HOSTS
-    sources: Mapping[str, Source] = field(default_factory=dict)  # by their names
-    origins: Mapping[str, Origin] = field(default_factory=dict)  # by the names of the sources that have one
-    # of unsigned requests, by public source or upload preset
+    # Fetches pictures that clients import by URL. Present only with IMPORT_HOSTS.
+    downloader: Downloader | None = None
+
+    # Where each source's files come from, by the source's name. A source without an origin has no entry.
+    origins: Mapping[str, Origin] = field(default_factory=dict)
+    # The rate limits for unsigned requests: one for each public source, and one for each upload preset.
     budgets: Mapping[str, RateLimiter] = field(default_factory=dict)

@@ -11,6 +11,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 from typing import TYPE_CHECKING, cast
 
+from common.adapters.configured_sources import ConfiguredSources
 from common.config.settings import Settings
 from common.config.storage import SHARED_BUCKET
 from common.ports import Ports
@@ -112,7 +113,7 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
         limiter=_limiter_in_memory(*settings.rate) if settings.rate else None,
         web=WebClientOnUse(settings, stack),
         downloader=open_downloader(settings, stack) if settings.import_hosts else None,
-        sources=settings.named_sources,
+        sources=ConfiguredSources(settings.named_sources.values()),
         origins=open_origins(settings, stack),
         budgets=open_budgets(settings, _limiter_in_memory),
     )
@@ -170,7 +171,7 @@ def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool, f
         web=WebClientOnUse(settings, stack),
         downloader=open_downloader(settings, stack) if settings.import_hosts and not for_worker else None,
         limiter=_limiter_in_redis(redis, *settings.rate) if settings.rate and not for_worker else None,
-        sources=settings.named_sources,
+        sources=ConfiguredSources(settings.named_sources.values()),
         origins=open_origins(settings, stack),
         budgets=open_budgets(settings, partial(_limiter_in_redis, redis)),
     )

@@ -89,8 +89,8 @@ async def erase_account(ports: Ports, erasing: ErasingAccounts, caller: Principa
     _check_admin(caller)
     if account == caller.subject:
         raise AccountInUse("You can't erase your own account. Ask another admin.")
-    if owned := [source.name for source in ports.sources.values() if source.owner == account]:
-        raise AccountInUse(f"This account owns the source {owned[0]}. Remove the source from the settings first.")
+    if owned := ports.sources.owned_by(account):
+        raise AccountInUse(f"This account owns the source {owned[0].name}. Remove the source from the settings first.")
     summary = await get_account(ports, caller, account)
     await ports.accounts.begin_erasure(account)
     if not summary.erasing:
@@ -111,7 +111,7 @@ async def _summary(
     ports: Ports, account: str, names: dict[str, str], own_quota: int | None, *, erasing: bool
 ) -> AccountSummary:
     usage = await ports.catalog.usage(account)
-    source = next((name for name, each in ports.sources.items() if each.owner == account == f"source:{name}"), None)
+    source = next((each.name for each in ports.sources.owned_by(account) if account == f"source:{each.name}"), None)
     return AccountSummary(
         account=account,
         name=names.get(account),

@@ -17,7 +17,7 @@ from uuid import UUID
 from common.domain import image_keys
 from common.domain.change import Change
 from common.domain.image import Image, RawObject, Upload
-from common.domain.source import DIGEST_MARK, SourcePath, path_of_copy
+from common.domain.source import DIGEST_MARK, SourcePath
 from common.errors import BlobNotFound, FileLost, ImageNotFound, OriginFailed, SourceUnknown
 from common.observability.telemetry import log
 from common.ports import Ports
@@ -69,7 +69,7 @@ async def located_original(ports: Ports, upload: Upload) -> AsyncIterator[bytes 
     if new := NEW_FILES.get(upload.id):
         yield new.content
         return
-    source_path = path_of_copy(ports.sources.values(), upload)
+    source_path = ports.sources.path_of_copy(upload)
     if upload.copy is None or source_path is None or not source_path.source.is_folder:
         yield upload.raw_object
         return
@@ -118,7 +118,7 @@ async def prepare_download(ports: Ports, upload: Upload) -> bool:
     """
     if not upload.is_copy or await _is_whole(ports, upload):
         return False
-    source_path = path_of_copy(ports.sources.values(), upload)
+    source_path = ports.sources.path_of_copy(upload)
     if source_path and source_path.source.is_folder and not await ports.keys.is_pinned(upload.id):
         async with _in_folder(ports, upload):
             return True
@@ -210,7 +210,7 @@ async def _is_whole(ports: Ports, copy: Upload) -> bool:
 
 async def _fetch_again(ports: Ports, copy: Upload) -> bytes:
     """Stores and returns the origin's file, if it still has the copy's bytes."""
-    source_path = path_of_copy(ports.sources.values(), copy)
+    source_path = ports.sources.path_of_copy(copy)
     if source_path is None and DIGEST_MARK not in (copy.key or ""):
         # A command may run without the server's sources. It must not delete their copies.
         raise SourceUnknown(NO_SOURCE)

@@ -62,9 +62,7 @@ def targets_of_key(ports: Ports, caller: Principal, key: str) -> list[Target]:
     Raises ImageNotFound if there is none.
     """
     plain = key.partition(DIGEST_MARK)[0]
-    sources = [
-        each for each in ports.sources.values() if caller.may_see(each.owner) and plain.startswith(each.key_prefix)
-    ]
+    sources = [each for each in ports.sources.covering(plain) if caller.may_see(each.owner)]
     if not sources:
         raise ImageNotFound(NO_SOURCE.format("key"))
     return [Target(SourcePath(each, plain.removeprefix(each.key_prefix)), key) for each in sources]

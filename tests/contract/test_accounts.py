@@ -11,6 +11,7 @@ import pytest
 from sqlalchemy import select, text
 
 from cli.keys.add_api_key import add_api_key
+from common.adapters.configured_sources import ConfiguredSources
 from common.adapters.sql.schema.metadata import METADATA
 from common.domain.event import EventType
 from common.domain.principal import Role
@@ -336,7 +337,7 @@ async def test_a_late_worker_deletes_nothing_after_the_erasure(world, images):
 
 async def test_accounts_are_listed_for_admins_and_some_cannot_be_erased(world, images):
     sources = {name: Source(name=name, owner=owner, key_prefix="") for name, owner in (("a", "source:a"), ("b", "bob"))}
-    world.app.state.gateway = Gateway(world.settings, replace(world.ports, sources=sources))
+    world.app.state.gateway = Gateway(world.settings, replace(world.ports, sources=ConfiguredSources(sources.values())))
     for owner in ("alice", "alice", "b/c", "source:a"):
         await images.add(image(owner=owner, size_bytes=10), HOUR)
 

@@ -12,6 +12,7 @@ import httpx
 from fastapi import FastAPI
 from starlette.datastructures import State
 
+from common.adapters.configured_sources import ConfiguredSources
 from common.adapters.memory import (
     MemoryQueue,
     MemoryRenderCalls,
@@ -105,7 +106,7 @@ class World:
             webhooks=NO_WEBHOOKS,
             api_keys=FakeApiKeyStore(),
             web=NO_WEB,
-            sources=self.settings.named_sources,
+            sources=ConfiguredSources(self.settings.named_sources.values()),
         )
         self.app = _app(self.settings, self.ports)
         self.http: httpx.AsyncClient

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 from uuid import UUID
 
+from common.adapters.configured_sources import ConfiguredSources
 from common.adapters.memory import (
     MemoryQueue,
     MemoryRenderCalls,
@@ -199,6 +200,7 @@ class World:
             webhooks=NO_WEBHOOKS,
             api_keys=FakeApiKeyStore(),
             web=NO_WEB,
+            sources=ConfiguredSources([]),
         )
         path = folder / "upload"
         content = b"a picture"

@@ -16,6 +16,7 @@ from structlog.testing import capture_logs
 from cli.embedded.check_objects import check_objects
 from cli.renditions.add_to_all import OUT_OF_REACH, add_to_all
 from cli.renditions.selection import Selection
+from common.adapters.configured_sources import ConfiguredSources
 from common.adapters.origins.folder import FolderOrigin
 from common.domain.link import link_path
 from common.domain.processing import parse
@@ -265,7 +266,7 @@ async def test_adding_to_all_without_the_folder_says_why_and_keeps_the_copy(tmp_
     async with folder_shop(tmp_path) as world:
         await world.uploaded(processing="none")
         unmount(world.file)
-        ports = replace(world.ports, sources={}) if lacking == "source" else world.ports
+        ports = replace(world.ports, sources=ConfiguredSources([])) if lacking == "source" else world.ports
 
         with capture_logs() as logs:
             adding = add_to_all(ports, "small", parse(SIZE), world.app.state.gateway.renditions, Selection())

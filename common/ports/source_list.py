@@ -1,0 +1,19 @@
+"""The port to the sources that the operator has set up."""
+
+from typing import Protocol
+
+from common.domain.image import Upload
+from common.domain.source import Source, SourcePath
+
+
+class SourceList(Protocol):
+    """Finds sources, in the order of the settings. Waits for no service."""
+
+    def owned_by(self, account: str) -> list[Source]:
+        """Returns the sources whose images belong to the account."""
+
+    def covering(self, key: str) -> list[Source]:
+        """Returns the sources whose key prefix the image key begins with."""
+
+    def path_of_copy(self, upload: Upload) -> SourcePath | None:
+        """Returns the source and path of the file that a copy stands for, or None if no source has it."""
