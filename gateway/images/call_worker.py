@@ -1,6 +1,7 @@
 """Have a worker render, read or measure a file while a client waits.
 
-This is the gateway's side of `RenderCalls`.
+These calls create no job and aren't retried later. Each holds a slot of the gateway's limit on renders, ends at its
+deadline, and is paid for with the CPU time that the worker reports.
 """
 
 import asyncio
@@ -59,13 +60,18 @@ class Bill(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class WorkerCall:
-    """Who pays for a call, and what it may take.
+    """Who pays for a call, and how much time it may take.
 
-    It takes the gateway's slots of `sender`, and the workers charge `account`.
-
-    `wait_seconds` includes the wait for a slot. Without it, only the port's own timeout applies. `was_admitted`: see
-    `Slots`.
-    `is_quick`, `cpu_seconds`, `leeway`: as for `Renderer.render`. A worker that lacks the `edition` renders a stand-in.
+    Attributes:
+        sender: Whose share of the gateway's limits the call uses.
+        account: Whom the workers charge.
+        wait_seconds: The time for getting a slot and a reply. None leaves only the timeout of `ports.renders`.
+        is_quick: Passed on to `Renderer.render`, like `cpu_seconds`.
+        leeway: How the worker may depart from the steps to make a lighter file.
+        edition: The revision of the rendering code that the picture needs, or 0 for any. During an upgrade, an older
+            worker renders a stand-in, which is stored under another key.
+        bill: The budget that pays for the call, if there is one.
+        was_admitted: The request has already waited for a slot once, so it goes ahead of the sender's other calls.
     """
 
     sender: str
@@ -80,12 +86,13 @@ class WorkerCall:
 
 
 class Render(NamedTuple):
-    """A worker's reply.
+    """The outcome of a render.
 
-    `key`: where a large picture is stored. `unpinned_marks`: the watermarks that a 404 would still delete.
-
-    `steps` are those that were rendered. They have `fill:auto` in place of `fill:face` if the worker lacks the face
-    models.
+    Attributes:
+        reply: The picture, or why there is none.
+        steps: What was rendered. It has `fill:auto` in place of `fill:face` if the worker lacks the face models.
+        key: Where the worker has stored the picture, if it is too large for a reply.
+        unpinned_marks: The watermarks that came from a source, and would be deleted if its origin answered 404.
     """
 
     reply: RenderReply
@@ -108,51 +115,51 @@ async def render_on_worker(
 ) -> Render:
     """Checks the processing and its watermarks against the policy, and has a worker render it.
 
-    `content`: the image's file, if the caller has it. `key_prefix` keeps a large picture from being found as a variant.
-    `operators_marks`: as for `check_marks`. The call's bill is paid after the checks.
-    Raises InvalidProcessing, RateLimited, Unavailable, and what `located_original` does.
+    Args:
+        policy: The operator's limits on renditions. With None, they aren't checked, and no estimate is paid.
+        content: The image's file, if the caller has it.
+        key_prefix: Changes the key of a large picture, so that it isn't found as a cached variant.
+        operators_marks: Passed on to `check_marks`.
+
+    Raises:
+        InvalidProcessing, RateLimited, Unavailable, and what `located_original` does.
     """
     marks: list[Upload] = []
     if steps.marks:
         async with limits.reads.slot(call.sender):
             marks = await check_marks(ports, image.owner, [steps], operators_marks)
     if policy:
-        size_bytes = expected_bytes_of(image, steps, policy, sizes_of(marks))
-        ports.blobs.check_free_space()  # the rest of the disk is for the results of accepted uploads
-        if call.bill:
-            await call.bill.admit(size_bytes)
-    unpinned = await _store_marks(ports, limits, call.sender, marks)
-    if isinstance(unpinned, Failure):
-        return Render(unpinned, steps, "")
+        await _admit(ports, call, image, steps, policy, marks)
+
+    unpinned_marks = await _store_marks(ports, limits, call.sender, marks)
+    if isinstance(unpinned_marks, Failure):
+        return Render(reply=unpinned_marks, steps=steps, key="")
+
     located = located_original(ports, image) if content is None else nullcontext(content)
     async with _in_slot(ports, limits, call) as if_passed_on, located as original:
 
-        async def render(made: Processing) -> Render:
-            stand_in = _stand_in(call, image, key_prefix + made.canonical)
+        async def render(processing: Processing) -> Render:
+            variant_name = key_prefix + processing.canonical
             request = RenderRequest(
                 account=call.account,
                 original=original,
-                processing=made.canonical,
+                processing=processing.canonical,
                 marks=tuple(mark.raw_object for mark in marks),
-                large_key=VariantId.of(image.id, key_prefix + made.canonical).key,
+                large_key=VariantId.of(image.id, variant_name).key,
                 is_quick=call.is_quick,
                 cpu_seconds=call.cpu_seconds,
                 leeway=call.leeway,
-                stand_in=stand_in,
+                stand_in=_stand_in(call, image, variant_name),
                 if_passed_on=if_passed_on,
             )
             reply = await ports.renders.call(request)
             await _charge(call, reply)
-            used = (
-                stand_in
-                if stand_in and isinstance(reply, RenderedPicture) and reply.edition < call.edition
-                else request
-            )
-            return Render(reply, made, used.large_key, unpinned)
+            return Render(reply, processing, _key_used(request, reply), unpinned_marks)
 
         try:
             return await render(steps)
         except Unavailable as error:
+            # A crop can do without finding faces. A picture that must hide them can't.
             if error.service != FACE_MODELS or steps.hides_faces:
                 raise
             log.warning("fill:auto shown in place of fill:face", reason=error.reason)
@@ -162,12 +169,12 @@ async def render_on_worker(
 async def read_on_worker(
     ports: Ports, limits: WorkLimits, call: WorkerCall, image: Upload, content: bytes | Path | None = None
 ) -> Failure | None:
-    """Has a worker decode the whole file.
+    """Has a worker decode the whole file, and returns the failure if it can't.
 
-    Returns why it couldn't, if so. Raises Unavailable.
+    Raises Unavailable.
     """
-    reply = (await render_on_worker(ports, limits, call, image, _VALIDATION, None, content=content)).reply
-    return reply if isinstance(reply, Failure) else None
+    render = await render_on_worker(ports, limits, call, image, _VALIDATION, policy=None, content=content)
+    return render.reply if isinstance(render.reply, Failure) else None
 
 
 async def measure_on_worker(
@@ -185,20 +192,44 @@ async def measure_on_worker(
     return reply
 
 
+async def _admit(
+    ports: Ports, call: WorkerCall, image: Upload, steps: Processing, policy: RenditionPolicy, marks: list[Upload]
+) -> None:
+    """Checks that the policy allows the picture and that the disk has room, and then pays its estimated cost."""
+    size_bytes = expected_bytes_of(image, steps, policy, sizes_of(marks))
+    ports.blobs.check_free_space()  # the rest of the disk is for the results of accepted uploads
+    if call.bill:
+        await call.bill.admit(size_bytes)
+
+
 async def _charge(call: WorkerCall, reply: AnyReply) -> None:
     if call.bill and reply.cpu_seconds:
         await call.bill.charge(reply.cpu_seconds)
 
 
 def _stand_in(call: WorkerCall, image: Upload, name: str) -> StandIn | None:
+    """Returns what a worker should do if it is too old for the call's edition. None if any worker will do."""
     if not call.edition:
         return None
     key = VariantId.of(image.id, STAND_IN_PREFIX + name).key
     return StandIn(edition=call.edition, large_key=key, leeway=stand_in_leeway(image, call.leeway))
 
 
+def _key_used(request: RenderRequest, reply: RenderReply) -> str:
+    """Returns the key under which the worker stores a large picture: the stand-in's, if it rendered that."""
+    stand_in = request.stand_in
+    if stand_in and isinstance(reply, RenderedPicture) and reply.edition < stand_in.edition:
+        return stand_in.large_key
+    return request.large_key
+
+
 @asynccontextmanager
 async def _in_slot(ports: Ports, limits: WorkLimits, call: WorkerCall) -> AsyncIterator[PassedCall]:
+    """Holds a render slot, and raises Unavailable at the call's deadline.
+
+    A worker that lacks a font or a plugin passes the call on to another. The yielded object then gives up the slot, so
+    that this wait holds up no other call.
+    """
     try:
         async with asyncio.timeout(call.wait_seconds), AsyncExitStack() as slot:
             await slot.enter_async_context(limits.renders.slot(call.sender, was_admitted=call.was_admitted))
@@ -212,17 +243,20 @@ async def _in_slot(ports: Ports, limits: WorkLimits, call: WorkerCall) -> AsyncI
 async def _store_marks(
     ports: Ports, limits: WorkLimits, sender: str, marks: list[Upload]
 ) -> tuple[UUID, ...] | Failure:
-    """Puts the files of copies into the store, where workers read watermarks.
+    """Puts watermarks that come from a source into the object store, where workers read them.
 
-    Returns the ids of those that aren't pinned.
+    A pinned watermark is kept there already. Returns the ids of the others, or a failure if a file is gone.
     """
     unpinned = []
-    for mark in (each for each in marks if each.copy):
+    for mark in marks:
+        if not mark.copy:
+            continue  # an upload is always in the store
         async with limits.changes.slot(sender):
-            if not await ports.keys.is_pinned(mark.id):
-                try:
-                    await keep_original(ports, mark)
-                except FileLost:
-                    return mark_is_gone(mark.id).failure
-                unpinned.append(mark.id)
+            if await ports.keys.is_pinned(mark.id):
+                continue
+            try:
+                await keep_original(ports, mark)
+            except FileLost:
+                return mark_is_gone(mark.id).failure
+            unpinned.append(mark.id)
     return tuple(unpinned)

@@ -1,4 +1,9 @@
-"""Find the processed picture or the original upload, and open it for streaming."""
+"""Find a processed picture or an original, and open it for streaming.
+
+Finding needs no request to the object store, so HEAD and conditional requests are cheap. Opening checks the object's
+size, and reading a whole processed picture checks its SHA-256. A missing or damaged object raises an error that says
+what was lost, so that the caller can have it made again.
+"""
 
 import hashlib
 from collections.abc import AsyncGenerator, AsyncIterator
@@ -29,22 +34,26 @@ from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket
 from common.ports.work_limits import Slots, WorkLimits
 from common.usecases.fetch_file import stored_sha256
 from gateway.images.copy_files import opened_in_folder, prepare_download
-from gateway.images.get_image import get_image
+from gateway.images.get_image import get_current_image, get_image
 
-# Fits into a socket's send buffer. Linux allows twice net.core.wmem_max for that, which is 416 KiB on most machines.
+# How much to ask the object store for at a time. It fits into a socket's send buffer, which on most Linux machines
+# holds 416 KiB (twice net.core.wmem_max).
 PART_BYTES = 256 * 1024
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Content:
-    """Describes an object without asking the object store.
+    """A file that can be downloaded: what its headers need, and where its bytes are.
 
-    It leaves out the image, which can take half a megabyte.
+    It doesn't refer to the `Image`, which can take half a megabyte and would stay in memory during the download.
 
-    `job_id`: of the row that names the object. A variant has none.
-    `is_variant`: the object may go at any time, and has a trailer after these bytes.
-    `is_disposable`: it was stored without waiting for the disk, and is made again if it is deleted.
-    `in_folder`: there is no object, and this copy's file is read from its source's folder. Such a copy has no labels.
+    Attributes:
+        job_id: The id of the image or rendition that the file belongs to. None for a variant.
+        is_variant: It is a picture that was rendered on request and cached. Its object may be evicted at any time,
+            and holds a trailer after the picture's `size_bytes`.
+        is_disposable: It was stored without waiting for the disk. If it is deleted, a request renders it again.
+        in_folder: The image, if its file is read from a source's folder and not from the object store.
+            It comes without tags and metadata, so it is small.
     """
 
     owner: str
@@ -70,8 +79,12 @@ async def find_content(ports: Ports, principal: Principal, image_id: UUID) -> Co
 
     Raises ImageNotFound, ResultNotReady or ProcessingFailed.
     """
-    # A caller who has just seen the status `completed` must get the picture.
-    image = await get_image(ports, principal, image_id, lambda image: first_of(image).status.is_final)
+
+    # Only a final status is taken from the cache: a caller who has just seen `completed` must get the picture.
+    def is_final(image: Image) -> bool:
+        return first_of(image).status.is_final
+
+    image = await get_image(ports, principal, image_id, is_enough=is_final)
     return content_of(first_of(image))
 
 
@@ -85,7 +98,8 @@ async def find_rendition(ports: Ports, principal: Principal, image_id: UUID, nam
         rendition = image.named().get(name)
         return rendition is not None and rendition.status.is_final
 
-    rendition = (await get_image(ports, principal, image_id, is_final)).named().get(name)
+    image = await get_image(ports, principal, image_id, is_enough=is_final)
+    rendition = image.named().get(name)
     if rendition is None:
         raise ImageNotFound(
             "The image has no rendition with this name. Choose one of its `renditions`, or make it with PUT."
@@ -108,13 +122,14 @@ async def reread_rendition(ports: Ports, limits: WorkLimits, caller: Principal, 
 async def reread_by_name(
     ports: Ports, limits: WorkLimits, caller: Principal, image_id: UUID, name: str | None
 ) -> Rendition:
-    """Reads the rows, because a remake may have given the name to another rendition.
+    """Returns the rendition that has this name now, or without a name the image's first one.
 
-    None: the first one. Raises ImageNotFound.
+    It reads the database, because a rendition that is made again may pass its name to a new one. Raises ImageNotFound.
     """
     async with limits.reads.slot(caller.subject):
-        image = await get_image(ports, caller, image_id, lambda _: False)
-    if (rendition := first_of(image) if name is None else image.named().get(name)) is None:
+        image = await get_current_image(ports, caller, image_id)
+    rendition = first_of(image) if name is None else image.named().get(name)
+    if rendition is None:
         raise NoSuchRendition
     return rendition
 
@@ -160,7 +175,8 @@ async def find_original(ports: Ports, principal: Principal, image_id: UUID) -> C
 
     Raises ImageNotFound, and what `prepare_download` does.
     """
-    return await original_of(ports, await get_image(ports, principal, image_id))
+    image = await get_image(ports, principal, image_id)
+    return await original_of(ports, image)
 
 
 async def original_of(ports: Ports, image: Image) -> Content:
@@ -168,6 +184,7 @@ async def original_of(ports: Ports, image: Image) -> Content:
 
     Raises what `prepare_download` does.
     """
+    is_in_folder = await prepare_download(ports, image)
     return Content(
         owner=image.owner,
         filename=image.filename,
@@ -177,99 +194,130 @@ async def original_of(ports: Ports, image: Image) -> Content:
         bucket=Bucket.RAW,
         key=image.raw_key,
         job_id=image.id,
-        in_folder=image if await prepare_download(ports, image) else None,
+        in_folder=image if is_in_folder else None,
     )
-
-
-async def _loss_of(ports: Ports, content: Content) -> Exception:
-    if content.job_id is None:  # caches would keep a 404
-        return VariantLost("object store", "a variant was evicted just now")
-    if content.bucket is Bucket.PROCESSED:
-        return ResultLost(content.job_id, content.key)
-    return FileLost() if await ports.images.job(content.job_id) else ImageNotFound()
-
-
-@asynccontextmanager
-async def opened(
-    ports: Ports, content: Content, part: range | None = None, read_bytes: int = CHUNK_BYTES
-) -> AsyncIterator[Blob]:
-    """Opens the object, or the given part of it.
-
-    If it is missing or damaged, raises VariantLost, ResultLost, or for an original FileLost, Unreadable or
-    ImageNotFound.
-    """
-    if content.is_variant:
-        part = part or range(content.size_bytes)
-    try:
-        async with ports.blobs.open(content.bucket, content.key, part, read_bytes) as blob:
-            if not content.is_variant and (blob.whole_bytes if part else blob.size_bytes) not in (
-                None,
-                content.size_bytes,
-            ):
-                raise await _loss_of(ports, content)
-            yield blob
-    except BlobNotFound:
-        raise await _loss_of(ports, content) from None
-    except Archived as error:
-        if content.bucket is Bucket.RAW:
-            raise FileLost(error.detail) from None
-        raise
-    except StoreFault:
-        try:
-            await stored_sha256(ports, content.bucket, content.key, part)
-        except Unreadable as error:
-            log.warning("a file is unreadable", key=content.key, reason=error.reason)
-            raise (error if content.bucket is Bucket.RAW else await _loss_of(ports, content)) from None
-        raise
 
 
 @asynccontextmanager
 async def opened_in_parts(
     ports: Ports, content: Content, part: range | None, read_bytes: int = CHUNK_BYTES
 ) -> AsyncIterator[Blob]:
-    """Does what `opened` does, but asks the store for only one large read, or a few small ones, at a time.
+    """Opens the file, or a range of it, for a client that may read slowly.
 
-    Reading raises the same errors, also at the end of a whole variant or result with a wrong checksum.
+    The object store is asked for one part at a time. Asked for more than fits into the system's buffers, MinIO would
+    wait for the client, and couldn't delete the object meanwhile.
 
-    All that the store is asked for waits in the system's buffers while the client doesn't read. If it doesn't fit
-    there, MinIO waits, too, and can't delete the object.
+    Opening and reading raise what `opened` does. A wrong checksum shows only after the last chunk.
     """
-    part_bytes = max(PART_BYTES, read_bytes)
-    whole = part or range(content.size_bytes)
+    wanted = part or range(content.size_bytes)
     if content.in_folder:
-        async with opened_in_folder(ports, content.in_folder, whole) as blob:
+        async with opened_in_folder(ports, content.in_folder, wanted) as blob:
             yield blob
         return
-    async with AsyncExitStack() as current:
-        is_small = len(whole) <= PART_BYTES
-        is_hashed = content.bucket is Bucket.PROCESSED and len(whole) == content.size_bytes
-        # The first part is small, because the client may not read it for a long time.
-        first = await current.enter_async_context(
-            opened(ports, content, part if is_small else whole[:PART_BYTES], read_bytes)
-        )
 
-        async def chunks() -> AsyncGenerator[bytes, None]:
-            blob = first
-            digest = hashlib.sha256() if is_hashed else None
-            for start in (0, *range(PART_BYTES, len(whole), part_bytes)):
-                if start:
-                    blob = await current.enter_async_context(
-                        opened(ports, content, whole[start : start + part_bytes], read_bytes)
-                    )
-                async with current:  # so that `opened` sees an error in the body
-                    async for chunk in blob.chunks:
-                        if digest:
-                            digest.update(chunk)
-                        yield chunk
-            if digest and digest.hexdigest() != content.sha256:
-                raise await (damaged_variant if content.is_variant else _loss_of)(ports, content)
+    # The first part is opened now, so that a missing object shows before the response begins.
+    is_one_part = len(wanted) <= PART_BYTES
+    first_part = part if is_one_part else wanted[:PART_BYTES]
+    async with AsyncExitStack() as open_part:
+        first_blob = await open_part.enter_async_context(opened(ports, content, first_part, read_bytes))
 
-        async with aclosing(chunks()) as all_chunks:
-            if is_small and len(whole) <= read_bytes:
-                # One read has it all, so damage can show before the response begins.
-                yield Blob(size_bytes=len(whole), chunks=_replay([chunk async for chunk in all_chunks]))
+        async with aclosing(_read_parts(ports, content, wanted, read_bytes, first_blob, open_part)) as chunks:
+            if is_one_part and len(wanted) <= read_bytes:
+                # One read gets it all, so a wrong checksum can show before the response begins, too.
+                checked_chunks = [chunk async for chunk in chunks]
+                yield Blob(size_bytes=len(wanted), chunks=_replay(checked_chunks))
             else:
-                yield Blob(size_bytes=len(whole), chunks=all_chunks)
+                yield Blob(size_bytes=len(wanted), chunks=chunks)
+
+
+async def _read_parts(
+    ports: Ports, content: Content, wanted: range, read_bytes: int, first_blob: Blob, open_part: AsyncExitStack
+) -> AsyncGenerator[bytes, None]:
+    """Yields the wanted bytes, and at the end of a whole processed picture compares its checksum.
+
+    `open_part` holds the part that is being read, which at first is `first_blob`.
+    """
+    is_whole_picture = content.bucket is Bucket.PROCESSED and len(wanted) == content.size_bytes
+    digest = hashlib.sha256() if is_whole_picture else None
+    part_bytes = max(PART_BYTES, read_bytes)
+    later_starts = range(PART_BYTES, len(wanted), part_bytes)
+
+    blob = first_blob
+    for start in (0, *later_starts):
+        if start > 0:
+            part = wanted[start : start + part_bytes]
+            blob = await open_part.enter_async_context(opened(ports, content, part, read_bytes))
+        # Leaving this block closes the part, and lets `opened` translate an error from reading it.
+        async with open_part:
+            async for chunk in blob.chunks:
+                if digest:
+                    digest.update(chunk)
+                yield chunk
+
+    if digest and digest.hexdigest() != content.sha256:
+        if content.is_variant:
+            raise await damaged_variant(ports, content)
+        raise await _error_for_lost(ports, content)
+
+
+@asynccontextmanager
+async def opened(
+    ports: Ports, content: Content, part: range | None = None, read_bytes: int = CHUNK_BYTES
+) -> AsyncIterator[Blob]:
+    """Opens the object, or a range of it, with one request to the object store.
+
+    Raises:
+        VariantLost: A variant is missing or damaged.
+        ResultLost: A rendition's picture is missing or damaged.
+        FileLost, Unreadable: An original is missing or damaged.
+        ImageNotFound: An original is missing because its image has just been deleted.
+    """
+    if content.is_variant:
+        part = part or range(content.size_bytes)  # leaves out the trailer
+
+    try:
+        async with ports.blobs.open(content.bucket, content.key, part, read_bytes) as blob:
+            if _has_wrong_size(content, blob, part):
+                raise await _error_for_lost(ports, content)
+            yield blob
+    except BlobNotFound:
+        raise await _error_for_lost(ports, content) from None
+    except Archived as error:
+        if content.bucket is Bucket.RAW:
+            raise FileLost(error.detail) from None
+        raise
+    except StoreFault:
+        await _check_readable(ports, content, part)
+        raise
+
+
+def _has_wrong_size(content: Content, blob: Blob, part: range | None) -> bool:
+    if content.is_variant:
+        return False  # its object is longer by the trailer
+    stored_bytes = blob.whole_bytes if part else blob.size_bytes
+    return stored_bytes is not None and stored_bytes != content.size_bytes
+
+
+async def _check_readable(ports: Ports, content: Content, part: range | None) -> None:
+    """Reads the object again after a fault, and raises if this object is broken and not the whole store."""
+    try:
+        await stored_sha256(ports, content.bucket, content.key, part)
+    except Unreadable as error:
+        log.warning("a file is unreadable", key=content.key, reason=error.reason)
+        if content.bucket is Bucket.RAW:
+            raise error from None
+        raise await _error_for_lost(ports, content) from None
+
+
+async def _error_for_lost(ports: Ports, content: Content) -> Exception:
+    """Returns the error for an object that is missing or damaged."""
+    if content.job_id is None:
+        # Not a 404, which caches would keep although the next request renders the variant again.
+        return VariantLost("object store", "a variant was evicted just now")
+    if content.bucket is Bucket.PROCESSED:
+        return ResultLost(content.job_id, content.key)
+    image_still_exists = await ports.images.job(content.job_id)
+    return FileLost() if image_still_exists else ImageNotFound()
 
 
 async def _replay(chunks: list[bytes]) -> AsyncIterator[bytes]:

@@ -1,4 +1,7 @@
-"""Read an image's state, from the cache or else from the rows, and wait for a while until it is final."""
+"""Read an image's state, and wait until it has completed or failed.
+
+The cache answers if it can, and may be a few seconds behind the database. An outage of the cache fails no read.
+"""
 
 import asyncio
 import re
@@ -19,34 +22,47 @@ from common.ports.status_cache import CACHED_SECONDS
 _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{32}", re.IGNORECASE)
 # A notification may get lost, so a waiting reader also polls at this interval.
 POLL_SECONDS = 2.0
+# The version that the cache reports for an image that it lacks.
+_NOT_CACHED = 0
+# A client can wait for an image, or for one of its renditions.
 Awaited = TypeVar("Awaited", Image, Rendition)
 
 
 async def get_image(
     ports: Ports, principal: Principal, image_id: UUID, is_enough: Callable[[Image], bool] = lambda _: True
 ) -> Image:
-    """Returns the image.
+    """Returns the image from the cache, or else from the database.
 
-    Raises ImageNotFound if there is none, or if the caller may not see it.
+    A missing image and somebody else's image take the same steps, so that the response time doesn't tell them apart.
 
-    The cache may be a few seconds old. `is_enough` says whether what it knows is enough for the caller.
+    Args:
+        is_enough: Whether a cached image will do, although it may be a few seconds old.
 
-    Both cases take the same steps, so that the time they take doesn't tell them apart.
+    Raises:
+        ImageNotFound: There is no such image, or the caller may not see it.
     """
-    cached = await _cached(ports, image_id)
+    cached = await _read_cache(ports, image_id)
     if cached is not None and principal.may_see(cached.owner) and not cached.deleted and is_enough(cached):
         return cached
+
     started = time.monotonic()
     image = await ports.images.get(image_id)
     if image is None or not principal.may_see(image.owner):
         raise ImageNotFound
-    # A row that took long to read may be older than a version that the cache has already forgotten.
-    if time.monotonic() - started < CACHED_SECONDS / 2:
-        await _remember(ports, image)
+
+    # During a slow query, a newer version may have been cached and have expired. Ours would then pass for the newest.
+    was_quick = time.monotonic() - started < CACHED_SECONDS / 2
+    if was_quick:
+        await _write_cache(ports, image)
     return image
 
 
-async def _cached(ports: Ports, image_id: UUID) -> Image | None:
+async def get_current_image(ports: Ports, principal: Principal, image_id: UUID) -> Image:
+    """Returns the image as the database has it, whatever is cached. Raises ImageNotFound."""
+    return await get_image(ports, principal, image_id, is_enough=lambda _: False)
+
+
+async def _read_cache(ports: Ports, image_id: UUID) -> Image | None:
     try:
         image = await ports.cache.get(image_id)
     except Unavailable as error:
@@ -57,7 +73,7 @@ async def _cached(ports: Ports, image_id: UUID) -> Image | None:
     return image
 
 
-async def _remember(ports: Ports, image: Image) -> None:
+async def _write_cache(ports: Ports, image: Image) -> None:
     try:
         await ports.cache.put(image)
     except Unavailable as error:
@@ -88,37 +104,63 @@ async def wait_until_final(
 ) -> Awaited:
     """Returns the image as soon as it is final, or after `seconds` as it is then.
 
-    `read` returns the image as it is now, or one of its renditions, and may raise ImageNotFound. `known`: what the
-    caller has just written or read.
+    Args:
+        read: Returns the image, or the rendition, as it is now. It may raise ImageNotFound.
+        known: What the caller has just written or read. It may save the first read.
     """
     now = asyncio.get_running_loop().time
     deadline = now() + seconds
+
+    # Subscribe before reading, so that no change falls between the two.
     with ports.notifier.subscribe(image_id) as notified:
-        # A change before the subscription would be in the cache, which has the versions of whole images.
-        version = await _cached_version(ports, image_id) if isinstance(known, Image) else None
-        image = known if known and version is not None and version <= known.version else await read()
-        seen, read_at, found_by = image.version, now(), "woken"
-        while not is_final(image) and (seconds_left := deadline - now()) > 0:
+        if known is not None and await _is_still_current(ports, image_id, known):
+            image = known
+        else:
+            image = await read()
+        seen_version = image.version
+        read_at = now()
+        found_by = "woken"
+
+        while not is_final(image) and now() < deadline:
             with suppress(TimeoutError):
-                await asyncio.wait_for(notified.wait(), min(seconds_left, POLL_SECONDS))
-            if not notified.is_set() and now() < deadline:
-                version = await _cached_version(ports, image_id)
-                # A cache miss (0) gives no information, so the last read stays valid for a cache entry's lifetime.
-                if version is not None and version <= seen and (version or now() - read_at < CACHED_SECONDS):
+                await asyncio.wait_for(notified.wait(), min(deadline - now(), POLL_SECONDS))
+
+            # Thousands of clients may be waiting, so a poll asks the cache whether a read is worth it.
+            is_poll = not notified.is_set() and now() < deadline
+            if is_poll:
+                cached_version = await _cached_version(ports, image_id)
+                if not _may_have_changed(cached_version, seen_version, seconds_since_read=now() - read_at):
                     continue
-                seen = version or seen
+                seen_version = cached_version or seen_version
+
             found_by = "woken" if notified.is_set() else "polled"
             notified.clear()
-            image, read_at = await read(), now()
+            image = await read()
+            read_at = now()
+
     WAITS.labels(found_by if is_final(image) else "over").inc()
     return image
 
 
-async def _cached_version(ports: Ports, image_id: UUID) -> int | None:
-    """Asks only the cache, because thousands of readers may wait.
+async def _is_still_current(ports: Ports, image_id: UUID, known: Image | Rendition) -> bool:
+    """Returns whether the cache shows that nothing has changed since `known` was read."""
+    if not isinstance(known, Image):
+        return False  # the cache has no versions of single renditions
+    cached_version = await _cached_version(ports, image_id)
+    return cached_version is not None and cached_version <= known.version
 
-    Without the cache, it reads the row.
-    """
+
+def _may_have_changed(cached_version: int | None, seen_version: int, seconds_since_read: float) -> bool:
+    if cached_version is None:
+        return True
+    if cached_version == _NOT_CACHED:
+        # Every change is cached, so one can be missing only if its entry has had time to expire.
+        return seconds_since_read >= CACHED_SECONDS
+    return cached_version > seen_version
+
+
+async def _cached_version(ports: Ports, image_id: UUID) -> int | None:
+    """Returns the image's version in the cache, or `_NOT_CACHED`. Returns None if the cache is unavailable."""
     try:
         return await ports.cache.version(image_id)
     except Unavailable:

@@ -16,7 +16,7 @@ from common.usecases.retry_jobs import end_pauses, retry_page
 from gateway.images.add_rendition import RenditionPolicy, check_models, expected_bytes_of
 from gateway.images.check_watermarks import check_marks, keep_marks, sizes_of
 from gateway.images.copy_files import keep_original
-from gateway.images.get_image import get_image
+from gateway.images.get_image import get_current_image
 
 
 async def retry_image(ports: Ports, caller: Principal, image_id: UUID, policy: RenditionPolicy) -> tuple[Image, bool]:
@@ -75,4 +75,4 @@ async def retry_all(
 
 async def _uncached(ports: Ports, caller: Principal, image_id: UUID) -> Image:
     """Reads the image from its rows, and updates the cache."""
-    return await get_image(ports, caller, image_id, is_enough=lambda _: False)
+    return await get_current_image(ports, caller, image_id)

@@ -1,11 +1,13 @@
-"""Responses with a picture's bytes, for its owner or for anybody.
+"""Respond with a picture's bytes, to its owner or to anybody.
 
-This covers their headers, and streaming from the object store.
+The status and headers are decided first, so HEAD and 304 never ask the object store. A download opens its file before
+the response begins, so a missing file gets an error response. Whatever it holds is released when the response ends.
 """
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, aclosing
 from datetime import datetime
+from typing import NamedTuple
 from uuid import UUID
 
 from fastapi import Request, Response
@@ -23,12 +25,61 @@ from gateway.images.fetch_content import Content, content_of, opened_in_parts, r
 from gateway.problems import ANY_ORIGIN, drop_traceback, problem_of
 from gateway.state import Gateway
 
-# An SVG that is opened directly is a document of this origin. The middleware adds `nosniff`.
+# A browser that opens an SVG directly would otherwise run its scripts with this site's rights.
 _SVG_POLICY = {"Content-Security-Policy": "default-src 'none'; style-src 'unsafe-inline'; img-src data:; sandbox"}
 # Large reads are faster, but stay in memory while the client is slow. So only the first few downloads read this much at
 # a time.
 AHEAD_BYTES = 1024 * 1024
 AHEAD_AT_ONCE = 32
+
+
+class _Head(NamedTuple):
+    """A response's status and headers, and the range of bytes that follows them. `part` is None for the whole file."""
+
+    status: int
+    headers: dict[str, str]
+    part: range | None = None
+
+
+async def content_response(
+    request: Request, gateway: Gateway, caller: Principal, content: Content, headers: Mapping[str, str]
+) -> Response:
+    """Responds with the bytes of a file, or the part that the client asked for.
+
+    Asks the object store only if bytes will be sent.
+
+    Raises HTTPException (416), ImageNotFound and Unavailable.
+    """
+    name = content_disposition(content.filename, content.content_type, is_attachment=content.is_attachment)
+    head = _head_of(request, content, {**headers, "Content-Disposition": name})
+    if head.status == 304 or request.method == "HEAD":
+        return Response(status_code=head.status, headers=head.headers)
+    return await download(gateway, caller.subject, content, head.part, head.headers)
+
+
+async def result_response(
+    request: Request,
+    gateway: Gateway,
+    caller: Principal,
+    content: Content,
+    headers: Mapping[str, str],
+    image_id: UUID,
+    name: str | None = None,
+) -> Response:
+    """Responds with a rendition's picture. If that is lost, has it made again and sends the new one.
+
+    `name` is the rendition's, or None for the image's first one.
+    """
+
+    async def send_again() -> Response:
+        rendition = await reread_by_name(gateway.ports, gateway.limits, caller, image_id, name)
+        return await content_response(request, gateway, caller, content_of(rendition), headers)
+
+    try:
+        return await content_response(request, gateway, caller, content, headers)
+    except ResultLost as lost:
+        drop_traceback(lost)
+        return await gateway.repairs.repair(HttpClient(request), caller.subject, lost, send_again)
 
 
 async def picture_response(
@@ -45,31 +96,31 @@ async def picture_response(
 ) -> Response:
     """Responds with a picture that anybody may see and cache, by a link or by its path.
 
-    `body`: the picture, if it is in memory. `as_missing`: send all of it with the status 404, whatever the conditions.
-    `is_lost`: raise ResultLost if bytes have to be sent.
-    `made_at`: the time for Last-Modified. `account`: who the limits charge, if not the visitors of the owner's links.
+    Args:
+        body: The picture, if it is in memory.
+        as_missing: The picture is shown in place of a missing one, so it is sent whole with the status 404.
+        is_lost: The stored picture is known to be gone. Raises ResultLost, unless the headers alone will do.
+        account: Whose limits the download counts against. By default, those that the owner's visitors share.
+        made_at: The time for Last-Modified.
     """
-    if as_missing:
-        status = 404
-        part = None
-        headers = {
-            **headers,
-            **policy_of(content),
-            "Content-Type": content.content_type,
-            "Content-Length": str(content.size_bytes),
-        }
-    else:
-        status, headers, part = _head_of(request, content, headers, made_at)
-    if status == 304 or request.method == "HEAD":
-        return Response(status_code=status, headers=headers)
+    head = _head_of_missing(content, headers) if as_missing else _head_of(request, content, headers, made_at)
+    if head.status == 304 or request.method == "HEAD":
+        return Response(status_code=head.status, headers=head.headers)
     if is_lost and content.job_id:
         raise ResultLost(content.job_id, content.key)
+
     if body is not None:
-        return Response(body[part.start : part.stop] if part else body, status, headers)
-    send = _download_variant if content.is_variant else download
-    response = await send(gateway, account or visitors_of(content.owner), content, part, headers)
+        if head.part:
+            body = body[head.part.start : head.part.stop]
+        return Response(body, head.status, head.headers)
+
+    account = account or visitors_of(content.owner)
+    if content.is_variant:
+        response = await _download_variant(gateway, account, content, head.part, head.headers)
+    else:
+        response = await download(gateway, account, content, head.part, head.headers)
     if as_missing:
-        response.status_code = status
+        response.status_code = head.status
     return response
 
 
@@ -79,7 +130,7 @@ def tag_headers(tags: Sequence[str]) -> dict[str, str]:
 
 
 def tagged_not_found(request: Request, error: ImageNotFound, tag: str) -> Response:
-    """Returns the 404 with a tag, because caches keep it too."""
+    """Returns a 404 with a cache tag, so that a CDN that keeps it can be told to purge it."""
     response = problem_of(request.scope, error)
     response.headers.update(tag_headers([tag]))
     drop_traceback(error)
@@ -96,56 +147,24 @@ def public_headers(
 ) -> dict[str, str]:
     """Returns the caching headers of a picture that needs no token.
 
-    Raises LinkExpired after `expires_at`.
+    Args:
+        picks_format: The format was chosen by the request's Accept header.
+        private: Only the browser may keep the picture.
 
-    `private`: only the browser may keep the picture.
+    Raises:
+        LinkExpired: `expires_at` has passed.
     """
     left = seconds_left(expires_at)
     seconds = max_age_seconds if left is None else min(max_age_seconds, left)
-    cache_control = f"{'private' if private else 'public'}, max-age={seconds}"
-    return {
-        "Cache-Control": f"{cache_control}, immutable" if is_immutable else cache_control,
-        **ANY_ORIGIN,
-        **({"Vary": "Accept"} if picks_format else {}),
-    }
+    audience = "private" if private else "public"
+    cache_control = f"{audience}, max-age={seconds}"
+    if is_immutable:
+        cache_control += ", immutable"
 
-
-async def content_response(
-    request: Request, gateway: Gateway, caller: Principal, content: Content, headers: Mapping[str, str]
-) -> Response:
-    """Responds with the bytes of a file, or the part that the client asked for.
-
-    Asks the object store only if bytes will be sent.
-
-    Raises HTTPException (416), ImageNotFound and Unavailable.
-    """
-    name = content_disposition(content.filename, content.content_type, is_attachment=content.is_attachment)
-    status, headers, part = _head_of(request, content, {**headers, "Content-Disposition": name})
-    if status == 304 or request.method == "HEAD":
-        return Response(status_code=status, headers=headers)
-    return await download(gateway, caller.subject, content, part, headers)
-
-
-async def result_response(
-    request: Request,
-    gateway: Gateway,
-    caller: Principal,
-    content: Content,
-    headers: Mapping[str, str],
-    image_id: UUID,
-    name: str | None = None,
-) -> Response:
-    """Does what `content_response` does for the first or the named rendition, and has a lost picture made again."""
-
-    async def send_again() -> Response:
-        rendition = await reread_by_name(gateway.ports, gateway.limits, caller, image_id, name)
-        return await content_response(request, gateway, caller, content_of(rendition), headers)
-
-    try:
-        return await content_response(request, gateway, caller, content, headers)
-    except ResultLost as lost:
-        drop_traceback(lost)
-        return await gateway.repairs.repair(HttpClient(request), caller.subject, lost, send_again)
+    headers = {"Cache-Control": cache_control, **ANY_ORIGIN}
+    if picks_format:
+        headers["Vary"] = "Accept"
+    return headers
 
 
 def policy_of(content: Content) -> Mapping[str, str]:
@@ -153,30 +172,37 @@ def policy_of(content: Content) -> Mapping[str, str]:
     return _SVG_POLICY if content.content_type == Format.SVG else {}
 
 
-def _head_of(
-    request: Request, content: Content, headers: Mapping[str, str], made_at: datetime | None = None
-) -> tuple[int, dict[str, str], range | None]:
-    """Returns the status and headers with which to respond, and the bytes to send; None for all.
+def _head_of(request: Request, content: Content, headers: Mapping[str, str], made_at: datetime | None = None) -> _Head:
+    """Decides between 200, 206 and 304, by the request's conditions and range.
 
-    Raises HTTPException (416).
-
-    `made_at`: the time for Last-Modified, if the response has that header.
+    With `made_at`, the response has a Last-Modified header. Raises HTTPException (416).
     """
     tag = f'"{content.sha256}"'
     size = content.size_bytes
     headers = {**headers, **policy_of(content), "ETag": tag}
+
     is_unmodified = False
     if made_at:
         headers["Last-Modified"], is_unmodified = last_modified(request.headers, made_at)
     if is_unmodified or is_known(request.headers, tag):
-        return 304, headers, None
+        return _Head(304, headers)
+
     headers["Accept-Ranges"] = "bytes"
     headers["Content-Type"] = content.content_type
     part = part_asked(request, tag, size)
-    if part:
-        headers["Content-Range"] = f"bytes {part.start}-{part.stop - 1}/{size}"
-    headers["Content-Length"] = str(len(part) if part else size)
-    return 206 if part else 200, headers, part
+    if not part:
+        headers["Content-Length"] = str(size)
+        return _Head(200, headers)
+
+    headers["Content-Range"] = f"bytes {part.start}-{part.stop - 1}/{size}"
+    headers["Content-Length"] = str(len(part))
+    return _Head(206, headers, part)
+
+
+def _head_of_missing(content: Content, headers: Mapping[str, str]) -> _Head:
+    """Returns the head of a 404 that shows a picture. Conditions and ranges don't apply to it."""
+    type_and_length = {"Content-Type": content.content_type, "Content-Length": str(content.size_bytes)}
+    return _Head(404, {**headers, **policy_of(content), **type_and_length})
 
 
 async def download(
@@ -197,34 +223,43 @@ async def download(
     limits = gateway.limits
     if content.job_id and gateway.repairs.is_damaged(content.key):
         raise ResultLost(content.job_id, content.key)
-    async with AsyncExitStack() as opening:
+
+    # If opening fails, this block releases everything. Otherwise `pop_all` leaves that to the response.
+    async with AsyncExitStack() as held:
         if afterwards:
-            opening.push_async_callback(afterwards)
-        await opening.enter_async_context(limits.downloads.slot(account))
+            held.push_async_callback(afterwards)
+
+        # A download slot is held to the end. A transfer slot is held only while the object store is at work.
+        await held.enter_async_context(limits.downloads.slot(account))
         read_bytes = _read_bytes(gateway)
         async with limits.transfers.slot(account):
-            blob = await opening.enter_async_context(opened_in_parts(gateway.ports, content, part, read_bytes))
-        chunks = await opening.enter_async_context(aclosing(read_in_slots(blob.chunks, limits.transfers, account)))
-        chunks = await opening.enter_async_context(aclosing(gateway.repairs.watch(chunks, account)))
-        return Streamed(chunks, opening.pop_all(), 206 if part else 200, headers)
+            blob = await held.enter_async_context(opened_in_parts(gateway.ports, content, part, read_bytes))
+        chunks = await held.enter_async_context(aclosing(read_in_slots(blob.chunks, limits.transfers, account)))
+
+        # Damage that shows halfway can't become an error response, but it can start a repair.
+        watched_chunks = await held.enter_async_context(aclosing(gateway.repairs.watch(chunks, account)))
+        return Streamed(watched_chunks, held.pop_all(), 206 if part else 200, headers)
 
 
 async def _download_variant(
     gateway: Gateway, account: str, content: Content, part: range | None, headers: Mapping[str, str]
 ) -> Streamed:
-    """Does what `download` does, from a checked temporary file.
+    """Sends a variant from a temporary file whose checksum has been compared, or else from the object store.
 
-    Also raises VariantLost.
+    Raises VariantLost, and what `download` does.
     """
-    async with AsyncExitStack() as opening:
-        await opening.enter_async_context(gateway.limits.downloads.slot(account))
-        if chunks := await opening.enter_async_context(
-            gateway.variant_files.open(account, content, part, _read_bytes(gateway))
-        ):
-            return Streamed(chunks, opening.pop_all(), 206 if part else 200, headers)
-    # Without a file, only all bytes can be checked. A server may ignore a range (RFC 9110, 14.2).
-    whole = {name: value for name, value in headers.items() if name != "Content-Range"}
-    return await download(gateway, account, content, None, whole | {"Content-Length": str(content.size_bytes)})
+    async with AsyncExitStack() as held:
+        await held.enter_async_context(gateway.limits.downloads.slot(account))
+        temporary_file = gateway.variant_files.open(account, content, part, _read_bytes(gateway))
+        chunks = await held.enter_async_context(temporary_file)
+        if chunks:
+            return Streamed(chunks, held.pop_all(), 206 if part else 200, headers)
+
+    # A checksum covers the whole picture, so without that file all of it is sent. A server may ignore a range
+    # (RFC 9110, 14.2).
+    whole_headers = {name: value for name, value in headers.items() if name != "Content-Range"}
+    whole_headers["Content-Length"] = str(content.size_bytes)
+    return await download(gateway, account, content, part=None, headers=whole_headers)
 
 
 def _read_bytes(gateway: Gateway) -> int:

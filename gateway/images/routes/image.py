@@ -13,6 +13,7 @@ from common.domain.change import Change
 from common.domain.filenames import safe_name
 from common.domain.image import Image
 from common.domain.labels import checked_key, checked_tags
+from common.domain.principal import Principal
 from common.domain.step_arguments import plain
 from common.errors import InvalidParameter
 from common.formats import Format
@@ -22,7 +23,7 @@ from gateway.http.json_bodies import describes_json
 from gateway.http.negotiation import require_json, wants_content
 from gateway.images.change_image import change_image
 from gateway.images.delete_image import delete_image, delete_trashed_image
-from gateway.images.fetch_content import content_of, find_content, find_original, first_of
+from gateway.images.fetch_content import Content, content_of, find_content, find_original, first_of
 from gateway.problems import DOCUMENTED
 from gateway.requests.options import read_json
 from gateway.requests.parameters import ImageId
@@ -41,7 +42,7 @@ from gateway.responses.reading import (
     versions_matched,
 )
 from gateway.responses.waiting import awaited
-from gateway.state import InGateway, gateway_of
+from gateway.state import Gateway, InGateway, gateway_of
 
 OnlyIfTrashed = Annotated[
     bool, Query(description="`true` deletes the image only if it is in the trash, and otherwise gets 412")
@@ -69,8 +70,11 @@ class ImageChange(BaseModel):
     @field_validator("focus", mode="wrap")
     @classmethod
     def _one_message(cls, value: object, validate: ValidatorFunctionWrapHandler) -> object:
-        with suppress(ValidationError):
-            if not (isinstance(value, list) and any(isinstance(each, bool) for each in value)):
+        """Gives one clear error for any invalid focus, in place of pydantic's error for each member."""
+        # Pydantic would take true and false for 1 and 0.
+        has_boolean = isinstance(value, list) and any(isinstance(each, bool) for each in value)
+        if not has_boolean:
+            with suppress(ValidationError):
                 return validate(value)
         raise InvalidParameter(
             "focus", "must be null, or two numbers from 0 (left, top) to 1 (right, bottom), as in [0.3, 0.7]"
@@ -83,28 +87,40 @@ class Deleted(BaseModel):
 
 def images_router() -> APIRouter:
     router = APIRouter(tags=["Images"], responses=DOCUMENTED)
-    of_state = _headers(Prefer="wait=30", If_None_Match='W/"3"')
-    of_bytes = _headers(If_None_Match='"9f86d081884c7d65"', Range="bytes=0-65535", If_Range='"9f86d081884c7d65"')
-    for path in (f"{IMAGE}/status", "/status/{id}"):
-        add_read(router, path, read_status, response_model=StatusResource, responses=KNOWN, openapi_extra=of_state)
-    add_read(router, IMAGE, read_image, response_model=ImageResource, responses=BYTES, openapi_extra=of_state)
-    for path in (f"{IMAGE}/content", "/image/{id}"):
-        add_read(router, path, read_content, response_class=Response, responses=BYTES, openapi_extra=of_bytes)
-    add_read(
-        router, f"{IMAGE}/original", read_original, response_class=Response, responses=BYTES, openapi_extra=of_bytes
+    state_headers = _documented_headers(Prefer="wait=30", If_None_Match='W/"3"')
+    download_headers = _documented_headers(
+        If_None_Match='"9f86d081884c7d65"', Range="bytes=0-65535", If_Range='"9f86d081884c7d65"'
     )
-    of_change = describes_json(ImageChange) | _headers(If_Match="*")
-    router.add_api_route(IMAGE, patch_image, methods=["PATCH"], response_model=ImageResource, openapi_extra=of_change)
+
+    for path in (f"{IMAGE}/status", "/status/{id}"):
+        add_read(router, path, read_status, response_model=StatusResource, responses=KNOWN, openapi_extra=state_headers)
+    add_read(router, IMAGE, read_image, response_model=ImageResource, responses=BYTES, openapi_extra=state_headers)
+
+    for path in (f"{IMAGE}/content", "/image/{id}"):
+        add_read(router, path, read_content, response_class=Response, responses=BYTES, openapi_extra=download_headers)
+    add_read(
+        router,
+        f"{IMAGE}/original",
+        read_original,
+        response_class=Response,
+        responses=BYTES,
+        openapi_extra=download_headers,
+    )
+
+    change_request = describes_json(ImageChange) | _documented_headers(If_Match="*")
+    router.add_api_route(
+        IMAGE, patch_image, methods=["PATCH"], response_model=ImageResource, openapi_extra=change_request
+    )
     router.add_api_route(IMAGE, delete, methods=["DELETE"], response_model=Deleted)
     return router
 
 
-def _headers(**examples: str) -> dict[str, Any]:
+def _documented_headers(**examples: str) -> dict[str, Any]:
     """Describes request headers for OpenAPI.
 
     They have no pattern, because malformed ones are ignored (RFC 7240, RFC 9110).
 
-    The examples are only text, because Bruno sends every header that has an `example`.
+    The examples are only text, because the API client Bruno sends every header that has an `example`.
     """
     return {
         "parameters": [
@@ -121,38 +137,36 @@ def _headers(**examples: str) -> dict[str, Any]:
 
 async def read_image(caller: CallerOrReader, image_id: ImageId, request: Request) -> Response:
     """The image resource as JSON, or the processed picture if `Accept` prefers `image/*` to JSON."""
-    gateway = await gateway_of(request)  # cheaper than the dependency
+    gateway = await gateway_of(request)  # takes less CPU time than the InGateway dependency
     image = await gateway.image(caller, image_id)
-    as_picture = wants_content(request.headers, _content_type(image))
-    image, applied = await awaited(request, gateway, caller, image, partial(gateway.image, caller, image_id))
-    if as_picture:
-        # A cached image that isn't final may be old.
-        async with gateway.limits.reads.slot(caller.subject):
-            content = (
-                content_of(first_of(image))
-                if image.status.is_final
-                else await find_content(gateway.ports, caller, image_id)
-            )
-        return await result_response(request, gateway, caller, content, NEGOTIATED | applied, image_id)
-    if image.is_abridged:  # whole, it can be as large as a page of a search
+    wants_picture = wants_content(request.headers, _content_type(image))
+    image, wait_headers = await _wait_if_asked(request, gateway, caller, image)
+
+    if wants_picture:
+        content = await _picture_of(gateway, caller, image)
+        return await result_response(request, gateway, caller, content, NEGOTIATED | wait_headers, image_id)
+
+    if image.is_abridged:
+        # The cache holds only part of a large image. All of it can be as large as a page of search results.
         async with gateway.limits.searches.slot(caller.subject):
             image = await gateway.whole_image(caller, image_id)
             resource = await image_resource(gateway, image)
     else:
         resource = await image_resource(gateway, image)
-    return resource_response(request, image, resource, applied, has_link=resource.has_presigned_urls)
+    return resource_response(request, image, resource, wait_headers, has_link=resource.has_presigned_urls)
 
 
 async def read_status(caller: CallerOrReader, image_id: ImageId, request: Request) -> Response:
     """The image's progress: `uploaded` → `queued` → `processing` → `completed` or `failed`."""
-    gateway = await gateway_of(request)  # cheaper than the dependency
+    gateway = await gateway_of(request)  # takes less CPU time than the InGateway dependency
     image = await gateway.image(caller, image_id)
     require_json(request.headers)
-    image, applied = await awaited(request, gateway, caller, image, partial(gateway.image, caller, image_id))
-    return resource_response(request, image, StatusResource.of(image), applied)
+    image, wait_headers = await _wait_if_asked(request, gateway, caller, image)
+    return resource_response(request, image, StatusResource.of(image), wait_headers)
 
 
-# These two ignore Accept, because browsers' <img> and download programs rarely set it to what they can really use.
+# `read_content` and `read_original` ignore Accept, because browsers and download programs rarely set it to what they
+# can really use.
 async def read_content(caller: CallerOrReader, gateway: InGateway, image_id: ImageId, request: Request) -> Response:
     """The processed picture, whatever `Accept` says; `409` until there is one."""
     async with gateway.limits.reads.slot(caller.subject):
@@ -173,34 +187,59 @@ async def patch_image(caller: Caller, gateway: InGateway, image_id: ImageId, req
     With `If-Match`, only if the image still has that ETag."""
     found = await gateway.image(caller, image_id)
     body = await read_json(request, ImageChange)
-    change = Change(
-        filename=safe_name(body.filename, found.content_type) if body.filename else None,
-        tags=checked_tags(body.tags or ()) if "tags" in body.model_fields_set else None,
-        metadata=body.metadata,
-        focus=(_rounded(body.focus[0]), _rounded(body.focus[1])) if body.focus else None,
-        sets_focus="focus" in body.model_fields_set,
-        key=checked_key(body.key),
-        sets_key="key" in body.model_fields_set,
-        trashed=body.trashed if "trashed" in body.model_fields_set else None,
-        versions=versions_matched(request),
-    )
+    change = _change_of(request, body, found)
+
     image = await change_image(gateway.ports, gateway.limits, caller, found, change)
     async with gateway.limits.changes.slot(caller.subject):
         resource = await image_resource(gateway, image)
-    return json_response(
-        resource, {"Cache-Control": "no-store", "ETag": entity_tag(image, has_link=resource.has_presigned_urls)}
-    )
-
-
-def _rounded(fraction: float) -> Decimal:
-    return Decimal(plain(round(Decimal(str(fraction)), 3)))
+    etag = entity_tag(image, has_link=resource.has_presigned_urls)
+    return json_response(resource, {"Cache-Control": "no-store", "ETag": etag})
 
 
 async def delete(caller: Caller, gateway: InGateway, image_id: ImageId, trashed: OnlyIfTrashed = False) -> Response:
     """Deletes the image with its original and result, even while it is being processed."""
     async with gateway.limits.changes.slot(caller.subject):
-        await (delete_trashed_image if trashed else delete_image)(gateway.ports, caller, image_id)
+        if trashed:
+            await delete_trashed_image(gateway.ports, caller, image_id)
+        else:
+            await delete_image(gateway.ports, caller, image_id)
     return json_response(Deleted())
+
+
+async def _wait_if_asked(
+    request: Request, gateway: Gateway, caller: Principal, image: Image
+) -> tuple[Image, dict[str, str]]:
+    """Follows `Prefer: wait`. Returns the image as it is afterwards, and the headers that tell of the wait."""
+    read_again = partial(gateway.image, caller, image.id)
+    return await awaited(request, gateway, caller, image, read_again)
+
+
+async def _picture_of(gateway: Gateway, caller: Principal, image: Image) -> Content:
+    async with gateway.limits.reads.slot(caller.subject):
+        if image.status.is_final:
+            return content_of(first_of(image))
+        # The image may have come from the cache, and have completed since.
+        return await find_content(gateway.ports, caller, image.id)
+
+
+def _change_of(request: Request, body: ImageChange, image: Image) -> Change:
+    """Checks what a PATCH asks for. A member that is null removes a value, and one that is left out keeps it."""
+    given = body.model_fields_set
+    return Change(
+        filename=safe_name(body.filename, image.content_type) if body.filename else None,
+        tags=checked_tags(body.tags or ()) if "tags" in given else None,
+        metadata=body.metadata,
+        focus=(_rounded(body.focus[0]), _rounded(body.focus[1])) if body.focus else None,
+        sets_focus="focus" in given,
+        key=checked_key(body.key),
+        sets_key="key" in given,
+        trashed=body.trashed if "trashed" in given else None,
+        versions=versions_matched(request),
+    )
+
+
+def _rounded(fraction: float) -> Decimal:
+    return Decimal(plain(round(Decimal(str(fraction)), 3)))
 
 
 def _content_type(image: Image) -> str:
@@ -209,4 +248,5 @@ def _content_type(image: Image) -> str:
         return image.content_type
     if image.result is not None:
         return image.result.content_type
-    return processing.parse(image.processing, keeps_unknown=True).output_format(Format(image.content_type)).value
+    steps = processing.parse(image.processing, keeps_unknown=True)
+    return steps.output_format(Format(image.content_type)).value
