@@ -12,6 +12,8 @@ from common.adapters.files.store import FileBlobStore
 from common.errors import Full
 from common.ports.blob_store import Bucket
 from common.wiring import open_ports
+from tests.support.gateway import running
+from tests.support.links import signed
 from tests.support.sources import CAT, shop
 
 DATABASE_BYTES = 5000
@@ -92,4 +94,15 @@ async def test_new_size_is_refused_at_once_and_a_stored_one_is_served(disk, tmp_
         disk.free = 0
         refused, stored = [await world.http.get(f"{CAT}?w={width}") for width in (30, 20)]
     assert (refused.status_code, stored.status_code) == (503, 200)
+    assert "disk is nearly full" in refused.json()["detail"]
+
+
+async def test_a_link_to_a_new_picture_is_refused_before_its_job_is_stored(disk, tmp_path):
+    async with running() as world:
+        image_id = await world.completed()
+        world.ports.blobs.check_free_space = store_in(tmp_path).check_free_space
+        disk.free = 0
+        async with asyncio.timeout(20):
+            refused = await world.http.get(signed(image_id, "resize:40"))
+    assert (refused.status_code, list(world.images.rows)) == (503, [image_id])
     assert "disk is nearly full" in refused.json()["detail"]
