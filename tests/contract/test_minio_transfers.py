@@ -147,3 +147,14 @@ async def test_content_is_not_decompressed_and_proxies_are_ignored(monkeypatch):
     script = ScriptedHttp(http_response("200 OK\r\nContent-Encoding: gzip", packed))
     async with Server(script) as server, store_at(server.address) as store:
         assert await store.read(Bucket.RAW, "key", 100) == packed
+
+
+async def test_a_closed_store_opens_no_connection():
+    async with Server(ScriptedHttp(CONTENT)) as server:
+        async with store_at(server.address) as store:
+            pass
+
+        reason = await unavailable(store.read(Bucket.RAW, "key", 100))
+
+        assert reason == "ConnectionAbortedError: the client is closed"
+        assert server.connections == 0
