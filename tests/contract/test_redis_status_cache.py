@@ -250,6 +250,7 @@ async def test_an_entry_that_cannot_be_decoded_is_replaced(redis_url: str, garba
 
     async with opened_cache(redis_url) as cache:
         assert await cache.get(put.id) is None
+        assert await cache.version(put.id) == (1 if garbage.startswith("1 ") else 0)
         await cache.put(put)
         assert await cache.get(put.id) == put
 
