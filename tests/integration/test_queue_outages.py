@@ -228,6 +228,33 @@ async def test_a_full_queue_is_an_outage(broker: Broker, queue: RabbitMqQueue) -
     await send_eventually(queue, a_job())
 
 
+async def test_refusals_of_a_full_queue_replace_the_connection_once(queue, monkeypatch):
+    monkeypatch.setattr("common.adapters.rabbitmq.queue.RENEW_SECONDS", HOUR)
+    refusal = aiormq.exceptions.DeliveryError(None, aiormq.spec.Basic.Nack())
+    await send_eventually(queue, a_job())
+
+    with patch.object(Session, "publish", autospec=True, side_effect=refusal) as publish:
+        for _ in range(3):
+            with pytest.raises(Unavailable):
+                await queue.publish(a_job(), Priority.NORMAL)
+
+    first, second, third = (call.args[0] for call in publish.call_args_list)
+    assert first is not second
+    assert second is third
+
+
+async def test_a_connection_on_which_a_publish_timed_out_is_replaced(queue):
+    await send_eventually(queue, a_job())
+
+    with patch.object(Session, "publish", autospec=True, side_effect=[TimeoutError, None]) as publish:
+        with pytest.raises(Unavailable):
+            await queue.publish(a_job(), Priority.NORMAL)
+        await send_eventually(queue, a_job())
+
+    first, second = (call.args[0] for call in publish.call_args_list)
+    assert first is not second
+
+
 async def test_an_exchange_that_was_deleted_is_declared_again(broker: Broker, queue: RabbitMqQueue) -> None:
     # given
     await queue.check()

@@ -113,6 +113,12 @@ async def test_a_silent_host_hides_no_refusal(ports, monkeypatch, hosts, login, 
     assert reason in raised.value.reason
 
 
+async def test_prefer_standby_uses_the_primary_while_the_standby_is_silent(ports, monkeypatch):
+    monkeypatch.setattr("common.adapters.sql.connections.postgres_hosts.AFTER_REFUSAL_SECONDS", 0)
+    url = f"{url_of(ports, 'primary silent')}?target_session_attrs=prefer-standby"
+    assert await reached_port(url) == ports["primary"]
+
+
 @pytest.fixture
 def replica():
     with replicated_database() as (_, replica):
