@@ -12,6 +12,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from common.errors import TooLarge
 from common.ports.blob_store import IN_MEMORY_BYTES
 from gateway.http.spool import BudgetedSpool, MemoryBudget
 from gateway.limits import FILES_IN_MEMORY_BYTES
@@ -60,6 +61,18 @@ async def test_files_beyond_the_budget_go_to_the_disk():
         assert budget.free_bytes == 10_000 - in_memory
     assert budget.free_bytes == 10_000
     assert not any(file.content for file in files)
+
+
+async def test_a_chunk_beyond_the_limit_is_refused_before_it_is_written():
+    async def chunks():
+        yield b"1234"
+        yield b"5"
+
+    async with running() as world:
+        with world.app.state.gateway.limits.spool("alice", None) as spool:
+            with pytest.raises(TooLarge):
+                await receive_file(spool, chunks(), None, 4)
+            assert spool.size_bytes == 4
 
 
 async def test_a_file_announced_as_large_takes_no_budget():
