@@ -48,11 +48,12 @@ from gateway.images.get_image import get_image, wait_until_final
 from gateway.rate_limit import check_rate
 from gateway.sources.opt_in_formats import refusal_for
 from gateway.tickets.check_ticket import count_for_owner
-from gateway.uploads.accept_upload import UploadPolicy, UploadRequest, check_upload, count_accepted
+from gateway.uploads.accept_upload import UploadPolicy, check_upload, count_accepted
 from gateway.uploads.import_image import downloaded
 from gateway.uploads.measure_file import measure_file
 from gateway.uploads.restore_original import restore_original
 from gateway.uploads.store_upload import store_upload
+from gateway.uploads.upload_request import UploadRequest
 
 # How long an overwrite waits for a worker to read the new file. The SDKs give up after a minute.
 OVERWRITE_SECONDS = 30.0
@@ -125,10 +126,9 @@ class CloudUploads:
             holder = await self._pictures.find(asked.public_id) if asked.is_named else None
             if holder and not asked.overwrite:
                 if holder.sha256 == file.sha256:
-                    new_slot = partial(self._limits.transfers.slot, self._sender(preset))
-                    await restore_original(
-                        self._ports, holder, file.content, self._policy.renditions.stale_after, new_slot
-                    )
+                    transfer_slot = self._limits.transfers.slot(self._sender(preset))
+                    stale_after = self._policy.renditions.stale_after
+                    await restore_original(self._ports, holder, file, stale_after, transfer_slot)
                 return Uploaded(image=holder, public_id=asked.public_id, existing=True)
             if holder:
                 await _wait_for_next_version(holder)
@@ -202,6 +202,12 @@ class CloudUploads:
 
         Its version is the current second.
         """
+        request = self._upload_request(file, asked, preset, request_id)
+        return await check_upload(self._ports, self._limits, self._policy.renditions, request)
+
+    def _upload_request(
+        self, file: ReceivedFile, asked: CloudUploadOptions, preset: UploadPreset | None, request_id: str
+    ) -> UploadRequest:
         options = UploadOptions(
             renditions={},
             priority=Priority.NORMAL,
@@ -211,13 +217,15 @@ class CloudUploads:
             replace=asked.overwrite,
             opt_ins=opt_ins_of(pdf=self._pictures.source.pdf and not preset),
         )
-        sender = self._sender(preset)
-        rules = self._policy.renditions
-        measure = partial(self._measure, file, preset)
-        upload = UploadRequest(
-            owner=self._owner, file=file, options=options, request_id=request_id, sender=sender, measure=measure
+        return UploadRequest(
+            owner=self._owner,
+            file=file,
+            options=options,
+            request_id=request_id,
+            actor=self._pictures.principal.actor,
+            sender=self._sender(preset),
+            measure=partial(self._measure, file, preset),
         )
-        return await check_upload(self._ports, self._limits, rules, upload)
 
     def _sender(self, preset: UploadPreset | None) -> str:
         """Returns the account whose slots the upload's work takes."""
@@ -241,12 +249,14 @@ class CloudUploads:
 
         The version is the idempotency key, so the database gives it to one upload, whichever gateways take them.
         """
+        request = self._upload_request(file, asked, preset, new.request_id)
         if not asked.is_named:
-            return new, await self._store(new, file, preset)
+            return new, await self._store(request, new, preset)
         name = hashlib.sha256(f"{new.key}".encode()).hexdigest()
         for _ in range(MAX_VERSION_ATTEMPTS):
             with suppress(IdempotencyMismatch):
-                image = await self._store(new, file, preset, f"cloudinary {name} v{version_of(new)}")
+                key = f"cloudinary {name} v{version_of(new)}"
+                image = await self._store(replace(request, idempotency_key=key), new, preset)
                 # Otherwise this repeats an upload of the same second, which was renamed since.
                 if image.id == new.id or new.key in (image.key, image.wanted_key):
                     return new, image
@@ -256,20 +266,14 @@ class CloudUploads:
             "database", "a picture keeps changing", "Too many uploads have this public_id at once. Try again."
         )
 
-    async def _store(
-        self, new: Image, file: ReceivedFile, preset: UploadPreset | None, key: str | None = None
-    ) -> Image:
-        rules = self._policy.renditions
-        new_slot = partial(self._limits.transfers.slot, self._sender(preset))
-        async with self._anonymous.within_budget(preset, new.size_bytes) if preset else nullcontext():
-            store = partial(store_upload, actor=self._pictures.principal.actor, working=self._limits.uploads.working)
-            image = await store(
-                self._ports, new, file.content, rules.stale_after, key, rules.max_stored_bytes, new_slot
-            )
+    async def _store(self, request: UploadRequest, new: Image, preset: UploadPreset | None) -> Image:
+        budget = self._anonymous.within_budget(preset, new.size_bytes) if preset else nullcontext()
+        async with budget:
+            accepted = await store_upload(self._ports, self._limits, self._policy.renditions, request, new)
         if preset:
             await count_for_owner(self._ports, self._limits, self._owner)
-        count_accepted(image)
-        return image
+        count_accepted(accepted.image)
+        return accepted.image
 
     async def _in_place(self, image: Image, new: Image, asked: CloudUploadOptions) -> Image:
         """Returns the image once it has its key, and the version before it is in the trash."""

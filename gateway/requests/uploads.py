@@ -35,7 +35,7 @@ KeyHeader = Annotated[
 ]
 FIELDS = FormFields(
     file=("image", "file", "document"),
-    # Tags are counted later, without those that are given twice.
+    # How often each text field may appear. Tags have their own limit, which applies once duplicates are dropped.
     texts={"processing": 1, "priority": 1, "rendition": 20, "tag": MAX_PARTS, "metadata": 1, "key": 1, "replace": 1},
     # Uppy and Dropzone add these by themselves.
     is_ignored=lambda name: name in ("name", "type", "relativePath", "fullPath"),
@@ -44,7 +44,7 @@ _SWITCH = TypeAdapter(bool)
 
 
 def form_fields(settings: Settings) -> FormFields:
-    """Returns the fields of a form with a token."""
+    """Returns the fields of a form that comes with a token, and the advice for a file that is too large for it."""
     if settings.max_file_bytes <= settings.max_upload_bytes:
         return FIELDS
     # Clients up to 0.12 search this text for "direct upload" and for the route.
@@ -58,7 +58,7 @@ async def received_form(
 ) -> AsyncIterator[ReceivedForm]:
     """Reads the request's form, as `receive_form` does.
 
-    Its file is discarded on exit. `max_bytes`: of the picture.
+    Its file may have up to `max_bytes`, and is discarded on exit.
     """
     declared = request.headers.get("Content-Length", "")
     content_type = request.headers.get("Content-Type", "")
@@ -73,18 +73,29 @@ async def received_form(
 async def check_client_stayed(request: Request, gateway: Gateway) -> None:
     """Checks that the client didn't leave while its upload was queued.
 
-    Raises ClientDisconnect. That the client left shows only behind the body.
+    Call it after reading the body, because a disconnect arrives behind the body's last byte.
+    Raises ClientDisconnect.
     """
-    if gateway.limits.uploads.has_waited():
-        gone = asyncio.create_task(disconnected(request.receive))
-        try:
-            for _ in range(3):  # each lets the server read its sockets, however late the event loop is
-                if (await asyncio.wait([gone], timeout=0.002))[0]:
-                    UPLOADS_SHED.inc()
-                    gateway.limits.uploads.note_departure(asyncio.current_task())
-                    raise ClientDisconnect
-        finally:
-            gone.cancel()
+    if not gateway.limits.uploads.has_waited():
+        return
+
+    disconnect = asyncio.create_task(disconnected(request.receive))
+    try:
+        # Each short wait lets the server read its sockets. On a busy event loop, one long wait could end before that.
+        for _ in range(3):
+            await asyncio.wait([disconnect], timeout=0.002)
+            if disconnect.done():
+                UPLOADS_SHED.inc()
+                gateway.limits.uploads.note_departure(asyncio.current_task())
+                raise ClientDisconnect
+    finally:
+        disconnect.cancel()
+
+
+async def note_if_client_left(request: Request, gateway: Gateway) -> None:
+    """Tells the limit on uploads if a queued upload's client has left, so that it learns how long clients wait."""
+    if gateway.limits.uploads.has_waited() and await request.is_disconnected():
+        gateway.limits.uploads.note_departure(asyncio.current_task())
 
 
 @asynccontextmanager
@@ -113,20 +124,33 @@ def options_of(form: ReceivedForm, caller: Principal, settings: Settings) -> Upl
 
     Raises what `checked_priority` and `checked_renditions` do.
     """
-    priority = checked_priority(form.texts.get("priority", [Priority.NORMAL])[0], caller, settings.high_priority_role)
-    asked = [(DEFAULT_NAME, text) for text in form.texts.get("processing", []) if text.strip()]
-    for text in _items(form, "rendition"):
-        name, has_steps, steps = text.partition("=")
-        asked.append((name.strip(), steps if has_steps else f"@{name.strip()}"))
+    priority = checked_priority(_text(form, "priority", Priority.NORMAL), caller, settings.high_priority_role)
+    asked = _asked_renditions(form)
     return UploadOptions(
         renditions=checked_renditions(asked, settings),
         is_default=not asked,
         priority=priority,
         tags=checked_tags(_items(form, "tag"), "tag"),
-        metadata=parsed_metadata(form.texts.get("metadata", [""])[0]),
-        key=checked_key(form.texts.get("key", [""])[0]),
-        replace=_is_on("replace", form.texts.get("replace", [""])[0]),
+        metadata=parsed_metadata(_text(form, "metadata")),
+        key=checked_key(_text(form, "key")),
+        replace=_is_on("replace", _text(form, "replace")),
     )
+
+
+def _asked_renditions(form: ReceivedForm) -> list[tuple[str, str]]:
+    """Returns the name and the processing of each rendition that the form asks for."""
+    asked = [(DEFAULT_NAME, text) for text in form.texts.get("processing", []) if text.strip()]
+    for text in _items(form, "rendition"):
+        name, has_steps, steps = text.partition("=")
+        name = name.strip()
+        # A name alone stands for the preset of that name.
+        asked.append((name, steps if has_steps else f"@{name}"))
+    return asked
+
+
+def _text(form: ReceivedForm, name: str, default: str = "") -> str:
+    """Returns the value of a field that appears at most once."""
+    return form.texts.get(name, [default])[0]
 
 
 def _items(form: ReceivedForm, name: str) -> list[str]:
@@ -151,7 +175,7 @@ def _is_on(name: str, text: str) -> bool:
 def checked_renditions(asked: Sequence[tuple[str, str]], settings: Settings) -> dict[str, Processing]:
     """Parses pairs of a name and a processing.
 
-    Without any, this returns DEFAULT_PROCESSING's. `default` with `none` is left out.
+    Without any pair, this returns the renditions of DEFAULT_PROCESSING. The pair (`default`, `none`) makes none.
 
     Raises InvalidParameter, InvalidProcessing and TooManyRenditions.
     """
@@ -165,6 +189,8 @@ def checked_renditions(asked: Sequence[tuple[str, str]], settings: Settings) -> 
         if name in names:
             raise InvalidParameter("rendition", f"the name {name} is given twice; each rendition needs its own")
         names[name] = resolved(text, settings)
-    if len(names) > (limit := settings.max_renditions):
+
+    limit = settings.max_renditions
+    if len(names) > limit:
         raise TooManyRenditions(f"An image may have {limit} renditions, and this asks for {len(names)}. Ask for fewer.")
     return names

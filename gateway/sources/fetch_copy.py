@@ -36,17 +36,10 @@ from gateway.images.get_image import wait_until_final
 from gateway.images.new_files import NEW_FILES, NewFile
 from gateway.sources.opt_in_formats import measure_for_source
 from gateway.sources.unsigned_budget import fetch_account
-from gateway.uploads.accept_upload import (
-    StoredFile,
-    UploadPolicy,
-    UploadRequest,
-    accept_upload,
-    check_upload,
-    count_accepted,
-    receive_file,
-)
+from gateway.uploads.accept_upload import UploadPolicy, accept_upload, check_upload, count_accepted, receive_file
 from gateway.uploads.measure_file import Measure
 from gateway.uploads.store_upload import add_copy, store_original
+from gateway.uploads.upload_request import StoredFile, UploadRequest
 
 # While a worker checks new bytes, the gateway doesn't fetch them again for this long.
 CHECK_SECONDS = 60.0
@@ -166,7 +159,8 @@ class CopyFetcher:
             image = await check_upload(ports, self._limits, rules, upload)
             new = NEW_FILES.hold(image.id, content) if isinstance(content, bytes) and not source.is_folder else None
             if not (new or source.is_folder):
-                await store_original(ports, image, content, self._limits.transfers.slot(account), durable=False)
+                async with self._limits.transfers.slot(account):
+                    await store_original(ports, image, file, durable=False)
         if await add_copy(ports, image):
             count_accepted(image)
             if new:
@@ -275,7 +269,8 @@ class CopyFetcher:
             sender=sender,
             measure=download.measure,
         )
-        return await accept_upload(self._ports, self._limits, self._policy, upload, actor=None)
+        accepted = await accept_upload(self._ports, self._limits, self._policy, upload)
+        return accepted.image
 
     async def _wait_for_check(self, new: Image) -> None:
         """Returns when the new copy has the key, or is deleted because it can't be decoded.

@@ -26,8 +26,9 @@ from gateway.tickets.check_ticket import (
     upload_slot,
     valid_ticket,
 )
-from gateway.uploads.accept_upload import UploadPolicy, UploadRequest, accept_upload, check_taken
+from gateway.uploads.accept_upload import UploadPolicy, accept_upload, check_format_allowed
 from gateway.uploads.measure_file import measure_file
+from gateway.uploads.upload_request import UploadRequest
 
 ReceiveFile = Callable[[str, int], AbstractAsyncContextManager[ReceivedFile]]
 """Receives the file for an account, up to a number of bytes, and discards it on exit."""
@@ -59,21 +60,23 @@ async def accept_by_ticket(
     own_key = key and f"{ticket.id}\t{key}"
     async with upload_slot(limits, ticket), receive(sender, min(ticket.max_bytes, policy.max_file_bytes)) as file:
         options = stored_options(ticket)
-        count = partial(count_for_owner, ports, limits, ticket.owner)
         measure = partial(_measure_for_holder, ports, limits, ticket, file)
         upload = UploadRequest(
             owner=ticket.owner,
             file=file,
             options=options,
             request_id=request_id,
+            actor=Actor(f"ticket:{ticket.id}", ticket.owner),
             idempotency_key=own_key,
             ticket_id=ticket.id,
             sender=sender,
             measure=measure,
         )
-        image = await accept_upload(
-            ports, limits, policy, upload, actor=Actor(f"ticket:{ticket.id}", ticket.owner), on_new=count
-        )
+        accepted = await accept_upload(ports, limits, policy, upload)
+        if accepted.is_new:
+            await count_for_owner(ports, limits, ticket.owner)
+
+    image = accepted.image
     # The ticket was read before the upload, so it lacks this name.
     return replace(ticket, sent_names={image.id: safe_name(file.filename, image.content_type)}), image
 
@@ -88,7 +91,7 @@ async def _measure_for_holder(
 
     A file that came by this ticket isn't measured again, so a page can repeat its upload even on a used-up ticket.
     """
-    check_taken(stored_options(ticket), kind)
+    check_format_allowed(stored_options(ticket), kind)
     sender = holders_of(ticket.owner)
     filename = safe_name(file.filename, kind)
     for earlier_id in (each for each, name in ticket.sent_names.items() if name == filename):

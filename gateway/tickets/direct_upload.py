@@ -7,7 +7,6 @@ can't change an image, or bring a deleted one back.
 from collections.abc import AsyncIterable, AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from datetime import UTC, datetime
-from functools import partial
 from pathlib import Path
 from uuid import UUID
 
@@ -35,8 +34,9 @@ from common.ports.work_limits import ReceivedFile, WorkLimits
 from gateway.images.get_image import get_image
 from gateway.rate_limit import check_rate
 from gateway.tickets.check_ticket import holders_of, own_account, upload_slot, valid_ticket
-from gateway.uploads.accept_upload import StoredFile, UploadPolicy, UploadRequest, accept_upload, receive_file
+from gateway.uploads.accept_upload import UploadPolicy, accept_upload, receive_file
 from gateway.uploads.restore_original import restore_original
+from gateway.uploads.upload_request import StoredFile, UploadRequest
 from gateway.watch_erasures import admit_writer
 
 # The checks of a JPEG end where its pixels begin. That is within the first of these, unless it has much metadata.
@@ -101,10 +101,9 @@ async def _complete_again(
     with suppress(BlobNotFound, TooLarge):
         async with _fetched(ports, limits, policy, ticket, None) as file:
             if file.sha256 == image.sha256:
-                new_slot = partial(limits.transfers.slot, ticket.owner)
-                image = (
-                    await restore_original(ports, image, file.content, policy.renditions.stale_after, new_slot) or image
-                )
+                transfer_slot = limits.transfers.slot(ticket.owner)
+                restored = await restore_original(ports, image, file, policy.renditions.stale_after, transfer_slot)
+                image = restored or image
         await _remove_incoming(ports, limits, ticket)
     return image
 
@@ -128,10 +127,12 @@ async def _accept(
             file=file,
             options=stored_options(ticket),
             request_id=request_id,
+            actor=actor,
             idempotency_key=idempotency_key,
             ticket_id=ticket.id,
         )
-        return await accept_upload(ports, limits, policy, upload, actor=actor)
+        accepted = await accept_upload(ports, limits, policy, upload)
+        return accepted.image
 
     def stored(head: bytes | Path) -> StoredFile:
         return StoredFile(key=key, content=head, filename=ticket.filename, size_bytes=size_bytes, sha256=sha256)

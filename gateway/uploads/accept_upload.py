@@ -3,11 +3,9 @@
 Every way in which a picture arrives ends here.
 """
 
-from collections.abc import AsyncIterable, Awaitable, Callable
+from collections.abc import AsyncIterable
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from functools import partial
-from pathlib import Path
 from uuid import UUID
 
 from common.domain.cost import MarkSizes
@@ -15,7 +13,6 @@ from common.domain.filenames import safe_name
 from common.domain.ids import uuid7
 from common.domain.image import DEFAULT_NAME, Image, Upload
 from common.domain.job import Account
-from common.domain.principal import Actor
 from common.domain.rendition import Measured
 from common.domain.sentinels import replace_request
 from common.domain.upload_options import UploadOptions
@@ -30,10 +27,11 @@ from common.ports import Ports
 from common.ports.work_limits import ReceivedFile, Spool, WorkLimits
 from gateway.images.add_rendition import RenditionPolicy, check_models, expected_bytes
 from gateway.images.check_watermarks import check_marks, keep_marks, sizes_of
-from gateway.uploads.measure_file import Measure, measure_file
-from gateway.uploads.store_upload import store_upload
+from gateway.uploads.measure_file import measure_file
+from gateway.uploads.store_upload import AcceptedUpload, store_upload
+from gateway.uploads.upload_request import UploadRequest
 
-# Checking this many steps of all renditions takes about a millisecond. More are checked in a thread.
+# Checking this many processing steps takes about a millisecond, which the event loop can spare.
 QUICK_PROCESSING_STEPS = 40
 
 
@@ -41,7 +39,9 @@ QUICK_PROCESSING_STEPS = 40
 class UploadPolicy:
     """The operator's limits on uploads.
 
-    `max_file_bytes` limits every picture, except one in a form with a token, which `max_form_bytes` limits.
+    Attributes:
+        max_form_bytes: The largest picture in a form that comes with a token.
+        max_file_bytes: The largest picture that comes any other way.
     """
 
     renditions: RenditionPolicy
@@ -49,117 +49,73 @@ class UploadPolicy:
     max_form_bytes: int
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class StoredFile:
-    """A file that is in the raw bucket already.
-
-    `content`: as much of it as the checks need, in memory or in a file.
-    """
-
-    key: str
-    content: bytes | Path
-    filename: str | None
-    size_bytes: int
-    sha256: str
-
-
-@dataclass(slots=True, kw_only=True)
-class UploadRequest:
-    """A picture that is to become an image of `owner`.
-
-    `store_upload` explains `idempotency_key` and `ticket_id`.
-
-    `sender`: whose slots the work takes, if not the owner's.
-    `measure`: for a format that is measured in the sandbox, if the owner doesn't pay for that, or it may lack its
-    opt-in.
-    """
-
-    owner: str
-    file: ReceivedFile | StoredFile
-    options: UploadOptions
-    request_id: str
-    idempotency_key: str | None = None
-    ticket_id: UUID | None = None
-    sender: str | None = None
-    measure: Measure | None = None
-
-
 async def accept_upload(
-    ports: Ports,
-    limits: WorkLimits,
-    policy: UploadPolicy,
-    request: UploadRequest,
-    *,
-    actor: Actor | None,
-    on_new: Callable[[], Awaitable[None]] | None = None,
-) -> Image:
-    """Checks the picture against the limits and the options, and stores it.
+    ports: Ports, limits: WorkLimits, policy: UploadPolicy, request: UploadRequest
+) -> AcceptedUpload:
+    """Checks a picture, stores it, and queues its renditions.
 
-    `store_upload` explains `actor`.
-    `on_new` is called if the image is stored, and isn't an earlier one that the upload repeats.
-
-    Raises UnsupportedMedia, TooLarge, InvalidProcessing, and what `store_upload` does.
+    Raises what `check_upload` and `store_upload` do.
     """
-    rules = policy.renditions
-    owner = request.owner
-    file = request.file
-    options = request.options
-    new = await check_upload(ports, limits, rules, request)
-    await keep_marks(ports, owner, options.renditions.values())
-    new_slot = partial(limits.transfers.slot, request.sender or owner)
-    source = file.key if isinstance(file, StoredFile) else file.content
-    store = partial(store_upload, actor=actor, is_default=options.is_default, working=limits.uploads.working)
-    image = await store(
-        ports,
-        new,
-        source,
-        rules.stale_after,
-        request.idempotency_key,
-        rules.max_stored_bytes,
-        new_slot,
-        request.ticket_id,
-    )
-    if on_new and image.id == new.id:
-        await on_new()
-    count_accepted(image)
-    return image
+    image = await check_upload(ports, limits, policy.renditions, request)
+    await keep_marks(ports, request.owner, request.options.renditions.values())
+    accepted = await store_upload(ports, limits, policy.renditions, request, image)
+    count_accepted(accepted.image)
+    return accepted
 
 
 async def check_upload(ports: Ports, limits: WorkLimits, rules: RenditionPolicy, request: UploadRequest) -> Image:
-    """Returns the new image, which isn't stored yet.
+    """Checks the file and its renditions, and returns the image, which isn't stored yet.
 
-    Raises UnsupportedMedia, TooLarge, InvalidProcessing and Unavailable.
+    Raises:
+        UnsupportedMedia: The file is damaged, or its format isn't allowed.
+        TooLarge: The picture is beyond the limits.
+        InvalidProcessing: A rendition is impossible or too costly.
+        Unavailable: A service that the checks need is down or busy.
     """
-    owner = request.owner
-    options = request.options
-    measure = request.measure
-    sender = request.sender or owner
-    marks = sizes_of(await check_marks(ports, owner, options.renditions.values()))
+    renditions = request.options.renditions.values()
+    watermark_sizes = sizes_of(await check_marks(ports, request.owner, renditions))
     image_id = uuid7()
     content = request.file.content
-    check = partial(_checked_image, image_id, request, rules, marks)
-    is_short = sum(len(each.steps) for each in options.renditions.values()) <= QUICK_PROCESSING_STEPS
-    if is_short and isinstance(content, bytes) and (header := inspect_quickly(content, rules.limits)):
-        return check(header)
-    with allowing(options.allowed_formats):
-        checked = await limits.in_thread(
-            sender, lambda: measured_format(content) or check(inspect(content, rules.limits))
+
+    def image_from(header: Header, measured: Measured | None = None) -> Image:
+        return _checked_image(image_id, request, rules, watermark_sizes, header, measured)
+
+    # Most uploads are so quick to check that the event loop can do it.
+    step_count = sum(len(rendition.steps) for rendition in renditions)
+    if step_count <= QUICK_PROCESSING_STEPS and isinstance(content, bytes):
+        header = inspect_quickly(content, rules.limits)
+        if header:
+            return image_from(header)
+
+    # The others take a thread, which either checks the file or finds that only a worker may parse its format.
+    with allowing(request.options.allowed_formats):  # A refusal lists these formats.
+        image_or_format = await limits.in_thread(
+            request.slot_account, lambda: measured_format(content) or image_from(inspect(content, rules.limits))
         )
-    if isinstance(checked, Image):
-        return checked
-    found = await (
-        measure(image_id, checked) if measure else measure_file(ports, limits, content, sender, Account(owner))
-    )
-    return await limits.in_thread(sender, partial(check, Header(kind=checked, size=(found.width, found.height)), found))
+    if isinstance(image_or_format, Image):
+        return image_or_format
+
+    measured = await _measure_on_worker(ports, limits, request, image_id, image_or_format)
+    measured_header = Header(kind=image_or_format, size=(measured.width, measured.height))
+    return await limits.in_thread(request.slot_account, lambda: image_from(measured_header, measured))
+
+
+async def _measure_on_worker(
+    ports: Ports, limits: WorkLimits, request: UploadRequest, image_id: UUID, kind: Format
+) -> Measured:
+    if request.measure:
+        return await request.measure(image_id, kind)
+    return await measure_file(ports, limits, request.file.content, request.slot_account, Account(request.owner))
 
 
 def count_accepted(image: Image) -> None:
+    """Adds an accepted upload to the metrics and the log."""
     UPLOADS.labels(image.content_type).inc()
     UPLOAD_BYTES.inc(image.size_bytes)
     log.info("upload accepted", image_id=str(image.id), content_type=image.content_type, size_bytes=image.size_bytes)
 
 
-def check_taken(options: UploadOptions, kind: Format) -> None:
+def check_format_allowed(options: UploadOptions, kind: Format) -> None:
     """Checks that the upload's options allow this format.
 
     Raises UnsupportedMedia if a ticket lacks the format's opt-in.
@@ -174,24 +130,29 @@ def check_taken(options: UploadOptions, kind: Format) -> None:
 def _checked_image(
     image_id: UUID,
     request: UploadRequest,
-    policy: RenditionPolicy,
-    marks: MarkSizes,
+    rules: RenditionPolicy,
+    watermark_sizes: MarkSizes,
     header: Header,
-    measured: Measured | None = None,
+    measured: Measured | None,
 ) -> Image:
+    """Checks that the renditions can be made of a picture with this header, and returns the new image."""
     file = request.file
     options = request.options
-    check_taken(options, header.kind)
+    renditions = options.renditions
     size = header.upright_size
-    names = options.renditions
     pages = measured.pages if measured else None
-    for steps in names.values():
-        check_models(steps, policy)
+
+    check_format_allowed(options, header.kind)
+    for steps in renditions.values():
+        check_models(steps, rules)
     # Two names for the same processing share a rendition.
-    expected = {
-        steps.canonical: expected_bytes(steps, header.kind, size, header.frames, policy, marks, pages=pages)
-        for steps in names.values()
+    expected_sizes = {
+        steps.canonical: expected_bytes(steps, header.kind, size, header.frames, rules, watermark_sizes, pages=pages)
+        for steps in renditions.values()
     }
+
+    has_only_default = list(renditions) == [DEFAULT_NAME]
+    names = {} if has_only_default else {name: steps.canonical for name, steps in renditions.items()}
     upload = Upload(
         id=image_id,
         owner=request.owner,
@@ -206,15 +167,15 @@ def _checked_image(
         duration=measured.duration if measured else None,
         request_id=request.request_id,
         traceparent=traceparent(),
-        names={} if list(names) == [DEFAULT_NAME] else {name: steps.canonical for name, steps in names.items()},
+        names=names,
         tags=options.tags,
         metadata=options.metadata,
         key=options.key,
         copy=options.copy,
-        # The store finds out which image it replaces.
+        # This only asks for a replacement. The commit finds out which image has the key.
         replaces=replace_request(image_id) if options.replace else None,
     )
-    return Image.new(upload, expected, options.priority, datetime.now(UTC))
+    return Image.new(upload, expected_sizes, options.priority, datetime.now(UTC))
 
 
 async def receive_file(

@@ -40,5 +40,7 @@ async def measure_file(
     """
     reply = await measure_on_worker(ports, limits, WorkerCall(sender, account, bill=bill), content, page)
     if isinstance(reply, Failure):
-        raise (UnsupportedMedia if reply.code is FailureCode.CORRUPT_IMAGE else TooLarge)(reply.detail)
+        if reply.code is FailureCode.CORRUPT_IMAGE:
+            raise UnsupportedMedia(reply.detail)
+        raise TooLarge(reply.detail)
     return reply

@@ -1,9 +1,8 @@
 """Bring back a missing or damaged original, when its file is uploaded again."""
 
-from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager
 from datetime import timedelta
-from pathlib import Path
+from uuid import UUID
 
 from common.domain.image import Image, Upload
 from common.domain.rendition import FailureCode
@@ -12,58 +11,86 @@ from common.errors import Unreadable
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.blob_store import Bucket
+from common.ports.work_limits import ReceivedFile
 from common.usecases.announce import notify
 from common.usecases.fetch_file import matches_checksum
 from common.usecases.finish_deletion import is_deleted
 from common.usecases.publish_job import publish
 from common.usecases.retry_jobs import MAX_JOBS, retry_jobs
-
-NewSlot = Callable[[], AbstractAsyncContextManager[None]]
-
-
-async def write_original(ports: Ports, upload: Upload, source: Path | bytes | str, *, durable: bool = True) -> None:
-    """Writes an upload's original to the object store.
-
-    `source`: the file, or the key of an object to copy, which raises BlobNotFound if it is gone.
-    """
-    if isinstance(source, str):
-        await ports.blobs.copy(Bucket.RAW, source, upload.raw_key, upload.content_type)
-    else:
-        await ports.blobs.put(Bucket.RAW, upload.raw_key, source, upload.content_type, durable=durable)
+from gateway.uploads.upload_request import StoredFile
 
 
 async def restore_original(
-    ports: Ports, stored: Upload, source: Path | bytes | str, stale_after: timedelta, new_slot: NewSlot
+    ports: Ports,
+    image: Upload,
+    file: ReceivedFile | StoredFile,
+    stale_after: timedelta,
+    transfer_slot: AbstractAsyncContextManager[None],
 ) -> Image | None:
     """Stores the file again unless the original is whole, and queues the renditions that failed without it.
 
-    `source` must have the image's checksum. Returns the image if anything was done, and it still exists.
+    `file` must have the image's checksum. Returns the changed image, or None if nothing needed repair or it is deleted.
     Raises Unavailable, and is then safe to repeat.
     """
-    async with new_slot():
-        try:
-            is_lost = not await matches_checksum(ports, stored)
-        except Unreadable:
-            is_lost = True
-        if is_lost:
-            await write_original(ports, stored, source)
-            # A deletion marks the row before it removes the object, so one of the two removes this file.
-            if await is_deleted(ports, stored.id):
-                await ports.blobs.delete(Bucket.RAW, stored.raw_key)
+    async with transfer_slot:
+        was_lost = await _is_lost(ports, image)
+        if was_lost:
+            await write_original(ports, image, file)
+            # The image may have been deleted meanwhile. A deletion marks the row before it removes the object, so
+            # either the deletion removes the new file, or this check sees the mark.
+            if await is_deleted(ports, image.id):
+                await ports.blobs.delete(Bucket.RAW, image.raw_key)
                 return None
-            log.warning("original restored", image_id=str(stored.id))
-    # Also for a whole file, because an earlier request may have ended here. But a deleted watermark fails with the same
-    # code.
-    failed = [
+            log.warning("original restored", image_id=str(image.id))
+
+    # Even a whole original may have failed jobs: an earlier request may have restored it, and then crashed.
+    job_ids = await _jobs_that_missed_original(ports, image, was_lost=was_lost)
+    if not was_lost and not job_ids:
+        return None
+
+    await _queue_again(ports, job_ids, stale_after)
+    await notify(ports, image.id)  # This makes the gateways forget that the image's links have failed.
+    return await ports.images.get(image.id)
+
+
+async def write_original(
+    ports: Ports, upload: Upload, file: ReceivedFile | StoredFile, *, durable: bool = True
+) -> None:
+    """Writes an upload's original to the object store.
+
+    Raises BlobNotFound if a `StoredFile` is gone.
+    """
+    if isinstance(file, StoredFile):
+        await ports.blobs.copy(Bucket.RAW, file.key, upload.raw_key, upload.content_type)
+    else:
+        await ports.blobs.put(Bucket.RAW, upload.raw_key, file.content, upload.content_type, durable=durable)
+
+
+async def _is_lost(ports: Ports, image: Upload) -> bool:
+    try:
+        return not await matches_checksum(ports, image)
+    except Unreadable:
+        return True
+
+
+async def _jobs_that_missed_original(ports: Ports, image: Upload, *, was_lost: bool) -> list[UUID]:
+    """Returns the ids of the image's jobs that failed because its original was missing.
+
+    A job whose watermark was deleted fails with the same code. So a job with a watermark counts only if the original
+    is known to have been lost.
+    """
+    failed_jobs = await ports.catalog.failures(owner=None, before=None, limit=MAX_JOBS, of_id=image.id)
+    return [
         job.id
-        for job in await ports.catalog.failures(owner=None, before=None, limit=MAX_JOBS, of_id=stored.id)
+        for job in failed_jobs
         if job.failure
         and job.failure.code is FailureCode.SOURCE_MISSING
-        and (is_lost or Watermark.name not in job.processing)
+        and (was_lost or Watermark.name not in job.processing)
     ]
-    if not (is_lost or failed):
-        return None
-    for job in {job.message_group: job async for job in retry_jobs(ports, failed)}.values():
+
+
+async def _queue_again(ports: Ports, job_ids: list[UUID], stale_after: timedelta) -> None:
+    """Retries the jobs, and publishes one message for each group that a worker claims together."""
+    one_job_per_group = {job.message_group: job async for job in retry_jobs(ports, job_ids)}
+    for job in one_job_per_group.values():
         await publish(ports, job, stale_after)
-    await notify(ports, stored.id)  # gateways remember the failures of links
-    return await ports.images.get(stored.id)

@@ -8,19 +8,24 @@ from fastapi.exceptions import RequestValidationError
 from common.domain import labels
 from common.domain.confirmed_reads import confirmed_reads
 from common.domain.image import Image, Priority
+from common.domain.principal import Principal
+from common.domain.upload_options import UploadOptions
 from common.errors import TooLarge
 from common.formats import Format
+from common.ports.work_limits import ReceivedFile
 from common.resources import IMAGES, ImageResource
 from gateway.auth import Caller
 from gateway.http.json_bodies import is_json
 from gateway.problems import DOCUMENTED
 from gateway.requests.options import REPLACE, ImportRequest, read_json
 from gateway.requests.parameters import DESCRIBED, EXAMPLES
-from gateway.requests.uploads import FIELDS, KeyHeader, form_fields, options_of, received_form
-from gateway.responses.uploads import accepted
-from gateway.state import gateway_of
-from gateway.uploads.accept_upload import UploadRequest, accept_upload
+from gateway.requests.uploads import FIELDS, KeyHeader, form_fields, note_if_client_left, options_of, received_form
+from gateway.responses.uploads import abridged_if_large, respond_after_wait, respond_at_once
+from gateway.responses.waiting import will_wait
+from gateway.state import Gateway, gateway_of
+from gateway.uploads.accept_upload import accept_upload
 from gateway.uploads.import_image import downloaded
+from gateway.uploads.upload_request import UploadRequest
 
 ADDRESSES = ("/api/v1/upload", IMAGES, "/upload")
 _SEND_A_FORM = "JSON only imports a `url`. Send a file as multipart/form-data, in the field image"
@@ -41,30 +46,53 @@ async def upload(caller: Caller, request: Request, key: KeyHeader = None) -> Res
 
     With an `Idempotency-Key`, the same upload can be repeated for 24 hours, and returns the first one's image.
     `Prefer: wait=N` waits for the results."""
-    gateway = await gateway_of(request)  # cheaper than the dependency
-    ports = gateway.ports
-    limits = gateway.limits
-    policy = gateway.uploads
-    settings = gateway.settings
-    owner = caller.subject
-    request_id = request.state.request_id
+    gateway = await gateway_of(request)  # This takes less CPU time than a FastAPI dependency.
+    is_import = request.scope["route"].path == IMAGES and is_json(request)
 
-    async def accept() -> Image:
-        if request.scope["route"].path == IMAGES and is_json(request):
-            body = await _read_import(request)
-            options = body.checked(caller, settings)
-            async with downloaded(ports, limits, policy, owner, body.url, body.filename) as file:
-                sent = UploadRequest(
-                    owner=owner, file=file, options=options, request_id=request_id, idempotency_key=key
-                )
-                return await accept_upload(ports, limits, policy, sent, actor=caller.actor)
-        async with received_form(request, gateway, owner, form_fields(settings), policy.max_form_bytes) as form:
-            options = options_of(form, caller, settings)
-            sent = UploadRequest(owner=owner, file=form, options=options, request_id=request_id, idempotency_key=key)
-            return await accept_upload(ports, limits, policy, sent, actor=caller.actor)
+    # Every upload commits, even a repeated one. So its reads need no check of their own that the standby has the data.
+    with confirmed_reads(enabled=False):
+        async with gateway.limits.uploads.slot(caller.subject):
+            if is_import:
+                image = await _accept_import(request, gateway, caller, key)
+            else:
+                image = await _accept_form(request, gateway, caller, key)
 
-    with confirmed_reads(enabled=False):  # an upload commits, also when it is repeated
-        return await accepted(request, gateway, caller, accept)
+            await note_if_client_left(request, gateway)
+            if not will_wait(request, gateway, caller, image):
+                return await respond_at_once(request, gateway, caller, image)
+
+        image = abridged_if_large(image)
+        return await respond_after_wait(request, gateway, caller, image)
+
+
+async def _accept_form(request: Request, gateway: Gateway, caller: Principal, key: str | None) -> Image:
+    fields = form_fields(gateway.settings)
+    async with received_form(request, gateway, caller.subject, fields, gateway.uploads.max_form_bytes) as form:
+        options = options_of(form, caller, gateway.settings)
+        return await _accept_file(request, gateway, caller, key, form, options)
+
+
+async def _accept_import(request: Request, gateway: Gateway, caller: Principal, key: str | None) -> Image:
+    body = await _read_import(request)
+    options = body.checked(caller, gateway.settings)
+    download = downloaded(gateway.ports, gateway.limits, gateway.uploads, caller.subject, body.url, body.filename)
+    async with download as file:
+        return await _accept_file(request, gateway, caller, key, file, options)
+
+
+async def _accept_file(
+    request: Request, gateway: Gateway, caller: Principal, key: str | None, file: ReceivedFile, options: UploadOptions
+) -> Image:
+    upload_request = UploadRequest(
+        owner=caller.subject,
+        file=file,
+        options=options,
+        request_id=request.state.request_id,
+        actor=caller.actor,
+        idempotency_key=key,
+    )
+    accepted = await accept_upload(gateway.ports, gateway.limits, gateway.uploads, upload_request)
+    return accepted.image
 
 
 async def _read_import(request: Request) -> ImportRequest:
@@ -78,8 +106,10 @@ async def _read_import(request: Request) -> ImportRequest:
         raise TooLarge(f"{error.detail} {_SEND_A_FORM}.") from None
     except RequestValidationError as error:
         errors = list(error.errors())
-        if found := next(filter(_suggests_a_file, errors), None):
-            found["msg"] += f". {_SEND_A_FORM}"
+        for each in errors:
+            if _suggests_a_file(each):
+                each["msg"] += f". {_SEND_A_FORM}"
+                break
         raise RequestValidationError(errors) from None
 
 

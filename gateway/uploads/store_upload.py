@@ -1,21 +1,18 @@
-"""Accept an upload.
+"""Store a checked upload: first the object, then the row, then the message.
 
-Once this returns, the image ends as completed or failed, whatever crashes or is unavailable meanwhile.
+The row is what counts. Once it is committed, the image ends as completed or failed, whatever crashes or is unavailable
+meanwhile. An object without a row is removed, here or by the sweep.
 """
 
 import asyncio
 import hashlib
 import json
-from collections.abc import Callable
-from contextlib import AbstractAsyncContextManager, AbstractContextManager, nullcontext
+from dataclasses import dataclass
 from datetime import timedelta
-from pathlib import Path
-from uuid import UUID
 
 from common.domain.confirmed_reads import confirmed_reads
 from common.domain.image import IdempotencyKey, Image
 from common.domain.job import JobState, jobs_of
-from common.domain.principal import Actor
 from common.domain.processing import DEFAULT
 from common.domain.sentinels import asks_to_replace
 from common.errors import AccountErasing, ImageProcessorError, Unavailable
@@ -24,100 +21,136 @@ from common.observability.tracing import span
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.image_store import AddedImage
+from common.ports.work_limits import ReceivedFile, WorkLimits
 from common.usecases.announce import announce, announce_images
 from common.usecases.publish_job import FIRST_DISPATCH, publish
 from common.usecases.record_action import record_replacement
-from gateway.uploads.restore_original import NewSlot, restore_original, write_original
+from gateway.images.add_rendition import RenditionPolicy
+from gateway.uploads.restore_original import restore_original, write_original
+from gateway.uploads.upload_request import StoredFile, UploadRequest
 
 # Longer than the database can go on executing a statement whose caller has given up.
 LONGEST_STATEMENT = timedelta(minutes=10)
 
 
+@dataclass(frozen=True, slots=True)
+class AcceptedUpload:
+    """The image of an upload. It isn't new if the upload repeats an earlier one."""
+
+    image: Image
+    is_new: bool
+
+
 async def store_upload(
-    ports: Ports,
-    image: Image,
-    source: Path | bytes | str,
-    stale_after: timedelta,
-    idempotency_key: str | None = None,
-    max_stored_bytes: int | None = None,
-    new_slot: NewSlot = nullcontext,
-    ticket_id: UUID | None = None,
-    *,
-    actor: Actor | None = None,
-    is_default: bool = False,
-    working: Callable[[], AbstractContextManager[None]] = nullcontext,
-) -> Image:
-    """Stores a new image with its renditions, whose file was checked, and returns it as `uploaded`.
+    ports: Ports, limits: WorkLimits, rules: RenditionPolicy, request: UploadRequest, image: Image
+) -> AcceptedUpload:
+    """Stores the image that `check_upload` has made of the request, and queues its renditions.
 
-    Order: object, rows, message. Each transfer holds a `new_slot`. An image without renditions is `completed`, and
-    needs no message.
+    An upload repeats an earlier one if it has the same idempotency key, or the same `image.key` and bytes.
 
-    `ticket_id`: the image counts against this ticket, which raises TicketExpired if it is used up. `source`: the file,
-    or the key of an object to copy, which raises BlobNotFound if it is gone. `is_default`: as in UploadOptions.
-    `working` wraps the writing of the object and the rows, but not the wait for the broker.
-    `actor`: who is recorded if the image will replace another. A source's copy has none.
+    A failed upload leaves nothing behind, with one exception: if the connection breaks during the commit, and the
+    database can't be reached afterwards either, the image may exist. Repeating the upload then returns that image.
 
-    If the owner has used the idempotency key for the same upload, this returns that upload's image, after
-    `restore_original`. The same goes for `image.key` and the same bytes; with other bytes, this raises KeyTaken. For a
-    source's copy, and for an image that may replace another, see `ImageStore.add`.
-
-    Raises IdempotencyMismatch if the key was used for a different upload, QuotaExceeded beyond the owner's own quota or
-    else `max_stored_bytes`, and Unavailable if the object store or the database is unavailable. Then nothing is left
-    behind, with one exception: if the connection to the database breaks during the commit, and the database can't be
-    reached afterwards either, the image may exist. A client that repeats the upload with the same key gets that image.
+    Raises:
+        IdempotencyMismatch: The idempotency key was used for a different upload.
+        KeyTaken: An image with other bytes has `image.key`.
+        QuotaExceeded: The owner has no room for the image.
+        TicketExpired: The request's ticket is used up.
+        BlobNotFound: The request's `StoredFile` is gone.
+        Unavailable: The object store or the database is down.
     """
-    key = (
-        IdempotencyKey(text=idempotency_key, fingerprint=_fingerprint(image, is_default=is_default))
-        if idempotency_key
-        else None
-    )
-    with working():
-        await store_original(ports, image, source, new_slot())
-        with span("commit row", image_id=str(image.id)):
-            added = await _add(ports, image, key, max_stored_bytes, ticket_id)
-    accepted = added.image
-    if actor and accepted.id == image.id and accepted.replaces:
-        await record_replacement(ports, actor, accepted, accepted.replaces)
+    with limits.uploads.working():  # The limit on uploads counts these steps as load, but not the wait for the broker.
+        async with limits.transfers.slot(request.slot_account):
+            await store_original(ports, image, request.file)
+        added = await _commit_row(ports, rules, request, image)
+
+    is_new = added.image.id == image.id
+    if is_new:
+        await _record_if_replacement(ports, request, added.image)
     await announce_images(ports, added.displaced)
-    if accepted.id != image.id:
-        REPLAYED.inc()
-        await asyncio.shield(remove_object(ports, image))
-        if image.is_copy:  # the holder of its key may have other bytes
-            return accepted
-        return await restore_original(ports, accepted, source, stale_after, new_slot) or accepted
-    first = jobs_of(accepted)[0]
-    if first.state is JobState.COMPLETED:
-        await announce(ports, first)
-    else:
-        await publish(ports, first, stale_after, is_new_image=True)
-    return accepted
+
+    if not is_new:
+        earlier = await _use_earlier_image(ports, limits, rules, request, repeat=image, earlier=added.image)
+        return AcceptedUpload(earlier, is_new=False)
+
+    await _publish_message(ports, rules, added.image)
+    return AcceptedUpload(added.image, is_new=True)
 
 
-async def store_original(
-    ports: Ports,
-    image: Image,
-    source: Path | bytes | str,
-    slot: AbstractAsyncContextManager[None] | None,
-    *,
-    durable: bool = True,
-) -> None:
-    """Stores the file of a new image.
+async def store_original(ports: Ports, image: Image, file: ReceivedFile | StoredFile, *, durable: bool = True) -> None:
+    """Stores the file of a new image, and leaves no object if that fails."""
+    try:
+        with span("store original", size_bytes=image.size_bytes):
+            await write_original(ports, image, file, durable=durable)
+    except (ImageProcessorError, asyncio.CancelledError):
+        await asyncio.shield(_remove_object(ports, image))
+        raise
 
-    Leaves no object if it fails.
-    """
-    async with slot or nullcontext():
+
+async def _commit_row(ports: Ports, rules: RenditionPolicy, request: UploadRequest, image: Image) -> AddedImage:
+    """Adds the image and its jobs to the database, or removes the object if the database refuses them."""
+    key = _idempotency_key(request, image)
+
+    with span("commit row", image_id=str(image.id)):
         try:
-            with span("store original", size_bytes=image.size_bytes):
-                await write_original(ports, image, source, durable=durable)
-        except (ImageProcessorError, asyncio.CancelledError):
-            await asyncio.shield(remove_object(ports, image))
+            quota = None if image.copy else await ports.quotas.quota_of(image.owner, rules.max_stored_bytes)
+            return await ports.images.add(image, FIRST_DISPATCH, key, quota, request.ticket_id)
+        except (Unavailable, asyncio.CancelledError) as interruption:
+            stored = await _recover_unknown_commit(ports, image, interruption)
+            # Only the row says which image was replaced, if any.
+            may_replace = asks_to_replace(image) or stored.replaces
+            return AddedImage(stored if may_replace else image, displaced=[])
+        except ImageProcessorError:
+            await _remove_object(ports, image)
             raise
 
 
+async def _publish_message(ports: Ports, rules: RenditionPolicy, image: Image) -> None:
+    """Wakes a worker for the image's first job, with which it claims the others."""
+    first_job = jobs_of(image)[0]
+    if first_job.state is JobState.COMPLETED:  # An image without renditions needs no worker.
+        await announce(ports, first_job)
+    else:
+        await publish(ports, first_job, rules.stale_after, is_new_image=True)
+
+
+# ---- Replacements, repeated uploads and copies
+
+
+async def _record_if_replacement(ports: Ports, request: UploadRequest, image: Image) -> None:
+    """Records who has replaced an image, if the new one does that."""
+    if request.actor and image.replaces:
+        await record_replacement(ports, request.actor, image, image.replaces)
+
+
+async def _use_earlier_image(
+    ports: Ports, limits: WorkLimits, rules: RenditionPolicy, request: UploadRequest, *, repeat: Image, earlier: Image
+) -> Image:
+    """Discards a repeated upload, but uses its file if the earlier image has lost its own."""
+    REPLAYED.inc()
+    await asyncio.shield(_remove_object(ports, repeat))
+
+    if repeat.is_copy:
+        # The image that has this key may be another file, so this upload can't restore it.
+        return earlier
+    transfer_slot = limits.transfers.slot(request.slot_account)
+    restored = await restore_original(ports, earlier, request.file, rules.stale_after, transfer_slot)
+    return restored or earlier
+
+
+def _idempotency_key(request: UploadRequest, image: Image) -> IdempotencyKey | None:
+    if not request.idempotency_key:
+        return None
+    fingerprint = _fingerprint(image, is_default=request.options.is_default)
+    return IdempotencyKey(text=request.idempotency_key, fingerprint=fingerprint)
+
+
 def _fingerprint(image: Image, *, is_default: bool) -> str:
-    """The same for two uploads if the client sent the same bytes and fields."""
-    # DEFAULT stands for no field, as in earlier releases. So a retry matches on every gateway, whatever its
-    # DEFAULT_PROCESSING.
+    """Returns a hash that two uploads share if the client sent the same bytes and fields.
+
+    Gateways of different releases must agree on it, so an optional field counts only if the client sent it.
+    """
+    # Gateways may differ in DEFAULT_PROCESSING, so a constant stands in if the client named no processing.
     parts = [image.sha256, image.filename, DEFAULT if is_default else image.processing, image.priority]
     if image.names:
         parts.append(json.dumps(image.names))
@@ -130,67 +163,65 @@ def _fingerprint(image: Image, *, is_default: bool) -> str:
     return hashlib.sha256(json.dumps(parts).encode()).hexdigest()
 
 
-async def _add(
-    ports: Ports, image: Image, key: IdempotencyKey | None, max_stored_bytes: int | None, ticket_id: UUID | None
-) -> AddedImage:
-    try:
-        quota = None if image.copy else await ports.quotas.quota_of(image.owner, max_stored_bytes)
-        return await ports.images.add(image, FIRST_DISPATCH, key, quota, ticket_id)
-    except Unavailable:
-        # The database may have committed the row all the same.
-        if stored := await resolve_unknown(ports, image):
-            # Only the store knows whether it has replaced anything.
-            return AddedImage(stored if asks_to_replace(image) or stored.replaces else image, [])
-        raise
-    except asyncio.CancelledError:
-        await asyncio.shield(resolve_unknown(ports, image))
-        raise
-    except ImageProcessorError:
-        await remove_object(ports, image)
-        raise
-
-
 async def add_copy(ports: Ports, image: Image) -> bool:
-    """Adds a source's new copy.
+    """Commits the row of a source's new copy, and returns whether it was added.
 
-    Returns False, and removes its file from the store, if it isn't added.
+    It isn't if its key is taken, or what was fetched is out of date. Then its object is removed.
     """
     ports.blobs.check_free_space()
+
     try:
         is_added = await ports.images.add_copy(image)
-    except Unavailable:
-        if not (is_added := await resolve_unknown(ports, image) is not None):
-            raise
-    except asyncio.CancelledError:
-        await asyncio.shield(resolve_unknown(ports, image))
-        raise
+    except (Unavailable, asyncio.CancelledError) as interruption:
+        await _recover_unknown_commit(ports, image, interruption)
+        return True
+
     if not is_added:
         REPLAYED.inc()
-        await remove_object(ports, image)
+        await _remove_object(ports, image)
     return is_added
 
 
-async def resolve_unknown(ports: Ports, image: Image) -> Image | None:
-    """For an insert that got no response.
+# ---- After a failure
 
-    Returns the image if its row is there. If not, it never will be, so this removes the object.
+
+async def _recover_unknown_commit(
+    ports: Ports, image: Image, interruption: Unavailable | asyncio.CancelledError
+) -> Image:
+    """Returns the stored image if a commit that got no response has succeeded all the same.
+
+    Raises `interruption` again if it hasn't, if that stays unknown, or if the request was cancelled.
     """
+    if isinstance(interruption, asyncio.CancelledError):
+        await asyncio.shield(_find_row_or_remove_object(ports, image))
+        raise interruption
+
+    stored = await _find_row_or_remove_object(ports, image)
+    if stored is None:
+        raise interruption
+    return stored
+
+
+async def _find_row_or_remove_object(ports: Ports, image: Image) -> Image | None:
+    """Returns the image if its row is there. If not, makes sure that it never will be, and removes the object."""
     try:
         with confirmed_reads():
-            if stored := await ports.images.resolve_add(image, LONGEST_STATEMENT):
-                return stored
+            stored = await ports.images.resolve_add(image, LONGEST_STATEMENT)
     except AccountErasing:
-        pass  # the erasure removes the row, if there is one
+        stored = None  # The account's erasure removes the row, if there is one.
     except Unavailable as error:
+        # The row may exist, so its object has to stay.
         log.warning(
             "unknown whether the upload was stored", image_id=str(image.id), service=error.service, reason=error.reason
         )
         return None
-    await remove_object(ports, image)
-    return None
+
+    if stored is None:
+        await _remove_object(ports, image)
+    return stored
 
 
-async def remove_object(ports: Ports, image: Image) -> None:
+async def _remove_object(ports: Ports, image: Image) -> None:
     try:
         await ports.blobs.delete(Bucket.RAW, image.raw_key)
     except Unavailable as error:

@@ -37,10 +37,10 @@ from common.usecases.free_results import delete_expired_results
 from gateway.images.add_rendition import add_named_rendition, add_rendition, further_rendition
 from gateway.images.delete_image import delete_image, delete_rendition
 from gateway.images.remake_rendition import free_rendition, repair_result
-from gateway.uploads.store_upload import store_upload
 from tests.support import builders
 from tests.support.disturbed import Killed
 from tests.support.remakes import Library
+from tests.support.store_image import store_image
 from tests.support.world import ALICE, DISPATCH, LEASE, RENDITIONS, STALE
 from worker.jobs.dispatch_due import dispatch_due
 
@@ -265,7 +265,7 @@ async def test_a_borrowed_placeholder_follows_a_redaction_for_good(shelf):
     original_only = Image.new(
         replace(await shelf.stored(), id=uuid7(), names={}), {}, Priority.NORMAL, datetime.now(UTC)
     )
-    image = await store_upload(shelf.ports, original_only, shelf.upload.path, STALE, None, None)
+    image = await store_image(shelf.ports, original_only, shelf.upload.path, STALE, None, None)
     render = shelf.renderer.render
 
     async def with_placeholder(source, target, steps, *rest, **how):

@@ -20,9 +20,9 @@ from common.config.settings import load
 from common.domain.change import Change
 from common.ports.blob_store import Bucket
 from common.usecases.check_dependencies import Dependencies
-from gateway.uploads.store_upload import store_upload
 from tests.support import builders
 from tests.support.remakes import library
+from tests.support.store_image import store_image
 from tests.support.world import STALE
 from worker.upkeep.do_chores import UpkeepPolicy, do_chores
 
@@ -39,7 +39,7 @@ async def world(tmp_path):
 
 async def upload(world, content, **fields):
     image = builders.image(size_bytes=len(content), sha256=hashlib.sha256(content).hexdigest(), **fields)
-    return await store_upload(world.ports, image, content, STALE)
+    return await store_image(world.ports, image, content, STALE)
 
 
 @pytest.mark.parametrize(("has_image", "is_deleted"), [(True, True), (True, False), (False, True)])

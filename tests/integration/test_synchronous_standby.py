@@ -27,6 +27,7 @@ from tests.support import gateway
 from tests.support.databases import execute, opened, poll
 from tests.support.direct_uploads import UPLOADS, announcement
 from tests.support.replicas import replicated_database
+from tests.support.store_image import file_of
 from worker.upkeep.erase_accounts import erase_accounts
 from worker.upkeep.sweep import sweep
 
@@ -194,5 +195,5 @@ async def test_restored_original_stays_for_a_deletion_that_the_standby_lacks(sit
     async with site.cut_off():
         await site.commit_locally("UPDATE images SET deleted = true")
         with pytest.raises(Unavailable):
-            await restore_original(site.ports, image, gateway.PICTURE, timedelta(0), nullcontext)
+            await restore_original(site.ports, image, file_of(image, gateway.PICTURE), timedelta(0), nullcontext())
     assert site.ports.blobs.objects == {(Bucket.RAW, image.raw_key): gateway.PICTURE}

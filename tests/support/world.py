@@ -35,12 +35,13 @@ from common.formats import Limits
 from common.observability.tracing import traceparent
 from common.ports import Ports
 from gateway.images.add_rendition import RenditionPolicy
-from gateway.uploads.store_upload import FIRST_DISPATCH, store_upload
+from gateway.uploads.store_upload import FIRST_DISPATCH
 from tests.support.caches import known
 from tests.support.fake_api_keys import FakeApiKeyStore
 from tests.support.fake_stores import FakeDatabase, FakeStores, Row
 from tests.support.fakes import FakeBlobStore, FakeEventLog, FakeRenderer, FakeTokenVerifier
 from tests.support.job_runner import new_claimer, process_job
+from tests.support.store_image import store_image
 from tests.support.webhooks import NO_WEB, NO_WEBHOOKS
 from worker.jobs.dispatch_due import DispatchPolicy
 from worker.jobs.end_attempt import ProcessPolicy
@@ -142,7 +143,6 @@ async def submitted(
     stale_after: timedelta = STALE,
     max_stored_bytes: int | None = None,
     source_key=None,
-    **more,
 ) -> Image:
     """Does what the gateway does with an upload."""
     processings = upload.processing.canonical, *upload.further
@@ -160,8 +160,8 @@ async def submitted(
         traceparent=traceparent(),
     )
     image = Image.new(sent, dict.fromkeys(processings, 0), upload.priority, datetime.now(UTC))
-    return await store_upload(
-        ports, image, source_key or upload.path, stale_after, upload.idempotency_key, max_stored_bytes, **more
+    return await store_image(
+        ports, image, source_key or upload.path, stale_after, upload.idempotency_key, max_stored_bytes
     )
 
 

@@ -3,7 +3,6 @@
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import datetime
-from functools import partial
 from typing import Literal
 from uuid import UUID
 
@@ -18,9 +17,10 @@ from gateway.http.multipart import with_min_rate
 from gateway.problems import DOCUMENTED
 from gateway.requests.options import ImageRequest, read_json
 from gateway.requests.parameters import ImageId
-from gateway.requests.uploads import KeyHeader, body_in_time
+from gateway.requests.uploads import KeyHeader, body_in_time, note_if_client_left
 from gateway.responses.reading import json_response
-from gateway.responses.uploads import accepted
+from gateway.responses.uploads import abridged_if_large, respond_after_wait, respond_at_once
+from gateway.responses.waiting import will_wait
 from gateway.state import InGateway
 from gateway.tickets.create_ticket import check_announced_size, create_direct_upload
 from gateway.tickets.direct_upload import complete_direct_upload, store_announced_file
@@ -113,7 +113,14 @@ async def complete_upload(
     """Make an image of the file that was sent, with the checks and the promise of an upload. \
 Repeat it to get the same image."""
     request_id = request.state.request_id
-    complete = partial(
-        complete_direct_upload, gateway.ports, gateway.limits, gateway.uploads, caller, upload_id, key, request_id
-    )
-    return await accepted(request, gateway, caller, complete)
+    async with gateway.limits.uploads.slot(caller.subject):
+        image = await complete_direct_upload(
+            gateway.ports, gateway.limits, gateway.uploads, caller, upload_id, key, request_id
+        )
+
+        await note_if_client_left(request, gateway)
+        if not will_wait(request, gateway, caller, image):
+            return await respond_at_once(request, gateway, caller, image)
+
+    image = abridged_if_large(image)
+    return await respond_after_wait(request, gateway, caller, image)

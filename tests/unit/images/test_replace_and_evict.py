@@ -17,8 +17,8 @@ from common.formats import Limits
 from common.ports.blob_store import Bucket
 from common.usecases.finish_deletion import GRACE, finish_due_deletions
 from gateway.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
-from gateway.uploads.store_upload import store_upload
 from tests.support.builders import job
+from tests.support.store_image import store_image
 from tests.support.world import STALE, World
 from worker.upkeep.sweep import sweep
 
@@ -35,7 +35,7 @@ async def submit(world, content, *, is_copy=False, idempotency_key=None, **chang
     upload = job(
         key="a", sha256=hashlib.sha256(content).hexdigest(), size_bytes=len(content), copy=copy, **changes
     ).upload
-    return await store_upload(
+    return await store_image(
         world.ports, Image.new(upload, {}, Priority.NORMAL, world.now), content, STALE, idempotency_key
     )
 
