@@ -166,8 +166,8 @@ def purge(
     data: DATA = None,
 ) -> None:
     """Remove messages from RabbitMQ's queue images.dead. Their images stay failed, and stay in the list."""
-    from common.adapters.rabbitmq.connection import broker_at
-    from common.adapters.rabbitmq.queue import purge_dead
+    from common.adapters.rabbitmq.broker_address import broker_at
+    from common.adapters.rabbitmq.dead_letters import purge_dead
 
     selection = DeadFilter(reason, older_than, newer_than, image)
     settings = quiet_settings(data)

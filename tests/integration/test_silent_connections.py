@@ -128,7 +128,7 @@ async def test_a_missing_pong_wakes_a_worker_to_look_for_render_calls(client, pr
 @pytest.mark.slow
 @pytest.mark.parametrize("broker", BROKERS)
 async def test_publisher_and_consumer_replace_their_silent_connections(broker, settings, monkeypatch):
-    monkeypatch.setattr("common.adapters.rabbitmq.connection.HEARTBEAT_SECONDS", 1)
+    monkeypatch.setattr("common.adapters.rabbitmq.broker_address.HEARTBEAT_SECONDS", 1)
     for adapter in ("rabbitmq", "kafka"):
         monkeypatch.setattr(f"common.adapters.{adapter}.consumer.RECONNECT_SECONDS", 0.1)
     monkeypatch.setattr(publish_job, "WAIT_SECONDS", 0.2)

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 import trustme
 
-from common.adapters.rabbitmq.connection import broker_at
+from common.adapters.rabbitmq.broker_address import broker_at
 from common.adapters.redis import RedisClient
 from common.adapters.sql.connections.postgres_url import read_url
 

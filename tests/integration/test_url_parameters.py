@@ -7,7 +7,7 @@ from structlog.testing import capture_logs
 from yarl import URL
 
 from common.adapters.accounts.redis import RedisAccounts
-from common.adapters.rabbitmq.connection import broker_at
+from common.adapters.rabbitmq.broker_address import broker_at
 from common.adapters.redis import RedisClient
 from common.errors import WrongConfiguration
 

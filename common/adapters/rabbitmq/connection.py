@@ -1,121 +1,275 @@
-"""A connection to RabbitMQ with one channel, and the translation of aio-pika's errors.
+"""Opens a session with RabbitMQ: a connection to one node, with a channel.
 
-A lost connection isn't restored; its user opens another one. aio-pika's robust connections reconnect by themselves, but
-then a publisher waits without a limit while the broker is unavailable, and an upload must not.
+What it guarantees:
+
+- `open_session` returns a session whose exchanges and queues exist, or fails and leaves nothing open.
+- A silent node delays the attempt on the next one by half a second only.
+- Inside `translated()`, every failure of the connection is raised as Unavailable.
+
+A lost session isn't restored: its user opens another one. aio-pika's robust connections reconnect by themselves, but
+they make a publisher wait for as long as the broker is unavailable, and an upload must not wait that long.
 """
 
 import asyncio
-import time
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
 
 import aiormq
 from aio_pika import Connection, Message
 from aio_pika.abc import AbstractChannel
-from aio_pika.connection import make_url
 from aio_pika.exceptions import CONNECTION_EXCEPTIONS
 from aiormq.exceptions import AuthenticationError, ChannelAccessRefused, InvalidFrameError, ProbableAuthenticationError
 from yarl import URL
 
 from common.adapters import addresses
+from common.adapters.rabbitmq.broker_address import BrokerAddress
 from common.adapters.rabbitmq.lenient_decoding import accept_any_properties
 from common.adapters.rabbitmq.topology import declare
 from common.domain.diagnosis import Diagnosis
-from common.errors import Unavailable, WrongConfiguration
+from common.errors import Unavailable
 from common.observability.telemetry import log
-from common.runtime.amqp_urls import node_urls
-from common.runtime.logins import Account, Login, account_in
 
-# Without a response the client closes the connection after 3 * (this + 1) seconds, and the broker after two heartbeats.
-HEARTBEAT_SECONDS = 5
+# The longest that a caller waits for a connection to close.
 CLOSE_SECONDS = 5.0
 # A node or a queue that takes longer to respond to a check counts as lost.
 CHECK_SECONDS = 5.0
-# If a login takes longer, the next address is tried beside it.
+# If a login takes longer, the next address is tried at the same time.
 LOGIN_SECONDS = 0.5
-# The parameters of a URL that name the trusted certificates.
-CERTIFICATE_PARAMETERS = {"cafile", "capath", "cadata"}
-# The SDK ignores all parameters but these.
-TLS_PARAMETERS = CERTIFICATE_PARAMETERS | {"certfile", "keyfile", "no_verify_ssl"}
-OTHER_PARAMETERS = {"auth", "heartbeat"}
-# The SDK would pass these to the event loop, and uvloop refuses them.
-ADDRESS_PARAMETERS = {"happy_eyeballs_delay", "interleave"}
+
+
+async def open_session(broker: BrokerAddress, name: str, time_limit_seconds: float) -> "Session":
+    """Connects to a node, then declares or checks the exchanges and queues.
+
+    RabbitMQ's console lists the connection under `name`. Raises Unavailable or WrongConfiguration.
+    """
+    accept_any_properties()
+    deadline = asyncio.get_running_loop().time() + time_limit_seconds
+    with translated():
+        async with asyncio.timeout_at(deadline):
+            node = await _Connector(broker, name).connect()
+
+    try:
+        with translated():
+            async with asyncio.timeout_at(deadline):
+                await declare(node.connection, passive=not broker.declares)
+                channel = await node.connection.channel(on_return_raises=True)
+    except BaseException:
+        broker.try_last(node.url, node.ip)
+        await _close(node.connection)
+        raise
+
+    # Only now is the node known to work: one that is cut off from its cluster may still accept a login.
+    broker.try_first(node.url, node.ip)
+    # A session is usually closed because it has failed, so the next one should prefer another node.
+    return Session(node.connection, channel, on_close=lambda: broker.try_last(node.url, node.ip))
+
+
+class Session:
+    """An open connection to one node, with its channel for messages."""
+
+    def __init__(self, connection: Connection, channel: AbstractChannel, on_close: Callable[[], None]) -> None:
+        self._on_close = on_close
+        self._connection = connection
+        self.channel = channel
+        self._inspection_channel: aiormq.abc.AbstractChannel | None = None
+        self._inspection_lock = asyncio.Lock()
+        self._unreadable_queues: set[str] = set()
+
+    async def publish(self, exchange: str, routing_key: str, message: Message) -> None:
+        """Publishes a mandatory message, and waits for the broker's confirmation.
+
+        The broker returns a mandatory message that no queue takes, instead of discarding it.
+
+        This calls aiormq, the library underneath aio-pika, because aio-pika's `Exchange.publish` would first wait for
+        the socket, under a lock that all publishers share.
+        """
+        channel = await self.channel.get_underlay_channel()
+        await channel.basic_publish(  # type: ignore[call-arg]  # the abstract class lacks `wait`
+            message.body,
+            exchange=exchange,
+            routing_key=routing_key,
+            properties=message.properties,
+            mandatory=True,
+            wait=False,
+        )
+
+    @property
+    def is_open(self) -> bool:
+        return self._connection.connected.is_set() and not self.channel.is_closed
+
+    async def is_blocked(self) -> bool:
+        """Returns whether the broker has said that it takes no messages now, because its memory or disk runs low.
+
+        aio-pika's `ready` waits while that is so. A timeout of zero turns the wait into an immediate result.
+        """
+        if self._connection.transport is None:
+            return False
+        try:
+            async with asyncio.timeout(0):
+                await self._connection.transport.ready()
+        except TimeoutError:
+            return True
+        return False
+
+    async def depths(self, queues: Sequence[str]) -> list[int]:
+        """Returns the number of messages in each queue."""
+        async with self._inspect() as channel:
+            return [await _count_messages(channel, name) for name in queues]
+
+    async def check(self, queues: Sequence[str]) -> None:
+        """Checks that the node responds, and that each queue can be used. Raises Unavailable."""
+        name = None
+        try:
+            with translated():
+                async with asyncio.timeout(CHECK_SECONDS):
+                    for name in queues:
+                        await self._check_queue(name)
+        except Unavailable as error:
+            reason = f"{name} can't be used: are its nodes running? ({error.reason:.200})"
+            raise Unavailable("queue", reason, diagnosis=Diagnosis.QUEUE_WITHOUT_NODES) from error
+
+    async def close(self) -> None:
+        self._on_close()
+        await _close(self._connection)
+
+    async def _check_queue(self, name: str) -> None:
+        """Checks that a queue has a leader.
+
+        RabbitMQ describes a quorum queue without a leader as empty, and tells its consumers nothing. So this asks an
+        empty queue for a message, which only succeeds while most of the queue's nodes are running.
+        """
+        try:
+            async with self._inspect() as channel:
+                depth = await _count_messages(channel, name)
+                if depth > 0 or name in self._unreadable_queues:
+                    return
+
+                message = await channel.basic_get(name)
+                if message.delivery_tag:  # a message has arrived since the count
+                    await channel.basic_nack(message.delivery_tag, requeue=True)
+        except ChannelAccessRefused:
+            # This account may only publish. Don't ask again, because each refusal closes the channel.
+            self._unreadable_queues.add(name)
+
+    @asynccontextmanager
+    async def _inspect(self) -> AsyncIterator[aiormq.abc.AbstractChannel]:
+        """Yields the channel for inspecting queues, to one caller at a time.
+
+        It isn't the channel for messages, because the broker closes a channel that asks for a missing queue. It comes
+        from aiormq, because aio-pika keeps every closed channel in memory for as long as its connection.
+        """
+        async with self._inspection_lock:
+            channel = self._inspection_channel
+            self._inspection_channel = None
+            if channel is None or channel.is_closed:
+                message_channel = await self.channel.get_underlay_channel()
+                channel = await message_channel.connection.channel(publisher_confirms=False)
+
+            try:
+                yield channel
+            except BaseException:
+                # A late response would reach the next caller, or leave a message unacknowledged on this channel.
+                await channel.close()
+                raise
+            self._inspection_channel = channel
+
+
+async def _count_messages(channel: aiormq.abc.AbstractChannel, queue: str) -> int:
+    description = await channel.queue_declare(queue, passive=True)
+    return description.message_count or 0
 
 
 @dataclass(frozen=True, slots=True)
-class BrokerAddress:
-    """Where the broker is, and which node to try first.
+class _ConnectedNode:
+    url: URL
+    ip: str
+    connection: Connection
 
-    `urls`: one for each node. `declares`: whether this program declares the exchanges and queues, or an operator has.
+
+class _Connector:
+    """Connects to the first node that accepts the login.
+
+    A broker may have several nodes, and a node several IP addresses. `addresses.race` starts an attempt on each, one
+    after another, and returns the first that succeeds.
     """
 
-    urls: list[URL]
-    logins: dict[URL, Login]
-    declares: bool = True
-    _ranks: dict[URL | str, float] = field(default_factory=dict)
+    def __init__(self, broker: BrokerAddress, connection_name: str) -> None:
+        self._broker = broker
+        self._connection_name = connection_name
 
-    def rank(self, url_or_ip: URL | str) -> float:
-        """Sorts the node that worked last to the front, and the one that failed last to the end.
+    async def connect(self) -> _ConnectedNode:
+        urls = sorted(self._broker.urls, key=self._broker.rank)
+        return await addresses.race(urls, self._try_node, _close_unused, head_start_seconds=LOGIN_SECONDS)
 
-        A node that is cut off from its cluster may accept connections, so connecting alone doesn't earn it the first
-        place.
+    async def _try_node(self, url: URL) -> _ConnectedNode:
+        ips = await addresses.look_up(url.host or "", url.port or 0)
+        ips = sorted(ips, key=self._broker.rank)
+        try_address = partial(self._try_address, url)
+        return await addresses.race(ips, try_address, _close_unused, head_start_seconds=LOGIN_SECONDS)
+
+    async def _try_address(self, url: URL, ip: str) -> _ConnectedNode:
+        """Logs in. Repeats a refused login once if a secret manager has written a new account meanwhile."""
+        login = self._broker.logins[url]
+        return await login.attempt(lambda: self._log_in(url, ip), _is_refused_login)
+
+    async def _log_in(self, url: URL, ip: str) -> _ConnectedNode:
+        """Connects and logs in. Raises OSError if the address can't be reached, and otherwise Unavailable.
+
+        `addresses.race` tells them apart: if all nodes fail, it reports a wrong password rather than a network error.
         """
-        return self._ranks.get(url_or_ip, 0)
+        connection = self._build_connection(url, ip)
+        with translated():
+            try:
+                await connection.connect()
+                return _ConnectedNode(url, ip, connection)
+            except BaseException as error:
+                # Otherwise the garbage collector would close it, perhaps in a thread without an event loop.
+                await connection.close()
+                cause = error.__cause__
+                is_network_error = isinstance(error, OSError)
+                if not (is_network_error and isinstance(cause, OSError)):
+                    raise
+        raise cause  # outside the block, so that it stays an OSError
 
-    def record(self, url: URL, ip: str, *, works: bool) -> None:
-        self._ranks[url] = self._ranks[ip] = -time.monotonic() if works else time.monotonic()
+    def _build_connection(self, url: URL, ip: str) -> Connection:
+        target = url.with_host(ip)
+        renewed_account = self._broker.logins[url].renewed
+        if renewed_account:
+            user, password = renewed_account
+            target = target.with_user(user).with_password(password)
+
+        connection = Connection(target, client_properties={"connection_name": self._connection_name})
+        if url.scheme == "amqps":
+            # The certificate names the host, not its IP address.
+            connection.kwargs["server_hostname"] = url.host
+        return connection
 
 
-def broker_at(text: str, ca_file: Path | None = None, *, declares: bool = True) -> BrokerAddress:
-    """Reads the broker's URL.
-
-    `ca_file`: see common/runtime/connections.py. Raises WrongConfiguration.
-    """
-    urls = [_node_at(each, ca_file) for each in node_urls(text)]
-    return BrokerAddress(
-        urls, {url: Login(text, parse=partial(_account_of, node)) for node, url in enumerate(urls)}, declares
-    )
-
-
-def _account_of(node: int, text: str) -> Account:
-    """Each node may have its own account.
-
-    If the text has fewer nodes by now, the last one's counts.
-    """
-    urls = node_urls(text)
-    return account_in(urls[min(node, len(urls) - 1)])
-
-
-def _refuses_login(error: Exception) -> bool:
+def _is_refused_login(error: Exception) -> bool:
     return isinstance(error.__cause__, AuthenticationError | ProbableAuthenticationError)
 
 
-def _node_at(text: str, ca_file: Path | None) -> URL:
-    try:
-        url = make_url(text, heartbeat=HEARTBEAT_SECONDS)
-    except ValueError as error:
-        raise WrongConfiguration("RABBITMQ_URL", f"is not a URL: {error}") from None
-    if not url.host:
-        raise WrongConfiguration("RABBITMQ_URL", "names no host")
-    for name, value in URL(text).query.items():
-        if value and (reason := _why_ignored(name, value, url.scheme)):
-            log.warning("a parameter of RABBITMQ_URL has no effect", parameter=name, reason=reason)
-    if url.scheme == "amqps" and ca_file is not None and not CERTIFICATE_PARAMETERS & url.query.keys():
-        url = url.update_query(cafile=str(ca_file))
-    return url.without_query_params(*ADDRESS_PARAMETERS)
+def _close_unused(node: _ConnectedNode) -> asyncio.Task[None]:
+    """Closes a connection in the background, because another attempt was faster."""
+    return asyncio.create_task(_close(node.connection))
 
 
-def _why_ignored(parameter: str, value: str, scheme: str) -> str | None:
-    if parameter == "heartbeat" and value != str(HEARTBEAT_SECONDS):
-        return f"it is always {HEARTBEAT_SECONDS} seconds, so that workers soon notice a silent broker"
-    if parameter in ADDRESS_PARAMETERS:
-        return "all addresses of a name are always tried"
-    if parameter in TLS_PARAMETERS:
-        return None if scheme == "amqps" else "it needs amqps://"
-    return None if parameter in OTHER_PARAMETERS else "it isn't supported"
+async def _close(connection: Connection) -> None:
+    """Closes a connection, and waits up to CLOSE_SECONDS for that.
+
+    After that time the closing goes on in the background. It must not be cancelled halfway, or it would never end.
+    """
+
+    async def close() -> None:
+        try:
+            with translated():
+                await connection.close()
+        except Unavailable as error:
+            log.debug("connection closed with an error", reason=error.reason)
+
+    await asyncio.wait([asyncio.create_task(close())], timeout=CLOSE_SECONDS)
 
 
 @contextmanager
@@ -132,8 +286,8 @@ def translated() -> Iterator[None]:
     except CONNECTION_EXCEPTIONS as error:
         raise Unavailable("queue", f"{type(error).__name__}: {error}") from error
     except asyncio.CancelledError:
-        # aiormq cancels what waits on a connection that closes. That is an outage, unless somebody cancelled this very
-        # task.
+        # When a connection closes, aiormq cancels the calls that wait on it. That is an outage, unless this task itself
+        # is being cancelled.
         task = asyncio.current_task()
         if task is None or task.cancelling():
             raise
@@ -143,187 +297,3 @@ def translated() -> Iterator[None]:
         if type(error) is not Exception:
             raise
         raise Unavailable("queue", "the connection was closed") from None
-
-
-class Session:
-    """An open connection and its channel."""
-
-    def __init__(self, connection: Connection, channel: AbstractChannel, on_close: Callable[[], None]) -> None:
-        self._on_close = on_close
-        self._connection = connection
-        self.channel = channel
-        self._question_channel: aiormq.abc.AbstractChannel | None = None
-        self._question_lock = asyncio.Lock()
-        self._unreadable: set[str] = set()
-
-    @property
-    def is_open(self) -> bool:
-        return self._connection.connected.is_set() and not self.channel.is_closed
-
-    async def is_blocked(self) -> bool:
-        """Returns whether the broker has said that it takes no messages now, because its memory or disk runs low.
-
-        Doesn't wait.
-        """
-        if self._connection.transport is None:
-            return False
-        try:
-            async with asyncio.timeout(0):
-                await self._connection.transport.ready()
-        except TimeoutError:
-            return True
-        return False
-
-    async def publish(self, exchange: str, routing_key: str, message: Message) -> None:
-        """Publishes a mandatory message, and waits for the broker's confirmation.
-
-        aio-pika's `Exchange.publish` would first wait for the socket, under a lock that all publishers share.
-        """
-        channel = await self.channel.get_underlay_channel()
-        await channel.basic_publish(  # type: ignore[call-arg]  # the abstract class lacks `wait`
-            message.body,
-            exchange=exchange,
-            routing_key=routing_key,
-            properties=message.properties,
-            mandatory=True,
-            wait=False,
-        )
-
-    async def depths(self, queues: Sequence[str]) -> list[int]:
-        """Returns the number of messages in each queue."""
-        async with self._asking() as channel:
-            return [(await channel.queue_declare(name, passive=True)).message_count or 0 for name in queues]
-
-    async def check(self, queues: Sequence[str]) -> None:
-        """Checks that the node responds, and that each queue can be used.
-
-        Raises Unavailable.
-
-        RabbitMQ describes a quorum queue without a leader as empty, and tells its consumers nothing. So this asks each
-        empty queue for a message, which only succeeds with most of its members.
-        """
-        suspect = None
-        try:
-            with translated():
-                async with asyncio.timeout(CHECK_SECONDS):
-                    for suspect in queues:
-                        await self._check_queue(suspect)
-        except Unavailable as error:
-            reason = f"{suspect} can't be used: are its nodes running? ({error.reason:.200})"
-            raise Unavailable("queue", reason, diagnosis=Diagnosis.QUEUE_WITHOUT_NODES) from error
-
-    async def _check_queue(self, name: str) -> None:
-        try:
-            async with self._asking() as channel:
-                if (await channel.queue_declare(name, passive=True)).message_count or name in self._unreadable:
-                    return
-                if tag := (await channel.basic_get(name)).delivery_tag:
-                    await channel.basic_nack(tag, requeue=True)
-        except ChannelAccessRefused:  # this account only publishes, and each refusal closes the channel
-            self._unreadable.add(name)
-
-    @asynccontextmanager
-    async def _asking(self) -> AsyncIterator[aiormq.abc.AbstractChannel]:
-        """Lends the channel for questions about queues.
-
-        It is a second one, because asking for a missing queue closes it.
-
-        It is aiormq's own, because aio-pika keeps every closed channel in memory for as long as its connection.
-        """
-        async with self._question_lock:
-            channel = self._question_channel
-            self._question_channel = None
-            if channel is None or channel.is_closed:
-                connection = (await self.channel.get_underlay_channel()).connection
-                channel = await connection.channel(publisher_confirms=False)
-            try:
-                yield channel
-            except BaseException:
-                await channel.close()  # a late response would reach the next question, or hold a message back
-                raise
-            self._question_channel = channel
-
-    async def close(self) -> None:
-        self._on_close()
-        await _close(self._connection)
-
-
-async def open_session(broker: BrokerAddress, name: str, time_limit_seconds: float) -> Session:
-    """Connects, then declares or checks the exchanges and queues.
-
-    RabbitMQ's console shows `name`.
-
-    Leaves nothing open if it fails. Raises Unavailable or WrongConfiguration.
-    """
-    accept_any_properties()
-    deadline = asyncio.get_running_loop().time() + time_limit_seconds
-    with translated():
-        async with asyncio.timeout_at(deadline):
-            url, ip, connection = await _connect_to_any(broker, name)
-    try_others_first = partial(broker.record, url, ip, works=False)
-    try:
-        with translated():
-            async with asyncio.timeout_at(deadline):
-                await declare(connection, passive=not broker.declares)
-                channel = await connection.channel(on_return_raises=True)
-    except BaseException:
-        try_others_first()
-        await _close(connection)
-        raise
-    broker.record(url, ip, works=True)
-    return Session(connection, channel, try_others_first)
-
-
-async def _connect_to_any(broker: BrokerAddress, name: str) -> tuple[URL, str, Connection]:
-    """Returns the first connection on which the login succeeds, with its node's URL and address."""
-
-    async def try_address(url: URL, ip: str) -> tuple[URL, str, Connection]:
-        return await broker.logins[url].attempt(partial(log_in, url, ip), _refuses_login)
-
-    async def log_in(url: URL, ip: str) -> tuple[URL, str, Connection]:
-        target = url.with_host(ip)
-        if account := broker.logins[url].renewed:
-            target = target.with_user(account[0]).with_password(account[1])
-        connection = Connection(target, client_properties={"connection_name": name})
-        if url.scheme == "amqps":
-            connection.kwargs["server_hostname"] = url.host
-        with translated():
-            try:
-                await connection.connect()
-                return url, ip, connection
-            except BaseException as error:
-                # otherwise its finalizer tries that, perhaps in a thread without an event loop
-                await connection.close()
-                if not (isinstance(error, OSError) and isinstance(cause := error.__cause__, OSError)):
-                    raise
-        # Left untranslated, so that `race` rather reports another node's refusal, such as of the password.
-        raise cause
-
-    def discard(late: tuple[URL, str, Connection]) -> object:
-        return asyncio.create_task(_close(late[2]))
-
-    async def try_node(url: URL) -> tuple[URL, str, Connection]:
-        ips = await addresses.look_up(url.host or "", url.port or 0)
-        return await addresses.race(
-            sorted(ips, key=broker.rank), partial(try_address, url), discard, head_start_seconds=LOGIN_SECONDS
-        )
-
-    return await addresses.race(
-        sorted(broker.urls, key=broker.rank), try_node, discard, head_start_seconds=LOGIN_SECONDS
-    )
-
-
-async def _close(connection: Connection) -> None:
-    """Waits for a limited time.
-
-    The close itself goes on in a task: one that is cancelled halfway never ends.
-    """
-
-    async def close() -> None:
-        try:
-            with translated():
-                await connection.close()
-        except Unavailable as error:
-            log.debug("connection closed with an error", reason=error.reason)
-
-    await asyncio.wait([asyncio.create_task(close())], timeout=CLOSE_SECONDS)

@@ -14,7 +14,8 @@ from uuid import uuid4
 from aiormq.abc import DeliveredMessage
 
 from common.adapters.broker_messages import PriorityBuffer
-from common.adapters.rabbitmq.connection import BrokerAddress, Session, open_session, translated
+from common.adapters.rabbitmq.broker_address import BrokerAddress
+from common.adapters.rabbitmq.connection import Session, open_session, translated
 from common.adapters.rabbitmq.topology import queue_name
 from common.domain.image import Priority
 from common.domain.message import read_traceparent

@@ -1,57 +1,53 @@
 """The job queue on RabbitMQ.
 
-Its messages are mandatory, persistent and confirmed within a time limit. All tasks share one channel.
+What it guarantees:
 
-This connects on first use, and again on the first use after the connection was lost. While the broker is unavailable,
-callers wait for a second at most, whatever the time limit. A message whose publishing failed may still have reached its
-queue.
+- When `publish` returns, the broker has confirmed that a queue holds the message, and the message is persistent.
+- Otherwise `publish` raises Unavailable within the time limit. The message may still have reached its queue.
+- It connects on first use, and again after the connection was lost. Once the broker is known to be unavailable, callers
+  wait for a second at most.
 
-Consuming uses connections of its own: RabbitMQ stops reading from a publisher's connection when its memory runs low,
-and acknowledgements must not wait behind that.
+All publishers share one connection. Consumers have their own, because RabbitMQ stops reading from a publisher's
+connection when its memory runs low, and acknowledgements must still get through.
 """
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncGenerator, AsyncIterator, Mapping
+from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any
-from uuid import UUID
 
 from aio_pika import DeliveryMode, Message
-from aio_pika.abc import AbstractIncomingMessage
 from aio_pika.exceptions import DeliveryError, PublishError
 
 from common.adapters.broker_messages import counted
-from common.adapters.rabbitmq.connection import BrokerAddress, Session, broker_at, open_session, translated
+from common.adapters.rabbitmq.broker_address import BrokerAddress, broker_at
+from common.adapters.rabbitmq.connection import Session, open_session, translated
 from common.adapters.rabbitmq.consumer import Consumer
 from common.adapters.rabbitmq.topology import DEAD_LETTERS, DEAD_QUEUE, JOBS, queue_name
 from common.domain.ids import uuid7
 from common.domain.image import Priority
 from common.domain.job import Job
-from common.domain.message import TRACEPARENT, JobMessage, dead_letter_headers, decode, encode
-from common.errors import Full, Unavailable, UnreadableMessage, WrongConfiguration
+from common.domain.message import TRACEPARENT, JobMessage, dead_letter_headers, encode
+from common.errors import Full, Unavailable, WrongConfiguration
 from common.observability.telemetry import log
 from common.ports.broker import Delivery
 
-# The shortest time from one failed connect to the next, and the longest that anybody waits for it.
+# During an outage: the pause between two attempts to connect, and the longest that a caller waits for an attempt.
 RETRY_SECONDS = 1.0
-# The shortest time from one connection to the next when a queue is full.
+# While a queue is full, the connection is replaced at most this often.
 RENEW_SECONDS = 10.0
-# Nothing needs dead letters: the rows say what failed, and why. Damaged files that somebody sends without end must not
-# fill the broker's disk.
+# Dead letters expire, so that a flood of damaged files can't fill the broker's disk. The database still records what
+# failed, and why.
 DEAD_LETTER_TTL = timedelta(hours=1)
+# The name of each queue on the broker, by the label under which `depths` reports it.
 QUEUES = {str(priority): queue_name(priority) for priority in Priority} | {"dead": DEAD_QUEUE}
-RESULTS = ((PublishError, "unroutable"), (DeliveryError, "refused"))
-# Gets a message's image, why it is there, and for how long.
-Choice = Callable[[UUID | None, str, timedelta | None], bool]
+# The label under which the metrics count a publish that failed with each error.
+ERROR_LABELS = ((PublishError, "unroutable"), (DeliveryError, "refused"))
 
 
 class RabbitMqQueue:
-    """A JobQueue and a JobSource.
-
-    `url` is amqp:// or amqps://.
-    """
+    """Publishes and receives the messages of jobs. Implements the ports JobQueue and JobSource."""
 
     advice = "Is RabbitMQ running, and RABBITMQ_URL right?"
 
@@ -60,53 +56,22 @@ class RabbitMqQueue:
     ) -> None:
         """Sets up the queue without connecting.
 
-        Raises WrongConfiguration if `url` isn't valid.
+        See `broker_at` for `url`, `ca_file` and `declares`. Raises WrongConfiguration if `url` isn't valid.
         """
-        self._broker = broker_at(url, ca_file, declares=declares)
-        self._consumer = Consumer(self._broker, time_limit_seconds)
+        broker = broker_at(url, ca_file, declares=declares)
+        self._consumer = Consumer(broker, time_limit_seconds)
+        self._shared = _SharedSession(broker, time_limit_seconds)
         self._limit = time_limit_seconds
-        self._session: Session | None = None
-        self._connecting: asyncio.Task[None] | None = None
-        self._closing: set[asyncio.Task[None]] = set()
-        self._error: Unavailable | WrongConfiguration | None = None  # why there is no connection; None if all is well
-        self._next_connect_at = 0.0
-        self._renew_at = 0.0
 
     async def publish(self, job: JobMessage, priority: Priority) -> None:
-        await self._publish(JOBS, priority, _message(job, {TRACEPARENT: job.traceparent} if job.traceparent else {}))
+        headers = {TRACEPARENT: job.traceparent} if job.traceparent else {}
+        await self._publish(JOBS, priority, _build_message(job, headers))
 
     async def publish_dead(self, failed: Job) -> None:
         job = JobMessage(job_id=failed.id, request_id=failed.request_id)
-        message = _message(job, dead_letter_headers(failed))
+        message = _build_message(job, dead_letter_headers(failed))
         message.expiration = DEAD_LETTER_TTL
         await self._publish(DEAD_LETTERS, "", message)
-
-    async def depths(self) -> dict[str, int]:
-        async with self._ready() as session:
-            return dict(zip(QUEUES, await session.depths(list(QUEUES.values())), strict=True))
-
-    async def check(self) -> None:
-        """Checks that the broker can be used.
-
-        Raises Unavailable if it can't, or WrongConfiguration if a wrong setting is the reason.
-
-        `publish` treats both as an outage.
-        """
-        try:
-            async with self._ready() as session:
-                try:
-                    await session.check(list(QUEUES.values()))
-                except Unavailable as error:
-                    await self._leave(session, error)
-                    raise
-        except Unavailable:
-            if isinstance(self._error, WrongConfiguration):
-                raise self._error.with_traceback(None) from None
-            raise
-
-    @property
-    def is_receiving(self) -> bool:
-        return self._consumer.is_receiving
 
     def deliveries(self, capacity: int) -> AsyncGenerator[Delivery, None]:
         """Yields the messages that the broker delivers.
@@ -115,120 +80,76 @@ class RabbitMqQueue:
         """
         return self._consumer.deliveries(capacity)
 
+    @property
+    def is_receiving(self) -> bool:
+        return self._consumer.is_receiving
+
+    async def depths(self) -> dict[str, int]:
+        async with self._request() as session:
+            depths = await session.depths(list(QUEUES.values()))
+            return dict(zip(QUEUES, depths, strict=True))
+
+    async def check(self) -> None:
+        """Checks that the broker and all queues can be used.
+
+        Raises Unavailable if they can't. Unlike `publish`, it raises WrongConfiguration if a setting is the reason.
+        """
+        try:
+            await self._check_queues()
+        except Unavailable:
+            if isinstance(self._shared.failure, WrongConfiguration):
+                raise self._shared.failure.with_traceback(None) from None
+            raise
+
     async def close(self) -> None:
-        """The broker redelivers messages that are still unacknowledged."""
-        if self._connecting is not None:
-            self._connecting.cancel()
-            await asyncio.wait([self._connecting])
-        if self._session is not None:
-            self._drop(self._session)
-        if self._closing:
-            await asyncio.wait(self._closing)
+        """Closes all connections. The broker redelivers messages that are still unacknowledged."""
+        await self._shared.close()
         await self._consumer.close()
 
     async def _publish(self, exchange_name: str, routing_key: str, message: Message) -> None:
-        """Returns when the broker has confirmed the message.
+        """Publishes a message, and waits until the broker has confirmed it.
 
-        Raises Unavailable, also if the broker refuses it or has no queue for it.
+        Raises Unavailable, also if the broker refuses the message or has no queue for it.
         """
-        with counted(*RESULTS):
-            async with self._ready() as session:
+        with counted(*ERROR_LABELS):
+            async with self._request() as session:
                 try:
                     await session.publish(exchange_name, routing_key, message)
                 except DeliveryError as error:
+                    # A PublishError means that there is no queue. Any other is the refusal of a full queue.
                     if not isinstance(error, PublishError):
-                        self._renew(session)
+                        self._shared.drop_after_refusal(session)
                     raise
 
-    @asynccontextmanager
-    async def _ready(self) -> AsyncIterator[Session]:
-        """Yields the connection for one request.
+    async def _check_queues(self) -> None:
+        async with self._request() as session:
+            try:
+                await session.check(list(QUEUES.values()))
+            except Unavailable as error:
+                await self._shared.drop_after_failure(session, error)
+                raise
 
-        Drops the connection if the broker doesn't respond within the time limit.
+    @asynccontextmanager
+    async def _request(self) -> AsyncIterator[Session]:
+        """Yields the session for one request to the broker, and applies the time limit to the block.
+
+        Raises Unavailable in place of aio-pika's errors. Drops the session if the broker doesn't respond in time.
         """
         session: Session | None = None
         with translated():
             try:
                 async with asyncio.timeout(self._limit):
-                    session = await self._connected()
+                    session = await self._shared.get()
                     await _check_not_blocked(session)
                     yield session
             except TimeoutError:
                 if session is not None:
-                    await self._leave(session, Unavailable("queue", "the broker did not respond before the timeout"))
+                    error = Unavailable("queue", "the broker did not respond before the timeout")
+                    await self._shared.drop_after_failure(session, error)
                 raise
 
-    async def _leave(self, session: Session, error: Unavailable) -> None:
-        """Drops a connection that has failed.
 
-        Raises Full instead if the broker has only blocked it.
-        """
-        await _check_not_blocked(session)
-        if self._session is session:
-            self._drop(session)
-            self._error = error
-
-    async def _connected(self) -> Session:
-        """Returns the connection, and connects if there is none.
-
-        All callers wait for the same connect, which goes on when one of them gives up.
-        """
-        if self._session is not None:
-            if self._session.is_open:
-                return self._session
-            self._drop(self._session)
-        if self._connecting is None and (
-            self._error is None or asyncio.get_running_loop().time() >= self._next_connect_at
-        ):
-            self._connecting = asyncio.create_task(self._connect())
-        if self._connecting is not None:
-            await asyncio.wait([self._connecting], timeout=None if self._error is None else RETRY_SECONDS)
-        if self._session is None:
-            raise _outage(self._error)
-        return self._session
-
-    async def _connect(self) -> None:
-        try:
-            self._session = await open_session(self._broker, "image-processor publisher", self._limit)
-            self._error = None
-        except (Unavailable, WrongConfiguration) as error:
-            if isinstance(error, WrongConfiguration):
-                log.error("the queue can't be used", reason=error.detail)
-            self._error = error
-        finally:
-            self._next_connect_at = asyncio.get_running_loop().time() + RETRY_SECONDS
-            self._connecting = None
-
-    def _renew(self, session: Session) -> None:
-        """Drops a connection on which a full queue has refused a message.
-
-        If an operator raises the limit then, RabbitMQ 3.10 still refuses all that comes on the old connection.
-        """
-        now = asyncio.get_running_loop().time()
-        if self._session is session and now >= self._renew_at:
-            self._renew_at = now + RENEW_SECONDS
-            self._drop(session)
-
-    def _drop(self, session: Session) -> None:
-        """Closes the connection in the background, as a broker that doesn't respond makes that slow."""
-        self._session = None
-        closing = asyncio.create_task(session.close())
-        self._closing.add(closing)
-        closing.add_done_callback(self._closing.discard)
-
-
-async def _check_not_blocked(session: Session) -> None:
-    if await session.is_blocked():
-        raise Full("queue", "the broker takes no messages now: its memory or disk runs low")
-
-
-def _outage(error: Unavailable | WrongConfiguration | None) -> Unavailable:
-    if isinstance(error, Unavailable):
-        return Unavailable("queue", error.reason, diagnosis=error.diagnosis)
-    return Unavailable("queue", error.detail if error else "the connection was closed")
-
-
-def _message(job: JobMessage, headers: Mapping[str, str | int]) -> Message:
+def _build_message(job: JobMessage, headers: Mapping[str, str | int]) -> Message:
     return Message(
         encode(job),
         headers=dict(headers),
@@ -241,44 +162,108 @@ def _message(job: JobMessage, headers: Mapping[str, str | int]) -> Message:
     )
 
 
-async def purge_dead(
-    broker: BrokerAddress, chosen: Choice, limit: int | None, time_limit_seconds: float, *, dry_run: bool
-) -> list[str]:
-    """Removes the chosen messages from the dead-letter queue, and returns the reason of each.
+class _SharedSession:
+    """Holds the session that all publishers share, and opens another one when it is lost.
 
-    Raises Unavailable.
-
-    The others go back when the connection closes.
+    Attributes:
+        failure: Why the last session failed or couldn't be opened. None again once a session opens.
     """
-    session = await open_session(broker, "image-processor purge", time_limit_seconds)
-    reasons: list[str] = []
-    try:
-        with translated():
-            queue = await session.channel.get_queue(DEAD_QUEUE, ensure=False)
-            while len(reasons) != limit and (message := await queue.get(fail=False, timeout=time_limit_seconds)):
-                image_id, reason, age = _about(message)
-                if chosen(image_id, reason, age):
-                    reasons.append(reason)
-                    if not dry_run:
-                        await message.ack()
-            # A response on the channel shows that the broker has read the acknowledgements.
-            await queue.get(fail=False, timeout=time_limit_seconds)
-    finally:
-        await session.close()
-    return reasons
+
+    def __init__(self, broker: BrokerAddress, time_limit_seconds: float) -> None:
+        self.failure: Unavailable | WrongConfiguration | None = None
+        self._broker = broker
+        self._limit = time_limit_seconds
+        self._session: Session | None = None
+        self._connecting: asyncio.Task[None] | None = None
+        self._closing: set[asyncio.Task[None]] = set()
+        self._next_connect_at = 0.0
+        self._next_renewal_at = 0.0
+
+    async def get(self) -> Session:
+        """Returns the open session, and connects if there is none. Raises Unavailable."""
+        if self._session is not None:
+            if self._session.is_open:
+                return self._session
+            self._drop(self._session)
+
+        await self._wait_for_connection()
+        if self._session is None:
+            raise _as_outage(self.failure)
+        return self._session
+
+    async def close(self) -> None:
+        if self._connecting is not None:
+            self._connecting.cancel()
+            await asyncio.wait([self._connecting])
+        if self._session is not None:
+            self._drop(self._session)
+        if self._closing:
+            await asyncio.wait(self._closing)
+
+    async def _wait_for_connection(self) -> None:
+        """Waits for the running attempt to connect. Starts one if none is running, unless one has just failed.
+
+        The attempt is a task of its own, so that it goes on for the other callers when one of them is cancelled.
+        """
+        is_outage = self.failure is not None
+        is_too_soon = is_outage and asyncio.get_running_loop().time() < self._next_connect_at
+        if self._connecting is None:
+            if is_too_soon:
+                return
+            self._connecting = asyncio.create_task(self._connect())
+
+        await asyncio.wait([self._connecting], timeout=RETRY_SECONDS if is_outage else None)
+
+    async def _connect(self) -> None:
+        try:
+            self._session = await open_session(self._broker, "image-processor publisher", self._limit)
+            self.failure = None
+        except Unavailable as error:
+            self.failure = error
+        except WrongConfiguration as error:
+            log.error("the queue can't be used", reason=error.detail)
+            self.failure = error
+        finally:
+            self._next_connect_at = asyncio.get_running_loop().time() + RETRY_SECONDS
+            self._connecting = None
+
+    async def drop_after_failure(self, session: Session, error: Unavailable) -> None:
+        """Drops a session on which a request has failed, unless another caller already has.
+
+        If the broker has only blocked the session, this keeps it and raises Full.
+        """
+        await _check_not_blocked(session)
+        if self._session is session:
+            self._drop(session)
+            self.failure = error
+
+    def drop_after_refusal(self, session: Session) -> None:
+        """Drops a session on which a full queue has refused a message, at most once in RENEW_SECONDS.
+
+        RabbitMQ 3.10 keeps refusing messages on that connection, even after an operator has raised the queue's limit.
+        """
+        now = asyncio.get_running_loop().time()
+        if self._session is session and now >= self._next_renewal_at:
+            self._next_renewal_at = now + RENEW_SECONDS
+            self._drop(session)
+
+    def _drop(self, session: Session) -> None:
+        """Closes the session in the background, because closing is slow if the broker doesn't respond."""
+        self._session = None
+        closing = asyncio.create_task(session.close())
+        self._closing.add(closing)
+        closing.add_done_callback(self._closing.discard)
 
 
-def _about(message: AbstractIncomingMessage) -> tuple[UUID | None, str, timedelta | None]:
-    """Reads our headers, or else those that RabbitMQ gives a rejected message.
+async def _check_not_blocked(session: Session) -> None:
+    if await session.is_blocked():
+        raise Full("queue", "the broker takes no messages now: its memory or disk runs low")
 
-    Other programs may have written anything.
-    """
-    headers: dict[str, Any] = message.headers
-    image_id = age = None
-    with suppress(UnreadableMessage):
-        image_id = decode(message.body, None).job_id
-    with suppress(LookupError, TypeError, ValueError):
-        age = datetime.now(UTC) - datetime.fromisoformat(
-            str(headers.get("x-failed-at") or headers["x-death"][0]["time"])
-        )
-    return image_id, str(headers.get("x-failure-code") or headers.get("x-first-death-reason") or "unknown"), age
+
+def _as_outage(failure: Unavailable | WrongConfiguration | None) -> Unavailable:
+    """Returns a new error for each caller, because raising the same one again would lengthen its traceback."""
+    if failure is None:
+        return Unavailable("queue", "the connection was closed")
+    if isinstance(failure, Unavailable):
+        return Unavailable("queue", failure.reason, diagnosis=failure.diagnosis)
+    return Unavailable("queue", failure.detail)
