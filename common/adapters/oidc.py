@@ -98,13 +98,13 @@ class OidcTokenVerifier(KeycloakTokenVerifier):
     def _is_from_issuer(self, claims: dict[str, Any]) -> bool:
         return self._discovered.known is not None and claims.get("iss") == self._discovered.known.issuer
 
-    def _is_access_token(self, kind: str, claims: dict[str, Any]) -> bool:
+    def _is_access_token(self, header_type: str, claims: dict[str, Any]) -> bool:
         """Cognito names the type in `token_use`.
 
         Auth0 and Entra ID don't name it, so a token needs a claim that ID tokens lack.
         """
-        if "typ" in claims or kind != "jwt":
-            return super()._is_access_token(kind, claims)
+        if "typ" in claims or header_type != "jwt":
+            return super()._is_access_token(header_type, claims)
         if "token_use" in claims:
             return bool(claims["token_use"] == "access")  # noqa: S105 - a type of token
         # Until August 2025, Authentik's access token was its ID token with `azp` and `uid` added, and no `scope`.

@@ -1,9 +1,10 @@
 """Verifies the access tokens of one Keycloak realm.
 
-A token counts only if a key from the realm's own key set signed it. Nothing in a token's header can add a key, or
-choose an algorithm that the key isn't meant for. Keycloak isn't asked about single tokens, so a revoked one stays valid
-until it expires. The refusals' texts go into the `WWW-Authenticate` header: short ASCII without quotes, and nothing
-from the token.
+- A token counts only if a key from the realm's own key set signed it. Nothing in a token's header can add a key, or
+  choose an algorithm that the key isn't meant for.
+- Its issuer, type, audience and times are checked on every request. Keycloak isn't asked about single tokens, so a
+  revoked one stays valid until it expires.
+- A refusal's text is safe in the `WWW-Authenticate` header: short ASCII without quotes, and nothing from the token.
 
 python-jose supplies the keys and checks the signatures. Its `jwt.decode` isn't used, for security: it skips characters
 that aren't base64url, so one token has many encodings; it ignores `crit`; and a deeply nested header, which anybody can
@@ -20,22 +21,23 @@ from typing import Any
 from jose.backends.base import Key
 from jose.utils import base64url_decode
 
+from common.adapters.keycloak.claims import REALM_ROLES, account_named, roles_named
 from common.adapters.keycloak.key_set import ALGORITHMS, KeySource
 from common.adapters.keycloak.marks import has_access_mark, is_anonymous, other_kind_marked
 from common.domain.names import name_in
-from common.domain.principal import Principal, is_account, is_subject
+from common.domain.principal import Principal
 from common.errors import Unauthorized
 
+# By how much the clocks of the issuer and the gateway may differ.
 LEEWAY_SECONDS = 10
 MAX_TOKEN_CHARACTERS = 32 * 1024  # as much as all headers of a request
 # Anybody can have a header parsed, and JSON can take thirty times its size in memory. Keycloak's have about 110
 # characters.
 MAX_HEADER_CHARACTERS = 1024
+# These bound the cache of tokens whose signature is known to be good. A longer token is checked in full each time.
 MAX_KNOWN_TOKENS = 1000
-# A longer token is checked in full each time, which bounds the memory of the known ones.
 MAX_KNOWN_CHARACTERS = 16 * 1024
-REALM_ROLES = "realm_access.roles"
-_MISSING = object()
+
 _OTHER_KINDS = {
     "id": "an ID token",
     "refresh": "a refresh token",
@@ -44,27 +46,28 @@ _OTHER_KINDS = {
 }
 _REFRESH_TYPE = re.compile(rb'"typ": ?"(Refresh|Offline)"')
 # Three parts of base64url without padding (RFC 7515, section 7.1). Python's decoder would skip other characters.
-_COMPACT_JWS = re.compile(r"([A-Za-z0-9_-]+)\.([A-Za-z0-9_-]+)\.([A-Za-z0-9_-]+)")
+_COMPACT_JWS = re.compile(r"(?P<header>[A-Za-z0-9_-]+)\.(?P<claims>[A-Za-z0-9_-]+)\.[A-Za-z0-9_-]+")
 
 
-@dataclass(slots=True)
-class _Token:
-    """A token's header and claims.
-
-    `verified_by`: the key that its signature was checked with.
-    Until then, `claims` is empty.
-    """
+@dataclass(frozen=True, slots=True)
+class _SignedToken:
+    """The contents of a token whose signature matches `signing_key`."""
 
     header: dict[str, Any]
     claims: dict[str, Any]
-    verified_by: Key | None = None
-    name: str | None = None
+    display_name: str | None
+    signing_key: Key
 
 
 class KeycloakTokenVerifier:
-    """Checks a token's signature only the first time, because that takes long, and its claims with every request.
+    """Turns an access token into the principal that it stands for.
 
-    `clock` returns seconds since 1970.
+    A subclass for another issuer overrides `_is_from_issuer`, `_is_access_token` and `_is_for_us`.
+
+    Args:
+        clock: Returns the seconds since 1970.
+        roles_claim: The claim that lists the caller's roles.
+        owner_claim: The claim that names the caller's account.
     """
 
     def __init__(
@@ -82,91 +85,102 @@ class KeycloakTokenVerifier:
         self._client_id = client_id
         self._keys = keys
         self._clock = clock
-        self._known: dict[str, _Token] = {}  # the least recently used token first
+        self._known: dict[str, _SignedToken] = {}  # the least recently used token first
 
     async def verify(self, token: str) -> Principal:
+        """Returns who the token stands for.
+
+        Raises:
+            Unauthorized: The token is invalid.
+            Unavailable: The realm's signing keys can't be fetched.
+        """
         if len(token) > MAX_TOKEN_CHARACTERS:
             raise Unauthorized("The token is too large.")
-        read = self._known.pop(token, None) or _read(token)
-        key = await self._key(read.header)
-        if read.verified_by is not key:
-            signed, _, signature = token.rpartition(".")
-            if not key.verify(signed.encode(), _decode(signature)):
-                raise Unauthorized("The signature of the token is wrong.")
-            read.claims = _object(signed.partition(".")[2])
-            read.name = name_in(read.claims)
-            read.verified_by = key
-        self._check_purpose(read)
-        self._check_times(read.claims)
-        account = _owner(read.claims, self._owner_claim)
-        principal = Principal(
-            subject=account,
-            person=None if read.claims["sub"] == account else read.claims["sub"],
-            name=read.name,
-            roles=_roles(read.claims, self._roles_claim),
-            expires_at=_time(read.claims, "exp"),
-        )
-        if len(token) > MAX_KNOWN_CHARACTERS:
-            return principal
-        if len(self._known) >= MAX_KNOWN_TOKENS:
-            del self._known[next(iter(self._known))]
-        self._known[token] = read
+
+        signed = await self._check_signature(token)
+        self._check_purpose(signed)
+        self._check_times(signed.claims)
+        principal = self._principal_of(signed)
+
+        self._remember(token, signed)
         return principal
 
     async def check(self) -> None:
+        """Checks that the realm's signing keys are available, for the health probe."""
         await self._keys.check()
 
-    async def _key(self, header: dict[str, Any]) -> Key:
-        """Finds the key by its id and algorithm.
+    async def _check_signature(self, token: str) -> _SignedToken:
+        """Returns the token's contents. A known token skips the slow cryptography, unless its key has changed."""
+        # The token leaves the cache here, and returns to it only if it passes every check again.
+        known = self._known.pop(token, None)
+        header = known.header if known else _read_header(token)
 
-        Keys and addresses in the header are ignored.
-        """
+        key = await self._find_key(header)
+        if known and known.signing_key is key:
+            return known
+
+        claims = _read_signed_claims(token, key)
+        return _SignedToken(header, claims, name_in(claims), key)
+
+    async def _find_key(self, header: dict[str, Any]) -> Key:
+        """Finds the realm's key by the header's key id and algorithm. Keys and addresses in the header are ignored."""
         algorithm = header.get("alg")
-        kid = header.get("kid")
+        key_id = header.get("kid")
         if algorithm not in ALGORITHMS:
             raise Unauthorized("The signing algorithm of the token is not accepted.")
         if "crit" in header:  # RFC 7515, section 4.1.11
             raise Unauthorized("The token asks for extensions that are not supported.")
-        if not isinstance(kid, str):
+        if not isinstance(key_id, str):
             raise Unauthorized("The token does not name its key.")
-        found = await self._keys.find(kid)
-        if found is None:
-            raise Unauthorized("The token is signed by an unknown key.")
-        if algorithm not in found:
-            raise Unauthorized("The signing algorithm of the token does not match its key.")
-        return found[algorithm]
 
-    def _check_purpose(self, token: _Token) -> None:
-        claims = token.claims
-        if not self._is_from_issuer(claims):
+        key_by_algorithm = await self._keys.find(key_id)
+        if key_by_algorithm is None:
+            raise Unauthorized("The token is signed by an unknown key.")
+        if algorithm not in key_by_algorithm:
+            raise Unauthorized("The signing algorithm of the token does not match its key.")
+        return key_by_algorithm[algorithm]
+
+    def _check_purpose(self, token: _SignedToken) -> None:
+        """Refuses all but an access token that our issuer gave to a logged-in user, for this service."""
+        if not self._is_from_issuer(token.claims):
             raise Unauthorized("The token is from another issuer.")
-        kind = str(claims.get("typ", claims.get("token_use"))).lower()
-        if "cnf" in claims or kind == "dpop":
-            # RFC 7800: it counts only with a proof (DPoP, a client certificate), which the gateway doesn't check.
+        self._check_kind(token)
+        if is_anonymous(token.claims):
+            raise Unauthorized("The token is for an anonymous user. Log in first.")
+        if not self._is_for_us(token.claims):
+            raise Unauthorized("The token is for another client.")
+
+    def _check_kind(self, token: _SignedToken) -> None:
+        """Refuses ID, refresh and logout tokens, and tokens that are valid only with a proof of possession."""
+        claims = token.claims
+        claimed_kind = str(claims.get("typ", claims.get("token_use"))).lower()
+        header_type = str(token.header.get("typ", "JWT")).lower().removeprefix("application/")
+
+        if "cnf" in claims or claimed_kind == "dpop":
+            # The gateway checks neither DPoP proofs nor client certificates (RFC 7800).
             raise Unauthorized("The token is bound to a key, which is not supported.")
+
+        # Some issuers mark the kind with claims of their own.
         if other_kind := other_kind_marked(claims):
             raise _wrong_kind(other_kind)
-        header_type = str(token.header.get("typ", "JWT")).lower().removeprefix("application/")
-        is_marked = header_type == "jwt" and has_access_mark(claims)
-        if not (is_marked or self._is_access_token(header_type, claims)):
-            raise _wrong_kind(kind)
-        if is_anonymous(claims):
-            raise Unauthorized("The token is for an anonymous user. Log in first.")
-        if not self._is_for_us(claims):
-            raise Unauthorized("The token is for another client.")
+        if header_type == "jwt" and has_access_mark(claims):
+            return
+
+        if not self._is_access_token(header_type, claims):
+            raise _wrong_kind(claimed_kind)
 
     def _is_from_issuer(self, claims: dict[str, Any]) -> bool:
         return claims.get("iss") == self._issuer
 
-    def _is_access_token(self, kind: str, claims: dict[str, Any]) -> bool:
-        """Keycloak names the type in a claim: `Bearer`, or for other tokens ID, Refresh, Offline or Logout.
+    def _is_access_token(self, header_type: str, claims: dict[str, Any]) -> bool:
+        """Says whether the token calls itself an access token.
 
-        RFC 9068 names it in the header (`kind`), and a token whose header names any other type is refused (RFC 8725,
-        section 3.11).
+        Keycloak does so with the claim `typ: Bearer`, and RFC 9068 with the header type `at+jwt`. A token whose header
+        names any other type than that or `jwt` is refused (RFC 8725, section 3.11).
         """
         if "typ" in claims:
-            return str(claims["typ"]).lower() == "bearer" and kind in ("jwt", "at+jwt")
-        return kind == "at+jwt"
+            return str(claims["typ"]).lower() == "bearer" and header_type in ("jwt", "at+jwt")
+        return header_type == "at+jwt"
 
     def _is_for_us(self, claims: dict[str, Any]) -> bool:
         audience = claims.get("aud")
@@ -174,28 +188,59 @@ class KeycloakTokenVerifier:
         return self._client_id in (*audiences, claims.get("azp"))
 
     def _check_times(self, claims: dict[str, Any]) -> None:
-        """The comparisons also refuse NaN, which Python reads from JSON."""
+        """Refuses a token that has expired or isn't valid yet."""
         now = self._clock()
         if "exp" not in claims:
             raise Unauthorized("The token has no expiry time.")
+
+        # Python reads NaN from JSON. Every comparison with it is false, so these are negated to refuse it.
         if not now < _time(claims, "exp") + LEEWAY_SECONDS:
             raise Unauthorized("The token has expired.")
         if not all(_time(claims, name) <= now + LEEWAY_SECONDS for name in ("nbf", "iat")):
             raise Unauthorized("The token is not valid yet. Check the clocks of the issuer and the gateway.")
 
+    def _principal_of(self, token: _SignedToken) -> Principal:
+        claims = token.claims
+        account = account_named(claims, self._owner_claim)
+        return Principal(
+            subject=account,
+            person=None if claims["sub"] == account else claims["sub"],
+            name=token.display_name,
+            roles=roles_named(claims, self._roles_claim),
+            expires_at=_time(claims, "exp"),
+        )
 
-def _read(token: str) -> _Token:
+    def _remember(self, token: str, signed: _SignedToken) -> None:
+        if len(token) > MAX_KNOWN_CHARACTERS:
+            return
+        if len(self._known) >= MAX_KNOWN_TOKENS:
+            least_recently_used = next(iter(self._known))
+            del self._known[least_recently_used]
+        self._known[token] = signed
+
+
+def _read_header(token: str) -> dict[str, Any]:
+    """Checks the token's form, and returns its header, which can't be trusted yet."""
     parts = _COMPACT_JWS.fullmatch(token)
     if parts is None:
         raise Unauthorized("The token is not a signed JWT.")
-    if len(parts[1]) > MAX_HEADER_CHARACTERS:
+    if len(parts["header"]) > MAX_HEADER_CHARACTERS:
         raise Unauthorized("The token is too large.")
-    header = _object(parts[1])
-    # Keycloak signs refresh tokens with a secret. Claims that can't be verified aren't parsed, and only choose the
-    # refusal's text.
-    if header.get("alg") not in ALGORITHMS and _REFRESH_TYPE.search(_decode(parts[2])):
+    header = _decode_object(parts["header"])
+
+    # Keycloak signs refresh tokens with a secret, so they can't be verified here. To give a helpful refusal without
+    # parsing unverified claims, this only searches their text.
+    if header.get("alg") not in ALGORITHMS and _REFRESH_TYPE.search(_decode(parts["claims"])):
         raise _wrong_kind("refresh")
-    return _Token(header, {})
+    return header
+
+
+def _read_signed_claims(token: str, key: Key) -> dict[str, Any]:
+    """Checks the token's signature, and only then parses its claims."""
+    header, claims, signature = token.split(".")
+    if not key.verify(f"{header}.{claims}".encode(), _decode(signature)):
+        raise Unauthorized("The signature of the token is wrong.")
+    return _decode_object(claims)
 
 
 def _wrong_kind(kind: str) -> Unauthorized:
@@ -210,7 +255,7 @@ def _decode(part: str) -> bytes:
         raise Unauthorized("The token is not a signed JWT.") from None
 
 
-def _object(part: str) -> dict[str, Any]:
+def _decode_object(part: str) -> dict[str, Any]:
     try:
         value = json.loads(_decode(part))
     except (ValueError, RecursionError):
@@ -225,78 +270,3 @@ def _time(claims: dict[str, Any], name: str) -> float:
     if not isinstance(value, int | float):
         raise Unauthorized(f"The claim {name} of the token is not a time.")
     return value
-
-
-def _owner(claims: dict[str, Any], name: str) -> str:
-    """Returns the account that the claim `name` names, or `sub` if the token lacks that claim."""
-    subject = claims.get("sub")
-    if not isinstance(subject, str) or not is_subject(subject):
-        raise Unauthorized("The token does not say whom it is for.")
-    if not is_account(subject):
-        raise Unauthorized("The subject of the token is a reserved name.")
-    if name == "sub" or (owner := _claim(claims, name)) is _MISSING:
-        return subject
-    owner = _only_name(owner)
-    if not isinstance(owner, str) or not is_account(owner):
-        raise Unauthorized("The owner claim of the token is not a valid account, or is a reserved name.")
-    return owner
-
-
-def _only_name(claim: object) -> object:
-    """Returns the name in a claim that names only one organization.
-
-    Keycloak writes an organization as its name, as an object with its attributes under its name, or as a list of these.
-    """
-    names: list[object] = []
-    for each in claim if isinstance(claim, list) else [claim]:
-        if isinstance(each, dict) and all(isinstance(attributes, dict) for attributes in each.values()):
-            names += each
-        else:
-            names.append(each)
-    if any(name != names[0] for name in names):
-        raise Unauthorized("The owner claim of the token names several accounts. Log in for one organization.")
-    return names[0] if names else None
-
-
-def _claim(claims: dict[str, Any], name: str) -> object:
-    """Returns a claim's value, or `_MISSING`.
-
-    `name` is a claim, which may be a URL with dots in it, or else a path with dots between its parts.
-    """
-    value: object = claims
-    for part in [name] if name in claims and name != REALM_ROLES else name.split("."):
-        value = value.get(part, _MISSING) if isinstance(value, dict) else _MISSING
-    return value
-
-
-def _at_dotted_path(value: object, path: str) -> object:
-    """Any part of `path` may have dots in it, as a client's id may.
-
-    The shortest part that leads somewhere wins.
-    """
-    if not isinstance(value, dict):
-        return _MISSING
-    for dot in re.finditer(r"\.", path):
-        if (found := _at_dotted_path(value.get(path[: dot.start()]), path[dot.end() :])) is not _MISSING:
-            return found
-    return value.get(path, _MISSING)
-
-
-def _roles(claims: dict[str, Any], name: str) -> frozenset[str]:
-    roles = _claim(claims, name)
-    if roles is _MISSING and name != REALM_ROLES:
-        roles = _at_dotted_path(claims, name)  # not for the owner, where it would move people to another account
-    if isinstance(roles, str) and name != REALM_ROLES:
-        # Only scopes are separated by spaces. The role "shop admin" is not the role "admin".
-        roles = roles.split() if name in ("scope", "scp") else [roles]
-    if isinstance(roles, dict) and name != REALM_ROLES:
-        roles = [role for role, grants in roles.items() if _is_granted(grants)]
-    return frozenset(role for role in roles if isinstance(role, str)) if isinstance(roles, list) else frozenset()
-
-
-def _is_granted(grants: object) -> bool:
-    """Zitadel maps each role to the ids and domains of the organizations that grant it.
-
-    `{"admin": false}` gives no role.
-    """
-    return isinstance(grants, dict) and bool(grants) and all(isinstance(domain, str) for domain in grants.values())

@@ -1,17 +1,20 @@
 """Connections to the Redis that a URL names.
 
-They go to any address of its host, or wherever its sentinels say that the primary is.
+- A new connection goes to whichever address of the host responds, so one silent address doesn't block it.
+- With Sentinel, each new connection asks the sentinels where the primary is, so it follows a failover.
+- If Redis refuses a password that came from a file, the connection reads the file again.
 
-The SDK's own pool for Sentinel asks one sentinel after another, so a silent one would use up a command's time.
+redis-py's own pool for Sentinel isn't used. It asks one sentinel after another, so a silent one would use up a
+command's time.
 """
 
 import asyncio
 import socket
-from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from redis.asyncio import BlockingConnectionPool, Connection, Redis, SSLConnection, UnixDomainSocketConnection
 from redis.asyncio.connection import RedisSSLContext
@@ -24,15 +27,27 @@ from common.domain.diagnosis import Diagnosis
 from common.runtime.logins import Login, account_in
 
 CONNECTIONS = 32
-# With version 3 of the protocol, the SDK doesn't notice that a cached connection is dead.
-# It would also tell the server its own name, with a command that the programs' accounts may not use.
-# Its own time limit would cost a task for each write and a timer for each response. Callers limit whole round trips.
-_DEFAULTS: dict[str, Any] = {"max_connections": CONNECTIONS, "protocol": 2, "driver_info": None, "socket_timeout": None}
-Opened = tuple[Address, socket.socket]
+_DEFAULTS: dict[str, Any] = {
+    "max_connections": CONNECTIONS,
+    # With version 3 of the protocol, redis-py doesn't notice that a pooled connection is dead.
+    "protocol": 2,
+    # redis-py would tell the server its own name, with a command that our Redis accounts may not use.
+    "driver_info": None,
+    # This timeout would cost a task for each write and a timer for each response. Callers limit whole round trips.
+    "socket_timeout": None,
+}
+
+
+class _OpenSocket(NamedTuple):
+    address: Address
+    socket: socket.socket
+
+
+_SocketOpener = Callable[[], Awaitable[_OpenSocket]]
 
 
 class SentinelError(RedisError):
-    """A sentinel that refuses the account or a command."""
+    """A sentinel refused the login or a command."""
 
     def __init__(self, reason: str, diagnosis: Diagnosis) -> None:
         super().__init__(reason)
@@ -42,89 +57,119 @@ class SentinelError(RedisError):
 class RedisServers:
     """Makes connection pools for one URL.
 
-    Raises WrongConfiguration, which names `variable`.
+    Args:
+        variable: The name of the setting that holds the URL, for error messages.
+        ca_file: The certificates to trust for TLS.
+
+    Raises:
+        WrongConfiguration: The URL is invalid.
     """
 
     def __init__(self, variable: str, url: str, ca_file: Path | None) -> None:
         self._url = read_url(variable, url)
         self._options = self._url.options | {"login": Login(url, parse=account_in)}
         self._sentinel_options = self._url.sentinel_login | {"login": Login(url, parse=sentinel_account_in)}
+        # These are the sentinels' addresses if the URL names a primary, and otherwise the server's own.
         self._addresses = Addresses(self._url.hosts)
-        trust: dict[str, Any] = {"ssl_ca_certs": str(ca_file)} if ca_file else {}
-        self._tls = None if self._url.tls is None else SSLConnection(**trust | self._url.tls).ssl_context
+        self._tls = _tls_context(self._url.tls, ca_file)
 
     def primary(self, on_failover: Callable[[], Awaitable[None]] | None = None) -> BlockingConnectionPool:
         """Returns a pool of connections to the primary.
 
-        Each new connection asks the sentinels, if there are any, and calls `on_failover` if they name another server.
+        Args:
+            on_failover: Is called when the sentinels name another primary than before.
         """
-        last: list[Host] = []
-        addresses = self._addresses
+        if not self._url.primary_name:
+            return self._pool(partial(_open_any, self._addresses), self._options)
 
-        async def open_primary() -> Opened:
-            nonlocal last, addresses
-            if (
-                self._url.primary_name
-                and (found := await self._addresses.connect(self._ask_sentinel, lambda _: None)) != last
-            ):
-                has_moved, last, addresses = bool(last), found, Addresses(found)
-                if has_moved and on_failover:
-                    await on_failover()
-            return await _open_any(addresses)
-
-        return self._pool(open_primary, self._options)
+        primary = _MovingPrimary(self._find_primary, on_failover)
+        return self._pool(primary.open_socket, self._options)
 
     async def with_replicas(self) -> dict[Host, BlockingConnectionPool]:
         """Returns a pool for the primary, and one for each replica that the sentinels know, even if it is down."""
         hosts = self._url.hosts
         if self._url.primary_name:
-            hosts = await self._addresses.connect(partial(self._ask_sentinel, with_replicas=True), lambda _: None)
+            hosts = await self._addresses.connect(self._ask_for_all_servers, discard=lambda _: None)
         return {host: self._pool(partial(_open_any, Addresses([host])), self._options) for host in hosts}
 
-    async def _ask_sentinel(self, address: Address, *, with_replicas: bool = False) -> list[Host]:
-        name = self._url.primary_name
+    def _pool(self, open_socket: _SocketOpener, options: dict[str, Any]) -> BlockingConnectionPool:
+        if "path" in options:
+            # A unix:// URL, as REDIS_ADMIN_URL may be, has no addresses to choose from.
+            return BlockingConnectionPool(connection_class=UnixDomainSocketConnection, **_DEFAULTS | self._url.options)
+
+        host, port = self._url.hosts[0]
+        transport = {"host": host, "port": port, "open_socket": open_socket, "ssl_context": self._tls}
+        return BlockingConnectionPool(connection_class=_Connection, **_DEFAULTS | options | transport)
+
+    async def _find_primary(self) -> Host:
+        """Returns the primary according to the first sentinel that names one."""
+        return await self._addresses.connect(self._ask_for_primary, discard=lambda _: None)
+
+    async def _ask_for_primary(self, address: Address) -> Host:
+        async with self._sentinel_at(address) as sentinel:
+            return await _working_primary(sentinel, self._url.primary_name)
+
+    async def _ask_for_all_servers(self, address: Address) -> list[Host]:
+        async with self._sentinel_at(address) as sentinel:
+            primary = await _working_primary(sentinel, self._url.primary_name)
+            replicas = await _replica_states(sentinel, self._url.primary_name)
+            return [primary, *map(_host_of, replicas)]
+
+    @asynccontextmanager
+    async def _sentinel_at(self, address: Address) -> AsyncIterator[Redis]:
+        """Yields a client of one sentinel, and turns its errors into ones that tell the operator what is wrong."""
         pool = self._pool(partial(_open, address), self._sentinel_options)
-        sentinel = Redis(connection_pool=pool)
+        where = f"{address.host}:{address.port}"
         try:
-            primary = await _primary_state(sentinel, name)
-            if not primary or primary["is_sdown"] or primary["is_odown"]:
-                raise MasterNotFoundError
-            replicas = await _replica_states(sentinel, name) if with_replicas else []
-            return [(each["ip"], each["port"]) for each in (primary, *replicas)]
+            yield Redis(connection_pool=pool)
         except MasterNotFoundError:
-            raise MasterNotFoundError(
-                f"the sentinel at {address.host}:{address.port} knows no working primary of that name"
-            ) from None
+            raise MasterNotFoundError(f"the sentinel at {where} knows no working primary of that name") from None
+        except NoPermissionError as error:
+            reason = f"the sentinel refuses a command, at {where}: {error}"
+            raise SentinelError(reason, Diagnosis.SENTINEL_RIGHTS) from None
         except (AuthenticationError, ResponseError) as error:
-            refused = "a command" if isinstance(error, NoPermissionError) else "the request"
-            diagnosis = Diagnosis.SENTINEL_RIGHTS if isinstance(error, NoPermissionError) else Diagnosis.SENTINEL_LOGIN
-            raise SentinelError(
-                f"the sentinel refuses {refused}, at {address.host}:{address.port}: {error}", diagnosis
-            ) from None
+            reason = f"the sentinel refuses the request, at {where}: {error}"
+            raise SentinelError(reason, Diagnosis.SENTINEL_LOGIN) from None
         except RedisError as error:
-            # As an error of the network, it doesn't hide what another sentinel has responded.
+            # If all sentinels fail, another one's refusal is reported in preference to a network error such as this.
             raise ConnectionError(f"no sentinel responds: {error}") from None
         finally:
             await pool.aclose()
 
-    def _pool(self, open_socket: Callable[[], Awaitable[Opened]], options: dict[str, Any]) -> BlockingConnectionPool:
-        if "path" in options:
-            # REDIS_ADMIN_URL may be unix://.
-            return BlockingConnectionPool(connection_class=UnixDomainSocketConnection, **_DEFAULTS | self._url.options)
-        host, port = self._url.hosts[0]
-        options = (
-            _DEFAULTS | options | {"host": host, "port": port, "open_socket": open_socket, "ssl_context": self._tls}
-        )
-        return BlockingConnectionPool(connection_class=_Connection, **options)
+
+class _MovingPrimary:
+    """Opens sockets to whichever server is the primary now, and reports when that changes."""
+
+    def __init__(self, find: Callable[[], Awaitable[Host]], on_failover: Callable[[], Awaitable[None]] | None) -> None:
+        self._find = find
+        self._on_failover = on_failover
+        self._host: Host | None = None
+        self._addresses: Addresses
+
+    async def open_socket(self) -> _OpenSocket:
+        host = await self._find()
+        if host != self._host:
+            await self._move_to(host)
+        return await _open_any(self._addresses)
+
+    async def _move_to(self, host: Host) -> None:
+        is_failover = self._host is not None
+        self._host = host
+        self._addresses = Addresses([host])
+        if is_failover and self._on_failover:
+            await self._on_failover()
 
 
 class _Connection(Connection):
-    """Overrides two private methods, because the SDK has no public way to be given a socket."""
+    """A connection over a socket that `open_socket` supplies.
+
+    It overrides two private methods, because redis-py has no public way to be given a socket.
+    """
 
     def __init__(
         self,
         *,
-        open_socket: Callable[[], Awaitable[Opened]],
+        open_socket: _SocketOpener,
         ssl_context: RedisSSLContext | None,
         login: Login,
         **options: Any,
@@ -135,35 +180,66 @@ class _Connection(Connection):
         self._login = login
 
     async def connect_check_health(self, *arguments: Any, **named: Any) -> None:
-        """Connects and logs in.
+        """Connects and logs in, and does so again if the login is refused and its file holds a newer one.
 
-        The SDK opens every connection through this method.
+        redis-py opens every connection through this method.
         """
         connect = super().connect_check_health
 
         async def log_in() -> None:
-            if account := self._login.renewed:
-                self.username, self.password = account[0] or self.username, account[1]
+            if self._login.renewed:
+                username, password = self._login.renewed
+                self.username = username or self.username
+                self.password = password
             await connect(*arguments, **named)
 
-        await self._login.attempt(log_in, lambda error: isinstance(error, AuthenticationError))
+        await self._login.attempt(log_in, is_refusal=lambda error: isinstance(error, AuthenticationError))
 
     async def _connect(self) -> None:
         tls = self.ssl_context.get() if self.ssl_context else None
         async with asyncio.timeout(self.socket_connect_timeout):
-            (self.host, self.port, _), opened = await self._open_socket()
-        self._arguments = {"sock": opened, "ssl": tls, "server_hostname": self.host if tls else None}
-        await super()._connect()  # type: ignore[no-untyped-call]  # the SDK's gap
+            opened = await self._open_socket()
+
+        self.host = opened.address.host
+        self.port = opened.address.port
+        self._arguments = {"sock": opened.socket, "ssl": tls, "server_hostname": self.host if tls else None}
+        await super()._connect()  # type: ignore[no-untyped-call]  # redis-py doesn't annotate it
 
     def _connection_arguments(self) -> dict[str, Any]:
         return self._arguments
 
 
-async def _primary_state(sentinel: Any, name: str) -> Any:
-    """Returns None for an unknown name.
+def _tls_context(tls_options: dict[str, Any] | None, ca_file: Path | None) -> RedisSSLContext | None:
+    if tls_options is None:
+        return None
+    trust: dict[str, Any] = {"ssl_ca_certs": str(ca_file)} if ca_file else {}
+    return SSLConnection(**trust | tls_options).ssl_context
 
-    Here and for replicas, a user may have the right to either of two commands.
-    """
+
+async def _open(address: Address) -> _OpenSocket:
+    return _OpenSocket(address, await address.open_socket())
+
+
+async def _open_any(addresses: Addresses) -> _OpenSocket:
+    """Returns the first socket that opens, and closes any that open later."""
+    return await addresses.connect(_open, discard=lambda late: late.socket.close())
+
+
+async def _working_primary(sentinel: Redis, name: str) -> Host:
+    """Returns the primary of that name. Raises MasterNotFoundError if the sentinel knows none, or thinks it is down."""
+    state = await _primary_state(sentinel, name)
+    if not state or state["is_sdown"] or state["is_odown"]:
+        raise MasterNotFoundError
+    return _host_of(state)
+
+
+def _host_of(state: dict[str, Any]) -> Host:
+    return state["ip"], state["port"]
+
+
+async def _primary_state(sentinel: Any, name: str) -> Any:
+    """Returns what the sentinel knows about the primary, or None for an unknown name."""
+    # The sentinel's user may have the right to only one of SENTINEL MASTERS and SENTINEL MASTER.
     with suppress(NoPermissionError):
         return (await sentinel.sentinel_masters()).get(name)
     try:
@@ -175,15 +251,9 @@ async def _primary_state(sentinel: Any, name: str) -> Any:
 
 
 async def _replica_states(sentinel: Any, name: str) -> Any:
+    """Returns what the sentinel knows about each replica of the primary."""
+    # The sentinel's user may have the right to only one of this command's two names. redis-py knows only the older.
     with suppress(NoPermissionError):
         return await sentinel.sentinel_slaves(name)
     sentinel.set_response_callback("SENTINEL REPLICAS", sentinel.response_callbacks["SENTINEL SLAVES"])
     return await sentinel.execute_command("SENTINEL REPLICAS", name)
-
-
-async def _open(address: Address) -> Opened:
-    return address, await address.open_socket()
-
-
-async def _open_any(addresses: Addresses) -> Opened:
-    return await addresses.connect(_open, lambda late: late[1].close())

@@ -1,9 +1,9 @@
 """The status cache in Redis.
 
-The key `image:ID` holds the image's version, a space, and the image as JSON.
+An entry expires after CACHED_SECONDS, and an older version of an image never replaces a newer one.
 
-Releases that run side by side agree on the key and the version, so each replaces the other's older entries. JSON in
-another release's shape counts as a miss.
+The key `image:ID` holds the image's version, a space, and the image as JSON. Releases that run side by side agree on
+the key and the version, so each replaces the other's older entries. JSON in another release's shape counts as a miss.
 """
 
 from uuid import UUID
@@ -16,7 +16,10 @@ from common.domain.image import Image
 from common.ports.status_cache import CACHED_SECONDS
 
 IMAGE = TypeAdapter(Image)
-# Key: the entry. Arguments: the version, the image, how many milliseconds to keep it.
+# A 64-bit version has at most 20 digits, so an entry's bytes up to this index hold it and the space.
+_LAST_VERSION_INDEX = 20
+# Stores an entry unless Redis has a newer version. As a script, it compares and writes in one atomic step.
+# KEYS: the entry's key. ARGV: the version, the image's JSON, the milliseconds until it expires.
 PUT = """
 local known = redis.call('GET', KEYS[1])
 if known and tonumber(string.match(known, '^%d+') or 0) > tonumber(ARGV[1]) then return end
@@ -25,29 +28,43 @@ redis.call('SET', KEYS[1], ARGV[1] .. ' ' .. ARGV[2], 'PX', ARGV[3])
 
 
 class RedisStatusCache:
+    """Implements the port `StatusCache`. Every call raises Unavailable if Redis fails."""
+
     def __init__(self, redis: RedisClient) -> None:
         self._redis = redis
         self._put = redis.register_script(PUT)
 
     async def get(self, image_id: UUID) -> Image | None:
-        entry = await self._redis.get(f"image:{image_id}")
+        entry = await self._redis.get(_key_of(image_id))
         if not isinstance(entry, bytes):
             return None
+
+        _version, _, image_json = entry.partition(b" ")
         try:
-            return IMAGE.validate_json(entry.partition(b" ")[2])
+            return IMAGE.validate_json(image_json)
         except ValidationError:
-            # Another version of this program wrote it.
+            # Another release wrote it.
             return None
 
     async def version(self, image_id: UUID) -> int:
-        begin = await self._redis.getrange(f"image:{image_id}", 0, 20)
-        version = begin.partition(b" ")[0] if isinstance(begin, bytes) else b""
+        """Returns the cached version, or 0. Reads only the start of the entry."""
+        start = await self._redis.getrange(_key_of(image_id), 0, _LAST_VERSION_INDEX)
+        if not isinstance(start, bytes):
+            return 0
+
+        version, _, _ = start.partition(b" ")
         return int(version) if version.isdigit() else 0
 
     async def put(self, image: Image) -> None:
-        await self._put([f"image:{image.id}"], [image.version, IMAGE.dump_json(image), CACHED_SECONDS * 1000])
+        await self._put(keys=[_key_of(image.id)], args=[image.version, IMAGE.dump_json(image), CACHED_SECONDS * 1000])
 
     async def check(self) -> None:
+        """Checks that Redis can store entries, and doesn't run in cluster mode."""
         # A replica, or a server whose memory is full, responds to a ping but can't store anything.
         await self._redis.set("image-processor:check", 1, px=1000)
+        # A cluster refuses a command with these two keys, because they hash differently.
         await self._redis.exists(*KEYS_OF_TWO_SLOTS)
+
+
+def _key_of(image_id: UUID) -> str:
+    return f"image:{image_id}"
