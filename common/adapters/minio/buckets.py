@@ -35,7 +35,7 @@ async def page(client: S3Client, url: SplitResult) -> tuple[list[str], str | Non
 
 async def exists(client: S3Client, url: SplitResult, name: str, region: str) -> bool:
     try:
-        await client.document(await client.request("HEAD", url, {}))
+        await client.execute("HEAD", url, {})
     except ErrorResponse as error:
         if error.status == HTTPStatus.NOT_FOUND:
             return False
@@ -45,7 +45,7 @@ async def exists(client: S3Client, url: SplitResult, name: str, region: str) -> 
         # The response to a HEAD has no body, where stores name the cause. So a GET raises the better error, unless a
         # header has named another region.
         if error.status == HTTPStatus.BAD_REQUEST and (error.region or region) == region:
-            await client.document(await client.request("GET", url._replace(query="list-type=2&max-keys=1"), {}))
+            await client.execute("GET", url._replace(query="list-type=2&max-keys=1"), {})
         raise
     return True
 
@@ -55,7 +55,7 @@ async def make(client: S3Client, url: SplitResult, name: str, region: str) -> No
     body = None if region == "us-east-1" else body_of_bytes(place.encode())  # S3 refuses the name of its default region
     try:
         # aiohttp would otherwise add a type that isn't signed.
-        await client.document(await client.request("PUT", url, {"Content-Type": "application/xml"}, body))
+        await client.execute("PUT", url, {"Content-Type": "application/xml"}, body)
     except ErrorResponse as error:
         if error.code == "AccessDenied":
             reason = f"there is no bucket {name}, and this account may not create it (AccessDenied); check its name"
