@@ -2,7 +2,10 @@
 
 import asyncio
 
-from tests.support.gateway import running
+import pytest
+
+from common.errors import ImageNotFound, Unavailable
+from tests.support.gateway import ALICE, PICTURE, running
 from tests.support.virtual_time import in_virtual_time, now
 
 
@@ -26,3 +29,18 @@ async def test_uploads_wait_for_a_silent_broker_side_by_side():
 
         assert {each.status_code for each in responses} == {202}
         assert now() - began < 3
+
+
+@pytest.mark.parametrize("error", [Unavailable("database", "away"), ImageNotFound()], ids=["outage", "deletion"])
+async def test_an_upload_stays_accepted_if_the_wait_for_its_results_fails(error, monkeypatch):
+    async def fails(*_):
+        raise error
+
+    monkeypatch.setattr("gateway.responses.uploads.awaited", fails)
+    async with running() as world:
+        response = await world.http.post(
+            "/api/v1/upload", headers=ALICE | {"Prefer": "wait=5"}, files={"image": ("a.jpg", PICTURE)}
+        )
+
+        assert response.status_code == 202
+        assert response.json()["status"] == "uploaded"
