@@ -124,3 +124,11 @@ async def test_first_jobs_are_those_of_the_named_images_that_exist(images: AllSt
     wanted, deleted, _ = [await added(images) for _ in range(3)]
     await images.mark_deleted(deleted.id, None, HOUR)
     assert [job.id for job in await images.first_jobs([wanted.id, deleted.id, uuid7()])] == [wanted.id]
+
+
+async def test_a_page_can_begin_with_the_oldest_image(images: AllStores) -> None:
+    ids = [(await added(images)).id for _ in range(3)]
+
+    page = await images.page(ListFilter(oldest_first=True), before=None, limit=2)
+
+    assert [image.id for image in page] == ids[:2]

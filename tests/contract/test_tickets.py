@@ -117,3 +117,12 @@ async def test_a_busy_shop_with_a_small_quota_gets_tickets_and_its_old_ones_go_e
         await issued(images, quota=100)
 
     assert [await images.ticket(each.id) is not None for each in (old, recent, completed)] == [False, True, True]
+
+
+async def test_an_upload_repeated_under_another_ticket_counts_against_that_one_too(images):
+    first = (await images.add(image(), HOUR, KEY)).image
+    ticket = await issued(images)
+
+    await images.add(image(), HOUR, KEY, ticket_id=ticket.id)
+
+    assert (await images.ticket(ticket.id)).image_ids == (first.id,)
