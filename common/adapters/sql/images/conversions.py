@@ -1,6 +1,7 @@
-"""Converts between rows of `images` and jobs.
+"""Converts between rows of `images` and jobs, for the SQL adapters only.
 
-Private to this package.
+Each row holds one job, and repeats the facts of its upload. A row that an earlier release wrote is read as today's
+job, so that nobody else needs to know the old forms.
 """
 
 import json
@@ -22,13 +23,49 @@ from common.formats import MEASURED, Format
 # Releases up to 0.20.0 append this to the processing of a job with an SVG or an ICO, and store an SVG under this type.
 OLD_SUFFIX = "|needs:svg-ico"
 _OLD_TYPES = {"application/octet-stream; picture=svg": Format.SVG.value}
-_OF_ERRORS = "first_error", "last_error", "cause_code", "tried_by"
-# The fields of a Job, and of its Upload, whose columns have the same name and content.
-_OF_JOB = [field.name for field in fields(Job) if field.name in IMAGES.c and field.name not in _OF_ERRORS]
-OF_RESULT = [(field.name, f"result_{field.name}") for field in fields(Result)]
-OF_REMAKE = [(field.name, f"remake_{field.name}") for field in fields(Remake)]
+
+# The fields of a Job, and of its Upload, whose columns have the same name and need no conversion to be stored.
+_ERROR_FIELDS = ("first_error", "last_error", "cause_code", "tried_by")
+_OF_JOB = [field.name for field in fields(Job) if field.name in IMAGES.c and field.name not in _ERROR_FIELDS]
 _CONVERTED = ("id", "names", "tags", "metadata", "focus", "copy", "content_type", "frames", "pages", "duration")
 _OF_UPLOAD = [name for name in UPLOAD_FIELDS if name not in _CONVERTED]
+
+# Each field of a Result, and of a Remake, with the name of its column.
+OF_RESULT = [(field.name, f"result_{field.name}") for field in fields(Result)]
+OF_REMAKE = [(field.name, f"remake_{field.name}") for field in fields(Remake)]
+
+
+def to_job(row: Row) -> Job:
+    values = _job_fields(row)
+    values |= _result_fields(row, values["processing"])
+    values |= _error_fields(row)
+    values |= _remake_fields(row)
+    upload = to_upload(row)
+    job = Job(**values, upload=upload, image_id=upload.id)
+
+    # Only the job can tell whether it waits for another attempt, so the delay is added last.
+    if job.last_error and job.state is JobState.DELAYED and not job.is_finished:
+        return replace(job, delay=Delay(code=values["cause_code"], reason=job.last_error.detail, until=row["due_at"]))
+    return job
+
+
+def to_upload(row: Row) -> Upload:
+    # The column `frames` counts a PDF's pages, a video's milliseconds, or any other picture's frames.
+    measured_format = MEASURED.get(row["content_type"])
+    length = row["frames"]
+    return Upload(
+        frames=1 if measured_format else length,
+        pages=length if measured_format is Format.PDF else None,
+        duration=length / 1000 if measured_format and measured_format.is_video else None,
+        id=row["upload_id"] or row["id"],
+        content_type=_current_type(row["content_type"]),
+        names=json.loads(row["names"]) if row["names"] else {},
+        tags=tuple(json.loads(row["tags"])) if row["tags"] else (),
+        metadata=json.loads(row["metadata_json"]) if row["metadata_json"] else {},
+        focus=_to_point(row["focus"]) if row["focus"] else None,
+        copy=read_copy(row["copy_validator"], row["copy_checked_at"]) if row["copy_checked_at"] else None,
+        **{name: row[name] for name in _OF_UPLOAD},
+    )
 
 
 def new_row(job: Job) -> dict[str, Any]:
@@ -49,13 +86,10 @@ def new_row(job: Job) -> dict[str, Any]:
     }
 
 
-def _length_of(upload: Upload) -> int:
-    """The column `frames` has a file's length: an animation's frames, a PDF's pages, or a video's milliseconds."""
-    return (upload.pages or upload.frames) if upload.duration is None else round(1000 * upload.duration)
-
-
 def copy_columns(copy: OriginCopy | None) -> dict[str, Any]:
-    return {"copy_validator": copy and copy.validator, "copy_checked_at": copy and stored_check_time(copy)}
+    if copy is None:
+        return {"copy_validator": None, "copy_checked_at": None}
+    return {"copy_validator": copy.validator, "copy_checked_at": stored_check_time(copy)}
 
 
 def label_columns(upload: Upload) -> dict[str, str | None]:
@@ -84,77 +118,82 @@ def names_column(names: Mapping[str, str]) -> str | None:
     return json.dumps(names) if names else None
 
 
-def _to_point(column: str) -> tuple[Decimal, Decimal]:
-    x, y = column.split("x")
-    return Decimal(x), Decimal(y)
+def _length_of(upload: Upload) -> int:
+    """Returns the column `frames`: a video's milliseconds, a PDF's pages, or any other picture's frames."""
+    if upload.duration is not None:
+        return round(1000 * upload.duration)
+    return upload.pages or upload.frames
 
 
-def to_upload(row: Row) -> Upload:
-    kind = MEASURED.get(row["content_type"])
-    length = row["frames"]
-    return Upload(
-        frames=1 if kind else length,
-        pages=length if kind is Format.PDF else None,
-        duration=length / 1000 if kind and kind.is_video else None,
-        id=row["upload_id"] or row["id"],
-        content_type=_OLD_TYPES.get(row["content_type"], row["content_type"]),
-        names=json.loads(row["names"]) if row["names"] else {},
-        tags=tuple(json.loads(row["tags"])) if row["tags"] else (),
-        metadata=json.loads(row["metadata_json"]) if row["metadata_json"] else {},
-        focus=_to_point(row["focus"]) if row["focus"] else None,
-        copy=read_copy(row["copy_validator"], row["copy_checked_at"]) if row["copy_checked_at"] else None,
-        **{name: row[name] for name in _OF_UPLOAD},
-    )
-
-
-def to_job(row: Row) -> Job:
+def _job_fields(row: Row) -> dict[str, Any]:
+    """Returns the fields that every job has."""
+    asked_by = AskedBy(row["asked_by"])
     values = {name: row[name] for name in _OF_JOB}
     values |= {
         "status": ImageStatus(row["status"]),
         "priority": Priority(row["priority"]),
-        "asked_by": AskedBy(row["asked_by"]),
-    }
-    values["processing"] = row["processing"].removesuffix(OLD_SUFFIX)
-    values["by_source"] = row["by_source"] and values["asked_by"] is AskedBy.LINK
-    if row["failure_code"] is not None:
-        values["failure"] = legacy_sentences.read_failure(row["failure_code"], row["failure_detail"])
-    values["is_retried"] = sentinels.is_retried(row["failure_code"], row["failure_detail"])
-    values |= {
+        "asked_by": asked_by,
+        "processing": row["processing"].removesuffix(OLD_SUFFIX),
+        "by_source": row["by_source"] and asked_by is AskedBy.LINK,
+        "is_retried": sentinels.is_retried(row["failure_code"], row["failure_detail"]),
         "crashes": row["deaths"],
         "has_message": row["queued_at"] is not None,
         "is_finished": row["due_at"] is None,
+        "has_others": row["has_more"] or row["upload_id"] is not None,
     }
-    if row["result_key"] is not None and values["processing"] != NO_PROCESSING:
-        result = {name: row[column] for name, column in OF_RESULT}
-        values["result"] = Result(
-            **result | {"content_type": _OLD_TYPES.get(result["content_type"], result["content_type"])}
-        )
-    if values["processing"] == NO_PROCESSING and row["result_color"] is not None:
-        values["kept_placeholder"] = row["result_color"], row["result_thumbhash"]
-    for name in ("first_error", "last_error"):
-        if row[name] is not None:
-            at = row[f"{name}_at"] or row["updated_at"]  # on SQLite, 1.39.0 has stored some errors without a time
-            values[name] = AttemptError(detail=legacy_sentences.shown_sentence(row[name]), at=at)
+    return values
+
+
+def _result_fields(row: Row, processing: str) -> dict[str, Any]:
+    """Returns what a job has made: its result, or at most a placeholder if it only keeps the original."""
+    if processing == NO_PROCESSING:
+        if row["result_color"] is None:
+            return {}
+        return {"kept_placeholder": (row["result_color"], row["result_thumbhash"])}
+
+    if row["result_key"] is None:
+        return {}
+    result = {name: row[column] for name, column in OF_RESULT}
+    result["content_type"] = _current_type(result["content_type"])
+    return {"result": Result(**result)}
+
+
+def _error_fields(row: Row) -> dict[str, Any]:
+    """Returns why a job has failed, and what went wrong in its first and last attempts, as far as that happened."""
+    values: dict[str, Any] = {}
+    if row["failure_code"] is not None:
+        values["failure"] = legacy_sentences.read_failure(row["failure_code"], row["failure_detail"])
+    if row["first_error"] is not None:
+        values["first_error"] = _attempt_error(row, "first_error")
     if row["last_error"] is not None:
+        values["last_error"] = _attempt_error(row, "last_error")
         values["cause_code"], values["tried_by"] = _cause_of(row)
+    return values
+
+
+def _remake_fields(row: Row) -> dict[str, Any]:
+    """Returns the request to make a finished rendition again, and the failure of such a request, if there are any."""
+    values: dict[str, Any] = {}
     if row["remake_status"] is not None:
         remake = {name: row[column] for name, column in OF_REMAKE if row[column] is not None}
-        values["remake"] = Remake(
-            **remake | {"status": ImageStatus(remake["status"]), "priority": Priority(remake["priority"])}
-        )
+        remake["status"] = ImageStatus(remake["status"])
+        remake["priority"] = Priority(remake["priority"])
+        values["remake"] = Remake(**remake)
     if row["remake_failure_code"] is not None:
         values["remake_failure"] = _remake_failure_of(row)
-    upload = to_upload(row)
-    job = Job(**values, upload=upload, image_id=upload.id, has_others=row["has_more"] or row["upload_id"] is not None)
-    if job.last_error and job.state is JobState.DELAYED and not job.is_finished:
-        return replace(job, delay=Delay(code=values["cause_code"], reason=job.last_error.detail, until=row["due_at"]))
-    return job
+    return values
+
+
+def _attempt_error(row: Row, column: str) -> AttemptError:
+    at = row[f"{column}_at"] or row["updated_at"]  # on SQLite, 1.39.0 has stored some errors without a time
+    return AttemptError(detail=legacy_sentences.shown_sentence(row[column]), at=at)
 
 
 def _cause_of(row: Row) -> tuple[DelayCode, str]:
     """Returns the code of the last error, and who has tried.
 
-    A later version may have written a code that this one lacks.
+    Both are read from the error's sentence if their columns don't help: an earlier release writes an error without
+    updating them, and a later one may write a code that this one lacks.
     """
     if row["cause_at"] == row["last_error_at"] and row["cause_code"] in tuple(DelayCode):
         return DelayCode(row["cause_code"]), row["tried_by"]
@@ -164,6 +203,16 @@ def _cause_of(row: Row) -> tuple[DelayCode, str]:
 
 def _remake_failure_of(row: Row) -> Failure:
     detail = row["remake_failure_detail"]
+    # An earlier release doesn't write `remake_was_unreadable`, so that column may be left from another claim.
     is_current = row["remake_failed_fence"] == row["fence"]
     is_unreadable = bool(row["remake_was_unreadable"]) if is_current else legacy_sentences.says_unreadable(detail)
     return Failure(code=FailureCode(row["remake_failure_code"]), detail=detail, is_unreadable=is_unreadable)
+
+
+def _to_point(column: str) -> tuple[Decimal, Decimal]:
+    x, y = column.split("x")
+    return Decimal(x), Decimal(y)
+
+
+def _current_type(stored_type: str) -> str:
+    return _OLD_TYPES.get(stored_type, stored_type)

@@ -1,7 +1,14 @@
-"""The ImageKeyStore, and the functions that pass a key on when a replacement's last job ends.
+"""The ImageKeyStore in SQL, and the steps by which a key passes from one image to another.
 
-A transaction that gives a key to an image takes the key's lock first, then that image's first row, then the holder's.
-The rows of sources/findings.py come last.
+A key is the name that an owner gives to an image. Its *holder* is the image that has it now. A *replacement* is an
+image that waits for the key, which it names in `wanted_key`. This module guarantees:
+
+- A key has one holder at most, and passes on in one transaction, so that readers never find it missing in between.
+- A replacement gets the key only once it has completed. Of two uploads, the one that was accepted later keeps it.
+- When a key passes on, the same transaction writes the event that tells caches to forget its picture.
+
+To avoid deadlocks, every transaction locks in this order: the key, the first row of the image that is to get it, the
+holder's first row, and last the record of what was found at a source's origin.
 """
 
 from datetime import datetime
@@ -9,7 +16,7 @@ from functools import cached_property
 from typing import Any, NamedTuple
 from uuid import UUID
 
-from sqlalchemy import ARRAY, Text, Update, bindparam, func, or_, select, text, union, update
+from sqlalchemy import ARRAY, ColumnElement, Text, Update, bindparam, func, or_, select, text, union, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.columns import first_or_none
@@ -35,18 +42,19 @@ from common.ports.job_store import EndedJob
 _C = IMAGES.c
 # For PostgreSQL's advisory locks: any number that nothing else in the database uses.
 _KEY_LOCK = 7_240_117
-# The jobs whose end can't pass a key on.
+# The jobs whose end can't pass a key on: all but those that a replacement's upload asked for.
 IS_PLAIN = or_(_C.replaces.is_(None), _C.asked_by != AskedBy.UPLOAD)
-# As in the index `images_replacing`.
+# Written exactly as in the partial index `images_replacing`, so that the database can use it.
 _WANTS_KEY = text("wanted_key IS NOT NULL AND NOT deleted")
+
 _LOCKING_KEY = select(func.pg_advisory_xact_lock(_KEY_LOCK, func.hashtext(bindparam("of_name", type_=Text))))
-_NUMBERS = (
+_LOCK_NUMBERS = (
     select(func.hashtext(func.unnest(bindparam("of_names", type_=ARRAY(Text)))).label("number"))
     .order_by("number")
     .subquery()
 )
 # For PostgreSQL. Each name is an owner, a space and a key. The locks are taken in one order, to avoid a deadlock.
-LOCKING_KEYS = select(func.pg_advisory_xact_lock(_KEY_LOCK, _NUMBERS.c.number).label("lock"))
+LOCKING_KEYS = select(func.pg_advisory_xact_lock(_KEY_LOCK, _LOCK_NUMBERS.c.number).label("lock"))
 _LOCKING_HOLDER = (
     select(IMAGES)
     .where(_C.key == bindparam("of_key"), _C.owner == bindparam("of_owner"), ~_C.deleted)
@@ -57,9 +65,9 @@ _ACCEPTED_AT = func.coalesce(_C.accepted_at, _C.created_at)
 
 
 class _Acceptance(NamedTuple):
-    """Sorts images by their acceptance.
+    """When an image was accepted, in a form that sorts correctly even after the clock was set back.
 
-    A time that is far ahead comes first, because the clock has been corrected since.
+    A time far in the future was written before the clock was corrected, so it sorts before all others.
     """
 
     is_after_correction: bool
@@ -71,23 +79,29 @@ class SqlImageKeyStore:
         self._db = database
 
     async def by_key(self, owner: str, key: str) -> Upload | None:
-        row = first_or_none(await self._db.rows(self._finding, {"of_owner": owner, "of_key": key}))
+        row = first_or_none(await self._db.rows(self._select_holder, {"of_owner": owner, "of_key": key}))
         return None if row is None else to_upload(row)
 
     async def versions(self, owner: str, key: str, limit: int, *, trashed: bool) -> list[Upload]:
-        # Each kind has a partial index, which only finds it if the owner is left out.
-        kinds = [(HAS_FORMER_KEY, _C.former_key == key), (_WANTS_KEY, _C.wanted_key == key)]
-        kinds += [(IN_TRASH, _C.trashed_key == key)] if trashed else []
-        found = union(*(select(_C.id).where(*kind) for kind in kinds)).subquery()
-        rows = select(IMAGES).join_from(found, IMAGES, _C.id == found.c.id)
-        rows = rows.where(_C.owner.concat("") == owner, ~IS_COPY, *([] if trashed else [_C.trashed_at.is_(None)]))
-        return [
-            to_upload(row) for row in (await self._db.scan(rows.order_by(found.c.id.desc()).limit(limit))).mappings()
+        # Each kind of version has a partial index, which the database only uses if the owner is checked afterwards.
+        kinds = [
+            select(_C.id).where(HAS_FORMER_KEY, _C.former_key == key),
+            select(_C.id).where(_WANTS_KEY, _C.wanted_key == key),
         ]
+        if trashed:
+            kinds.append(select(_C.id).where(IN_TRASH, _C.trashed_key == key))
+        ids = union(*kinds).subquery()
+
+        query = select(IMAGES).join_from(ids, IMAGES, _C.id == ids.c.id).where(_is_owned_by(owner), ~IS_COPY)
+        if not trashed:
+            query = query.where(_C.trashed_at.is_(None))
+        result = await self._db.scan(query.order_by(ids.c.id.desc()).limit(limit))
+        return [to_upload(row) for row in result.mappings()]
 
     async def waiting_copies(self, owner: str, key: str) -> list[Upload]:
-        waiting = (_WANTS_KEY, _C.wanted_key == key, _C.owner.concat("") == owner, IS_COPY)
-        return [to_upload(row) for row in (await self._db.execute(select(IMAGES).where(*waiting))).mappings()]
+        query = select(IMAGES).where(_WANTS_KEY, _C.wanted_key == key, _is_owned_by(owner), IS_COPY)
+        result = await self._db.execute(query)
+        return [to_upload(row) for row in result.mappings()]
 
     async def mark_linked(self, image_id: UUID) -> bool:
         async with self._db.transaction() as connection:
@@ -97,15 +111,16 @@ class SqlImageKeyStore:
         return True
 
     async def is_pinned(self, image_id: UUID) -> bool:
-        return (
-            await self._db.execute(select(_C.id).where(_C.id == image_id, ~_C.deleted, IS_PINNED))
-        ).scalar() is not None
+        result = await self._db.execute(select(_C.id).where(_C.id == image_id, ~_C.deleted, IS_PINNED))
+        return result.scalar() is not None
 
     async def discard_copy(self, image_id: UUID) -> Image | None:
         is_copy = (_C.id == image_id) & IS_COPY
         async with self._db.transaction() as connection:
             copy = await locked_image(connection, is_copy)
-            return copy and await withdraw_copy(self._db, connection, copy)
+            if copy is None:
+                return None
+            return await withdraw_copy(self._db, connection, copy)
 
     async def finish_replacements(self, limit: int) -> list[Image]:
         is_failed_copy = IS_COPY & joint_status_is(ImageStatus.FAILED)
@@ -118,7 +133,7 @@ class SqlImageKeyStore:
         return changed
 
     @cached_property
-    def _finding(self) -> PreparedStatement:
+    def _select_holder(self) -> PreparedStatement:
         key = bindparam("of_key", type_=Text)
         owner = bindparam("of_owner", type_=Text)
         return self._db.prepared(select(IMAGES).where(_C.key == key, _C.owner == owner, ~_C.deleted))
@@ -129,11 +144,15 @@ async def end_replacement_job(
 ) -> EndedJob | None:
     """Ends a job that a replacement's upload asked for.
 
-    Returns None for any other job, or if the fence refuses.
+    `ending` is the UPDATE that ends the job. If that was the last one, the same transaction decides about the key.
+
+    Returns None for any other job, or if `ending` changes nothing because the worker has lost its claim.
     """
     of_replacement = select(IMAGE_ID).where(_C.id == job_id, ~IS_PLAIN)
-    if (image_id := (await db.execute(of_replacement)).scalar()) is None:
+    image_id = (await db.execute(of_replacement)).scalar()
+    if image_id is None:
         return None
+
     async with db.transaction() as connection:
         await _lock_replacement(db, connection, image_id)
         if (await connection.execute(ending.returning(_C.id), parameters)).one_or_none() is None:
@@ -156,7 +175,7 @@ async def lock_holder(db: Database, connection: AsyncConnection, owner: str, key
 
 
 async def withdraw_copy(db: Database, connection: AsyncConnection, copy: Image) -> Image:
-    """Deletes a locked copy, or hides it if it is pinned.
+    """Deletes a locked copy, or only hides it if it is pinned: if its owner has added labels, renditions or links.
 
     Returns it as it is afterwards.
     """
@@ -175,72 +194,9 @@ async def waiting_upload(connection: AsyncConnection, owner: str, key: str | Non
     """
     wants_it = (_WANTS_KEY, _C.wanted_key == key, _C.owner == owner, ~IS_COPY)
     newest = select(IMAGES).where(*wants_it, ~joint_status_is(ImageStatus.FAILED)).order_by(_C.id.desc()).limit(1)
-    return next(
-        iter(await whole_images(connection, [to_job(row) for row in (await connection.execute(newest)).mappings()])),
-        None,
-    )
-
-
-async def _lock_replacement(db: Database, connection: AsyncConnection, image_id: UUID) -> None:
-    wanted = (await connection.execute(select(_C.owner, _C.wanted_key).where(_C.id == image_id))).one_or_none()
-    if wanted is not None and wanted.wanted_key is not None:
-        await _lock_key(db, connection, wanted.owner, wanted.wanted_key)
-    await connection.execute(select(_C.id).where(_C.id == image_id).with_for_update())
-
-
-async def _end_replacement(db: Database, connection: AsyncConnection, image_id: UUID) -> list[Image]:
-    """Decides about the key if the replacement is final.
-
-    Returns the images that have changed, the holder first.
-    """
-    image = await locked_image(connection, _C.id == image_id)
-    if image is None or image.wanted_key is None or not image.status.is_final:
-        return []
-    if image.status is ImageStatus.FAILED:
-        # An upload goes on wanting the key, because it may be retried.
-        return [await leave_without_key(db, connection, image, None)] if image.copy else []
-    holder = await lock_holder(db, connection, image.owner, image.wanted_key)
-    if image.copy and (image.copy.purged_at or not await record_finding(db, connection, Finding.of_copy(image))):
-        return [await leave_without_key(db, connection, image, holder)]
-    times = await _rank_rivals(db, connection, image, holder)
-    if image_keys.has_lost_target(image, holder, list(times)) and await _was_retried(connection, image_id):
-        return [await leave_without_key(db, connection, image, holder)]
-    heir = image_keys.with_labels(image, holder)
-    changed = []
-    if holder is not None:
-        is_later = times[image_id] > times[holder.id]
-        if not image_keys.takes_key(image, holder, is_later=is_later):
-            if is_later and image_keys.confirms(image, holder):
-                await connection.execute(
-                    update(IMAGES).where(_C.id == holder.id).values(accepted_at=times[image_id].time)
-                )
-            return [await leave_without_key(db, connection, image, holder)]
-        changed.append(await leave_without_key(db, connection, holder, heir))
-    else:
-        # The holder has gone meanwhile, so caches may have the path's 404.
-        await write_invalidation(db, connection, image.owner, image_id, [image.wanted_key])
-        if not image.is_copy:
-            changed += await withdraw_failed(db, connection, image.owner, image.wanted_key)
-    return [*changed, await _give_key(db, connection, image_id, image.wanted_key, **label_columns(heir))]
-
-
-async def _rank_rivals(
-    db: Database, connection: AsyncConnection, image: Image, holder: Image | None
-) -> dict[UUID, _Acceptance]:
-    """Returns when the rivals for a key were accepted, the earliest first."""
-    accepted = select(_C.id, _ACCEPTED_AT, this_moment(db)).where(_C.id.in_(image_keys.rival_ids(image, holder)))
-    ranks = {
-        each: _Acceptance(not is_far_ahead(time, now), time) for each, time, now in await connection.execute(accepted)
-    }
-    if image.replaces in ranks and not ranks[image.id].is_after_correction:
-        # The target came before its replacement, and so before the correction too.
-        ranks[image.replaces] = ranks[image.replaces]._replace(is_after_correction=False)
-    return dict(sorted(ranks.items(), key=lambda each: each[1]))
-
-
-async def _was_retried(connection: AsyncConnection, image_id: UUID) -> bool:
-    jobs = map(to_job, (await connection.execute(ROWS_OF_IMAGE, {"of_image": image_id})).mappings())
-    return any(job.is_retried and job.asked_by is AskedBy.UPLOAD for job in jobs)
+    result = await connection.execute(newest)
+    images = await whole_images(connection, [to_job(row) for row in result.mappings()])
+    return images[0] if images else None
 
 
 async def withdraw_failed(
@@ -248,39 +204,137 @@ async def withdraw_failed(
 ) -> list[Image]:
     """Turns the failed uploads that want a locked key into earlier versions, and returns them.
 
-    A deletion doesn't lock the key, so an image that takes a free key calls this too. Replacements of `arriving_id`
-    stay.
+    Otherwise a retry could publish them later. A deletion frees a key without locking it, so whoever takes a free key
+    calls this too. `arriving_id` is the image that takes it: that image and its own replacements are left alone.
     """
-    wants_it = (_WANTS_KEY, _C.wanted_key == key, _C.owner.concat("") == owner, ~IS_COPY)
+    wants_it = (_WANTS_KEY, _C.wanted_key == key, _is_owned_by(owner), ~IS_COPY)
     rows = await connection.execute(select(IMAGES).where(*wants_it).with_for_update())
     waiting = await whole_images(connection, [to_job(row) for row in rows.mappings()])
     failed = [each for each in waiting if each.status is ImageStatus.FAILED]
     if arriving_id:
         failed = [each for each in failed if arriving_id not in (each.id, each.replaces)]
-    return [await leave_without_key(db, connection, each, None) for each in failed]
+    return [await leave_without_key(db, connection, each, heir=None) for each in failed]
 
 
 async def leave_without_key(db: Database, connection: AsyncConnection, image: Image, heir: Upload | None) -> Image:
-    """Takes the key from a locked image, or deletes the image if it is a copy that nobody will miss."""
-    if not image_keys.stays_without_key(image, heir, is_in_use=await is_in_use(connection, image.id)):
+    """Keeps a locked image as an earlier version, or deletes it if it is a copy that nobody will miss.
+
+    `heir` is the image that has the key afterwards, if any.
+    """
+    has_renditions_or_links = await is_in_use(connection, image.id)
+    if not image_keys.stays_without_key(image, heir, is_in_use=has_renditions_or_links):
         return await discard(db, connection, image.id)
     if image.key:
         await write_invalidation(db, connection, image.owner, image.id, [image.key])
-    return await _give_key(db, connection, image.id, None, former_key=image.key or image.wanted_key)
+    return await _set_key(db, connection, image.id, None, former_key=image.key or image.wanted_key)
 
 
-async def _give_key(
+async def _lock_replacement(db: Database, connection: AsyncConnection, image_id: UUID) -> None:
+    """Locks the key that an image waits for, and then its first row."""
+    wanted = (await connection.execute(select(_C.owner, _C.wanted_key).where(_C.id == image_id))).one_or_none()
+    if wanted is not None and wanted.wanted_key is not None:
+        await _lock_key(db, connection, wanted.owner, wanted.wanted_key)
+    await connection.execute(select(_C.id).where(_C.id == image_id).with_for_update())
+
+
+async def _end_replacement(db: Database, connection: AsyncConnection, image_id: UUID) -> list[Image]:
+    """Gives a locked replacement its key, or refuses it, if all of its jobs have ended.
+
+    Returns the images that have changed, the former holder first.
+    """
+    image = await locked_image(connection, _C.id == image_id)
+    if image is None or image.wanted_key is None or not image.status.is_final:
+        return []
+    if image.status is ImageStatus.FAILED:
+        # A copy gives up. An upload goes on waiting for the key, because it may be retried.
+        return [await leave_without_key(db, connection, image, heir=None)] if image.copy else []
+
+    holder = await lock_holder(db, connection, image.owner, image.wanted_key)
+    if await _contest_key(db, connection, image, holder):
+        return await _pass_key(db, connection, image.wanted_key, image, holder)
+    return [await leave_without_key(db, connection, image, heir=holder)]
+
+
+async def _contest_key(db: Database, connection: AsyncConnection, image: Image, holder: Image | None) -> bool:
+    """Returns whether a completed replacement wins the key.
+
+    It also records what the replacement has shown: what a copy's origin has, or that the holder's bytes are current.
+    """
+    if image.copy:
+        # A copy is out of date after a purge, or if something newer is known about its origin.
+        if image.copy.purged_at:
+            return False
+        if not await record_finding(db, connection, Finding.of_copy(image)):
+            return False
+
+    accepted = await _rank_rivals(db, connection, image, holder)
+    # A retry must not publish a picture under a key from which the owner has removed one meanwhile.
+    if image_keys.has_lost_target(image, holder, list(accepted)) and await _was_retried(connection, image.id):
+        return False
+    if holder is None:
+        return True
+
+    is_later = accepted[image.id] > accepted[holder.id]
+    if image_keys.takes_key(image, holder, is_later=is_later):
+        return True
+    if is_later and image_keys.confirms(image, holder):
+        # The holder has the same bytes, so it stays, and counts as accepted when the replacement was.
+        await connection.execute(update(IMAGES).where(_C.id == holder.id).values(accepted_at=accepted[image.id].time))
+    return False
+
+
+async def _pass_key(
+    db: Database, connection: AsyncConnection, key: str, image: Image, holder: Image | None
+) -> list[Image]:
+    """Gives the image the key, and the holder's labels where it has none. Returns the changed images, itself last."""
+    heir = image_keys.with_labels(image, holder)
+    changed = []
+    if holder is not None:
+        changed.append(await leave_without_key(db, connection, holder, heir))
+    else:
+        # The holder has gone meanwhile, so caches may remember a 404 for this key.
+        await write_invalidation(db, connection, image.owner, image.id, [key])
+        if not image.is_copy:
+            changed += await withdraw_failed(db, connection, image.owner, key)
+
+    changed.append(await _set_key(db, connection, image.id, key, **label_columns(heir)))
+    return changed
+
+
+async def _rank_rivals(
+    db: Database, connection: AsyncConnection, image: Image, holder: Image | None
+) -> dict[UUID, _Acceptance]:
+    """Returns when the image, the holder and the images that these were to replace were accepted, earliest first."""
+    query = select(_C.id, _ACCEPTED_AT, this_moment(db)).where(_C.id.in_(image_keys.rival_ids(image, holder)))
+    accepted = {
+        rival_id: _Acceptance(is_after_correction=not is_far_ahead(time, now), time=time)
+        for rival_id, time, now in await connection.execute(query)
+    }
+    if image.replaces in accepted and not accepted[image.id].is_after_correction:
+        # The image that this one replaces came before it, and so before the clock's correction too.
+        accepted[image.replaces] = accepted[image.replaces]._replace(is_after_correction=False)
+    return dict(sorted(accepted.items(), key=lambda item: item[1]))
+
+
+async def _was_retried(connection: AsyncConnection, image_id: UUID) -> bool:
+    result = await connection.execute(ROWS_OF_IMAGE, {"of_image": image_id})
+    return any(job.is_retried and job.asked_by is AskedBy.UPLOAD for job in map(to_job, result.mappings()))
+
+
+async def _set_key(
     db: Database, connection: AsyncConnection, image_id: UUID, key: str | None, **columns: str | None
 ) -> Image:
     values = {"key": key, "wanted_key": None, "version": _C.version + 1, "updated_at": db.current_time(), **columns}
-    row = (
-        (await connection.execute(update(IMAGES).where(_C.id == image_id).values(values).returning(IMAGES)))
-        .mappings()
-        .one()
-    )
+    result = await connection.execute(update(IMAGES).where(_C.id == image_id).values(values).returning(IMAGES))
+    row = result.mappings().one()
     return (await whole_images(connection, [to_job(row)]))[0]
 
 
 async def _lock_key(db: Database, connection: AsyncConnection, owner: str, key: str) -> None:
     if db.is_postgres:  # SQLite has one writer at a time
         await connection.execute(_LOCKING_KEY, {"of_name": f"{owner} {key}"})
+
+
+def _is_owned_by(owner: str) -> ColumnElement[bool]:
+    """Compares the owner in a way that no index serves, so that the database reads the key's far shorter index."""
+    return _C.owner.concat("") == owner

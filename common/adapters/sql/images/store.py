@@ -1,10 +1,18 @@
-"""The ImageStore: adds, reads, changes and deletes images."""
+"""The ImageStore in SQL: adds, reads, changes and deletes images.
+
+An image has one row in `images` for each of its jobs. The first row has the image's id. This store guarantees:
+
+- An image's rows are added together or not at all. Once `add` returns, they survive a crash.
+- An upload that is sent twice under one key or one Idempotency-Key is stored once, even if both arrive together.
+- Concurrent uploads can't exceed their owner's quota.
+- A deleted image is hidden at once. Its rows stay until `remove`, so that its files can still be found and deleted.
+"""
 
 from collections.abc import Mapping
 from datetime import timedelta
 from uuid import UUID
 
-from sqlalchemy import Executable, bindparam, delete, select, text, update
+from sqlalchemy import bindparam, delete, select, text, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.accounts.tickets import use_ticket
@@ -40,8 +48,8 @@ from common.errors import FolderNotMigrated, IdempotencyMismatch, NotMigrated, U
 from common.ports.image_store import AddedImage, ChangedImage, OpenSnapshot
 
 _C = IMAGES.c
-# Its other parameters set the columns of their names.
-_SETTING = update(IMAGES).where(_C.id == bindparam("of_image"))
+# Sets each column for which it is given a parameter of the same name.
+_UPDATE_IMAGE = update(IMAGES).where(_C.id == bindparam("of_image"))
 
 
 class SqlImageStore:
@@ -52,11 +60,12 @@ class SqlImageStore:
         self._quota = UploadQuota(database)
         self._copies = CopyBatch(database)
         self._placeholders = PlaceholderLender(database)
-        self._add = self._db.prepared(inserting(self._db))
-        self._get = self._db.prepared(select(IMAGES).where(_C.id == bindparam("job_id"), ~_C.deleted))
-        self._remove = self._db.prepared(delete(IMAGES).where(_C.id == bindparam("job_id"), _C.deleted))
-        self._rows = self._db.prepared(ROWS_OF_IMAGE)
-        self._add_with_key = inserting(self._db).values(accepted_at=this_moment(self._db))
+
+        self._insert_row = database.prepared(inserting(database))
+        self._insert_row_with_key = inserting(database).values(accepted_at=this_moment(database))
+        self._select_job = database.prepared(select(IMAGES).where(_C.id == bindparam("job_id"), ~_C.deleted))
+        self._select_jobs_of_image = database.prepared(ROWS_OF_IMAGE)
+        self._delete_row = database.prepared(delete(IMAGES).where(_C.id == bindparam("job_id"), _C.deleted))
 
     async def add(
         self,
@@ -66,54 +75,45 @@ class SqlImageStore:
         max_stored_bytes: int | None = None,
         ticket_id: UUID | None = None,
     ) -> AddedImage:
-        max_stored_bytes = None if image.copy else max_stored_bytes
+        is_copy = image.copy is not None
+        if is_copy:
+            max_stored_bytes = None  # a source's copies have no quota
+
+        # The usual upload has one rendition, and neither a key nor a ticket. So it writes one row, and reads none.
         is_one_row = key is None and ticket_id is None and image.key is None and len(image.renditions) == 1
-        async with self._limiter.slot(
-            image.owner, max_stored_bytes, for_copy=image.copy is not None, is_one_row=is_one_row
-        ):
-            if is_one_row and await self._add_in_one_statement(image, due_in, max_stored_bytes):
-                return AddedImage(image, [])
+
+        async with self._limiter.slot(image.owner, max_stored_bytes, for_copy=is_copy, is_one_row=is_one_row):
+            if is_one_row and await self._try_add_in_one_statement(image, due_in, max_stored_bytes):
+                return AddedImage(image, displaced=[])
             return await self._add_in_transaction(image, due_in, key, max_stored_bytes, ticket_id)
 
-    async def _add_in_one_statement(self, image: Image, due_in: timedelta, max_stored_bytes: int | None) -> bool:
-        [row] = new_rows(self._db, jobs_of(image), due_in)
-        if max_stored_bytes is not None:
-            return await self._quota.try_add(image, row, max_stored_bytes)
-        await self._db.rows(self._add, row)
-        return True
+    async def get(self, image_id: UUID) -> Image | None:
+        if image_id in self._published:
+            # Its message is published, but its row doesn't say `queued` yet.
+            await self._published.flush()
 
-    async def _add_in_transaction(
-        self,
-        image: Image,
-        due_in: timedelta,
-        key: IdempotencyKey | None,
-        max_stored_bytes: int | None,
-        ticket_id: UUID | None,
-    ) -> AddedImage:
-        # A repeat locks the row that it finds. That is a write, so its commit waits for a synchronous standby too.
+        first = await self.job(image_id)
+        if first is None or not first.is_first:
+            return None
+        if not first.has_others:
+            return image_of([first])
+
+        # This reads the first row again, so that all jobs are seen at the same moment.
+        rows = await self._db.rows(self._select_jobs_of_image, {"of_image": image_id})
+        return image_of([to_job(row) for row in rows]) if rows else None
+
+    async def job(self, job_id: UUID) -> Job | None:
+        return first_as(to_job, await self._db.rows(self._select_job, {"job_id": job_id}))
+
+    async def change(self, image_id: UUID, owner: str | None, change: Change) -> ChangedImage | None:
+        return await change_image(self._db, first_row(image_id, owner), change)
+
+    async def mark_deleted(self, image_id: UUID, owner: str | None, due_in: timedelta) -> list[Job]:
         async with self._db.transaction() as connection:
-            holder = await lock_holder(self._db, connection, image.owner, image.key)
-            if image_keys.defers_to_waiting(image, holder):
-                holder = await waiting_upload(connection, image.owner, image.key) or holder
-            stored = image_keys.admitted(image, holder)
-            used = await self._first_with(connection, key, stored) if key else None
-            if used is None:
-                image_keys.check_key(image, holder)
-            if ticket_id is not None:
-                await use_ticket(connection, ticket_id, (used or stored).id, image.filename)
-            if used is not None:
-                return AddedImage(used, [])
-            if stored is holder:
-                if image_keys.confirms(image, holder):
-                    await connection.execute(
-                        update(IMAGES).where(_C.id == holder.id).values(accepted_at=this_moment(self._db))
-                    )
-                return AddedImage(holder, [])
-            displaced = [await leave_without_key(self._db, connection, holder, stored)] if holder and stored.key else []
-            await self._insert(connection, stored, due_in)
-            if max_stored_bytes is not None:
-                await self._quota.commit(connection, stored, max_stored_bytes)
-        return AddedImage(stored, displaced)
+            return await mark_rows_deleted(self._db, connection, first_row(image_id, owner), due_in)
+
+    async def remove(self, job_id: UUID) -> None:
+        await self._db.rows(self._delete_row, {"job_id": job_id})
 
     async def add_copy(self, image: Image) -> bool:
         return await self._copies.add(image)
@@ -121,67 +121,21 @@ class SqlImageStore:
     async def lend_placeholders(self, pictures: Mapping[UUID, tuple[bool, Rendered]]) -> list[Image]:
         return await self._placeholders.lend_all(pictures, durable=False)
 
-    async def _insert(self, connection: AsyncConnection, image: Image, due_in: timedelta) -> None:
-        jobs = jobs_of(image)
-        adding = self._add_with_key if image.key or image.wanted_key else self._add.statement
-        await connection.execute(adding, new_rows(self._db, jobs, due_in))
-        if jobs[0].is_original_only and jobs[0].status.is_final:
-            # A statement of its own, because only a change of the status writes the event.
-            await connection.execute(_SETTING, {"of_image": image.id} | completed_original_only(image))
-
-    async def change(self, image_id: UUID, owner: str | None, change: Change) -> ChangedImage | None:
-        return await change_image(self._db, first_row(image_id, owner), change)
-
-    async def _first_with(self, connection: AsyncConnection, key: IdempotencyKey, image: Image) -> Image | None:
-        """Returns the image that the key was used for.
-
-        Returns None if the key was free; from now on, it belongs to the new image.
-        """
-        if (await connection.execute(self._taking(key, image))).one_or_none() is not None:
-            return None
-        # The statement above has locked the key, so a deletion waits, and the image is there.
-        used = select(KEYS.c.fingerprint, IMAGES).join(IMAGES, _C.id == KEYS.c.image_id)
-        found = await connection.execute(used.where(KEYS.c.owner == image.owner, KEYS.c.key == key.text))
-        first = found.mappings().one()
-        if first["fingerprint"] != key.fingerprint:
-            raise IdempotencyMismatch("The Idempotency-Key was used for another upload; choose a new one for this.")
-        return (await whole_images(connection, [to_job(first)]))[0]
-
-    async def get(self, image_id: UUID) -> Image | None:
-        if image_id in self._published:
-            await self._published.flush()
-        job = await self.job(image_id)
-        if job is None or not job.is_first:
-            return None
-        if not job.has_others:
-            return image_of([job])
-        rows = await self._db.rows(self._rows, {"of_image": image_id})
-        return image_of([to_job(row) for row in rows]) if rows else None
-
-    async def job(self, job_id: UUID) -> Job | None:
-        return first_as(to_job, await self._db.rows(self._get, {"job_id": job_id}))
-
     async def resolve_add(self, image: Image, due_in: timedelta) -> Image | None:
-        marked = new_row(jobs_of(image)[0]) | {"deleted": True, "due_at": self._db.after(due_in)}
-        # Waits until an insert of the same id has ended.
-        await self._db.execute(self._db.insert(IMAGES).values(marked).on_conflict_do_nothing(index_elements=[_C.id]))
+        # The database may still be executing the `add`. An insert of the same id waits for it to end. If the `add`
+        # stored nothing, this deleted row takes the id, so that the image can't appear later.
+        deleted_row = new_row(jobs_of(image)[0]) | {"deleted": True, "due_at": self._db.after(due_in)}
+        insert = self._db.insert(IMAGES).values(deleted_row).on_conflict_do_nothing(index_elements=[_C.id])
+        await self._db.execute(insert)
         return await self.get(image.id)
-
-    async def mark_deleted(self, image_id: UUID, owner: str | None, due_in: timedelta) -> list[Job]:
-        async with self._db.transaction() as connection:
-            return await mark_rows_deleted(self._db, connection, first_row(image_id, owner), due_in)
-
-    async def remove(self, job_id: UUID) -> None:
-        await self._db.rows(self._remove, {"job_id": job_id})
 
     async def check(self) -> None:
         async with self._db.connected() as connection:
             found = await connection.run_sync(current_revision)
-            is_read_only = (
-                self._db.is_postgres and (await connection.scalar(text("SHOW transaction_read_only"))) == "on"
-            )
+            is_read_only = await self._is_read_only(connection)
+
         need = head_revision()
-        # A later revision is fine: see migrations/script.py.mako.
+        # A later revision is fine, because each migration keeps the release before it working.
         if found is None or found < need:
             error = NotMigrated if self._db.is_postgres else FolderNotMigrated
             raise error(f"The database is not migrated (found {found or 'nothing'}, need {need}); {error.advice}")
@@ -193,19 +147,113 @@ class SqlImageStore:
     async def oldest_snapshot(self) -> OpenSnapshot | None:
         return await oldest_snapshot(self._db)
 
-    def _taking(self, key: IdempotencyKey, image: Image) -> Executable:
-        """Returns a row if the key was free or has expired.
+    async def _try_add_in_one_statement(self, image: Image, due_in: timedelta, max_stored_bytes: int | None) -> bool:
+        """Inserts an image's only row. Returns False, and stores nothing, if checking the quota takes a transaction."""
+        [row] = new_rows(self._db, jobs_of(image), due_in)
+        if max_stored_bytes is None:
+            await self._db.rows(self._insert_row, row)
+            return True
+        return await self._quota.try_add(image, row, max_stored_bytes)
+
+    async def _add_in_transaction(
+        self,
+        image: Image,
+        due_in: timedelta,
+        idempotency_key: IdempotencyKey | None,
+        max_stored_bytes: int | None,
+        ticket_id: UUID | None,
+    ) -> AddedImage:
+        """Adds an image, unless it repeats an earlier upload.
+
+        A repeat locks the row that it finds. A lock is a write, so even that commit waits for a synchronous standby.
+        """
+        async with self._db.transaction() as connection:
+            holder = await self._lock_key(connection, image)
+            admitted = image_keys.admitted(image, holder)  # the image to store, or `holder` if nothing is new
+
+            earlier = await self._use_idempotency_key(connection, idempotency_key, admitted)
+            if earlier is None:
+                image_keys.check_key(image, holder)
+            if ticket_id is not None:
+                await use_ticket(connection, ticket_id, (earlier or admitted).id, image.filename)
+
+            if earlier is not None:
+                return AddedImage(earlier, displaced=[])
+            if admitted is holder:
+                await self._confirm_holder(connection, image, holder)
+                return AddedImage(holder, displaced=[])
+
+            displaced = []
+            if holder and admitted.key:
+                displaced.append(await leave_without_key(self._db, connection, holder, heir=admitted))
+            await self._insert_rows(connection, admitted, due_in)
+            if max_stored_bytes is not None:
+                await self._quota.commit(connection, admitted, max_stored_bytes)
+        return AddedImage(admitted, displaced)
+
+    async def _lock_key(self, connection: AsyncConnection, image: Image) -> Image | None:
+        """Locks the key that a new image asks for, and returns its holder: the image that has it now.
+
+        If a source's copy has the key, an upload that already waits to take it over may count as the holder instead.
+        """
+        holder = await lock_holder(self._db, connection, image.owner, image.key)
+        if image_keys.defers_to_waiting(image, holder):
+            return await waiting_upload(connection, image.owner, image.key) or holder
+        return holder
+
+    async def _use_idempotency_key(
+        self, connection: AsyncConnection, key: IdempotencyKey | None, image: Image
+    ) -> Image | None:
+        """Reserves the Idempotency-Key, if there is one, for the image. If an earlier upload has it, returns that.
+
+        Raises IdempotencyMismatch if the earlier upload was a different one.
+        """
+        if key is None or await self._try_reserve(connection, key, image):
+            return None
+
+        # The attempt has locked the key's row. So a deletion of the earlier image waits, and this finds it.
+        query = (
+            select(KEYS.c.fingerprint, IMAGES)
+            .join(IMAGES, _C.id == KEYS.c.image_id)
+            .where(KEYS.c.owner == image.owner, KEYS.c.key == key.text)
+        )
+        row = (await connection.execute(query)).mappings().one()
+        if row["fingerprint"] != key.fingerprint:
+            raise IdempotencyMismatch("The Idempotency-Key was used for another upload; choose a new one for this.")
+        return (await whole_images(connection, [to_job(row)]))[0]
+
+    async def _try_reserve(self, connection: AsyncConnection, key: IdempotencyKey, image: Image) -> bool:
+        """Gives the Idempotency-Key to the image if it is free or has expired.
 
         Waits for a concurrent upload with the same key.
         """
         values = {"fingerprint": key.fingerprint, "image_id": image.id, "created_at": self._db.current_time()}
-        return (
+        has_expired = KEYS.c.created_at <= self._db.after(-KEY_LIFE)
+        upsert = (
             self._db.insert(KEYS)
             .values(owner=image.owner, key=key.text, **values)
-            .on_conflict_do_update(
-                index_elements=[KEYS.c.owner, KEYS.c.key],
-                set_=values,
-                where=KEYS.c.created_at <= self._db.after(-KEY_LIFE),
-            )
+            .on_conflict_do_update(index_elements=[KEYS.c.owner, KEYS.c.key], set_=values, where=has_expired)
             .returning(KEYS.c.image_id)
         )
+        return (await connection.execute(upsert)).one_or_none() is not None
+
+    async def _confirm_holder(self, connection: AsyncConnection, image: Image, holder: Image) -> None:
+        """Counts the holder as accepted now, if the image was to replace it with the same bytes.
+
+        Otherwise an older replacement that is still being processed would take the key from it.
+        """
+        if image_keys.confirms(image, holder):
+            accept_now = update(IMAGES).where(_C.id == holder.id).values(accepted_at=this_moment(self._db))
+            await connection.execute(accept_now)
+
+    async def _insert_rows(self, connection: AsyncConnection, image: Image, due_in: timedelta) -> None:
+        jobs = jobs_of(image)
+        insert = self._insert_row_with_key if image.key or image.wanted_key else self._insert_row.statement
+        await connection.execute(insert, new_rows(self._db, jobs, due_in))
+
+        if jobs[0].is_original_only and jobs[0].status.is_final:
+            # No worker has anything to do. This takes an UPDATE, because only a change of status writes the event.
+            await connection.execute(_UPDATE_IMAGE, {"of_image": image.id} | completed_original_only(image))
+
+    async def _is_read_only(self, connection: AsyncConnection) -> bool:
+        return self._db.is_postgres and await connection.scalar(text("SHOW transaction_read_only")) == "on"
