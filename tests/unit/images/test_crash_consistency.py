@@ -640,6 +640,7 @@ READ_ONLY = {
     "upkeep.has_search_index",
     "upkeep.retention_clock",
     *("images.check", "blobs.check", "queue.check", "cache.check", "cache.version"),
+    *("blobs.check_free_space", "blobs.write_fault", "blobs.is_shared"),
     *("upkeep.backlog", "catalog.usage", "catalog.page", "blobs.link", "notifier.subscribe", "upkeep.probe_standby"),
     *(
         "blobs.upload_link",
