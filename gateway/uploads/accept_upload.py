@@ -49,6 +49,13 @@ class UploadPolicy:
     max_form_bytes: int
 
 
+@dataclass(frozen=True, slots=True)
+class _NeedsWorker:
+    """The finding that a file has a format which only a worker may parse."""
+
+    kind: Format
+
+
 async def accept_upload(
     ports: Ports, limits: WorkLimits, policy: UploadPolicy, request: UploadRequest
 ) -> AcceptedUpload:
@@ -77,27 +84,32 @@ async def check_upload(ports: Ports, limits: WorkLimits, rules: RenditionPolicy,
     image_id = uuid7()
     content = request.file.content
 
-    def image_from(header: Header, measured: Measured | None = None) -> Image:
+    def check_header(header: Header, measured: Measured | None = None) -> Image:
         return _checked_image(image_id, request, rules, watermark_sizes, header, measured)
 
-    # Most uploads are so quick to check that the event loop can do it.
-    step_count = sum(len(rendition.steps) for rendition in renditions)
+    def check_unless_worker_needed() -> Image | _NeedsWorker:
+        kind = measured_format(content)
+        if kind:
+            return _NeedsWorker(kind)
+        return check_header(inspect(content, rules.limits))
+
+    # On the event loop: most uploads are so quick to check that they need no thread.
+    step_count = sum(len(processing.steps) for processing in renditions)
     if step_count <= QUICK_PROCESSING_STEPS and isinstance(content, bytes):
         header = inspect_quickly(content, rules.limits)
         if header:
-            return image_from(header)
+            return check_header(header)
 
-    # The others take a thread, which either checks the file or finds that only a worker may parse its format.
+    # In a thread: any other file that the gateway may parse itself.
     with allowing(request.options.allowed_formats):  # A refusal lists these formats.
-        image_or_format = await limits.in_thread(
-            request.slot_account, lambda: measured_format(content) or image_from(inspect(content, rules.limits))
-        )
-    if isinstance(image_or_format, Image):
-        return image_or_format
+        outcome = await limits.in_thread(request.slot_account, check_unless_worker_needed)
+    if isinstance(outcome, Image):
+        return outcome
 
-    measured = await _measure_on_worker(ports, limits, request, image_id, image_or_format)
-    measured_header = Header(kind=image_or_format, size=(measured.width, measured.height))
-    return await limits.in_thread(request.slot_account, lambda: image_from(measured_header, measured))
+    # With a worker: it measures the file, and a thread checks the renditions against the result.
+    measured = await _measure_on_worker(ports, limits, request, image_id, outcome.kind)
+    measured_header = Header(kind=outcome.kind, size=(measured.width, measured.height))
+    return await limits.in_thread(request.slot_account, lambda: check_header(measured_header, measured))
 
 
 async def _measure_on_worker(
@@ -143,16 +155,24 @@ def _checked_image(
     pages = measured.pages if measured else None
 
     check_format_allowed(options, header.kind)
-    for steps in renditions.values():
-        check_models(steps, rules)
+    for processing in renditions.values():
+        check_models(processing, rules)
     # Two names for the same processing share a rendition.
     expected_sizes = {
-        steps.canonical: expected_bytes(steps, header.kind, size, header.frames, rules, watermark_sizes, pages=pages)
-        for steps in renditions.values()
+        processing.canonical: expected_bytes(
+            processing, header.kind, size, header.frames, rules, watermark_sizes, pages=pages
+        )
+        for processing in renditions.values()
     }
 
+    # An image whose only rendition is the default one stores no names: the default name is implied.
     has_only_default = list(renditions) == [DEFAULT_NAME]
-    names = {} if has_only_default else {name: steps.canonical for name, steps in renditions.items()}
+    names = {} if has_only_default else {name: processing.canonical for name, processing in renditions.items()}
+
+    # Only the commit can find out which image has the key. Until then, `replaces` holds a marker that asks for a
+    # replacement. In the stored image, it holds the ID of the image that was replaced, if any.
+    replaces = replace_request(image_id) if options.replace else None
+
     upload = Upload(
         id=image_id,
         owner=request.owner,
@@ -172,8 +192,7 @@ def _checked_image(
         metadata=options.metadata,
         key=options.key,
         copy=options.copy,
-        # This only asks for a replacement. The commit finds out which image has the key.
-        replaces=replace_request(image_id) if options.replace else None,
+        replaces=replaces,
     )
     return Image.new(upload, expected_sizes, options.priority, datetime.now(UTC))
 

@@ -2,6 +2,9 @@
 
 The row is what counts. Once it is committed, the image ends as completed or failed, whatever crashes or is unavailable
 meanwhile. An object without a row is removed, here or by the sweep.
+
+A clean-up is shielded if the request may have been cancelled already, or if the upload has succeeded as a repeat.
+The others follow a refusal or an outage. If a cancellation interrupts one, the sweep removes any object without a row.
 """
 
 import asyncio
@@ -59,10 +62,12 @@ async def store_upload(
         BlobNotFound: The request's `StoredFile` is gone.
         Unavailable: The object store or the database is down.
     """
+    idempotency_key = _idempotency_key(request, image)
+
     with limits.uploads.working():  # The limit on uploads counts these steps as load, but not the wait for the broker.
         async with limits.transfers.slot(request.slot_account):
             await store_original(ports, image, request.file)
-        added = await _commit_row(ports, rules, request, image)
+        added = await _commit_row(ports, rules, request, image, idempotency_key)
 
     is_new = added.image.id == image.id
     if is_new:
@@ -87,19 +92,26 @@ async def store_original(ports: Ports, image: Image, file: ReceivedFile | Stored
         raise
 
 
-async def _commit_row(ports: Ports, rules: RenditionPolicy, request: UploadRequest, image: Image) -> AddedImage:
+async def _commit_row(
+    ports: Ports, rules: RenditionPolicy, request: UploadRequest, image: Image, idempotency_key: IdempotencyKey | None
+) -> AddedImage:
     """Adds the image and its jobs to the database, or removes the object if the database refuses them."""
-    key = _idempotency_key(request, image)
-
     with span("commit row", image_id=str(image.id)):
         try:
             quota = None if image.copy else await ports.quotas.quota_of(image.owner, rules.max_stored_bytes)
-            return await ports.images.add(image, FIRST_DISPATCH, key, quota, request.ticket_id)
-        except (Unavailable, asyncio.CancelledError) as interruption:
-            stored = await _recover_unknown_commit(ports, image, interruption)
-            # Only the row says which image was replaced, if any.
-            may_replace = asks_to_replace(image) or stored.replaces
-            return AddedImage(stored if may_replace else image, displaced=[])
+            return await ports.images.add(image, FIRST_DISPATCH, idempotency_key, quota, request.ticket_id)
+        except asyncio.CancelledError:
+            await asyncio.shield(_find_row_or_remove_object(ports, image))
+            raise
+        except Unavailable:
+            # The commit may have succeeded, with only its response lost.
+            stored = await _find_row_or_remove_object(ports, image)
+            if stored is None:
+                raise
+            if asks_to_replace(image) or stored.replaces:
+                # Only the row says which image was replaced, if any.
+                return AddedImage(stored, displaced=[])
+            return AddedImage(image, displaced=[])
         except ImageProcessorError:
             await _remove_object(ports, image)
             raise
@@ -172,8 +184,14 @@ async def add_copy(ports: Ports, image: Image) -> bool:
 
     try:
         is_added = await ports.images.add_copy(image)
-    except (Unavailable, asyncio.CancelledError) as interruption:
-        await _recover_unknown_commit(ports, image, interruption)
+    except asyncio.CancelledError:
+        await asyncio.shield(_find_row_or_remove_object(ports, image))
+        raise
+    except Unavailable:
+        # The commit may have succeeded, with only its response lost.
+        stored = await _find_row_or_remove_object(ports, image)
+        if stored is None:
+            raise
         return True
 
     if not is_added:
@@ -185,25 +203,14 @@ async def add_copy(ports: Ports, image: Image) -> bool:
 # ---- After a failure
 
 
-async def _recover_unknown_commit(
-    ports: Ports, image: Image, interruption: Unavailable | asyncio.CancelledError
-) -> Image:
-    """Returns the stored image if a commit that got no response has succeeded all the same.
-
-    Raises `interruption` again if it hasn't, if that stays unknown, or if the request was cancelled.
-    """
-    if isinstance(interruption, asyncio.CancelledError):
-        await asyncio.shield(_find_row_or_remove_object(ports, image))
-        raise interruption
-
-    stored = await _find_row_or_remove_object(ports, image)
-    if stored is None:
-        raise interruption
-    return stored
-
-
 async def _find_row_or_remove_object(ports: Ports, image: Image) -> Image | None:
-    """Returns the image if its row is there. If not, makes sure that it never will be, and removes the object."""
+    """Returns the stored image if an interrupted commit has succeeded all the same.
+
+    Returns None in two cases, in both of which the upload fails:
+
+    - The row is absent. This makes sure that it can't appear later, and removes the object.
+    - The database can't be reached, so the row may exist. The object is kept.
+    """
     try:
         with confirmed_reads():
             stored = await ports.images.resolve_add(image, LONGEST_STATEMENT)
