@@ -9,6 +9,7 @@ import hashlib
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from dataclasses import dataclass
+from typing import cast
 from uuid import UUID
 
 from common.domain.image import Image, Upload
@@ -47,6 +48,9 @@ class Content:
 
     It doesn't refer to the `Image`, which can take half a megabyte and would stay in memory during the download.
 
+    It is one of three kinds: an original (`is_original`), a rendition's picture (`is_rendition`) or a variant
+    (`is_variant`).
+
     Attributes:
         job_id: The id of the image or rendition that the file belongs to. None for a variant.
         is_variant: It is a picture that was rendered on request and cached. Its object may be evicted at any time,
@@ -69,9 +73,19 @@ class Content:
     in_folder: Upload | None = None
 
     @property
+    def is_original(self) -> bool:
+        """Whether this is the file as it was uploaded, and not a processed picture."""
+        return self.bucket is Bucket.RAW
+
+    @property
+    def is_rendition(self) -> bool:
+        """Whether this is the picture that a rendition's job stored."""
+        return self.bucket is Bucket.PROCESSED and not self.is_variant
+
+    @property
     def is_attachment(self) -> bool:
         """Whether this is an original, such as an SVG, that a browser must not open."""
-        return self.bucket is Bucket.RAW and Format(self.content_type).traits.is_attachment
+        return self.is_original and Format(self.content_type).traits.is_attachment
 
 
 async def find_content(ports: Ports, principal: Principal, image_id: UUID) -> Content:
@@ -200,28 +214,30 @@ async def original_of(ports: Ports, image: Image) -> Content:
 
 @asynccontextmanager
 async def opened_in_parts(
-    ports: Ports, content: Content, part: range | None, read_bytes: int = CHUNK_BYTES
+    ports: Ports, content: Content, client_range: range | None, read_bytes: int = CHUNK_BYTES
 ) -> AsyncIterator[Blob]:
     """Opens the file, or a range of it, for a client that may read slowly.
 
-    The object store is asked for one part at a time. Asked for more than fits into the system's buffers, MinIO would
-    wait for the client, and couldn't delete the object meanwhile.
+    The object store is asked for one part of it at a time. Asked for more than fits into the system's buffers, MinIO
+    would wait for the client, and couldn't delete the object meanwhile.
 
     Opening and reading raise what `opened` does. A wrong checksum shows only after the last chunk.
     """
-    wanted = part or range(content.size_bytes)
+    wanted = client_range or range(content.size_bytes)
     if content.in_folder:
         async with opened_in_folder(ports, content.in_folder, wanted) as blob:
             yield blob
         return
 
-    # The first part is opened now, so that a missing object shows before the response begins.
     is_one_part = len(wanted) <= PART_BYTES
-    first_part = part if is_one_part else wanted[:PART_BYTES]
-    async with AsyncExitStack() as open_part:
-        first_blob = await open_part.enter_async_context(opened(ports, content, first_part, read_bytes))
+    first_part = client_range if is_one_part else wanted[:PART_BYTES]
 
-        async with aclosing(_read_parts(ports, content, wanted, read_bytes, first_blob, open_part)) as chunks:
+    # The first part is opened now, so that a missing object shows before the response begins.
+    # `_read_parts` closes it after reading it. This block closes it only if the reading never starts.
+    async with AsyncExitStack() as first_request:
+        first_blob = await first_request.enter_async_context(opened(ports, content, first_part, read_bytes))
+
+        async with aclosing(_read_parts(ports, content, wanted, read_bytes, first_blob, first_request)) as chunks:
             if is_one_part and len(wanted) <= read_bytes:
                 # One read gets it all, so a wrong checksum can show before the response begins, too.
                 checked_chunks = [chunk async for chunk in chunks]
@@ -231,24 +247,26 @@ async def opened_in_parts(
 
 
 async def _read_parts(
-    ports: Ports, content: Content, wanted: range, read_bytes: int, first_blob: Blob, open_part: AsyncExitStack
+    ports: Ports, content: Content, wanted: range, read_bytes: int, first_blob: Blob, first_request: AsyncExitStack
 ) -> AsyncGenerator[bytes, None]:
     """Yields the wanted bytes, and at the end of a whole processed picture compares its checksum.
 
-    `open_part` holds the part that is being read, which at first is `first_blob`.
+    The caller has opened the first part as `first_blob`, and leaving `first_request` closes it. Each part is read
+    inside its own block, so that `opened` translates errors from reading it and closes it before the next is opened.
     """
-    is_whole_picture = content.bucket is Bucket.PROCESSED and len(wanted) == content.size_bytes
+    is_whole_picture = not content.is_original and len(wanted) == content.size_bytes
     digest = hashlib.sha256() if is_whole_picture else None
-    part_bytes = max(PART_BYTES, read_bytes)
-    later_starts = range(PART_BYTES, len(wanted), part_bytes)
 
-    blob = first_blob
-    for start in (0, *later_starts):
-        if start > 0:
-            part = wanted[start : start + part_bytes]
-            blob = await open_part.enter_async_context(opened(ports, content, part, read_bytes))
-        # Leaving this block closes the part, and lets `opened` translate an error from reading it.
-        async with open_part:
+    async with first_request:
+        async for chunk in first_blob.chunks:
+            if digest:
+                digest.update(chunk)
+            yield chunk
+
+    part_bytes = max(PART_BYTES, read_bytes)
+    for start in range(PART_BYTES, len(wanted), part_bytes):
+        part = wanted[start : start + part_bytes]
+        async with opened(ports, content, part, read_bytes) as blob:
             async for chunk in blob.chunks:
                 if digest:
                     digest.update(chunk)
@@ -283,7 +301,7 @@ async def opened(
     except BlobNotFound:
         raise await _error_for_lost(ports, content) from None
     except Archived as error:
-        if content.bucket is Bucket.RAW:
+        if content.is_original:
             raise FileLost(error.detail) from None
         raise
     except StoreFault:
@@ -304,19 +322,21 @@ async def _check_readable(ports: Ports, content: Content, part: range | None) ->
         await stored_sha256(ports, content.bucket, content.key, part)
     except Unreadable as error:
         log.warning("a file is unreadable", key=content.key, reason=error.reason)
-        if content.bucket is Bucket.RAW:
+        if content.is_original:
             raise error from None
         raise await _error_for_lost(ports, content) from None
 
 
 async def _error_for_lost(ports: Ports, content: Content) -> Exception:
     """Returns the error for an object that is missing or damaged."""
-    if content.job_id is None:
+    if content.is_variant:
         # Not a 404, which caches would keep although the next request renders the variant again.
         return VariantLost("object store", "a variant was evicted just now")
-    if content.bucket is Bucket.PROCESSED:
-        return ResultLost(content.job_id, content.key)
-    image_still_exists = await ports.images.job(content.job_id)
+
+    job_id = cast(UUID, content.job_id)  # only a variant has none
+    if content.is_rendition:
+        return ResultLost(job_id, content.key)
+    image_still_exists = await ports.images.job(job_id)
     return FileLost() if image_still_exists else ImageNotFound()
 
 
