@@ -39,7 +39,9 @@ class _CallerCheck(SecurityBase):
         caller = await _authenticate(gateway, request)
         await check_rate(gateway.ports, gateway.limits, caller.subject)
 
+        # Queues the name in the caller's token, to be stored in the background.
         gateway.names.note(caller)
+        # The demo user of `standalone` may also work with the images of `--source`. Other callers stay as they are.
         caller = gateway.trial_access.granted_to(caller)
         if not self._admits_readers:
             await _check_write_access(gateway, request, caller)
@@ -68,6 +70,8 @@ async def _authenticate(gateway: Gateway, request: Request) -> Principal:
         with confirmed_reads(enabled=False):
             caller = await gateway.ports.tokens.verify(bearer_of(request))
         request.state.caller = caller
+
+        # Raises Forbidden if the required role is missing. Otherwise returns the caller, with `admin` set or removed.
         return admitted(caller, settings.oidc_admin_role, settings.oidc_required_role)
     except (Unauthorized, Forbidden) as refusal:
         request.state.refusal = refusal.detail

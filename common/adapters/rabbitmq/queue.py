@@ -97,8 +97,8 @@ class RabbitMqQueue:
         try:
             await self._check_queues()
         except Unavailable:
-            if isinstance(self._shared.failure, WrongConfiguration):
-                raise self._shared.failure.with_traceback(None) from None
+            # The shared session reports every failure to connect as Unavailable, even one that a setting causes.
+            self._shared.raise_if_misconfigured()
             raise
 
     async def close(self) -> None:
@@ -111,14 +111,17 @@ class RabbitMqQueue:
 
         Raises Unavailable, also if the broker refuses the message or has no queue for it.
         """
+        # `_request` turns the errors below into Unavailable, and `counted` records that in the metrics.
         with counted(*ERROR_LABELS):
             async with self._request() as session:
                 try:
                     await session.publish(exchange_name, routing_key, message)
-                except DeliveryError as error:
-                    # A PublishError means that there is no queue. Any other is the refusal of a full queue.
-                    if not isinstance(error, PublishError):
-                        self._shared.drop_after_refusal(session)
+                except PublishError:
+                    # No queue exists for the message. This kind of DeliveryError leaves the session usable.
+                    raise
+                except DeliveryError:
+                    # The queue is full.
+                    self._shared.drop_after_refusal(session)
                     raise
 
     async def _check_queues(self) -> None:
@@ -126,7 +129,7 @@ class RabbitMqQueue:
             try:
                 await session.check(list(QUEUES.values()))
             except Unavailable as error:
-                await self._shared.drop_after_failure(session, error)
+                await self._shared.drop_or_raise_if_blocked(session, error)
                 raise
 
     @asynccontextmanager
@@ -134,6 +137,7 @@ class RabbitMqQueue:
         """Yields the session for one request to the broker, and applies the time limit to the block.
 
         Raises Unavailable in place of aio-pika's errors. Drops the session if the broker doesn't respond in time.
+        Raises Full if the broker has blocked publishers, also where that is the reason for a timeout.
         """
         session: Session | None = None
         with translated():
@@ -145,7 +149,7 @@ class RabbitMqQueue:
             except TimeoutError:
                 if session is not None:
                     error = Unavailable("queue", "the broker did not respond before the timeout")
-                    await self._shared.drop_after_failure(session, error)
+                    await self._shared.drop_or_raise_if_blocked(session, error)
                 raise
 
 
@@ -163,14 +167,11 @@ def _build_message(job: JobMessage, headers: Mapping[str, str | int]) -> Message
 
 
 class _SharedSession:
-    """Holds the session that all publishers share, and opens another one when it is lost.
-
-    Attributes:
-        failure: Why the last session failed or couldn't be opened. None again once a session opens.
-    """
+    """Holds the session that all publishers share, and opens another one when it is lost."""
 
     def __init__(self, broker: BrokerAddress, time_limit_seconds: float) -> None:
-        self.failure: Unavailable | WrongConfiguration | None = None
+        # Why the last session failed or couldn't be opened. None again once a session opens.
+        self._last_failure: Unavailable | WrongConfiguration | None = None
         self._broker = broker
         self._limit = time_limit_seconds
         self._session: Session | None = None
@@ -188,8 +189,13 @@ class _SharedSession:
 
         await self._wait_for_connection()
         if self._session is None:
-            raise _as_outage(self.failure)
+            raise _as_outage(self._last_failure)
         return self._session
+
+    def raise_if_misconfigured(self) -> None:
+        """Raises WrongConfiguration if a setting made the last attempt to connect fail."""
+        if isinstance(self._last_failure, WrongConfiguration):
+            raise self._last_failure.with_traceback(None) from None
 
     async def close(self) -> None:
         if self._connecting is not None:
@@ -205,7 +211,7 @@ class _SharedSession:
 
         The attempt is a task of its own, so that it goes on for the other callers when one of them is cancelled.
         """
-        is_outage = self.failure is not None
+        is_outage = self._last_failure is not None
         is_too_soon = is_outage and asyncio.get_running_loop().time() < self._next_connect_at
         if self._connecting is None:
             if is_too_soon:
@@ -217,25 +223,25 @@ class _SharedSession:
     async def _connect(self) -> None:
         try:
             self._session = await open_session(self._broker, "image-processor publisher", self._limit)
-            self.failure = None
+            self._last_failure = None
         except Unavailable as error:
-            self.failure = error
+            self._last_failure = error
         except WrongConfiguration as error:
             log.error("the queue can't be used", reason=error.detail)
-            self.failure = error
+            self._last_failure = error
         finally:
             self._next_connect_at = asyncio.get_running_loop().time() + RETRY_SECONDS
             self._connecting = None
 
-    async def drop_after_failure(self, session: Session, error: Unavailable) -> None:
+    async def drop_or_raise_if_blocked(self, session: Session, error: Unavailable) -> None:
         """Drops a session on which a request has failed, unless another caller already has.
 
-        If the broker has only blocked the session, this keeps it and raises Full.
+        If the broker has only blocked the session, this keeps it and raises Full, in place of the caller's error.
         """
         await _check_not_blocked(session)
         if self._session is session:
             self._drop(session)
-            self.failure = error
+            self._last_failure = error
 
     def drop_after_refusal(self, session: Session) -> None:
         """Drops a session on which a full queue has refused a message, at most once in RENEW_SECONDS.

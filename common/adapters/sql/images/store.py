@@ -3,9 +3,12 @@
 An image has one row in `images` for each of its jobs. The first row has the image's id. This store guarantees:
 
 - An image's rows are added together or not at all. Once `add` returns, they survive a crash.
-- An upload that is sent twice under one key or one Idempotency-Key is stored once, even if both arrive together.
+- An upload that is sent twice under one image key or one Idempotency-Key is stored once, even if both arrive together.
 - Concurrent uploads can't exceed their owner's quota.
 - A deleted image is hidden at once. Its rows stay until `remove`, so that its files can still be found and deleted.
+
+There are two kinds of key. An image's key (`image.key`) is its owner's name for it, and the image that has it now is
+its holder. An Idempotency-Key identifies a request, so that a client can safely send it again.
 """
 
 from collections.abc import Mapping
@@ -53,6 +56,8 @@ _UPDATE_IMAGE = update(IMAGES).where(_C.id == bindparam("of_image"))
 
 
 class SqlImageStore:
+    """Implements `ImageStore` (common/ports/image_store.py), which documents each public method."""
+
     def __init__(self, database: Database, limiter: OwnerLimiter, published: PublishedBatch) -> None:
         self._db = database
         self._limiter = limiter
@@ -62,7 +67,7 @@ class SqlImageStore:
         self._placeholders = PlaceholderLender(database)
 
         self._insert_row = database.prepared(inserting(database))
-        self._insert_row_with_key = inserting(database).values(accepted_at=this_moment(database))
+        self._insert_row_with_image_key = inserting(database).values(accepted_at=this_moment(database))
         self._select_job = database.prepared(select(IMAGES).where(_C.id == bindparam("job_id"), ~_C.deleted))
         self._select_jobs_of_image = database.prepared(ROWS_OF_IMAGE)
         self._delete_row = database.prepared(delete(IMAGES).where(_C.id == bindparam("job_id"), _C.deleted))
@@ -75,11 +80,13 @@ class SqlImageStore:
         max_stored_bytes: int | None = None,
         ticket_id: UUID | None = None,
     ) -> AddedImage:
+        """See `ImageStore.add`. `key` is the request's Idempotency-Key, not the image's key."""
         is_copy = image.copy is not None
         if is_copy:
             max_stored_bytes = None  # a source's copies have no quota
 
-        # The usual upload has one rendition, and neither a key nor a ticket. So it writes one row, and reads none.
+        # The usual upload has one rendition, and no Idempotency-Key, ticket or image key.
+        # So it writes one row, and reads none.
         is_one_row = key is None and ticket_id is None and image.key is None and len(image.renditions) == 1
 
         async with self._limiter.slot(image.owner, max_stored_bytes, for_copy=is_copy, is_one_row=is_one_row):
@@ -116,12 +123,18 @@ class SqlImageStore:
         await self._db.rows(self._delete_row, {"job_id": job_id})
 
     async def add_copy(self, image: Image) -> bool:
+        """Stores a source's copy if its key is free, and returns whether it did. See `ImageStore.add_copy`."""
         return await self._copies.add(image)
 
     async def lend_placeholders(self, pictures: Mapping[UUID, tuple[bool, Rendered]]) -> list[Image]:
+        """Gives images the placeholders of their variants. See `ImageStore.lend_placeholders`.
+
+        `pictures` maps an image's id to a pair: whether the variant shows the whole picture, and the variant.
+        """
         return await self._placeholders.lend_all(pictures, durable=False)
 
     async def resolve_add(self, image: Image, due_in: timedelta) -> Image | None:
+        """Returns the image if an `add` that got no response has stored it. See `ImageStore.resolve_add`."""
         # The database may still be executing the `add`. An insert of the same id waits for it to end. If the `add`
         # stored nothing, this deleted row takes the id, so that the image can't appear later.
         deleted_row = new_row(jobs_of(image)[0]) | {"deleted": True, "due_at": self._db.after(due_in)}
@@ -163,35 +176,50 @@ class SqlImageStore:
         max_stored_bytes: int | None,
         ticket_id: UUID | None,
     ) -> AddedImage:
-        """Adds an image, unless it repeats an earlier upload.
+        """Adds an image, unless an earlier upload has its Idempotency-Key, or the holder of its key makes it needless.
 
         A repeat locks the row that it finds. A lock is a write, so even that commit waits for a synchronous standby.
         """
         async with self._db.transaction() as connection:
-            holder = await self._lock_key(connection, image)
-            admitted = image_keys.admitted(image, holder)  # the image to store, or `holder` if nothing is new
+            holder = await self._lock_image_key(connection, image)
+            # The image in the form in which it is to be stored, or `holder` itself if the upload brings nothing new.
+            resulting_image = image_keys.admitted(image, holder)
 
-            earlier = await self._use_idempotency_key(connection, idempotency_key, admitted)
-            if earlier is None:
-                image_keys.check_key(image, holder)
-            if ticket_id is not None:
-                await use_ticket(connection, ticket_id, (earlier or admitted).id, image.filename)
-
+            earlier = await self._use_idempotency_key(connection, idempotency_key, resulting_image)
             if earlier is not None:
+                await _use_ticket_if_any(connection, ticket_id, earlier, image.filename)
                 return AddedImage(earlier, displaced=[])
-            if admitted is holder:
+
+            # Only now, because a retry must get its earlier image even if other bytes have taken the image's key since.
+            image_keys.check_key(image, holder)
+            await _use_ticket_if_any(connection, ticket_id, resulting_image, image.filename)
+
+            if resulting_image is holder:
+                # The upload brings nothing new, so the image that has its key is the answer.
                 await self._confirm_holder(connection, image, holder)
                 return AddedImage(holder, displaced=[])
 
-            displaced = []
-            if holder and admitted.key:
-                displaced.append(await leave_without_key(self._db, connection, holder, heir=admitted))
-            await self._insert_rows(connection, admitted, due_in)
-            if max_stored_bytes is not None:
-                await self._quota.commit(connection, admitted, max_stored_bytes)
-        return AddedImage(admitted, displaced)
+            return await self._store_new(connection, resulting_image, holder, due_in, max_stored_bytes)
 
-    async def _lock_key(self, connection: AsyncConnection, image: Image) -> Image | None:
+    async def _store_new(
+        self,
+        connection: AsyncConnection,
+        image: Image,
+        holder: Image | None,
+        due_in: timedelta,
+        max_stored_bytes: int | None,
+    ) -> AddedImage:
+        """Inserts an image within its owner's quota. If it gets its key at once, the key's holder loses it first."""
+        displaced = []
+        if holder and image.key:
+            displaced.append(await leave_without_key(self._db, connection, holder, heir=image))
+
+        await self._insert_rows(connection, image, due_in)
+        if max_stored_bytes is not None:
+            await self._quota.commit(connection, image, max_stored_bytes)
+        return AddedImage(image, displaced)
+
+    async def _lock_image_key(self, connection: AsyncConnection, image: Image) -> Image | None:
         """Locks the key that a new image asks for, and returns its holder: the image that has it now.
 
         If a source's copy has the key, an upload that already waits to take it over may count as the holder instead.
@@ -248,7 +276,7 @@ class SqlImageStore:
 
     async def _insert_rows(self, connection: AsyncConnection, image: Image, due_in: timedelta) -> None:
         jobs = jobs_of(image)
-        insert = self._insert_row_with_key if image.key or image.wanted_key else self._insert_row.statement
+        insert = self._insert_row_with_image_key if image.key or image.wanted_key else self._insert_row.statement
         await connection.execute(insert, new_rows(self._db, jobs, due_in))
 
         if jobs[0].is_original_only and jobs[0].status.is_final:
@@ -257,3 +285,8 @@ class SqlImageStore:
 
     async def _is_read_only(self, connection: AsyncConnection) -> bool:
         return self._db.is_postgres and await connection.scalar(text("SHOW transaction_read_only")) == "on"
+
+
+async def _use_ticket_if_any(connection: AsyncConnection, ticket_id: UUID | None, image: Image, filename: str) -> None:
+    if ticket_id is not None:
+        await use_ticket(connection, ticket_id, image.id, filename)
