@@ -22,7 +22,7 @@ from common.formats import Format, Limits
 from tests.support.pictures import photo
 from worker.imaging.decoding import decode
 from worker.imaging.decoding.picture import Frame
-from worker.imaging.encoding import encode
+from worker.imaging.encoding import EncoderOptions, encode
 from worker.imaging.steps.drawing import carried_out
 from worker.pool.render_process import keep_freed_memory
 
@@ -62,7 +62,7 @@ def _tasks(size: tuple[int, int]) -> Iterator[tuple[str, int, float, Callable[[]
 
 
 def _write(picture: Image.Image, kind: Format, effort: Effort = Effort.NORMAL) -> bytes:
-    return encode(iter([Frame(image=picture)]), kind, 85, count=1, loops=0, effort=effort)
+    return encode(iter([Frame(image=picture)]), kind, EncoderOptions(quality=85, effort=effort))
 
 
 def _read(content: bytes) -> None:

@@ -31,7 +31,7 @@ from common.formats import Format, Limits
 from common.formats.kinds import DEFAULT_QUALITY
 from worker.imaging.decoding import decode, jxl
 from worker.imaging.decoding.picture import Frame
-from worker.imaging.encoding import encode
+from worker.imaging.encoding import EncoderOptions, encode
 
 SCORE = 75
 # Where the search for the score begins, and how far apart the two qualities around it may be.
@@ -249,7 +249,9 @@ def _peer(stack: ExitStack, peer: installed.Peer) -> tuple[str, Encoder]:
 def _ours(effort: Effort, frames: Frames, _source: Path, kind: Format, quality: int | None) -> tuple[bytes, float]:
     given = iter([Frame(image=each.copy(), duration_ms=FRAME_MS) for each in frames])
     began = time.process_time()
-    content = encode(given, kind, quality or DEFAULT_QUALITY, count=len(frames), loops=0, effort=effort)
+    content = encode(
+        given, kind, EncoderOptions(quality=quality or DEFAULT_QUALITY, frame_count=len(frames), effort=effort)
+    )
     return content, (time.process_time() - began) * 1000
 
 

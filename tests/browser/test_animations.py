@@ -6,7 +6,7 @@ from PIL import Image
 
 from common.formats import Format
 from worker.imaging.decoding.picture import Frame
-from worker.imaging.encoding import encode
+from worker.imaging.encoding import EncoderOptions, encode
 
 DECODE = """async ([type, bytes]) => {
   const decoder = new ImageDecoder({type, data: new Uint8Array(bytes)}), frames = [];
@@ -37,7 +37,11 @@ def test_frames_durations_and_loops(browser, kind, tmp_path):
     with browser.new_page() as page:
         page.goto((tmp_path / "empty.html").as_uri())
         for mode in ("L", "LA", "RGB", "RGBA"):
-            content = encode((Frame(image=one, duration_ms=70) for one in _pictures(mode)), kind, 90, count=4, loops=3)
+            content = encode(
+                (Frame(image=one, duration_ms=70) for one in _pictures(mode)),
+                kind,
+                EncoderOptions(quality=90, frame_count=4, loops=3),
+            )
 
             loops, frames = page.evaluate(DECODE, [kind.value, list(content)])
 

@@ -14,7 +14,7 @@ from common.formats.check_upload import read_header
 from tests.support.heif_files import coded, heif
 from tests.support.pictures import exif_block, photo
 from worker.imaging.decoding.picture import Frame
-from worker.imaging.encoding import encode
+from worker.imaging.encoding import EncoderOptions, encode
 from worker.pool.renderer import RenderPool
 
 pytestmark = pytest.mark.slow
@@ -37,7 +37,7 @@ def _animated_avif():
     frames = (
         Frame(image=Image.new("RGBA", (16, 16), (level, 0, 0, level)), duration_ms=50) for level in range(50, 250, 40)
     )
-    return encode(frames, Format.AVIF, 75, count=5, loops=0)
+    return encode(frames, Format.AVIF, EncoderOptions(quality=75, frame_count=5))
 
 
 CASES = {

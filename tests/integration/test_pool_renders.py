@@ -22,7 +22,7 @@ from common.formats import Format
 from tests.support.pictures import photo_jpeg
 from tests.support.scripted_render import obey
 from worker.imaging.decoding.picture import Frame
-from worker.imaging.encoding import encode
+from worker.imaging.encoding import EncoderOptions, encode
 from worker.pool.renderer import RenderPool
 
 pytestmark = pytest.mark.slow
@@ -73,7 +73,7 @@ def _three_hundred_frames(kind: Format) -> bytes:
     frames = (
         Frame(image=Image.new("RGB", (500, 500), (number * 97 % 256, 90, 0)), duration_ms=40) for number in range(count)
     )
-    file = bytes(encode(frames, kind, 30, count=count, loops=0))
+    file = bytes(encode(frames, kind, EncoderOptions(quality=30, frame_count=count)))
     if kind is Format.GIF:
         return file[:-1] + file[file.index(b"!\xf9\x04") : -1] * 149 + b";"
     if kind is Format.WEBP:

@@ -12,7 +12,7 @@ from common.formats import Format, Size
 from worker.imaging.credit.fields import Credit
 from worker.imaging.credit.writing import avif_metadata, with_credit
 from worker.imaging.decoding.picture import Frame
-from worker.imaging.encoding import encode
+from worker.imaging.encoding import EncoderOptions, encode
 from worker.imaging.encoding.profile_tag import with_p3_profile
 
 
@@ -20,7 +20,7 @@ from worker.imaging.encoding.profile_tag import with_p3_profile
 class Output:
     """All that a result's file needs besides its frames and its format.
 
-    `count`, `loops` and `is_quick`: as for `encode`.
+    `count` is the number of frames. `loops` and `is_quick`: as in `EncoderOptions`.
     """
 
     steps: Processing
@@ -51,11 +51,9 @@ class Output:
         return with_credit(tagged, kind, self.size, self.credit)
 
     def _encode(self, kind: Format, frames: Iterator[Frame], quality: int, passes: int) -> bytes:
-        content = encode(
-            frames,
-            kind,
-            quality,
-            count=self.count,
+        options = EncoderOptions(
+            quality=quality,
+            frame_count=self.count,
             loops=self.loops,
             background=self.steps.background,
             effort=self.steps.effort,
@@ -65,7 +63,7 @@ class Output:
             passes=passes,
             avif_metadata=avif_metadata(self.credit),
         )
-        return self.finish(content, kind)
+        return self.finish(encode(frames, kind, options), kind)
 
 
 def _passes(first: Iterator[Frame], count: int, anew: Callable[[], Iterator[Frame]]) -> Iterator[Iterator[Frame]]:

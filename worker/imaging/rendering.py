@@ -2,16 +2,15 @@
 
 Runs in a render process, under its limits (see worker/pool/render_process.py).
 
-The output has exactly the size that the processing computes, and no metadata but a credit and a gamut. It has the
-processing's format, unless a leeway allows another. An animation's frames pass through one by one, so memory depends on
-their size, and hardly on their number.
+The output has exactly the size that the processing computes. Its only metadata are the authors and copyright, and the
+colour profile, if those are asked for. It has the processing's format, unless the caller's `Leeway` allows another.
+An animation's frames pass through one by one, so memory depends on their size, and hardly on their number.
 """
 
 import io
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import replace
-from functools import partial
-from itertools import islice
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from itertools import islice, repeat
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +19,7 @@ from PIL import Image
 from common.domain import processing
 from common.domain.encoder_effort import Effort
 from common.domain.leeway import Leeway
+from common.domain.processing import Processing
 from common.domain.rendition import FailureCode, Rendered
 from common.domain.size_limits import check_size
 from common.errors import PictureRefused, readable_size
@@ -44,20 +44,40 @@ from worker.pool.files import Files, open_files
 _FOR_PLACEHOLDER = processing.parse("resize:100x100")
 
 
-def render_file(
-    source: Path, target: Path, processing_text: str, limits: Limits, marks: Sequence[Path] = (), **how: Any
-) -> Rendered:
-    """Does what `render` does, in this process and without its protection.
+@dataclass(frozen=True, slots=True)
+class _Source:
+    """The file to render, which can be decoded more than once."""
 
-    For benchmarks, and for debugging a decoder.
+    files: Files
+    data: bytes
+    limits: Limits
+    is_quick: bool
+
+    def decode(self, requested: Processing) -> tuple[Header, Iterator[Frame]]:
+        return decode_or_share(self.files, self.data, requested, limits=self.limits, is_quick=self.is_quick)
+
+    def decode_again(self, requested: Processing, frame_count: int) -> Iterator[Frame]:
+        """Yields the frames from the start. Decodes nothing until the first is asked for."""
+        yield from islice(self.decode(requested)[1], frame_count)
+
+
+@dataclass(frozen=True, slots=True)
+class _Plan:
+    """What is decided about the result before a frame is processed.
+
+    Attributes:
+        for_decoder: The processing with which the source is decoded again.
+        for_frames: The processing that each frame goes through. Its trims and automatic crops are fixed, and its
+            colours are in the result's gamut.
+        background: The colour under transparent parts, in sRGB, as it was requested.
     """
-    with open_files(source, target, marks) as files:
-        return render(files, processing_text, limits, **how)
 
-
-def render_with_credit(files: Files, processing_text: str, limits: Limits, **how: Any) -> Rendered:
-    """Does what `render` does, and keeps the picture's authors and copyright."""
-    return render(files, processing_text, limits, keeps_credit=True, **how)
+    kind: Format
+    size: Size
+    frame_count: int
+    background: str | None
+    for_decoder: Processing
+    for_frames: Processing
 
 
 def render(
@@ -71,78 +91,141 @@ def render(
 ) -> Rendered:
     """Renders the source as the canonical `processing_text` says, and writes the result to the target.
 
-    `is_quick` and `leeway`:
-    as for `Renderer.render`.
+    `keeps_credit` keeps the picture's authors and copyright. `Renderer.render` explains `is_quick` and `leeway`.
 
     Raises PictureRefused, or MemoryError if the process needs more memory than its limit.
     """
     requested = processing.parse(processing_text)
-    is_quick &= requested.effort is not Effort.HIGH
+    source = _read_source(files, limits, is_quick=is_quick and requested.effort is not Effort.HIGH)
+
+    with damage_is_refused():
+        requested = resolve_gamut(requested, source.data, limits)
+        header, frames = source.decode(requested)
+        requested = with_marks(requested.applied_to(header.kind), header.upright_size, files.marks, limits)
+
+    if requested.output_format(header.kind).traits.is_cleaned:
+        return _write_cleaned_svg(source, frames, header.size)
+
+    plan = _plan_result(source, header, requested)
+    return _write_pixels(source, header, frames, plan, leeway, keeps_credit=keeps_credit)
+
+
+def render_file(
+    source: Path, target: Path, processing_text: str, limits: Limits, marks: Sequence[Path] = (), **options: Any
+) -> Rendered:
+    """Does what `render` does, in this process and without its protection.
+
+    For benchmarks, and for debugging a decoder.
+    """
+    with open_files(source, target, marks) as files:
+        return render(files, processing_text, limits, **options)
+
+
+def render_with_credit(files: Files, processing_text: str, limits: Limits, **options: Any) -> Rendered:
+    """Does what `render` does, and keeps the picture's authors and copyright."""
+    return render(files, processing_text, limits, keeps_credit=True, **options)
+
+
+def _read_source(files: Files, limits: Limits, *, is_quick: bool) -> _Source:
+    """Reads the source, and frees the pixels that this process may still keep of another file."""
     data = files.read_source()
     if files.last:
         files.last.forget_unless(data)
-    opened = partial(decode_or_share, files, data, limits=limits, is_quick=is_quick)
-    with damage_is_refused():
-        requested = resolve_gamut(requested, data, limits)
-        header, frames = opened(requested)
-        requested = with_marks(requested.applied_to(header.kind), header.upright_size, files.marks, limits)
+    return _Source(files, data, limits, is_quick)
+
+
+def _plan_result(source: _Source, header: Header, requested: Processing) -> _Plan:
+    """Decides the result's format, size and crops. Raises PictureRefused if it would be too large."""
     kind = requested.output_format(header.kind)
-    if kind.traits.is_cleaned:
-        return _write_cleaned(files, data, frames, header.size, limits)
-    count = requested.output_frames(header.kind, header.frames)
-    if count > 1:
+    frame_count = requested.output_frames(header.kind, header.frames)
+    if frame_count > 1:
         requested = with_texts_kept(requested)
-    with damage_is_refused():  # what is left after a trim may become too large
-        again = partial(_decoded_again, partial(opened, requested), count)
-        in_srgb = partial(_decoded_again, partial(opened, replace(requested, keeps_gamut=False)), count)
-        requested = with_cuts(requested, header.upright_size, in_srgb, count, limits)
-        width, height = check_size(requested, header.kind, header.upright_size, header.frames, limits)
-    background = requested.background
-    is_p3 = requested.keeps_gamut
-    if is_p3:
-        requested = with_colours_in_p3(requested)
-    process = partial(_processed, requested, header.upright_size)
-    processed = map(process, _decoded(frames))
+
+    def frames_in_srgb() -> Iterator[Frame]:
+        return source.decode_again(replace(requested, keeps_gamut=False), frame_count)
+
+    with damage_is_refused():
+        with_crops = with_cuts(requested, header.upright_size, frames_in_srgb, frame_count, source.limits)
+        # The size is checked only now, because later steps may enlarge what a trim leaves beyond the limits.
+        size = check_size(with_crops, header.kind, header.upright_size, header.frames, source.limits)
+
+    return _Plan(
+        kind=kind,
+        size=size,
+        frame_count=frame_count,
+        background=with_crops.background,
+        for_decoder=requested,
+        for_frames=with_colours_in_p3(with_crops) if with_crops.keeps_gamut else with_crops,
+    )
+
+
+def _write_pixels(
+    source: _Source, header: Header, frames: Iterator[Frame], plan: _Plan, leeway: Leeway, *, keeps_credit: bool
+) -> Rendered:
+    """Processes and encodes the frames, and writes the file to the target."""
+    processed = _process_frames(frames, plan, header)
+    # Only this list holds the first frame, so that `_pop_then_continue` can free it while the others are encoded.
     first = [next(processed)]
-    if Leeway.PNG in leeway and needs_png(first[0].image, background):
+
+    kind = plan.kind
+    if Leeway.PNG in leeway and needs_png(first[0].image, plan.background):
         kind = Format.PNG
-    placeholder = placeholder_of(first[0].image, colour_below(kind, background), is_p3=is_p3)
-    credit = read_credit(data, header.kind) if keeps_credit else Credit()
-    output = Output(requested, (width, height), count, header.loops, is_quick, credit)
-    still = Still(first[0].image, output, data, header) if leeway and count == 1 else None
-    content = output.write(kind, _followed_by(first, processed), lambda: map(process, _decoded(again())))
+    background = colour_below(kind, plan.background)
+    color, thumbhash = placeholder_of(first[0].image, background, is_p3=plan.for_frames.keeps_gamut)
+
+    credit = read_credit(source.data, header.kind) if keeps_credit else Credit()
+    output = Output(plan.for_frames, plan.size, plan.frame_count, header.loops, source.is_quick, credit)
+    may_try_other_files = bool(leeway) and plan.frame_count == 1
+    still = Still(first[0].image, output, source.data, header) if may_try_other_files else None
+
+    def process_again() -> Iterator[Frame]:
+        return _process_frames(source.decode_again(plan.for_decoder, plan.frame_count), plan, header)
+
+    content = output.write(kind, _pop_then_continue(first, processed), process_again)
     if still:
         content, kind = lightest(content, kind, still, leeway)
-    _check_length(content, limits)
-    return _write(files, content, kind, (width, height), *placeholder)
+
+    _check_length(content, source.limits)
+    return _write(source.files, content, kind, plan.size, color, thumbhash)
 
 
-def _processed(requested: processing.Processing, size: Size, frame: Frame) -> Frame:
+def _process_frames(frames: Iterator[Frame], plan: _Plan, header: Header) -> Iterator[Frame]:
+    # Unlike a loop in a generator, `map` keeps no frame in memory after it has passed it on.
+    return map(_process_frame, _refusing_damage(frames), repeat(plan.for_frames), repeat(header.upright_size))
+
+
+def _process_frame(frame: Frame, requested: Processing, size: Size) -> Frame:
     image = frame.after(requested, size)
-    if requested.keeps_gamut and image.mode in ("L", "LA"):  # a gray file can't have the profile
+    if requested.keeps_gamut and image.mode in ("L", "LA"):  # A gray file can't have the Display P3 profile.
         image = image.convert(image.mode.replace("L", "RGB"))
     return Frame(image=image, duration_ms=frame.duration_ms)
 
 
-def _followed_by(first: list[Frame], rest: Iterator[Frame]) -> Iterator[Frame]:
-    """Takes the first frame out of its list, so that it doesn't stay in memory."""
+def _pop_then_continue(first: list[Frame], rest: Iterator[Frame]) -> Iterator[Frame]:
+    """Yields all frames, and takes the first out of its list, so that it doesn't stay in memory."""
     yield first.pop()
     yield from rest
 
 
-def _write_cleaned(files: Files, data: bytes, frames: Iterator[Frame], size: Size, limits: Limits) -> Rendered:
+def _write_cleaned_svg(source: _Source, frames: Iterator[Frame], size: Size) -> Rendered:
+    """Writes an SVG without its unsafe parts to the target. It is drawn only for its placeholder."""
     with damage_is_refused():
-        content = cleaned(data, limits)
-    _check_length(content, limits)
+        content = cleaned(source.data, source.limits)
+    _check_length(content, source.limits)
+
     try:
-        image = next(_decoded(frames)).after(_FOR_PLACEHOLDER, size)
-    except PictureRefused:  # a browser may draw what the service can't, so only the placeholder is left empty
+        image = next(_refusing_damage(frames)).after(_FOR_PLACEHOLDER, size)
+    except PictureRefused:  # A browser may draw what the service can't, so only the placeholder is left empty.
         image = Image.new("RGBA", _FOR_PLACEHOLDER.steps[0].size_after(size))
-    return _write(files, content, Format.SVG, size, *placeholder_of(image))
+    color, thumbhash = placeholder_of(image)
+    return _write(source.files, content, Format.SVG, size, color, thumbhash)
 
 
 def _write(files: Files, content: bytes, kind: Format, size: Size, color: str, thumbhash: str) -> Rendered:
-    """Leaves the hash empty, because the worker hashes its own copy (see `take_result`)."""
+    """Writes the content to the target, and describes it.
+
+    The hash stays empty, because the worker hashes the bytes that it reads back (see `take_result`).
+    """
     files.target.write(content)
     return Rendered(
         content_type=kind.value,
@@ -165,15 +248,10 @@ def _check_length(content: bytes, limits: Limits) -> None:
         )
 
 
-def _decoded_again(opened: Callable[[], tuple[Header, Iterator[Frame]]], count: int) -> Iterator[Frame]:
-    """Decodes only when the first frame is asked for."""
-    yield from islice(opened()[1], count)
+def _refusing_damage(frames: Iterator[Frame]) -> Iterator[Frame]:
+    """Yields the frames, and turns a decoder's errors into PictureRefused.
 
-
-def _decoded(frames: Iterator[Frame]) -> Iterator[Frame]:
-    """Yields the frames.
-
-    Only what decoding raises is the file's fault.
+    Errors of the code that uses the frames stay as they are, because they aren't the file's fault.
     """
     while True:
         with damage_is_refused():
@@ -181,7 +259,7 @@ def _decoded(frames: Iterator[Frame]) -> Iterator[Frame]:
         if frame is None:
             return
         yield frame
-        del frame  # before there is another one
+        del frame  # Frees its pixels before the next frame is decoded.
 
 
 def rehearse() -> None:

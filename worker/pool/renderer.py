@@ -21,6 +21,7 @@ import os
 import signal
 from collections.abc import AsyncIterator, Sequence
 from contextlib import ExitStack, asynccontextmanager, suppress
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import BinaryIO, Self
 
@@ -73,8 +74,23 @@ class _ProcessKilled(Exception):
     """
 
 
+@dataclass(frozen=True, slots=True)
+class _Request:
+    """One piece of work for a render process.
+
+    `function` names what the process runs, as `module:name`. It gets `keywords` as further arguments.
+    """
+
+    function: str
+    files: Files
+    processing: Processing
+    owner: str
+    cpu_seconds: float
+    keywords: dict[str, object] = field(default_factory=dict)
+
+
 class RenderPool:
-    """A Renderer.
+    """The Renderer that runs each render in a child process.
 
     Leaving its context ends what is still being rendered.
 
@@ -85,10 +101,10 @@ class RenderPool:
     def __init__(self, settings: Settings, render: RenderFunction | str = RENDER, spare_processes: int = 0) -> None:
         self._settings = settings
         self._render = render if isinstance(render, str) else f"{render.__module__}:{render.__name__}"
-        self._slots = slots = settings.worker_processes + spare_processes
+        self._slots = settings.worker_processes + spare_processes
         idle_bytes = default_idle_bytes() if settings.render_idle_bytes is None else settings.render_idle_bytes
-        self._idle = IdleProcesses(slots, idle_bytes, settings.render_idle_seconds)
-        self._free = asyncio.Semaphore(slots)
+        self._idle = IdleProcesses(self._slots, idle_bytes, settings.render_idle_seconds)
+        self._free = asyncio.Semaphore(self._slots)
         self._next_in_queue = asyncio.Lock()
         self._restarting = asyncio.Lock()
         self._is_closed = False
@@ -107,8 +123,10 @@ class RenderPool:
             await self._server.stop()
 
     def abilities(self) -> str:
-        has_models = self.has_face_models or are_installed(self._settings.models_dir)
-        return "\n".join(self._installed + [abilities.FACE_MODELS] * has_models)
+        names = list(self._installed)
+        if self.has_face_models or are_installed(self._settings.models_dir):
+            names.append(abilities.FACE_MODELS)
+        return "\n".join(names)
 
     def end_idle_processes(self) -> None:
         self._idle.end_all()
@@ -126,20 +144,27 @@ class RenderPool:
         is_quick: bool = False,
         leeway: Leeway = Leeway.NONE,
     ) -> Rendered:
-        """Cancelling this ends the child."""
-        how = {name: value for name, value in (("is_quick", is_quick), ("leeway", leeway)) if value}
+        """Renders in a child, and checks its result. Cancelling this ends the child."""
+        keywords = _keywords_unless_default(is_quick=is_quick, leeway=leeway)
+
         with open_target(target) as written:
-            with ExitStack() as closing:
-                reading, *mark_files = (closing.enter_context(open_source(each)) for each in (source, *marks))
-                files = Files(reading, written, shared, mark_files)
-                rendered = await self._run(self._render, files, processing, owner, cpu_seconds, **how)
+            # The inputs are closed first, so that their memory is free before the result is read.
+            with ExitStack() as inputs:
+                source_file = inputs.enter_context(open_source(source))
+                mark_files = [inputs.enter_context(open_source(mark)) for mark in marks]
+                files = Files(source_file, written, shared, mark_files)
+                request = _Request(self._render, files, processing, owner, self._cpu_limit(cpu_seconds), keywords)
+                rendered = await self._run(request)
+
             if not isinstance(rendered, Rendered):
                 raise RuntimeError("a render process responded without a result")
             return await take_result(rendered, written, target, self._settings.max_result_bytes)
 
     async def measure(self, source: Path | bytes, owner: str, cpu_seconds: float, page: int = 1) -> Measured:
         with open_source(source) as reading, unnamed_file(0) as unused:
-            measured = await self._run(MEASURE, Files(reading, unused), Processing(page=page), owner, cpu_seconds)
+            files = Files(reading, unused)
+            request = _Request(MEASURE, files, Processing(page=page), owner, self._cpu_limit(cpu_seconds))
+            measured = await self._run(request)
         if not isinstance(measured, Measured):
             raise crashed()
         return measured
@@ -151,82 +176,78 @@ class RenderPool:
         if shared is None:
             return None
         width, height = shared.leading_resize.size_after(size) if shared.leading_resize else size
+        bytes_per_pixel = 4 if shared.needs_colours else 1
+
         try:
-            with (
-                open_source(source) as reading,
-                unnamed_file(width * height * (4 if shared.needs_colours else 1)) as pixels,
-            ):
-                await self._run(SHARE, Files(reading, pixels), shared, owner)
+            with open_source(source) as reading, unnamed_file(width * height * bytes_per_pixel) as pixels:
+                await self._run(_Request(SHARE, Files(reading, pixels), shared, owner, self._settings.render_seconds))
                 return read_only(pixels)
         except (Unavailable, RenderFailed, OSError) as error:
-            # Each render would hit the same error and report it, but would also take the whole time again.
+            # Without shared pixels, each render decodes the file itself, and reports its own error. Only the time
+            # limit is raised here, because each render would use up the whole time again.
             if isinstance(error, PictureRefused) and error.failure_code is FailureCode.TIME_LIMIT:
                 raise
         except RuntimeError as error:
             log.error("picture not shared between renditions", error=str(error))
         return None
 
-    async def _run(
-        self,
-        function: str,
-        files: Files,
-        processing: Processing,
-        owner: str,
-        cpu_seconds: float | None = None,
-        **how: object,
-    ) -> Rendered | Measured | None:
-        seconds = min(cpu_seconds or self._settings.render_seconds, self._settings.render_seconds)
-        match await self._outcome(function, files, processing, owner, seconds, how):
+    def _cpu_limit(self, requested_seconds: float | None) -> float:
+        """Returns the CPU time for a render. A caller can only shorten the configured time."""
+        configured = self._settings.render_seconds
+        return min(requested_seconds or configured, configured)
+
+    async def _run(self, request: _Request) -> Rendered | Measured | None:
+        """Runs the request in a child. Returns its result, or raises the error that the child reports."""
+        match await self._run_in_slot(request):
             case Failure(code=code, detail=detail, mark_id=mark_id, lacking=lacking):
                 raise PictureRefused(code, detail, mark_id, lacking=lacking)
             case DiskFull(errno=number):
                 raise OSError(number, os.strerror(number))
             case PluginFault() as fault:
-                raise _plugin_failed(fault, processing)
+                raise _plugin_failed(fault, request.processing)
             case str() as traceback:
                 raise RuntimeError(f"in a render process:\n{traceback}")
             case rendered:
                 return rendered
 
-    async def _outcome(
-        self,
-        function: str,
-        files: Files,
-        processing: Processing,
-        owner: str,
-        cpu_seconds: float,
-        how: dict[str, object],
-    ) -> Outcome:
-        """Runs the function in a child, and returns its response.
+    async def _run_in_slot(self, request: _Request) -> Outcome:
+        """Waits for a slot, and returns a child's response. If that child is killed, tries once more alone.
 
         Raises RenderFailed if the child ends, and Unavailable if none begins or the fork server ends again and again.
         """
-        settings = self._settings
-        request = ChildRequest(
-            mark_count=len(files.marks),
-            function=function,
-            processing=processing.canonical,
-            keywords=how,
-            limits=settings.limits,
-            cpu_seconds=cpu_seconds,
-            more_bytes=settings.render_memory_bytes,
-            resident_bytes=settings.render_resident_bytes,
-        ).encode()
+        message = self._message_for(request)
         try:
             async with self._occupy(1):
-                if processing.needs_faces:
+                if request.processing.needs_faces:
                     await self._require_face_models()
-                return await self._outcome_for(owner, request, files, cpu_seconds)
+                return await self._run_in_any_process(request, message)
         except _ProcessKilled:
             log.warning(
                 "render process killed, probably for lack of memory; trying again alone", memory_bytes=usable_bytes()
             )
+        return await self._run_alone(request, message)
+
+    async def _run_alone(self, request: _Request, message: bytes) -> Outcome:
+        """Runs the request while no other child takes any memory."""
         try:
             async with self._occupy(self._slots):
                 self._idle.end_all()
-                return await self._outcome_for(owner, request, files, cpu_seconds)
+                return await self._run_in_any_process(request, message)
         except _ProcessKilled:
             raise _out_of_memory() from None
+
+    def _message_for(self, request: _Request) -> bytes:
+        """Returns the request and the operator's limits, as they are sent to a child."""
+        return ChildRequest(
+            mark_count=len(request.files.marks),
+            function=request.function,
+            processing=request.processing.canonical,
+            keywords=request.keywords,
+            limits=self._settings.limits,
+            cpu_seconds=request.cpu_seconds,
+            more_bytes=self._settings.render_memory_bytes,
+            resident_bytes=self._settings.render_resident_bytes,
+        ).encode()
 
     @asynccontextmanager
     async def _occupy(self, slots: int) -> AsyncIterator[None]:
@@ -241,44 +262,55 @@ class RenderPool:
                     held.callback(self._free.release)
             yield
 
-    async def _outcome_for(self, owner: str, request: bytes, files: Files, cpu_seconds: float) -> Outcome:
+    async def _run_in_any_process(self, request: _Request, message: bytes) -> Outcome:
+        """Runs the request in one of its owner's processes, and in a new one if that process is lost."""
         for number in range(_MAX_PROCESSES_PER_RENDER):
             with suppress(_ProcessLost):
-                async with self._process_for(owner, is_new=number > 0) as process:
-                    return await self._outcome_in(process, request, files, cpu_seconds)
+                async with self._process_for(request.owner, must_be_new=number > 0) as process:
+                    await self._begin(process, request, message)
+                    return await self._wait_for_response(process, request)
         raise Unavailable("renderer", "its child processes end before they render anything")
 
-    async def _outcome_in(self, process: RenderProcess, request: bytes, files: Files, cpu_seconds: float) -> Outcome:
-        if not await process.begins(request, files):
+    async def _begin(self, process: RenderProcess, request: _Request, message: bytes) -> None:
+        """Sends the request to the process. Raises _ProcessLost if it doesn't begin to render."""
+        if not await process.begins(message, request.files):
             if not self._server.is_lost:
                 log.warning("render process lost while idle; starting another")
                 POOL_RESTARTS.inc()
             raise _ProcessLost
         self.is_sandboxed &= process.is_sandboxed
+
+    async def _wait_for_response(self, process: RenderProcess, request: _Request) -> Outcome:
+        """Returns what the process responds, or raises an error that says why it doesn't."""
         try:
-            with metered(process.pid, cpu_seconds):
+            with metered(process.pid, request.cpu_seconds):
                 response = await process.response(self._settings.render_seconds * HANG_FACTOR)
-        except EOFError:
-            files.empty_target()
+        except EOFError:  # The fork server has ended, and its children with it.
+            request.files.empty_target()
             raise _ProcessLost from None
         except TimeoutError:
             CHILDREN_LOST.labels("hung").inc()
             log.error("renderer hung")
             detail = "The renderer hung on this picture. Try it in another format."
             raise RenderInterrupted(FailureCode.ATTEMPTS_EXHAUSTED, detail) from None
+
+        # A number is the exit code of a process that has ended without a response.
         if response == -signal.SIGKILL:
             CHILDREN_LOST.labels("crashed").inc()
-            files.empty_target()
+            request.files.empty_target()
             raise _ProcessKilled
         if isinstance(response, int):
-            raise self._lost(response, files, cpu_seconds)
+            raise _error_for_exit(response, request)
         return response
 
     @asynccontextmanager
-    async def _process_for(self, owner: str, *, is_new: bool) -> AsyncIterator[RenderProcess]:
-        """Ends the process if the body raises."""
+    async def _process_for(self, owner: str, *, must_be_new: bool) -> AsyncIterator[RenderProcess]:
+        """Lends an idle process of this owner, or a new one.
+
+        Afterwards it waits for the owner's next render, unless the body raises or it has done its share of renders.
+        """
         await self._replace_lost_server()
-        process = self._idle.take(None if is_new else owner)
+        process = self._idle.take(None if must_be_new else owner)
         kept = None
         try:
             CHILDREN_USED.labels("reused" if process else "new").inc()
@@ -293,9 +325,8 @@ class RenderPool:
 
     async def _start_server(self) -> ForkServer:
         settings = self._settings
-        self._installed = fonts_and_packages(settings.fonts_dir) + [
-            abilities.of_plugin(name) for name in plugin_names()
-        ]
+        installed = fonts_and_packages(settings.fonts_dir)
+        self._installed = installed + [abilities.of_plugin(name) for name in plugin_names()]
         self.has_face_models = are_installed(settings.models_dir)
         models_dir = settings.models_dir if self.has_face_models else None
         return await ForkServer.start(self._render.partition(":")[0], settings.fonts_dir, models_dir)
@@ -327,31 +358,45 @@ class RenderPool:
                 await self._server.stop()
                 self._server = await self._start_server()
 
-    def _lost(self, exit_code: int, files: Files, cpu_seconds: float) -> RenderFailed:
-        """Returns the error for a picture whose render process has ended."""
-        if exit_code == -signal.SIGPROF:
-            CHILDREN_LOST.labels("time-limit").inc()
-            detail = (
-                f"Rendering this picture takes more than {cpu_seconds:g} seconds of computing. "
-                "Send a smaller picture, or ask for fewer steps."
-            )
-            return PictureRefused(FailureCode.TIME_LIMIT, detail)
-        CHILDREN_LOST.labels("crashed").inc()
-        log.error("renderer crashed", exit_code=exit_code)
-        kinds = {*map(_format_of, (files.source, *files.marks))} if -exit_code in _ABORTS else set()
-        if Format.PDF in kinds:
-            detail = (
-                "This page of the PDF takes more memory than a picture may have, or is damaged. "
-                "Ask for a smaller picture."
-            )
-            return PictureRefused(FailureCode.MEMORY_LIMIT, detail)
-        if Format.SVG in kinds:
-            detail = (
-                "Drawing this SVG takes more memory than a picture may have. "
-                "Simplify its filters, or ask for a smaller picture."
-            )
-            return PictureRefused(FailureCode.MEMORY_LIMIT, detail)
+
+def _keywords_unless_default(*, is_quick: bool, leeway: Leeway) -> dict[str, object]:
+    """Returns only the options that are set, because a render function need not accept the others."""
+    keywords: dict[str, object] = {}
+    if is_quick:
+        keywords["is_quick"] = is_quick
+    if leeway:
+        keywords["leeway"] = leeway
+    return keywords
+
+
+def _error_for_exit(exit_code: int, request: _Request) -> RenderFailed:
+    """Counts a render process that has ended, and returns the error for its picture."""
+    if exit_code == -signal.SIGPROF:
+        CHILDREN_LOST.labels("time-limit").inc()
+        detail = (
+            f"Rendering this picture takes more than {request.cpu_seconds:g} seconds of computing. "
+            "Send a smaller picture, or ask for fewer steps."
+        )
+        return PictureRefused(FailureCode.TIME_LIMIT, detail)
+
+    CHILDREN_LOST.labels("crashed").inc()
+    log.error("renderer crashed", exit_code=exit_code)
+    if -exit_code not in _ABORTS:
         return crashed()
+
+    kinds = {_format_of(file) for file in (request.files.source, *request.files.marks)}
+    if Format.PDF in kinds:
+        detail = (
+            "This page of the PDF takes more memory than a picture may have, or is damaged. Ask for a smaller picture."
+        )
+        return PictureRefused(FailureCode.MEMORY_LIMIT, detail)
+    if Format.SVG in kinds:
+        detail = (
+            "Drawing this SVG takes more memory than a picture may have. "
+            "Simplify its filters, or ask for a smaller picture."
+        )
+        return PictureRefused(FailureCode.MEMORY_LIMIT, detail)
+    return crashed()
 
 
 def _out_of_memory() -> RenderInterrupted:

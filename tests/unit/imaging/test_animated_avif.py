@@ -13,7 +13,7 @@ from common.formats import Format, Limits
 from common.formats.check_upload import read_header
 from tests.support.rendering import BLUE, GREEN, RED, image, is_near, refusal, render
 from worker.imaging.decoding.picture import Frame
-from worker.imaging.encoding import encode
+from worker.imaging.encoding import EncoderOptions, encode
 
 COLOURS = (RED, GREEN, BLUE)
 TIMES = [100, 250, 40]
@@ -48,7 +48,9 @@ def test_gray_and_transparency_move(tmp_path, mode, alpha):
 @pytest.mark.parametrize("loops", [0, 1, 3])
 def test_loops_are_kept(tmp_path, loops):
     frames = (Frame(image=Image.new("RGB", (16, 16), colour), duration_ms=70) for colour in COLOURS)
-    _, content = render(tmp_path, encode(frames, Format.AVIF, 75, count=3, loops=loops), "flip")
+    _, content = render(
+        tmp_path, encode(frames, Format.AVIF, EncoderOptions(quality=75, frame_count=3, loops=loops)), "flip"
+    )
 
     assert image(tmp_path, content, "format:webp").info["loop"] == loops
 

@@ -20,7 +20,7 @@ from tests.support.pictures import photo
 from tests.support.rendering import BLUE, RED, is_near, refusal, render
 from worker.imaging.decoding.frame_compositing import composed
 from worker.imaging.decoding.picture import Frame
-from worker.imaging.encoding import encode
+from worker.imaging.encoding import EncoderOptions, encode
 from worker.imaging.encoding.frame_differences import shown_ms
 
 KEPT = (Format.GIF, Format.PNG, Format.WEBP)
@@ -28,7 +28,7 @@ KEPT = (Format.GIF, Format.PNG, Format.WEBP)
 
 def _written(kind: Format, frames: list[Image.Image], times: list[int], loops: int = 0) -> Image.Image:
     given = (Frame(image=frame, duration_ms=time) for frame, time in zip(frames, times, strict=True))
-    return Image.open(io.BytesIO(encode(given, kind, 90, count=len(frames), loops=loops)))
+    return Image.open(io.BytesIO(encode(given, kind, EncoderOptions(quality=90, frame_count=len(frames), loops=loops))))
 
 
 def _frames(picture: Image.Image) -> Iterator[Image.Image]:
@@ -170,7 +170,7 @@ def test_many_colours_are_mixed_from_few_in_a_gif() -> None:
 
 
 def test_a_still_gif_says_nothing_of_times_and_loops() -> None:
-    content = encode(iter([Frame(image=photo(20, 10), duration_ms=120)]), Format.GIF, 85, count=1, loops=0)
+    content = encode(iter([Frame(image=photo(20, 10), duration_ms=120)]), Format.GIF, EncoderOptions(quality=85))
 
     assert b"NETSCAPE" not in content
     assert b"\x21\xf9" not in content
@@ -257,7 +257,7 @@ def test_memory_does_not_grow_with_the_number_of_frames(tmp_path: Path) -> None:
     taken = []
     for count in (10, 100):
         still = (Frame(image=frame.copy(), duration_ms=10) for _ in range(count))
-        content = encode(still, Format.GIF, 85, count=count, loops=0)
+        content = encode(still, Format.GIF, EncoderOptions(quality=85, frame_count=count))
         tracemalloc.start()
         render(tmp_path, content, "resize:32|format:gif")
         taken.append(tracemalloc.get_traced_memory()[1])

@@ -14,7 +14,7 @@ from tests.support.pictures import chunk, png
 from tests.support.rendering import corners, image, is_near
 from worker.imaging.decoding.colour import p3_to_srgb
 from worker.imaging.decoding.picture import Frame
-from worker.imaging.encoding import encode
+from worker.imaging.encoding import EncoderOptions, encode
 
 
 def as_png(signal, curve):
@@ -23,7 +23,7 @@ def as_png(signal, curve):
 
 
 def as_avif(signal, curve):
-    return heif(coded(encode(iter([Frame(image=signal)]), Format.AVIF, 100, count=1, loops=0)), colours(9, curve))
+    return heif(coded(encode(iter([Frame(image=signal)]), Format.AVIF, EncoderOptions(quality=100))), colours(9, curve))
 
 
 def as_heic(signal, curve):

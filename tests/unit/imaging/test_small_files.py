@@ -16,7 +16,7 @@ from tests.support.pictures import photo, png
 from tests.support.rendering import image, render
 from worker.imaging.decoding import decode
 from worker.imaging.decoding.picture import Frame
-from worker.imaging.encoding import encode
+from worker.imaging.encoding import EncoderOptions, encode
 
 MODES = ("L", "LA", "RGB", "RGBA")
 
@@ -27,7 +27,7 @@ def _reported(name):
 
 def _written(kind, pictures, effort=Effort.NORMAL, duration_ms=50):
     frames = (Frame(image=picture, duration_ms=duration_ms) for picture in pictures)
-    return encode(frames, kind, 85, count=len(pictures), loops=0, effort=effort)
+    return encode(frames, kind, EncoderOptions(quality=85, frame_count=len(pictures), effort=effort))
 
 
 def _pixels(picture):

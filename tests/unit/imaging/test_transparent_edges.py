@@ -13,7 +13,7 @@ from common.domain.encoder_effort import Effort
 from common.formats import Format
 from tests.support.pictures import photo
 from worker.imaging.decoding.picture import Frame
-from worker.imaging.encoding import encode
+from worker.imaging.encoding import EncoderOptions, encode
 
 RED = (220, 30, 30)
 BLUE = (30, 60, 220)
@@ -22,7 +22,11 @@ LOSSY = [(Format.WEBP, 1), (Format.WEBP, 2), (Format.AVIF, 1), (Format.AVIF, 2)]
 
 def _written(kind, pictures, effort=Effort.NORMAL):
     frames = (Frame(image=picture, duration_ms=50) for picture in pictures)
-    return encode(frames, kind, 85 if kind is Format.WEBP else 70, count=len(pictures), loops=0, effort=effort)
+    return encode(
+        frames,
+        kind,
+        EncoderOptions(quality=85 if kind is Format.WEBP else 70, frame_count=len(pictures), effort=effort),
+    )
 
 
 def _errors(content, pictures):

@@ -11,7 +11,7 @@ from common.formats.jpeg import JpegHeader
 from common.formats.png import PngHeader
 from common.formats.webp import WebpHeader
 from worker.imaging.decoding import decode
-from worker.imaging.encoding import encode
+from worker.imaging.encoding import EncoderOptions, encode
 from worker.imaging.svg.cascade import apply_styles
 from worker.imaging.svg.css import Work
 from worker.imaging.svg.css_conditions import Viewport
@@ -62,7 +62,7 @@ def _in_upright_srgb(url: str, limits: Limits) -> str:
     # Browsers ignore a WebP's orientation.
     if not (_has_own_colours(header) if header.orientation == 1 else header.kind is not Format.WEBP):
         return url
-    content = encode(decode(content, _UNCHANGED, limits)[1], header.kind, _QUALITY, count=1, loops=0)
+    content = encode(decode(content, _UNCHANGED, limits)[1], header.kind, EncoderOptions(quality=_QUALITY))
     return f"{head},{base64.b64encode(content).decode()}"
 
 
