@@ -1,12 +1,14 @@
 """The statement that completes a batch of jobs.
 
-Replacements and remakes end in images/image_keys.py and images/remakes.py.
+It changes a job only if the worker names the fence of the latest claim, and the job has neither ended nor been deleted.
+It leaves out jobs that replace an image or make a rendition again (those that aren't IS_PLAIN).
+Those end in images/image_keys.py and images/remakes.py.
 """
 
 from collections.abc import Sequence
 from typing import Any
 
-from sqlalchemy import ColumnElement, Update, bindparam, case, select, update
+from sqlalchemy import BindParameter, ColumnElement, Update, bindparam, case, select, update
 
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.conversions import OF_RESULT
@@ -21,32 +23,51 @@ _C = IMAGES.c
 
 
 def completing_batch(db: Database, size: int) -> Update:
-    """Completes `size` jobs, each with its own fence and result.
+    """Completes `size` jobs, each with its own fence and result. `batch_parameters` supplies the values.
 
-    A batch of several waits for no lock, so it can't deadlock. It leaves out locked rows, and those of images with
-    several renditions, whose event takes a lock of the image.
+    Returns the rows of the completed jobs. The caller completes any others one at a time.
     """
-    ids = [bindparam(f"id_of_{number}", type_=_C.id.type) for number in range(size)]
-
-    def given(column: str) -> ColumnElement[Any]:
-        *others, last = (bindparam(f"{column}_of_{number}", type_=_C[column].type) for number in range(size))
-        return case(*zip(ids, others, strict=False), value=_C.id, else_=last) if others else last
-
-    is_chosen: ColumnElement[bool] = _C.id.in_(ids)
-    if size > 1:
-        free = select(_C.id).where(is_chosen).with_for_update(skip_locked=True).cte("free")
-        is_chosen = is_one_of(db, select(free.c.id)) & IS_FIRST & _C.has_more.is_not(True)
+    ids = _parameters("id", size)
+    has_latest_fence = _C.fence == _value_for_row("fence", ids)
+    results = {column: _value_for_row(column, ids) for _, column in OF_RESULT}
     return (
         update(IMAGES)
-        .where(is_chosen, _C.fence == given("fence"), ~is_final(), ~_C.deleted, IS_PLAIN)
-        .values(completed_columns(db) | {column: given(column) for _, column in OF_RESULT})
+        .where(_is_chosen(db, ids), has_latest_fence, ~is_final(), ~_C.deleted, IS_PLAIN)
+        .values(completed_columns(db) | results)
         .returning(IMAGES, PLACEHOLDER_STATE)
     )
 
 
 def batch_parameters(batch: Sequence[Completion]) -> dict[str, Any]:
+    """Returns the values for `completing_batch`, named by their column and their job's position in the batch."""
     parameters: dict[str, Any] = {}
-    for number, (job_id, fence, result) in enumerate(batch):
-        parameters |= {f"id_of_{number}": job_id, f"fence_of_{number}": fence}
-        parameters |= {f"{column}_of_{number}": getattr(result, name) for name, column in OF_RESULT}
+    for position, (job_id, fence, result) in enumerate(batch):
+        parameters[f"id_of_{position}"] = job_id
+        parameters[f"fence_of_{position}"] = fence
+        for attribute, column in OF_RESULT:
+            parameters[f"{column}_of_{position}"] = getattr(result, attribute)
     return parameters
+
+
+def _is_chosen(db: Database, ids: Sequence[BindParameter[Any]]) -> ColumnElement[bool]:
+    """Chooses the rows to complete. A single job may wait for a lock, but a batch doesn't, so it can't deadlock."""
+    is_in_batch = _C.id.in_(ids)
+    if len(ids) == 1:
+        return is_in_batch
+
+    unlocked = select(_C.id).where(is_in_batch).with_for_update(skip_locked=True).cte("free")
+    # An image with several renditions is left out too, because recording its event takes a lock of the image.
+    is_only_rendition = IS_FIRST & _C.has_more.is_not(True)
+    return is_one_of(db, select(unlocked.c.id)) & is_only_rendition
+
+
+def _value_for_row(column: str, ids: Sequence[BindParameter[Any]]) -> ColumnElement[Any]:
+    """Picks each row's own parameter: `CASE id WHEN :id_of_0 THEN :fence_of_0 ELSE :fence_of_1 END`."""
+    *others, last = _parameters(column, len(ids))
+    if not others:
+        return last
+    return case(*zip(ids[:-1], others, strict=True), value=_C.id, else_=last)
+
+
+def _parameters(column: str, size: int) -> list[BindParameter[Any]]:
+    return [bindparam(f"{column}_of_{position}", type_=_C[column].type) for position in range(size)]

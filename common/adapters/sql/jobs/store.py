@@ -1,5 +1,8 @@
 """The JobStore: workers claim jobs, and store how each attempt ended.
 
+A write for an attempt names the fence, the number of its claim, so it has no effect once the job is claimed again.
+`common.ports.job_store` states what each method guarantees.
+
 The statements that run for every image are built once, because building them takes longer than executing them.
 """
 
@@ -10,9 +13,9 @@ from functools import cache, cached_property
 from operator import itemgetter
 from uuid import UUID
 
-from sqlalchemy import Update, case, select, true, tuple_, update
+from sqlalchemy import CTE, Update, case, select, true, tuple_, update
 
-from common.adapters.sql.columns import first_as, first_or_none
+from common.adapters.sql.columns import Row, first_as
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import PreparedStatement
 from common.adapters.sql.images.conversions import OF_RESULT, to_job
@@ -51,29 +54,34 @@ class SqlJobStore:
         self._completing = cache(lambda size: database.prepared(completing_batch(database, size)))
 
     async def claim(self, job_id: UUID, lease: timedelta) -> Job | None:
-        return first_as(
-            to_job, await self._db.rows(self._claiming, {"job_id": job_id, "due_in": self._db.due_in(lease)})
-        )
+        rows = await self._db.rows(self._claiming, {"job_id": job_id, "due_in": self._db.due_in(lease)})
+        return first_as(to_job, rows)
 
     async def claim_others(self, job: Job, lease: timedelta) -> list[Job]:
-        ids = {"job_id": job.id, "image_id": job.image_id}
-        rows = await self._db.rows(self._claiming_others, ids | {"due_in": self._db.due_in(lease)})
+        parameters = {"job_id": job.id, "image_id": job.image_id, "due_in": self._db.due_in(lease)}
+        rows = await self._db.rows(self._claiming_others, parameters)
         return sorted((to_job(row) for row in rows), key=lambda each: each.id)
 
     async def claim_batch(
         self, lease: timedelta, account: Account | None = None, *, otherwise: UUID | None = None, max_seconds: float = 0
     ) -> list[Job]:
-        of_account = {"of_account": scheduler.account_name(account)} if account else {}
-        max_cost = {"max_cost": round(1000 * max_seconds)} if max_seconds else {}
-        claim = {"job_id": otherwise, "due_in": self._db.due_in(lease)}
-        statement = self._claiming_next(of_account=bool(account), with_followers=bool(max_cost))
-        rows = sorted(await self._db.rows(statement, claim | of_account | max_cost), key=itemgetter("turn", "id"))
-        first = first_or_none(rows)
-        if first and None not in (first["lowest_turn"], first["turn"]) and first["lowest_turn"] < first["turn"]:
-            with suppress(Unavailable):  # the claim counts for more than one turn's fairness
-                trade = {"of_account": first["account"], "of_turn": first["turn"]}
-                await self._db.rows(self._trading_turns, trade)
+        parameters: dict[str, object] = {"job_id": otherwise, "due_in": self._db.due_in(lease)}
+        if account:
+            parameters["of_account"] = scheduler.account_name(account)
+        if max_seconds:
+            parameters["max_cost"] = round(1000 * max_seconds)
+
+        statement = self._claiming_next(of_account=bool(account), with_followers=bool(max_seconds))
+        rows = sorted(await self._db.rows(statement, parameters), key=itemgetter("turn", "id"))
+
+        if rows and _has_overtaken(rows[0]):
+            await self._trade_turns(rows[0])
         return [to_job(row) for row in rows]
+
+    async def _trade_turns(self, claimed: Row) -> None:
+        # The job is claimed already and must reach the worker. A failed trade only gives its account one extra turn.
+        with suppress(Unavailable):
+            await self._db.rows(self._trading_turns, {"of_account": claimed["account"], "of_turn": claimed["turn"]})
 
     async def next_accounts(self) -> list[Account]:
         rows = await self._db.rows(self._next_accounts, {})
@@ -83,16 +91,20 @@ class SqlJobStore:
         return await self._update(fenced(job_id, fence).values(due_at=self._db.after(lease))) is not None
 
     async def complete(self, job_id: UUID, fence: int, result: Result) -> EndedJob | None:
-        if ended := await self.complete_batch([Completion(job_id, fence, result)]):
+        ended = await self.complete_batch([Completion(job_id, fence, result)])
+        if ended:
             return ended[job_id]
-        parameters = {"job_id": job_id, "of_fence": fence} | {
-            column: getattr(result, name) for name, column in OF_RESULT
-        }
+
+        # A batch leaves out a job that replaces an earlier result, so this may be such a job.
+        results = {column: getattr(result, attribute) for attribute, column in OF_RESULT}
+        parameters = {"job_id": job_id, "of_fence": fence} | results
         return await end_replacement_job(self._db, job_id, completing(self._db), parameters)
 
     async def complete_batch(self, batch: Sequence[Completion]) -> dict[UUID, EndedJob]:
+        rows = await self._db.rows(self._completing(len(batch)), batch_parameters(batch))
+
         ended = {}
-        for row in await self._db.rows(self._completing(len(batch)), batch_parameters(batch)):
+        for row in rows:
             job = to_job(row)
             ended[job.id] = EndedJob(job, await self._placeholders.lend(job, row["placeholder_state"]))
         return ended
@@ -101,29 +113,26 @@ class SqlJobStore:
         self, job_id: UUID, fence: int, failure: Failure, due_in: timedelta, error: str | None = None
     ) -> EndedJob | None:
         statement = failing(self._db, job_id, fence, failure, due_in, error)
-        if failed := await self._update(statement.where(IS_PLAIN)):
+        failed = await self._update(statement.where(IS_PLAIN))
+        if failed:
             return EndedJob(failed, [])
+
+        # IS_PLAIN leaves out a job that replaces an earlier result, so this may be such a job.
         return await end_replacement_job(self._db, job_id, statement, {})
 
     async def release(
         self, claimed: Collection[Job], due_in: timedelta = timedelta(0), error: Cause | None = None
     ) -> list[Job]:
-        is_claimed = tuple_(_C.id, _C.fence).in_([(each.id, each.fence) for each in claimed])
-        # SQLite uses no index for pairs.
-        rows = select(_C.id).where(_C.id.in_([each.id for each in claimed]), is_claimed)
-        # Locked in the same order as in lock_claimable.
-        begun = (
-            rows.where(JOB_STATUS == ImageStatus.PROCESSING, ~_C.deleted)
-            .order_by(*UPLOAD_FIRST)
-            .with_for_update()
-            .cte("begun")
-        )
+        begun = _lock_processing(claimed)
         queued = moved_to(self._db, ImageStatus.QUEUED) | {
-            "attempts": _C.attempts - 1,
+            "attempts": _C.attempts - 1,  # A released claim doesn't count as an attempt.
             "due_at": self._db.after(due_in),
             "queued_at": None,
-            **(error_where(self._db, true(), error) | crashes_column(0) if error else {}),
         }
+        if error:
+            queued |= error_where(self._db, true(), error)
+            queued |= crashes_column(0)
+
         changed = await self._db.execute(
             update(IMAGES).where(_C.id.in_(select(begun.c.id))).values(queued).returning(IMAGES)
         )
@@ -150,7 +159,7 @@ class SqlJobStore:
         return await cancel(self._db, job_ids)
 
     async def retry_failed(self, *job_ids: UUID) -> list[Job]:
-        # Locked in the same order as in lock_claimable.
+        # Locking in the same order as `states.lock_claimable` prevents deadlocks.
         locked = (
             select(_C.id).where(_C.id.in_(job_ids), HAS_FAILED).order_by(*UPLOAD_FIRST).with_for_update().cte("chosen")
         )
@@ -175,3 +184,24 @@ class SqlJobStore:
     @cached_property
     def _trading_turns(self) -> PreparedStatement:
         return self._db.prepared(trading_turns())
+
+
+def _has_overtaken(claimed: Row) -> bool:
+    """Tells whether a row of `claiming_next` was claimed ahead of a job with a lower turn."""
+    if claimed["turn"] is None or claimed["lowest_turn"] is None:
+        return False
+    return bool(claimed["lowest_turn"] < claimed["turn"])
+
+
+def _lock_processing(claimed: Collection[Job]) -> CTE:
+    """Locks the jobs that are still being processed under these claims."""
+    has_same_fence = tuple_(_C.id, _C.fence).in_([(job.id, job.fence) for job in claimed])
+    # SQLite uses no index for pairs, so the ids are also given alone.
+    has_id = _C.id.in_([job.id for job in claimed])
+    return (
+        select(_C.id)
+        .where(has_id, has_same_fence, JOB_STATUS == ImageStatus.PROCESSING, ~_C.deleted)
+        .order_by(*UPLOAD_FIRST)  # Locking in the same order as `states.lock_claimable` prevents deadlocks.
+        .with_for_update()
+        .cte("begun")
+    )
