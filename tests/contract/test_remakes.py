@@ -316,6 +316,17 @@ async def test_a_remake_to_the_steps_of_a_lost_link_stores_a_picture(shelf, name
     assert (await shelf.pictures())[(await shelf.images.get(image.id)).named()[name].result.key] == FACES
 
 
+async def test_a_remake_that_waits_for_another_job_leaves_no_file(shelf):
+    await shelf.remake(await shelf.stored(), A, C)
+    before = set(shelf.results())
+
+    with patch("worker.jobs.end_remake.swap_result", side_effect=RemakePending) as swap:
+        await shelf.work()
+
+    assert swap.called
+    assert set(shelf.results()) == before
+
+
 async def test_a_lost_copy_does_not_cost_the_old_picture(shelf):
     image = await shelf.stored(FACES)
     await shelf.remake(image, FACES, C)

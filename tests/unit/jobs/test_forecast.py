@@ -1,6 +1,8 @@
 """What a worker learns from its fetches and renders."""
 
 import asyncio
+from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 
@@ -31,3 +33,15 @@ async def test_slow_fetches_claim_ahead_unless_distrusted():
     assert not forecast.needs_job(claims)
     await asyncio.sleep(2.1)
     assert forecast.needs_job(claims)
+
+
+@pytest.mark.parametrize(("age_seconds", "is_batch"), [(0, False), (5, True)])
+@in_virtual_time
+async def test_only_a_backlog_is_claimed_in_batches(tmp_path, age_seconds, is_batch):
+    world = World(tmp_path)
+    submitted = await world.images.job((await world.submit()).id)
+    claimed = replace(submitted, updated_at=submitted.created_at + timedelta(seconds=age_seconds))
+    forecast = Forecast(1)
+    forecast.learn_from_render(submitted, 0.01)
+
+    assert (forecast.batch_seconds(claimed, []) > 0) == is_batch

@@ -3,14 +3,14 @@
 import asyncio
 from dataclasses import replace
 from datetime import timedelta
-from unittest.mock import Mock, patch
+from unittest.mock import AsyncMock, Mock, patch
 
 import pytest
 
 from common.config.settings import load
 from common.domain.job import RetryPolicy
 from common.domain.message import JobMessage
-from common.domain.rendition import FailureCode, ImageStatus
+from common.domain.rendition import Cause, DelayCode, FailureCode, ImageStatus
 from common.errors import Full, RenderInterrupted, Unavailable, Unreadable
 from common.ports.blob_store import Bucket
 from tests.support.job_runner import process_job
@@ -18,6 +18,7 @@ from tests.support.virtual_time import in_virtual_time
 from tests.support.world import LEASE, STALE, World
 from worker.app import retry_policy
 from worker.jobs.end_attempt import ProcessPolicy
+from worker.jobs.postpone_job import postpone
 from worker.jobs.resume_jobs import Recovery
 
 OUTAGE = Unavailable("object store", "refused")
@@ -135,3 +136,27 @@ async def test_a_missing_original_is_awaited_from_the_first_denial(world, storag
     waiting = await work(world, image, seconds, retry=retry)
     assert (waiting.status, waiting.fence) == (ImageStatus.QUEUED, 1 + seconds // 15)
     assert (await work(world, image, 5, retry=retry)).failure.code is FailureCode.SOURCE_MISSING
+
+
+@in_virtual_time
+async def test_one_check_resumes_more_than_a_batch(world, monkeypatch):
+    monkeypatch.setattr("worker.jobs.resume_jobs.BATCH", 1)
+    images = [await world.submit() for _ in range(2)]
+    world.renderer.error = OUTAGE
+    for image in images:
+        await world.process(image, retry=RetryPolicy(first_delay=STALE))
+    world.renderer.error = None
+
+    await world.recovery.resume_after_outage(world.ports)
+
+    for image in images:
+        assert (await work(world, image, 5, is_fit=False)).status is ImageStatus.COMPLETED
+
+
+async def test_a_postponed_jobs_pause_grows_with_its_claims(world, monkeypatch):
+    submitted = await world.images.job((await world.submit()).id)
+    monkeypatch.setattr(world.ports.jobs, "release", release := AsyncMock(return_value=[]))
+
+    await postpone(world.ports, replace(submitted, attempts=1, fence=3), RETRY, Cause(DelayCode.PASSED_ON, ""))
+
+    assert release.call_args.args[1] == 4 * RETRY.first_delay
