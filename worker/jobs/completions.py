@@ -1,4 +1,7 @@
-"""Lets the jobs of one claim share the statement that completes them."""
+"""Completes the jobs that were claimed together in one database statement.
+
+A finished job waits briefly for the others. If none comes in time, it completes alone.
+"""
 
 import asyncio
 from collections.abc import Iterable
@@ -10,15 +13,17 @@ from common.domain.job import Job
 from common.domain.rendition import Result
 from common.ports.job_store import Completion, EndedJob, JobStore
 
-# A completion waits for the others for this share of the time that its job has waited, up to the limit.
+# A finished job waits for the others for this share of its age, and at most for MAX_WAIT_SECONDS.
 WAIT_SHARE = 0.1
 MAX_WAIT_SECONDS = 0.1
 
 
 @dataclass(slots=True)
 class _Batch:
+    """The finished jobs that wait to share one statement."""
+
     completions: list[Completion] = field(default_factory=list)
-    is_due: asyncio.Event = field(default_factory=asyncio.Event)
+    is_ready: asyncio.Event = field(default_factory=asyncio.Event)
     storing: asyncio.Task[dict[UUID, EndedJob]] | None = None
 
 
@@ -31,34 +36,42 @@ class Completions:
     def __init__(self, store: JobStore, jobs: Iterable[Job]) -> None:
         self._store = store
         self._batch = _Batch()
-        self._expected = {job.id for job in jobs if not (job.has_others or job.upload.replaces or job.remake)}
+        self._expected = {job.id for job in jobs if _may_share_statement(job)}
 
     async def complete(self, job: Job, result: Result) -> EndedJob | None:
-        """Does what `JobStore.complete` does."""
-        if job.id in self._expected and (ended := await self._complete_with_others(job, result)):
-            return ended
+        """Records the job's result, with those of other jobs if it can.
+
+        Returns None if the image is gone, or another worker has claimed the job.
+        """
+        if job.id in self._expected:
+            ended = await self._complete_with_others(job, result)
+            if ended:
+                return ended
+
         return await self._store.complete(job.id, job.fence, result)
 
     def leave(self, job: Job) -> None:
-        """Stops waiting for this job."""
+        """Tells the other jobs not to wait for this one."""
         self._expected.discard(job.id)
         if not self._expected:
-            self._batch.is_due.set()
+            self._batch.is_ready.set()
 
     async def _complete_with_others(self, job: Job, result: Result) -> EndedJob | None:
         """Returns None if no other job came in time, or if the store left this one out."""
         batch = self._batch
         batch.completions.append(Completion(job.id, job.fence, result))
         self.leave(job)
-        if not batch.is_due.is_set():
-            with suppress(TimeoutError):
-                async with asyncio.timeout(min(WAIT_SHARE * job.age_seconds, MAX_WAIT_SECONDS)):
-                    await batch.is_due.wait()
+
+        await _wait_for_others(batch, job)
         is_first_to_stop_waiting = batch is self._batch
         if is_first_to_stop_waiting:
             self._close_batch()
-        # The jobs of a claim are only cancelled together.
-        return (await batch.storing).get(job.id) if batch.storing else None
+
+        if batch.storing is None:
+            return None
+        # Cancelling this job cancels the shared statement. That is safe: jobs of one claim are only cancelled together.
+        ended_by_id = await batch.storing
+        return ended_by_id.get(job.id)
 
     def _close_batch(self) -> None:
         """Wakes the batch's other jobs, and starts their shared statement.
@@ -67,6 +80,19 @@ class Completions:
         """
         batch = self._batch
         self._batch = _Batch()
-        batch.is_due.set()
+        batch.is_ready.set()
         if len(batch.completions) > 1:
             batch.storing = asyncio.create_task(self._store.complete_batch(batch.completions))
+
+
+def _may_share_statement(job: Job) -> bool:
+    """Whether completing the job affects no other rendition or image, and replaces no older result."""
+    return not (job.has_others or job.upload.replaces or job.remake)
+
+
+async def _wait_for_others(batch: _Batch, job: Job) -> None:
+    if batch.is_ready.is_set():
+        return
+    with suppress(TimeoutError):
+        async with asyncio.timeout(min(WAIT_SHARE * job.age_seconds, MAX_WAIT_SECONDS)):
+            await batch.is_ready.wait()

@@ -1,10 +1,13 @@
 """End a remake: its result takes the old one's place, or the old one stays.
 
-common/domain/remake.py has the decisions.
+A remake renders a completed rendition again, with new steps or to repair a lost file. Readers get the old picture until
+one transaction swaps in the new one, and every file is written before a row names it.
+
+common/domain/remake.py decides how the rows change. This module does the I/O.
 """
 
+from collections.abc import Callable
 from contextlib import suppress
-from functools import partial
 
 from common.domain.freeing import RenderLimits
 from common.domain.ids import uuid7
@@ -26,45 +29,60 @@ from common.usecases.free_results import can_be_made_again
 async def complete_remake(ports: Ports, tally: Tally, job: Job, result: Result, today: RenderLimits) -> None:
     """Puts a remake's result in place of the old picture.
 
-    Raises RemakePending if another job has to end first, PictureRefused, and RenderInterrupted if the store loses a
-    file.
+    `today`: the current limits on rendering. An old picture that they would refuse to make again is kept.
+
+    Raises:
+        RemakePending: Another job has to end first.
+        PictureRefused: The new picture may not replace the old one.
+        RenderInterrupted: The object store has lost a file.
     """
     await _check_stored(ports, result.key, result.size_bytes)
     try:
         await _swap_in(ports, tally, job, result, today)
     except Unreadable as error:
-        # The store has just read the new picture. Waiting for the old one without a limit would block that one's
-        # repair.
+        # The store has just read the new picture, so this is no outage. The attempt counts, because a remake that
+        # waited forever would block the repair of the unreadable file.
         raise RenderInterrupted(FailureCode.SOURCE_MISSING, error.detail) from error
 
 
-async def _swap_in(ports: Ports, tally: Tally, job: Job, result: Result, today: RenderLimits) -> None:
+async def fail_remake(ports: Ports, tally: Tally, job: Job, failure: Failure) -> None:
+    """Records the remake's failure, and leaves the old picture in place."""
+    edit = await ports.remakes.edit(job.image_id, lambda edit: end_remake(edit, job, failure))
+
+    await _report_end(ports, edit, failure.code)
+    if _has_changed(edit):
+        tally.failed += 1
+        log.warning(
+            "remake failed, so the old picture stays", code=failure.code, detail=failure.detail, attempt=job.attempts
+        )
+
+
+async def read_all_jobs(ports: Ports, job: Job) -> ImageEdit | None:
+    """Returns all jobs of this job's image, or None if the image is gone.
+
+    It makes an edit that changes nothing, because other reads leave out links' jobs, or images in the trash.
+    """
+    return await ports.remakes.edit(job.image_id, lambda _: None)
+
+
+async def _swap_in(ports: Ports, tally: Tally, job: Job, rendered: Result, today: RenderLimits) -> None:
+    """Commits the new result, reports it, and deletes this attempt's files that no row names."""
     new_ids = (uuid7(), uuid7())
-    stored = {result.key: result}
-    result = await _checked_picture(ports, job) or result
-    # The render has shown that the original is whole.
-    is_same = job.work == job.processing
-    has_models = parse(job.work).needs_faces
-    may_free = is_same or await can_be_made_again(ports, job.upload, job, job.work, today, has_face_models=has_models)
-    lost = None if is_same else await _lost_twin(ports, job)
+    result = await _old_result_to_keep(ports, job) or rendered
+    may_free = await _may_free_old_picture(ports, job, today)
+    lost = await _lost_result_with_new_steps(ports, job)
 
-    def missing_copies(edit: ImageEdit) -> dict[str, Result]:
-        return {key: picture for key, picture in edit.copies.items() if stored.get(key) != picture}
-
-    def swap(edit: ImageEdit) -> None:
-        swap_result(edit, job, result, new_ids, may_free=may_free, lost=lost)
-        if missing_copies(edit):  # they can't be made while rows are locked
-            edit.undo()
-
+    files = _WrittenFiles(ports, rendered)
     try:
-        while (edit := await ports.remakes.edit(job.image_id, swap)) and (copies := missing_copies(edit)):
-            stored.update(copies)
-            for key, picture in copies.items():
-                await _copy(ports, picture, key)
+        edit = await files.commit(
+            job, lambda edit: swap_result(edit, job, result, new_ids, may_free=may_free, lost=lost)
+        )
     except (RemakePending, PictureRefused):
-        await _delete(ports, set(stored))
+        await files.delete_except(set())
         raise
-    if await _announce(ports, edit, "completed"):
+
+    await _report_end(ports, edit, "completed")
+    if _has_changed(edit):
         tally.completed += 1
         log.info(
             "rendition remade",
@@ -73,57 +91,114 @@ async def _swap_in(ports: Ports, tally: Tally, job: Job, result: Result, today: 
             height=result.height,
             size_bytes=result.size_bytes,
         )
-    await _delete(ports, set(stored) - (edit.result_keys if edit else set()))
+
+    await files.delete_except(edit.result_keys if edit else set())
 
 
-async def fail_remake(ports: Ports, tally: Tally, job: Job, failure: Failure) -> None:
-    if await _announce(
-        ports, await ports.remakes.edit(job.image_id, partial(end_remake, claimed=job, failure=failure)), failure.code
-    ):
-        tally.failed += 1
-        log.warning(
-            "remake failed, so the old picture stays", code=failure.code, detail=failure.detail, attempt=job.attempts
-        )
+class _WrittenFiles:
+    """The files that one attempt has written: its result, and duplicates of pictures that move to another job."""
+
+    def __init__(self, ports: Ports, rendered: Result) -> None:
+        self._ports = ports
+        self._by_key = {rendered.key: rendered}
+
+    async def commit(self, job: Job, change: Callable[[ImageEdit], None]) -> ImageEdit | None:
+        """Commits a change to the job's image once every file that it needs is written.
+
+        Files can't be written while rows are locked. So a change that lacks some is undone, and tried again after they
+        are written. Returns None if the image is gone.
+        """
+
+        def change_unless_files_are_missing(edit: ImageEdit) -> None:
+            change(edit)
+            if self._missing_for(edit):
+                edit.undo()
+
+        while True:
+            edit = await self._ports.remakes.edit(job.image_id, change_unless_files_are_missing)
+            missing = self._missing_for(edit) if edit else {}
+            if not missing:
+                return edit
+
+            self._by_key.update(missing)
+            for key, picture in missing.items():
+                await _duplicate(self._ports, picture, key)
+
+    async def delete_except(self, kept_keys: set[str]) -> None:
+        for key in set(self._by_key) - kept_keys:
+            await self._ports.blobs.delete(Bucket.PROCESSED, key)
+
+    def _missing_for(self, edit: ImageEdit) -> dict[str, Result]:
+        """Returns the pictures that still have to be duplicated, by their new object keys."""
+        return {key: picture for key, picture in edit.copies.items() if self._by_key.get(key) != picture}
 
 
-async def _announce(ports: Ports, edit: ImageEdit | None, outcome: str) -> bool:
-    """Returns False if the image is gone, or the fence has refused."""
-    changed = [edit.image] if edit and edit.jobs != edit.before else []
+def _has_changed(edit: ImageEdit | None) -> bool:
+    """False if the image is gone, or another worker has claimed the job."""
+    return edit is not None and edit.jobs != edit.before
+
+
+async def _report_end(ports: Ports, edit: ImageEdit | None, outcome: str) -> None:
+    """Counts the attempt in the metrics, and announces the image if it has changed."""
+    changed = [edit.image] if edit and _has_changed(edit) else []
     PROCESSED.labels(outcome if changed else "fenced").inc()
     await announce_images(ports, changed)
-    return bool(changed)
 
 
-async def _lost_twin(ports: Ports, job: Job) -> Result | None:
-    edit = await ports.remakes.edit(job.image_id, lambda _: None)  # other reads leave out links' jobs, or the trash
-    twin = edit.with_processing(job.work) if edit else None
-    return twin.result if twin and await is_lost(ports, twin) else None
+async def _old_result_to_keep(ports: Ports, job: Job) -> Result | None:
+    """Returns the old result if a repair finds it whole after all, and it hides faces.
 
-
-async def _checked_picture(ports: Ports, job: Job) -> Result | None:
-    """Returns the old result if it only seemed lost, and hides faces.
-
-    A person may have checked that one.
+    A person may have checked that all its faces are hidden, which nobody has done for the new picture.
     """
-    if job.remake and job.remake.name is None and job.result and parse(job.work).hides_faces:
-        try:
-            is_whole = await stored_sha256(ports, Bucket.PROCESSED, job.result.key) == job.result.sha256
-            return job.result if is_whole else None
-        except Unreadable as error:
-            # It may come back. A request's repair is urgent, and an operator's isn't.
-            if job.remake.priority is Priority.HIGH:
-                await _delete(ports, {job.result_key})
-                detail = "The picture with hidden faces is unreadable. `image-processor verify --repair` replaces it."
-                raise PictureRefused(FailureCode.ATTEMPTS_EXHAUSTED, detail) from error
+    is_repair = job.remake is not None and job.remake.name is None
+    if not (is_repair and job.result and parse(job.work).hides_faces):
+        return None
+
+    try:
+        sha256 = await stored_sha256(ports, Bucket.PROCESSED, job.result.key)
+    except Unreadable as error:
+        # The file may become readable again, so only the operator may replace it. The operator's repairs have a low
+        # priority, and those that a request started have a high one.
+        if job.remake and job.remake.priority is Priority.HIGH:
+            await ports.blobs.delete(Bucket.PROCESSED, job.result_key)
+            detail = "The picture with hidden faces is unreadable. `image-processor verify --repair` replaces it."
+            raise PictureRefused(FailureCode.ATTEMPTS_EXHAUSTED, detail) from error
+        return None
+    return job.result if sha256 == job.result.sha256 else None
+
+
+async def _may_free_old_picture(ports: Ports, job: Job, today: RenderLimits) -> bool:
+    """Whether the old picture could be made again, so that its file needn't be kept."""
+    # The render has just shown that the original is whole, and that this worker can run the new steps.
+    has_face_models = parse(job.work).needs_faces
+    if _keeps_steps(job):
+        return True
+    return await can_be_made_again(ports, job.upload, job, job.work, today, has_face_models=has_face_models)
+
+
+async def _lost_result_with_new_steps(ports: Ports, job: Job) -> Result | None:
+    """Returns the result of another job that already has the new steps, if its file is lost."""
+    if _keeps_steps(job):
+        return None
+
+    edit = await read_all_jobs(ports, job)
+    other = edit.with_processing(job.work) if edit else None
+    if other and await is_lost(ports, other):
+        return other.result
     return None
 
 
-async def _copy(ports: Ports, picture: Result, key: str) -> None:
+def _keeps_steps(job: Job) -> bool:
+    return job.work == job.processing
+
+
+async def _duplicate(ports: Ports, picture: Result, key: str) -> None:
+    """Writes the picture's file under a second object key, and checks that it arrived."""
     try:
         await ports.blobs.copy(Bucket.PROCESSED, picture.key, key, picture.content_type)
     except BlobNotFound:
-        # It is lost already, and a request will repair it. But one wrong response of the store must not cost it.
-        await _check_stored(ports, picture.key, None)
+        # A request will repair a lost picture. Ask again first, so that one wrong response can't lose a whole one.
+        await _check_stored(ports, picture.key, size_bytes=None)
     except StoreFault:
         await stored_sha256(ports, Bucket.PROCESSED, picture.key)  # raises Unreadable if this is no outage
         raise
@@ -132,7 +207,10 @@ async def _copy(ports: Ports, picture: Result, key: str) -> None:
 
 
 async def _check_stored(ports: Ports, key: str, size_bytes: int | None) -> None:
-    """A store that loses writes must not cost the old picture."""
+    """Raises RenderInterrupted unless the file has this size. A size of None expects no file.
+
+    Otherwise a store that loses writes would replace the old picture with nothing.
+    """
     if await _size_of(ports, key) != size_bytes:
         raise RenderInterrupted(
             FailureCode.ATTEMPTS_EXHAUSTED, "The object store loses what is written to it. Tell the operator."
@@ -143,8 +221,3 @@ async def _size_of(ports: Ports, key: str) -> int | None:
     with suppress(BlobNotFound):
         return (await ports.blobs.head(Bucket.PROCESSED, key, 1)).size_bytes
     return None
-
-
-async def _delete(ports: Ports, keys: set[str]) -> None:
-    for key in keys:
-        await ports.blobs.delete(Bucket.PROCESSED, key)

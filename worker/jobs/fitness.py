@@ -1,6 +1,6 @@
-"""Whether this worker takes work.
+"""Whether this worker is fit to take jobs.
 
-worker/watch_fitness.py runs the checks that find it out.
+worker/watch_fitness.py runs the checks, and records their results here. The consumer and the claimer act on them.
 """
 
 import asyncio
@@ -19,10 +19,13 @@ class Fitness:
 
     `defers_to_peers`: it is unfit while another worker is fit. So it receives and claims nothing, and only finishes its
     jobs.
+
+    `met_outage`: is set when a job has run into an outage, and wakes the check.
     """
 
     def __init__(self) -> None:
-        self.is_unfit = self.defers_to_peers = False
+        self.is_unfit = False
+        self.defers_to_peers = False
         self.met_outage = asyncio.Event()
         self._deferring_changed = asyncio.Event()
         self._paused_until = -math.inf
@@ -41,7 +44,7 @@ class Fitness:
         self.record_outage()
 
     def record_outage(self) -> None:
-        """Makes the next check come sooner, and try a write."""
+        """Makes the next check of fitness run sooner, and test a write."""
         self.met_outage.set()
 
     def forget_outage(self) -> None:

@@ -1,6 +1,6 @@
-"""Postpone a job that waits for a file, an ability or another job.
+"""Postpone a job that has to wait for a file, for a worker that can run it, or for another job.
 
-Such an attempt doesn't count.
+A postponed attempt doesn't count towards the job's limit of attempts.
 """
 
 from dataclasses import replace
@@ -14,75 +14,82 @@ from common.errors import Archived, PassedOn, Unreadable
 from common.observability.telemetry import PROCESSED, log
 from common.ports import Ports
 from common.usecases.announce import announce
-from worker.jobs.end_remake import fail_remake
+from worker.jobs.end_remake import fail_remake, read_all_jobs
 
-# For a file that the store denies, and for an unfit worker's font or extra.
+# How long a job waits for a file that seems missing, or for an unfit worker that has the font or package it needs.
 MAX_WAIT = timedelta(minutes=15)
 ASK_FOR_FILE_EVERY = timedelta(seconds=15)
 
 
 async def postpone(ports: Ports, job: Job, retry: RetryPolicy, cause: Cause) -> None:
-    """Pauses the job for longer each time.
-
-    It never fails for this.
-    """
-    delay = retry.delay(replace(job, attempts=job.fence))  # these attempts aren't counted, but their claims are
+    """Queues the job again, after a pause that grows with each claim."""
+    # The pause normally grows with the attempts, which don't count here. The fence counts every claim.
+    delay = retry.delay(replace(job, attempts=job.fence))
     await _release(ports, job, delay, cause)
 
 
 async def pass_on(ports: Ports, job: Job, retry: RetryPolicy, error: PassedOn) -> None:
     """Leaves the job to other workers.
 
-    Any may claim it next, so it may need many turns, and their pauses grow slowly.
+    Any worker may claim it next, so it may take many claims to reach the right one. The pauses therefore grow slowly.
     """
     longest = min(retry.longest_delay, retry.first_delay * job.fence / 4)
     cause = Cause(DelayCode.PASSED_ON, error.reason, error.tried_by)
     if error.is_for_unfit:
         cause = replace(cause, code=DelayCode.UNFIT_WORKER, since=job.delayed_since(DelayCode.UNFIT_WORKER))
-        longest = min(longest, max(retry.first_delay, MAX_WAIT - _waited(job, DelayCode.UNFIT_WORKER)))
+        time_left = MAX_WAIT - _waited(job, DelayCode.UNFIT_WORKER)
+        longest = min(longest, max(retry.first_delay, time_left))
+
     await postpone(ports, job, replace(retry, longest_delay=longest), cause)
 
 
 def may_wait_for_unfit(job: Job) -> bool:
+    """Whether the job may still wait for an unfit worker to recover."""
     return _waited(job, DelayCode.UNFIT_WORKER) < MAX_WAIT
 
 
 async def wait_for_file(ports: Ports, job: Job, retry: RetryPolicy) -> bool:
-    """Postpones a job whose file a degraded cluster may only be denying.
+    """Postpones a job whose file seems missing, because a degraded object store may deny a file that it has.
 
     Returns False if the job should fail instead.
-
-    Links and repairs don't wait, because a later request starts them again.
     """
-    if not retry.waits_for_files or _waited(job, DelayCode.MISSING_FILE) >= MAX_WAIT:
+    if not await _may_wait_for_file(ports, job, retry):
         return False
-    edit = await ports.remakes.edit(job.image_id, lambda _: None) if job.remake else None
-    if waits := changes_steps(edit, job) if edit else job.asked_by is not AskedBy.LINK:
-        await _release(
-            ports, job, ASK_FOR_FILE_EVERY, Cause(DelayCode.MISSING_FILE, FILE_DENIED, since=job.denied_since)
-        )
-    return waits
+
+    cause = Cause(DelayCode.MISSING_FILE, FILE_DENIED, since=job.denied_since)
+    await _release(ports, job, ASK_FOR_FILE_EVERY, cause)
+    return True
 
 
 async def wait_for_readable(
     ports: Ports, tally: Tally, job: Job, retry: RetryPolicy, error: Unreadable | Archived
 ) -> None:
-    """Postpones the job, or ends a remake that needn't wait.
+    """Postpones a job whose file is unreadable or archived.
 
-    A degraded cluster looks the same, so no image fails for this.
+    No image fails for this, because a degraded object store looks the same. A remake ends instead, and keeps its old
+    picture, unless it brings new steps and the file is only unreadable.
     """
     is_unreadable = isinstance(error, Unreadable)
-    edit = await ports.remakes.edit(job.image_id, lambda _: None) if job.remake else None
-    if edit and not (is_unreadable and changes_steps(edit, job)):
-        await fail_remake(
-            ports,
-            tally,
-            job,
-            Failure(code=FailureCode.SOURCE_MISSING, detail=error.detail, is_unreadable=is_unreadable),
-        )
-    else:
+    edit = await read_all_jobs(ports, job) if job.remake else None
+    should_wait = edit is None or (is_unreadable and changes_steps(edit, job))
+
+    if should_wait:
         code = DelayCode.UNREADABLE_FILE if is_unreadable else DelayCode.ARCHIVED_FILE
         await postpone(ports, job, retry, Cause(code, error.detail))
+    else:
+        failure = Failure(code=FailureCode.SOURCE_MISSING, detail=error.detail, is_unreadable=is_unreadable)
+        await fail_remake(ports, tally, job, failure)
+
+
+async def _may_wait_for_file(ports: Ports, job: Job, retry: RetryPolicy) -> bool:
+    """Repairs and the jobs of links don't wait, because a later request starts them again."""
+    if not retry.waits_for_files or _waited(job, DelayCode.MISSING_FILE) >= MAX_WAIT:
+        return False
+
+    edit = await read_all_jobs(ports, job) if job.remake else None
+    if edit:
+        return changes_steps(edit, job)
+    return job.asked_by is not AskedBy.LINK
 
 
 def _waited(claimed: Job, code: DelayCode) -> timedelta:

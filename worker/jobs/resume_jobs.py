@@ -1,5 +1,6 @@
 """End the long pauses that an outage has left behind.
 
+A job's pauses grow while a service is down. When the service is back, the job shouldn't wait out the last one.
 Without an outage, a job that keeps failing keeps its growing pauses.
 """
 
@@ -18,32 +19,41 @@ BATCH = 500
 
 
 class Recovery:
-    """Knows when this worker was last fit, and until when it resumes the jobs of an outage.
+    """Notices that an outage has ended, and then resumes its jobs for a while.
 
-    Both times are by the event loop's clock.
+    Times are by the event loop's clock.
     """
 
     def __init__(self) -> None:
-        self._fit_at: float | None = None
-        self._ends_at = 0.0
+        self._last_fit_at: float | None = None  # None until the first good check
+        self._resumes_until = 0.0
 
     def record_outage(self) -> None:
-        self._fit_at = float("-inf")
+        """Makes the next good check count as the end of an outage."""
+        self._last_fit_at = float("-inf")
 
     async def resume_after_outage(self, ports: Ports) -> None:
-        """Call this after each check that finds the worker fit.
+        """Resumes paused jobs if the worker has just started, or an outage has just ended.
 
-        It asks the database only at the start and after an outage.
+        Call this after each check that finds the worker fit.
         """
         clock = asyncio.get_running_loop().time
-        if self._fit_at is not None and clock() - self._fit_at > OUTAGE_SECONDS:
-            self._ends_at = clock() + RECOVERY_SECONDS
+        if self._last_fit_at is not None and clock() - self._last_fit_at > OUTAGE_SECONDS:
+            self._resumes_until = clock() + RECOVERY_SECONDS
+        should_resume = self._last_fit_at is None or clock() < self._resumes_until
+
         try:
-            if (self._fit_at is None or clock() < self._ends_at) and await ports.upkeep.claim_chore(
-                "resume jobs", SHORT_PAUSE
-            ):
-                while count := await ports.dispatch.end_outage_pauses(SHORT_PAUSE, BATCH):
-                    log.info("jobs resumed after an outage", jobs=count)
-            self._fit_at = clock()
+            if should_resume:
+                await _resume_jobs(ports)
         except Exception as error:  # noqa: BLE001 - the pauses also end by themselves
             log.warning("resuming jobs postponed", reason=getattr(error, "reason", repr(error)))
+        else:
+            self._last_fit_at = clock()
+
+
+async def _resume_jobs(ports: Ports) -> None:
+    """Ends the long pauses, unless another worker has just done so."""
+    if not await ports.upkeep.claim_chore("resume jobs", SHORT_PAUSE):
+        return
+    while count := await ports.dispatch.end_outage_pauses(SHORT_PAUSE, BATCH):
+        log.info("jobs resumed after an outage", jobs=count)

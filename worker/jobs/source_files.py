@@ -15,16 +15,16 @@ from common.ports.renderer import Renderer
 from common.usecases.fetch_file import MarkFiles, NewPath, fetch_file, find_mark, mark_is_gone, temporary_paths
 
 # Releasing an image's other renditions discards the decoded picture.
-# So they keep their turn for this multiple of the time that decoding took.
+# So the image's time slice lasts for this multiple of the time that decoding took.
 DECODING_FACTOR = 3
-# The limit of that, as a multiple of TURN_SECONDS.
+# It lasts at most this many ordinary time slices.
 LONGEST_FACTOR = 10
 
 
 class SourceFiles:
-    """Small files stay in memory.
+    """Fetches and decodes an image's original at most once, and holds it until `close`.
 
-    The first large one makes a temporary folder.
+    A small file is returned as bytes. A large one is returned as a path in a temporary folder.
     """
 
     def __init__(self, ports: Ports, marks: MarkFiles) -> None:
@@ -48,7 +48,7 @@ class SourceFiles:
         self._source = None
 
     async def source(self, job: Job) -> Path | bytes:
-        """Fetches the image's file the first time.
+        """Returns the image's original, which the first call fetches.
 
         Raises BlobNotFound, Unavailable, and RenderInterrupted if the store returns other bytes than were uploaded.
         """
@@ -62,7 +62,8 @@ class SourceFiles:
 
         Checks in the database each time that the job may use it. Raises as `MarkFiles` does.
         """
-        if (mark := await find_mark(self._ports, job.owner, mark_id)) is None:
+        mark = await find_mark(self._ports, job.owner, mark_id)
+        if mark is None:
             self._marks.forget(str(mark_id))
             raise mark_is_gone(mark_id)
         return await self._marks.fetch(self._ports, mark.raw_object, new_path)
@@ -72,14 +73,18 @@ class SourceFiles:
 
         Later calls do nothing. Raises PictureRefused.
         """
-        if self.unshared and job.upload.frames == 1:
-            now = asyncio.get_running_loop().time
-            began = now()
-            processings = self.unshared
-            self.unshared = []
-            self.shared = await renderer.share(
-                await self.source(job), (job.upload.width, job.upload.height), processings, job.owner
-            )
-            if self.shared is not None:
-                self._closing.enter_context(self.shared)
-            self.kept_until = now() + min(DECODING_FACTOR * (now() - began), LONGEST_FACTOR * TURN_SECONDS)
+        if not self.unshared or job.upload.frames != 1:
+            return
+
+        now = asyncio.get_running_loop().time
+        began = now()
+        processings = self.unshared
+        self.unshared = []
+
+        source = await self.source(job)
+        self.shared = await renderer.share(source, (job.upload.width, job.upload.height), processings, job.owner)
+        if self.shared is not None:
+            self._closing.enter_context(self.shared)
+
+        decoding_seconds = now() - began
+        self.kept_until = now() + min(DECODING_FACTOR * decoding_seconds, LONGEST_FACTOR * TURN_SECONDS)
