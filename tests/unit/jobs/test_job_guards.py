@@ -63,7 +63,7 @@ async def test_a_job_that_has_a_process_keeps_its_message_until_it_ends(tmp_path
 @in_virtual_time
 async def test_a_job_that_is_claimed_ahead_acknowledges_its_message_at_once_and_only_then(tmp_path):
     world = World(tmp_path)
-    with slowed(world.blobs, "put", 1), patch.object(MemoryDelivery, "ack") as ack:
+    with slowed(world.ports.jobs, "complete", 1), patch.object(MemoryDelivery, "ack") as ack:
         async with working(world):
             for _ in range(2):
                 await world.submit()
