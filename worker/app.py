@@ -14,7 +14,6 @@ from starlette.routing import Route
 
 from common.config.settings import Settings
 from common.domain.job import RetryPolicy
-from common.domain.message import JobMessage
 from common.domain.report import Tally
 from common.errors import WrongConfiguration
 from common.observability.probes import PROBES
@@ -23,7 +22,6 @@ from common.ports import Ports
 from common.ports.renderer import INSTALL_MODELS, Renderer
 from common.ports.upkeep import DueWork
 from common.runtime.http_server import listen, serve, warn_of_platform_port
-from common.runtime.stop_signals import mark_working
 from common.usecases.check_dependencies import Dependencies
 from common.usecases.fetch_file import MarkFiles
 from common.usecases.finish_deletion import finish_due_deletions
@@ -134,20 +132,25 @@ class _Worker:
         self.reporter = Reporter(ports, renderer, self._held.renders, self._held.claim_ids, self._tally)
 
     async def run(self) -> None:
+        """Runs all loops until the stop, and then waits for the running jobs."""
         settings = self._settings
         ports = self._ports
         stop = self._stop
         outage = BrokerOutage(ports.messages, self._due.wakeups(DueWork.WAITING))
         health = FitnessWatcher(ports, self.reporter, self._fitness, self._recovery, is_alone=settings.is_one_process)
+
         async with self.reporter.reporting(), asyncio.TaskGroup() as tasks:
-            watching = tasks.create_task(health.run())
+            # A worker that can't use its store must know that before it takes any work.
+            watching_health = tasks.create_task(health.run())
             await health.has_decided.wait()
-            tasks.create_task(stop.wait()).add_done_callback(lambda _: watching.cancel())
+            tasks.create_task(stop.wait()).add_done_callback(lambda _: watching_health.cancel())
+
             tasks.create_task(self._serve_render_calls(health))
             tasks.create_task(stop.wait()).add_done_callback(lambda _: self._held.stop())
             tasks.create_task(self._do_due_work(outage))
             tasks.create_task(_repeat(stop, settings.measure_interval_seconds, self._measure_backlog))
             chores = self._start_chores(tasks)
+
             try:
                 await self._run_jobs(outage)
             finally:
@@ -157,27 +160,35 @@ class _Worker:
                     task.cancel()
 
     async def _do_due_work(self, outage: BrokerOutage) -> None:
+        """Polls the database for rows that are due, and runs a loop for each kind of them until the stop."""
         settings = self._settings
         ports = self._ports
         stop = self._stop
         policy = DispatchPolicy(stale_after=timedelta(seconds=settings.stale_seconds), retry=retry_policy(settings))
-        often = policy.stale_after / 10
+        stranded_interval = policy.stale_after / 10
+        deliveries = Deliveries(ports, delivery_policy(settings))
+
         async with asyncio.TaskGroup() as tasks:
+            # Jobs that need a message.
             refilling = tasks.create_task(self._refill_queues(policy))
-            tasks.create_task(_repeat(stop, often.total_seconds(), lambda: find_stranded_jobs(ports, often)))
+            find_stranded = partial(find_stranded_jobs, ports, stranded_interval)
+            tasks.create_task(_repeat(stop, stranded_interval.total_seconds(), find_stranded))
             tasks.create_task(self._dispatch(policy, outage))
-            tasks.create_task(self._whenever(DueWork.JOBS, lambda: finish_due_deletions(ports)))
-            tasks.create_task(self._whenever(DueWork.ERASURES, lambda: erase_accounts(ports, stop)))
-            tasks.create_task(
-                Deliveries(ports, delivery_policy(settings)).run(self._due.wakeups(DueWork.DELIVERIES), stop)
-            )
-            # The last task, so that the others already wait for its first poll.
+
+            # Deletions, erasures and webhooks.
+            tasks.create_task(self._whenever(DueWork.JOBS, partial(finish_due_deletions, ports)))
+            tasks.create_task(self._whenever(DueWork.ERASURES, partial(erase_accounts, ports, stop)))
+            tasks.create_task(deliveries.run(self._due.wakeups(DueWork.DELIVERIES), stop))
+
+            # The poll starts last, so that the other loops already wait for its first result.
             tasks.create_task(_repeat(stop, settings.dispatch_interval_seconds, self._due.poll))
+
             await stop.wait()
             self._due.stop()
             refilling.cancel()
 
     async def _run_jobs(self, outage: BrokerOutage) -> None:
+        """Consumes messages and runs their jobs until the stop."""
         settings = self._settings
         ports = self._ports
         claimer = self._claimer
@@ -186,16 +197,19 @@ class _Worker:
             ports, self._renderer, policy, claimer, marks=self._marks, tally=self._tally, recovery=self._recovery
         )
 
-        async def handle(message: JobMessage, on_claim: Callable[[], None]) -> None:
-            mark_working()
-            await runner.run(message, on_claim)
-
         log.info("worker started", processes=settings.worker_processes, capacity=claimer.prefetch)
         await consume(
-            ports.messages, handle, claimer.prefetch, self._stop, settings.shutdown_seconds, outage, self._fitness
+            ports.messages,
+            runner,
+            outage,
+            self._fitness,
+            self._stop,
+            prefetch=claimer.prefetch,
+            shutdown_seconds=settings.shutdown_seconds,
         )
 
     async def _serve_render_calls(self, health: FitnessWatcher) -> None:
+        """Renders pictures for gateways that wait for them. Those have no job and no message."""
         requests = RequestRenderer(self._ports, self._renderer, self._held.renders, self._marks, self._tally)
         await self._ports.renders.serve(
             requests.render, self._settings.worker_processes, self._stop, health, requests.kind
@@ -217,13 +231,16 @@ class _Worker:
         return [tasks.create_task(_repeat(self._stop, often, chore)) for chore in chores]
 
     async def _refill_queues(self, policy: DispatchPolicy) -> None:
+        """Sends new messages if jobs wait while the queues are running out."""
         polls = count()
         async for _ in self._due.wakeups(DueWork.WAITING):
-            if self._claimer.lacks_messages or next(polls) % BUSY_POLLS_PER_REFILL == 0:
-                await refill_queues(self._ports, policy.stale_after, is_idle=self._claimer.lacks_messages)
+            if self._claimer.is_idle or next(polls) % BUSY_POLLS_PER_REFILL == 0:
+                await refill_queues(self._ports, policy.stale_after, is_idle=self._claimer.is_idle)
 
     async def _dispatch(self, policy: DispatchPolicy, outage: BrokerOutage) -> None:
-        # At once, to give up a picture that kills workers before its old message makes this one claim it.
+        """Sends messages for due jobs, such as retries and the jobs of dead workers."""
+        # The first round doesn't wait for a poll. It gives up a picture that kills workers, before that picture's old
+        # message makes this worker claim it.
         await dispatch_due(self._ports, self._tally, policy, self._stop.is_set)
         async for _ in self._due.wakeups(DueWork.JOBS):
             await dispatch_due(self._ports, self._tally, policy, self._stop.is_set, outage.is_ongoing)

@@ -1,27 +1,32 @@
-"""Receives messages, runs their jobs, and acknowledges, requeues or rejects each message.
+"""Receives messages, runs the jobs that they wake the worker for, and responds to the broker once for each message.
 
-A message only wakes the worker. While none can arrive, the poll for due work wakes it instead.
+A message is acknowledged when the attempts at its jobs have ended, however they ended: the rows then say what comes
+next. It is requeued if the worker takes no more work, or if the database is unavailable. It is rejected, and so goes
+to the dead-letter queue, if it can't be read.
+
+There is one exception. Only one message for each render process stays unacknowledged for so long. Further ones are
+acknowledged as soon as their jobs are claimed, because a deep prefetch would hide a backlog from idle workers. If the
+worker then dies, the jobs come back when their leases end.
 """
 
 import asyncio
 import math
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
-from contextlib import aclosing, suppress
+from collections.abc import AsyncIterator, Coroutine
+from contextlib import aclosing
+from dataclasses import dataclass
 from enum import StrEnum
 
 import structlog
 
-from common.domain.message import JobMessage, decode
+from common.domain.message import decode
 from common.errors import Unavailable, UnreadableMessage
 from common.observability.telemetry import DELIVERIES, log
 from common.observability.tracing import span
 from common.ports.broker import Delivery, JobSource
-from worker.jobs.claim import NotBegun
-from worker.jobs.claimer import FOR_NEXT_CLAIMS, NO_MESSAGE
+from worker.jobs.claimer import FOR_NEXT_CLAIMS, NotClaiming
 from worker.jobs.fitness import Fitness
+from worker.jobs.runner import JobRunner
 
-# Gets the message, and a function to call once it has claimed a job for it.
-Handle = Callable[[JobMessage, Callable[[], None]], Awaitable[None]]
 # After an outage of the database, the next message would most likely meet it too.
 PAUSE_SECONDS = 1.0
 # A worker that has just started gets this long to connect to the broker.
@@ -29,10 +34,7 @@ CONNECT_SECONDS = 5.0
 
 
 class MessageOutcome(StrEnum):
-    """ACK: done, or the row says what comes next.
-
-    REQUEUE: any worker may try again. REJECT: the message can't be read.
-    """
+    """The worker's response to a message."""
 
     ACK = "ack"
     REQUEUE = "requeue"
@@ -40,9 +42,10 @@ class MessageOutcome(StrEnum):
 
 
 class BrokerOutage:
-    """Tells when a worker has to do without messages.
+    """Tells when a worker has to find its jobs without messages.
 
-    `polls` yields whenever a poll has found waiting jobs.
+    Attributes:
+        polls: Yields whenever a poll of the database has found waiting jobs.
     """
 
     def __init__(self, source: JobSource, polls: AsyncIterator[None]) -> None:
@@ -51,6 +54,7 @@ class BrokerOutage:
         self.expect_messages_in(CONNECT_SECONDS)
 
     def expect_messages_in(self, seconds: float) -> None:
+        """Says that it is no outage if the worker doesn't receive for this long."""
         self._not_before = asyncio.get_running_loop().time() + seconds
 
     def is_ongoing(self) -> bool:
@@ -59,150 +63,97 @@ class BrokerOutage:
 
 async def consume(
     source: JobSource,
-    handle: Handle,
-    prefetch: int,
+    runner: JobRunner,
+    outage: BrokerOutage,
+    fitness: Fitness,
     stop: asyncio.Event,
+    *,
+    prefetch: int,
     shutdown_seconds: float,
-    outage: BrokerOutage | None = None,
-    fitness: Fitness | None = None,
 ) -> None:
-    """Handles messages, of which up to `prefetch` are unacknowledged, until `stop` is set.
+    """Handles messages until `stop` is set.
 
-    `fitness` may suspend that.
-
-    At the stop, it lets the running jobs finish for `shutdown_seconds`, and cancels and requeues the rest.
+    Args:
+        fitness: Suspends the receiving while this worker leaves its work to fitter ones.
+        prefetch: How many messages may be unacknowledged.
+        shutdown_seconds: How long the running jobs may take after the stop. The rest are cancelled and requeued.
     """
-    messages = _Messages(handle, prefetch)
-    running = messages.running
+    consumer = _Consumer(runner, prefetch)
     try:
-        if outage and fitness:
-            await _race(
-                messages.receive_unless_deferring(source, outage, fitness), messages.claim_during(outage), stop.wait()
-            )
-        else:
-            await _race(messages.receive(source), stop.wait())
+        await _race(
+            consumer.receive_while_fit(source, outage, fitness),
+            consumer.claim_without_messages(outage),
+            stop.wait(),
+        )
     finally:
-        if running:
-            log.info("stopping: waiting for running jobs", jobs=len(running), limit_seconds=shutdown_seconds)
-            await asyncio.wait(running, timeout=shutdown_seconds)
-        for task in running:
-            task.cancel()
-        await asyncio.gather(*running, return_exceptions=True)
+        await consumer.shut_down(shutdown_seconds)
 
 
-async def _race(*works: Coroutine[None, None, object]) -> None:
-    """Runs all until one ends, and raises its error.
+@dataclass(eq=False, slots=True)
+class _Received:
+    """A message that the worker is handling."""
 
-    Cancels the others once, and waits for them even if it is cancelled.
-    """
-    tasks = [asyncio.create_task(work) for work in works]
-    try:
-        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-    finally:
-        for task in tasks:
-            task.cancel()
-        try:
-            await asyncio.wait(tasks)
-        finally:
-            # If this task is cancelled during the first wait, the others must still finish closing their deliveries.
-            await asyncio.wait(tasks)
-    for task in tasks:
-        if not task.cancelled():
-            task.result()
+    delivery: Delivery
+    is_acknowledged: bool = False
 
 
-class _Messages:
-    """Handles each message in a task, and then responds to the broker.
+class _Consumer:
+    """Handles each message in a task of its own."""
 
-    A worker that is far from the store holds many jobs. A message for each would need a deep prefetch, which hides a
-    backlog from idle workers. So further jobs acknowledge theirs once the claim is committed: if the worker dies, the
-    lease brings them back.
-    """
-
-    def __init__(self, handle: Handle, prefetch: int) -> None:
-        self._handle = handle
+    def __init__(self, runner: JobRunner, prefetch: int) -> None:
+        self._runner = runner
         self._prefetch = prefetch
-        self._free = asyncio.Semaphore(prefetch)
-        self._processes = prefetch - FOR_NEXT_CLAIMS
-        self._keeping_message: set[object] = set()  # the tasks that keep their message until their jobs end
-        self.running: set[asyncio.Task[None]] = set()
+        self._message_slots = asyncio.Semaphore(prefetch)
+        self._max_kept = prefetch - FOR_NEXT_CLAIMS  # one for each render process
+        self._kept: set[_Received] = set()  # the messages that stay unacknowledged while their jobs run
+        self._tasks: set[asyncio.Task[None]] = set()
 
-    async def receive(self, source: JobSource) -> None:
-        async with aclosing(source.deliveries(self._prefetch)) as deliveries:
-            await self._wait_for_room()
-            async for delivery in deliveries:
-                await self._free.acquire()
-                self._start(self._run(delivery))
-                await self._wait_for_room()
-
-    async def _wait_for_room(self) -> None:
-        """Reserves nothing, because receiving may be cancelled before the next message."""
-        await self._free.acquire()
-        self._free.release()
-
-    async def receive_unless_deferring(self, source: JobSource, outage: BrokerOutage, fitness: Fitness) -> None:
-        """Closes the deliveries of a worker that defers to its peers.
-
-        Otherwise the broker would keep a share of the messages for it.
-        """
-        while True:
-            changed = fitness.next_change()
-            # Deferring is no outage: the dispatcher must still send messages, for the other workers.
-            outage.expect_messages_in(math.inf if fitness.defers_to_peers else CONNECT_SECONDS)
-            receiving = [] if fitness.defers_to_peers else [self.receive(source)]
-            await _race(changed.wait(), *receiving)
-
-    async def claim_during(self, outage: BrokerOutage) -> None:
-        """Claims one job after another without a message, until none waits.
-
-        Each claim waits for room, as a message's does.
-        """
-        async for _ in outage.polls:
-            while outage.is_ongoing():
-                has_claimed: asyncio.Queue[bool] = asyncio.Queue()
-                self._start(self._run_without_message(has_claimed.put_nowait))
-                if not await has_claimed.get():
-                    break
-
-    async def _run_without_message(self, report_claim: Callable[[bool], None]) -> None:
+    async def _handle(self, delivery: Delivery) -> None:
+        """Runs the message's jobs, and then acknowledges, requeues or rejects it."""
+        received = _Received(delivery)
+        outcome = MessageOutcome.REQUEUE  # stays if the task is cancelled at the shutdown
         try:
-            with suppress(NotBegun):
-                await self._handle(NO_MESSAGE, lambda: report_claim(True))
+            await self._run_jobs(received)
+            outcome = MessageOutcome.ACK
+        except NotClaiming:
+            outcome = MessageOutcome.REQUEUE
         except Unavailable as error:
-            log.warning("job postponed", service=error.service, reason=error.reason)
-        except Exception as error:  # noqa: BLE001 - the lease brings the job back
-            log.error("job not processed", exc_info=error)
+            outcome = MessageOutcome.REQUEUE
+            log.warning("message requeued", service=error.service, reason=error.reason)
+            await asyncio.sleep(PAUSE_SECONDS)
+        except UnreadableMessage as error:
+            outcome = MessageOutcome.REJECT
+            log.error("message not processed", outcome=outcome, exc_info=error)
+        except Exception as error:  # noqa: BLE001 - every message needs an outcome
+            # Requeueing after a bug would make a busy loop. The job gets a new message when its lease ends.
+            outcome = MessageOutcome.ACK
+            log.error("message not processed", outcome=outcome, exc_info=error)
         finally:
-            report_claim(False)
-
-    def _start(self, work: Coroutine[None, None, None]) -> None:
-        self.running.add(task := asyncio.create_task(work))
-        task.add_done_callback(self.running.discard)
-
-    async def _run(self, delivery: Delivery) -> None:
-        """Decides when the message is acknowledged.
-
-        That is when its job has ended, or at the claim if that job is claimed ahead.
-        """
-        task = asyncio.current_task()
-        outcome = MessageOutcome.REQUEUE
-        is_acknowledged = False
-
-        def on_claim() -> None:
-            nonlocal is_acknowledged
-            is_claimed_ahead = len(self._keeping_message) >= self._processes
-            if is_claimed_ahead:
-                is_acknowledged = True
-                self._start(self._respond(delivery, MessageOutcome.ACK))
-            else:
-                self._keeping_message.add(task)
-
-        try:
-            outcome = await _outcome_of(delivery, lambda message: self._handle(message, on_claim))
-        finally:
-            self._keeping_message.discard(task)
-            if not is_acknowledged:
+            self._kept.discard(received)
+            if not received.is_acknowledged:
                 await self._respond(delivery, outcome)
+
+    async def _run_jobs(self, received: _Received) -> None:
+        delivery = received.delivery
+        # The log's context belongs to this message's task, so nothing has to be unbound.
+        structlog.contextvars.bind_contextvars(request_id=delivery.request_id)
+        message = decode(delivery.body, delivery.request_id, delivery.priority)
+        image_id = str(message.job_id)
+        structlog.contextvars.bind_contextvars(image_id=image_id)
+
+        with span("process", "consumer", delivery.traceparent, image_id=image_id, request_id=message.request_id):
+            async with self._runner.claim(message) as claims:
+                if claims:
+                    self._keep_or_acknowledge(received)
+                    await self._runner.process(claims, message)
+
+    def _keep_or_acknowledge(self, received: _Received) -> None:
+        """Acknowledges a message right after its claim, if every render process already has one."""
+        if len(self._kept) < self._max_kept:
+            self._kept.add(received)
+        else:
+            received.is_acknowledged = True
+            self._start(self._respond(received.delivery, MessageOutcome.ACK))
 
     async def _respond(self, delivery: Delivery, outcome: MessageOutcome) -> None:
         DELIVERIES.labels(outcome).inc()
@@ -216,27 +167,94 @@ class _Messages:
                 case MessageOutcome.REJECT:
                     await delivery.reject()
         finally:
-            self._free.release()
+            self._message_slots.release()
+
+    async def receive_while_fit(self, source: JobSource, outage: BrokerOutage, fitness: Fitness) -> None:
+        """Receives messages, except while the worker leaves its work to fitter ones.
+
+        It disconnects for that time, because the broker would keep a share of the messages for it.
+        """
+        while True:
+            changed = fitness.next_change()
+            if fitness.defers_to_peers:
+                # This is no outage: the dispatcher must still send messages, for the other workers.
+                outage.expect_messages_in(math.inf)
+                await changed.wait()
+            else:
+                outage.expect_messages_in(CONNECT_SECONDS)
+                await _race(changed.wait(), self._receive(source))
+
+    async def _receive(self, source: JobSource) -> None:
+        async with aclosing(source.deliveries(self._prefetch)) as deliveries:
+            await self._wait_for_free_slot()
+            async for delivery in deliveries:
+                await self._message_slots.acquire()  # `_respond` releases it
+                self._start(self._handle(delivery))
+                await self._wait_for_free_slot()
+
+    async def _wait_for_free_slot(self) -> None:
+        """Waits without taking the slot, because receiving may be cancelled before the next message comes."""
+        await self._message_slots.acquire()
+        self._message_slots.release()
+
+    async def claim_without_messages(self, outage: BrokerOutage) -> None:
+        """Claims waiting jobs while the broker is unavailable, one claim after the other, until none is left."""
+        async for _ in outage.polls:
+            while outage.is_ongoing():
+                has_claimed: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
+                self._start(self._run_without_message(has_claimed))
+                # The task sets the future even if this loop has been cancelled.
+                if not await asyncio.shield(has_claimed):
+                    break
+
+    async def _run_without_message(self, has_claimed: asyncio.Future[bool]) -> None:
+        """Claims and runs the next jobs. Says in `has_claimed` whether there were any, as soon as that is known."""
+        try:
+            async with self._runner.claim(None) as claims:
+                if claims:
+                    has_claimed.set_result(True)
+                    await self._runner.process(claims, None)
+        except NotClaiming:
+            pass
+        except Unavailable as error:
+            log.warning("job postponed", service=error.service, reason=error.reason)
+        except Exception as error:  # noqa: BLE001 - the lease brings the job back
+            log.error("job not processed", exc_info=error)
+        finally:
+            if not has_claimed.done():
+                has_claimed.set_result(False)
+
+    async def shut_down(self, seconds: float) -> None:
+        """Lets the running jobs finish for this long, and cancels the rest."""
+        if self._tasks:
+            log.info("stopping: waiting for running jobs", jobs=len(self._tasks), limit_seconds=seconds)
+            await asyncio.wait(self._tasks, timeout=seconds)
+        for task in self._tasks:
+            task.cancel()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
+
+    def _start(self, coroutine: Coroutine[None, None, None]) -> None:
+        task = asyncio.create_task(coroutine)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
 
 
-async def _outcome_of(delivery: Delivery, handle: Callable[[JobMessage], Awaitable[None]]) -> MessageOutcome:
-    # Each message has a task of its own, so nothing has to be unbound.
-    structlog.contextvars.bind_contextvars(request_id=delivery.request_id)
+async def _race(*coroutines: Coroutine[None, None, object]) -> None:
+    """Runs all until one ends, and raises its error.
+
+    Cancels the others once, and waits for them even if it is cancelled itself.
+    """
+    tasks = [asyncio.create_task(coroutine) for coroutine in coroutines]
     try:
-        message = decode(delivery.body, delivery.request_id, delivery.priority)
-        structlog.contextvars.bind_contextvars(image_id=(job_id := str(message.job_id)))
-        with span("process", "consumer", delivery.traceparent, image_id=job_id, request_id=message.request_id):
-            await handle(message)
-    except NotBegun:
-        return MessageOutcome.REQUEUE
-    except Unavailable as error:
-        log.warning("message requeued", service=error.service, reason=error.reason)
-        await asyncio.sleep(PAUSE_SECONDS)
-        return MessageOutcome.REQUEUE
-    except Exception as error:  # noqa: BLE001 - every message needs an outcome
-        # After a bug of ours, requeueing would make a busy loop. Instead the lease ends, and the dispatcher sends a new
-        # message.
-        outcome = MessageOutcome.REJECT if isinstance(error, UnreadableMessage) else MessageOutcome.ACK
-        log.error("message not processed", outcome=outcome, exc_info=error)
-        return outcome
-    return MessageOutcome.ACK
+        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for task in tasks:
+            task.cancel()
+        try:
+            await asyncio.wait(tasks)
+        finally:
+            # If this task is cancelled during the first wait, the others must still finish closing their deliveries.
+            await asyncio.wait(tasks)
+    for task in tasks:
+        if not task.cancelled():
+            task.result()

@@ -42,8 +42,8 @@ BYTES_OF_QUALITY = 0.1
 # In a picture with this many megapixels, each costs twice as much as in a small picture: the pixels no longer fit into
 # the CPU's cache.
 TWICE_AT = 50
-# An image's further renditions are made in the same turn for this long. After that, they give way to other accounts.
-TURN_SECONDS = 1.0
+# An image has a worker for this long. After that, its further renditions give way to other accounts.
+TIME_SLICE_SECONDS = 1.0
 # What each job takes beside its render: statements, requests and messages.
 OVERHEAD_SECONDS = 0.005
 FETCHED_BYTES_PER_SECOND = 100e6
@@ -244,7 +244,7 @@ def turn_costs(jobs: Sequence[Job]) -> list[int]:
     later = 0.0
     for job in reversed(jobs):
         own = estimated_seconds(job)
-        costs.append(round(1000 * (own + min(later, TURN_SECONDS))))
+        costs.append(round(1000 * (own + min(later, TIME_SLICE_SECONDS))))
         later += own
     return costs[::-1]
 

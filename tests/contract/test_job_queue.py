@@ -16,10 +16,8 @@ from common.errors import Unavailable
 from tests.support.brokers import BROKERS, own_queues, running_valkey
 from tests.support.builders import failed_image
 from tests.support.deliveries import a_job, consuming, job_of, send, take, until, until_depths, until_one_gets_through
-from tests.support.job_runner import new_claimer
+from tests.support.job_runner import consume_with, new_claimer
 from tests.support.repeats import repeats
-from worker.consume import BrokerOutage, consume
-from worker.upkeep.watch_due_work import DueWatcher
 
 TRACEPARENT = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 REAL = [*BROKERS, *repeats("valkey")]
@@ -112,7 +110,7 @@ async def test_a_worker_sets_aside_what_another_program_sent_and_goes_on(queues,
     [job] = await send(queue)
 
     async with asyncio.timeout(60), asyncio.TaskGroup() as tasks:
-        tasks.create_task(consume(queue, lambda job, _: handled.put(job), 1, stop, 5))
+        tasks.create_task(consume_with(handled.put, queue, 1, stop, 5))
         assert (await handled.get()).job_id == job.job_id
         await until_depths(queue, dead=2)
         stop.set()
@@ -126,9 +124,8 @@ async def test_a_worker_that_defers_to_peers_holds_no_message_back_and_returns(q
     stop = asyncio.Event()
     claimer = new_claimer(1)
     handled = []
-    outage = BrokerOutage(queue, DueWatcher(None).wakeups(None))
 
-    async def handle(message, _):
+    async def handle(message):
         handled.append(message.job_id)
         async with claimer.claiming(AsyncMock(**{"claim_batch.return_value": []}), message, None):
             pass
@@ -136,7 +133,7 @@ async def test_a_worker_that_defers_to_peers_holds_no_message_back_and_returns(q
     async with asyncio.TaskGroup() as tasks:
         async with claimer.lock:
             jobs = await send(queue, count=10)
-            tasks.create_task(consume(queue, handle, 3, stop, 5, outage, claimer.fitness))
+            tasks.create_task(consume_with(handle, queue, 3, stop, 5, claimer.fitness))
             await until(lambda: len(handled) == 3, "the worker to hold messages")
             claimer.fitness.defer_to_peers(True)
         async with consuming(queues.open()) as arrived:

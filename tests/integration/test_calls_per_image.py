@@ -41,12 +41,11 @@ from tests.support import wire
 from tests.support.broker import open_broker
 from tests.support.databases import postgres_database
 from tests.support.fakes import FakeTokenVerifier
-from tests.support.job_runner import new_claimer, process_job
+from tests.support.job_runner import consume_with, new_claimer, process_job
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import eventually
 from tests.support.redis_servers import own_database
 from tests.support.wire import Wire
-from worker.consume import consume
 from worker.jobs.end_attempt import ProcessPolicy
 from worker.pool.renderer import RenderPool
 from worker.renders.serve_call import RequestRenderer
@@ -191,10 +190,10 @@ async def _running(settings: Settings) -> AsyncIterator[httpx.AsyncClient]:
         await of_gateway.quotas.preload_quotas()  # a running gateway keeps these fresh in the background
         claims = new_claimer(RENDERS_AT_ONCE)
 
-        async def handle(job: JobMessage, _) -> None:
+        async def handle(job: JobMessage) -> None:
             await process_job(of_worker, renderer, policy, job, claims)
 
-        consuming = asyncio.create_task(consume(of_worker.messages, handle, RENDERS_AT_ONCE + 1, stop, 10))
+        consuming = asyncio.create_task(consume_with(handle, of_worker.messages, RENDERS_AT_ONCE + 1, stop, 10))
         requests = RequestRenderer(of_worker, renderer, claims.held.renders, MarkFiles(), Tally())
         serving = asyncio.create_task(of_worker.renders.serve(requests.render, RENDERS_AT_ONCE, stop))
         tokens = FakeTokenVerifier({"token": Principal(subject="alice", roles=frozenset({"user"}))})

@@ -13,10 +13,7 @@ SLOW_SECONDS = 0.5
 
 
 class NotBegun(Exception):
-    """The worker leaves a job or a message to others.
-
-    It is stopping, defers to its peers, or has claimed too much.
-    """
+    """A claimed job gets no render process, because the worker is stopping or has claimed it too early."""
 
 
 @dataclass(eq=False, slots=True)
@@ -25,7 +22,7 @@ class Claim:
 
     Times are by the event loop's clock.
 
-    `lacks_message`: it came with another job's claim, and no message has been acknowledged for it yet.
+    `expects_message`: it was claimed for another job's message, so its own message may still arrive.
     """
 
     job: Job
@@ -36,7 +33,7 @@ class Claim:
     has_begun: bool = False
     render_seconds: float = 0.0
     others: tuple[Job, ...] = ()
-    lacks_message: bool = False
+    expects_message: bool = False
     _has_claimed_others: bool = False
     _unbegun_links: set[UUID] = field(default_factory=set)
 
@@ -70,7 +67,7 @@ class Claim:
         self._unbegun_links |= {job.id for job in jobs if job.asked_by is AskedBy.LINK}
 
     def match_message(self) -> None:
-        self.lacks_message = False
+        self.expects_message = False
 
 
 def now() -> float:

@@ -1,49 +1,38 @@
-"""End an attempt: the job completes, fails, or waits for its next attempt.
+"""Records how an attempt has ended: the job completes, fails, or waits for its next attempt.
 
-Another worker may have claimed the job meanwhile. Then the fence refuses all of this, and nothing changes.
+Another worker may have claimed the job meanwhile. Every write names the fence, which is the number of this worker's
+claim. The database refuses an old fence, so nothing changes then.
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 
 from common.domain.job import Job, RetryPolicy
-from common.domain.rendition import Cause, DelayCode, Failure, FailureCode, Result
+from common.domain.rendition import Cause, DelayCode, Failure, Result
 from common.domain.report import Tally
 from common.domain.sentinels import empty_result_key, placeholder_mark
-from common.errors import (
-    Archived,
-    BlobNotFound,
-    Full,
-    InvalidProcessing,
-    PassedOn,
-    PictureRefused,
-    RemakePending,
-    RenderInterrupted,
-    Unavailable,
-    Unreadable,
-)
+from common.errors import Unavailable
 from common.formats import Limits
-from common.observability.telemetry import (
-    ATTEMPTS,
-    DEAD_LETTERS,
-    PROCESSED,
-    PROGRAM_ERROR,
-    RETRIES,
-    TURNAROUND_SECONDS,
-    log,
-    stage,
-)
+from common.observability.telemetry import ATTEMPTS, DEAD_LETTERS, PROCESSED, RETRIES, TURNAROUND_SECONDS, log, stage
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.job_store import EndedJob
 from common.usecases.announce import announce, announce_images
 from common.usecases.finish_deletion import is_deleted
-from worker.jobs.claim import NotBegun
 from worker.jobs.completions import Completions
 from worker.jobs.end_remake import fail_remake
+from worker.jobs.fitness import Fitness
+from worker.jobs.outcomes import (
+    Blame,
+    Fail,
+    Postpone,
+    PostponeForPeer,
+    PostponeUntilReadable,
+    Release,
+    Retry,
+    outcome_of,
+)
 from worker.jobs.postpone_job import pass_on, postpone, wait_for_file, wait_for_readable
 from worker.jobs.resume_jobs import Recovery
 
@@ -58,11 +47,13 @@ STORE_AGAIN_SECONDS = 1.0
 class ProcessPolicy:
     """The times and limits for processing a job.
 
-    `database_timeout`: how long a worker waits for an unavailable database, to record that an outage ended its attempt.
-
-    Otherwise the image would wait until the lease ends, and the attempt would count as a crash.
-    `stale_after`: how long an image waits in the queue before its message may be lost.
-    `limits` and `render_seconds`: the renderer's. A remake frees no picture that they would refuse.
+    Attributes:
+        lease: How long a claim holds, unless the worker renews it.
+        stale_after: How long an image waits in the queue before its message may be lost.
+        database_timeout: How long a worker waits for an unavailable database, to record that an outage ended its
+            attempt. If it gives up, the job waits until its lease ends, and the attempt counts as a crash.
+        limits: The renderer's limits. A remake frees no picture that it couldn't make again within them.
+        render_seconds: The renderer's time limit, for the same purpose.
     """
 
     lease: timedelta
@@ -73,80 +64,138 @@ class ProcessPolicy:
     render_seconds: float = 30
 
 
-async def complete_job(ports: Ports, tally: Tally, job: Job, result: Result, completions: Completions) -> None:
+async def complete_job(
+    ports: Ports, tally: Tally, job: Job, result: Result, completions: Completions
+) -> EndedJob | None:
+    """Completes the job's row with its stored result.
+
+    Returns None, and deletes the result, if the image is gone or another worker has taken the job over.
+    """
     if job.is_original_only:
-        # Its picture isn't stored. Only the placeholder is worth keeping.
+        # The upload asked for no rendition, so only the placeholder of this render is kept.
         result = replace(result, key=empty_result_key(job.id), size_bytes=0, sha256=placeholder_mark(is_final=True))
+
     with stage("complete"):
         ended = await completions.complete(job, result)
-    PROCESSED.labels("completed" if ended else "fenced").inc()
+
     if ended is None:
+        PROCESSED.labels("fenced").inc()
         log.warning("result dropped: the image is gone or was taken over", attempt=job.attempts)
         await ports.blobs.delete(Bucket.PROCESSED, job.result_key)
-        return
+        return None
+
+    PROCESSED.labels("completed").inc()
     tally.completed += 1
-    await _announce_end(ports, job, ended)
-    log.info(
-        "image completed", attempt=job.attempts, width=result.width, height=result.height, size_bytes=result.size_bytes
-    )
+    return ended
 
 
-@asynccontextmanager
-async def ending_errors(
-    ports: Ports, tally: Tally, recovery: Recovery, policy: ProcessPolicy, job: Job, on_outage: Callable[[], None]
-) -> AsyncIterator[None]:
-    """Decides whose fault an error in the block is, and stores what follows for the job."""
-    try:
-        yield
-    except NotBegun:
-        raise
-    except PictureRefused as error:
-        if not (isinstance(error.__cause__, BlobNotFound) and await wait_for_file(ports, job, policy.retry)):
-            await _fail(ports, tally, job, Failure(code=error.failure_code, detail=error.detail), error.detail)
-    except BlobNotFound:
-        missing = Failure(
-            code=FailureCode.SOURCE_MISSING, detail="The uploaded file is gone from the store. Upload it again."
-        )
-        if not await wait_for_file(ports, job, policy.retry):
-            await _fail(ports, tally, job, missing, missing.detail)
-    except RenderInterrupted as error:
-        if not await give_up(
-            ports, tally, policy.retry, job, Failure(code=error.failure_code, detail=error.detail), error.detail
-        ):
-            cause = Cause(DelayCode.ATTEMPT_FAILED, error.detail)
-            await _retry(ports, job, policy.retry.delay(job), cause, error.failure_code, outage=False)
-    except PassedOn as error:
-        await pass_on(ports, job, policy.retry, error)
-    except InvalidProcessing as error:
-        detail = f"A worker lacks a plugin, or is too old for {error.step_with_arguments or 'a step'}."
-        await postpone(ports, job, policy.retry, Cause(DelayCode.MISSING_ABILITY, detail))
-    except (Unreadable, Archived) as error:
-        await wait_for_readable(ports, tally, job, policy.retry, error)
-    except RemakePending as error:
-        await postpone(ports, job, policy.retry, Cause(DelayCode.OTHER_RENDITION, error.reason))
-    except Unavailable as error:
-        if error.lacking:
-            await postpone(ports, job, policy.retry, Cause(DelayCode.MISSING_ABILITY, error.reason))
+async def announce_end(ports: Ports, claimed: Job, ended: EndedJob) -> None:
+    """Invalidates the cached status, and wakes the readers who wait for it. Also measures the job."""
+    ATTEMPTS.labels(ended.job.status).observe(ended.job.attempts)
+    if not claimed.is_retried:  # its turnaround was measured when it first failed
+        TURNAROUND_SECONDS.labels(ended.job.status).observe(ended.job.age_seconds)
+
+    await announce_images(ports, ended.affected)
+    await announce(ports, ended.job)
+
+
+class ErrorRecorder:
+    """Records what the error of an attempt means for its job."""
+
+    def __init__(self, ports: Ports, policy: ProcessPolicy, tally: Tally, recovery: Recovery, fitness: Fitness) -> None:
+        self._ports = ports
+        self._policy = policy
+        self._tally = tally
+        self._recovery = recovery
+        self._fitness = fitness
+
+    async def record(self, job: Job, error: BaseException, seconds_per_job: float) -> None:
+        """Fails, retries, postpones or releases the job.
+
+        Args:
+            seconds_per_job: The worker's pace with such jobs. After an outage, it delays its next claim by that.
+
+        Raises:
+            Unavailable: The outcome couldn't be stored, so the job waits until its lease ends.
+        """
+        ports = self._ports
+        match outcome_of(error):
+            case Fail(failure, lacks_file):
+                is_waiting = lacks_file and await wait_for_file(ports, job, self._policy.retry)
+                if not is_waiting:
+                    await _fail(ports, self._tally, job, failure, failure.detail)
+
+            case Retry(blame=Blame.PICTURE) as retry:
+                await self._retry_or_give_up(job, retry)
+            case Retry(blame=Blame.SERVICE) as retry:
+                log.warning("attempt ended by an outage", service=retry.label, reason=retry.reason)
+                self._fitness.pause_after_outage(seconds_per_job)
+                await self._retry_when_database_responds(job, retry)
+            case Retry(blame=Blame.PROGRAM) as retry:
+                log.error("attempt ended by an error in the program", exc_info=error)
+                await self._retry_when_database_responds(job, retry)
+
+            case Postpone(cause):
+                await postpone(ports, job, self._policy.retry, cause)
+            case PostponeForPeer(passed_on):
+                await pass_on(ports, job, self._policy.retry, passed_on)
+            case PostponeUntilReadable(unreadable):
+                await wait_for_readable(ports, self._tally, job, self._policy.retry, unreadable)
+
+            case Release():
+                # A second cancellation must not leave the job to its lease.
+                await asyncio.shield(self._release(job))
+
+    async def _retry_or_give_up(self, job: Job, retry: Retry) -> None:
+        """Queues the job for its next attempt, or fails it if this one was the last."""
+        ports = self._ports
+        policy = self._policy.retry
+        # Outages and bugs have an allowance of their own, which lasts for hours.
+        is_outage = retry.blame is not Blame.PICTURE
+        if await give_up(ports, self._tally, policy, job, retry.failure, retry.cause.detail, outage=is_outage):
             return
-        log.warning("attempt ended by an outage", service=error.service, reason=error.reason)
-        on_outage()
-        what = f"The {error.service} was {'full' if isinstance(error, Full) else 'unavailable'}"
-        cause = Cause(DelayCode.OUTAGE, f"{what}.")
-        await _retry_after_outage(
-            ports, tally, recovery, policy, job, f"{what} on every attempt. Try again later.", cause, error.service
+
+        delay = policy.delay(job)
+        queued = await ports.jobs.requeue(job.id, job.fence, delay, retry.cause, outage=is_outage)
+        if queued is None:
+            PROCESSED.labels("fenced").inc()
+            await _drop_result_of_deleted(ports, job)
+            return
+
+        PROCESSED.labels("retried").inc()
+        RETRIES.labels(retry.label).inc()
+        await announce(ports, queued)
+        after_seconds = round(delay.total_seconds(), 3)
+        log.warning(
+            "image will be retried", after_seconds=after_seconds, detail=retry.cause.detail, attempt=job.attempts
         )
-    except asyncio.CancelledError:
-        await asyncio.shield(_requeue_at_once(ports, job))
-        raise
-    # any other error is a mistake in this program, and not the picture's fault
-    except Exception as error:  # noqa: BLE001
-        log.error("attempt ended by an error in the program", exc_info=error)
-        detail = (
-            "An error in the service keeps it from processing this picture. The picture is not to blame. "
-            "Tell the operator."
-        )
-        cause = Cause(DelayCode.PROGRAM_ERROR, f"An error in the program: {type(error).__name__}.")
-        await _retry_after_outage(ports, tally, recovery, policy, job, detail, cause, PROGRAM_ERROR)
+
+    async def _retry_when_database_responds(self, job: Job, retry: Retry) -> None:
+        """Repeats `_retry_or_give_up` for a while, because the outage may be the database's own."""
+        now = asyncio.get_running_loop().time
+        deadline = now() + self._policy.database_timeout.total_seconds()
+        while True:
+            try:
+                await self._retry_or_give_up(job, retry)
+                return
+            except Unavailable:
+                self._recovery.record_outage()  # the check of fitness doesn't see the database's outages
+                if now() + STORE_AGAIN_SECONDS > deadline:
+                    raise
+            await asyncio.sleep(STORE_AGAIN_SECONDS)
+
+    async def _release(self, job: Job) -> None:
+        """Queues a stopping worker's job without a pause."""
+        ports = self._ports
+        cause = Cause(DelayCode.WORKER_LOST, "The worker was stopped while it processed the image.")
+        try:
+            queued = await ports.jobs.requeue(job.id, job.fence, timedelta(0), cause, outage=True)
+            if queued is None:
+                await _drop_result_of_deleted(ports, job)
+            else:
+                await announce(ports, queued)
+        except Unavailable as outage:
+            log.warning("lease left to end by itself", service=outage.service, reason=outage.reason)
 
 
 async def give_up(
@@ -161,47 +210,44 @@ async def give_up(
 ) -> bool:
     """Fails the job if its attempts are used up, and returns whether they are.
 
-    `error`: how the last one ended, if known.
+    Args:
+        error: How the last attempt ended, if that is known.
+        outage: The last attempt wasn't the picture's fault.
     """
-    if is_last := retry.gives_up(job, outage=outage):
-        await _fail(ports, tally, job, failure, error)
-    return is_last
+    if not retry.gives_up(job, outage=outage):
+        return False
+    await _fail(ports, tally, job, failure, error)
+    return True
 
 
 async def _fail(ports: Ports, tally: Tally, job: Job, failure: Failure, error: str | None) -> None:
-    """Marks the job as failed, and sends its dead letter.
-
-    The row stays due until the broker has confirmed that.
-    """
+    """Marks the job as failed, and sends its dead letter."""
     if job.remake:
         await fail_remake(ports, tally, job, failure)
         return
+
     ended = await ports.jobs.fail(job.id, job.fence, failure, DEAD_LETTER_GRACE, error)
-    PROCESSED.labels(failure.code if ended else "fenced").inc()
     if ended is None:
+        PROCESSED.labels("fenced").inc()
         await _drop_result_of_deleted(ports, job)
         return
+
+    PROCESSED.labels(failure.code).inc()
     tally.failed += 1
-    await _announce_end(ports, job, ended)
+    await announce_end(ports, job, ended)
     log.warning("image failed", code=failure.code, detail=failure.detail, attempt=job.attempts)
+
     try:
         await send_dead_letter(ports, ended.job)
     except Unavailable as outage:
         log.warning("dead letter left to the dispatcher", service=outage.service, reason=outage.reason)
 
 
-async def _announce_end(ports: Ports, claimed: Job, ended: EndedJob) -> None:
-    ATTEMPTS.labels(ended.job.status).observe(ended.job.attempts)
-    if not claimed.is_retried:  # its turnaround was measured when it first failed
-        TURNAROUND_SECONDS.labels(ended.job.status).observe(ended.job.age_seconds)
-    await announce_images(ports, ended.affected)
-    await announce(ports, ended.job)
-
-
 async def send_dead_letter(ports: Ports, job: Job) -> None:
-    """For a failed image.
+    """Publishes a failed job to the dead-letter exchange, and then marks its row as finished.
 
-    Raises Unavailable if the queue or the database is unavailable; then the image stays due.
+    Raises:
+        Unavailable: The row stays due, so the dispatcher sends the dead letter later.
     """
     if ports.dead_letters is not None:
         await ports.dead_letters.publish_dead(job)
@@ -210,76 +256,11 @@ async def send_dead_letter(ports: Ports, job: Job) -> None:
         DEAD_LETTERS.labels(job.failure.code).inc()
 
 
-async def _retry(ports: Ports, job: Job, delay: timedelta, cause: Cause, reason: str, *, outage: bool) -> None:
-    """Queues the job for its next attempt.
-
-    `reason`: the cause's label in the metrics.
-    """
-    queued = await ports.jobs.requeue(job.id, job.fence, delay, cause, outage=outage)
-    PROCESSED.labels("retried" if queued else "fenced").inc()
-    if queued is None:
-        await _drop_result_of_deleted(ports, job)
-        return
-    RETRIES.labels(reason).inc()
-    await announce(ports, queued)
-    log.warning(
-        "image will be retried",
-        after_seconds=round(delay.total_seconds(), 3),
-        detail=cause.detail,
-        attempt=job.attempts,
-    )
-
-
-async def _retry_after_outage(
-    ports: Ports,
-    tally: Tally,
-    recovery: Recovery,
-    policy: ProcessPolicy,
-    job: Job,
-    detail: str,
-    cause: Cause,
-    reason: str,
-) -> None:
-    """Doesn't use up the picture's own attempts, so this goes on for hours.
-
-    `detail`: of the failure, if the job is given up.
-    """
-    now = asyncio.get_running_loop().time
-    failure = Failure(code=FailureCode.ATTEMPTS_EXHAUSTED, detail=detail)
-    deadline = now() + policy.database_timeout.total_seconds()
-    while True:
-        try:
-            if not await give_up(ports, tally, policy.retry, job, failure, cause.detail, outage=True):
-                await _retry(ports, job, policy.retry.delay(job), cause, reason, outage=True)
-            return
-        except Unavailable:
-            recovery.record_outage()  # the check of fitness doesn't see the database's outages
-            if now() + STORE_AGAIN_SECONDS > deadline:
-                raise
-        await asyncio.sleep(STORE_AGAIN_SECONDS)
-
-
-async def _requeue_at_once(ports: Ports, job: Job) -> None:
-    """For a worker that is stopping.
-
-    The next one may claim the image at once.
-    """
-    try:
-        cause = Cause(DelayCode.WORKER_LOST, "The worker was stopped while it processed the image.")
-        queued = await ports.jobs.requeue(job.id, job.fence, timedelta(0), cause, outage=True)
-        if queued is None:
-            await _drop_result_of_deleted(ports, job)
-        else:
-            await announce(ports, queued)
-    except Unavailable as outage:
-        log.warning("lease left to end by itself", service=outage.service, reason=outage.reason)
-
-
 async def _drop_result_of_deleted(ports: Ports, job: Job) -> None:
-    """Removes the result of an attempt that ended before the row named it, if the image is deleted.
+    """Removes a result that the attempt may have stored, if the image has been deleted.
 
-    If the row is still there, it may name the result after all, because only the response to `complete` was lost.
-    Deleting the image removes the results of all attempts.
+    While the row exists, the result stays. The row may name it after all, if only the response to `complete` was lost.
+    Deleting the image later removes the results of all its attempts.
     """
     try:
         if await is_deleted(ports, job.id):

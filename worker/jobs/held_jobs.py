@@ -78,9 +78,9 @@ class HeldJobs:
         return len(self._claims) > self.processes + spare and self._exceeds_limits(len(self._claims), size_bytes)
 
     @contextmanager
-    def holding(self, job: Job, *, is_for_spare: bool, lacks_message: bool = False) -> Iterator[Claim]:
+    def holding(self, job: Job, *, is_for_spare: bool, expects_message: bool = False) -> Iterator[Claim]:
         """Counts the job until it has ended."""
-        claim = Claim(job, now(), self._forecast.expected_seconds(job), is_for_spare, lacks_message=lacks_message)
+        claim = Claim(job, now(), self._forecast.expected_seconds(job), is_for_spare, expects_message=expects_message)
         self.unrendered.append(claim)
         self._claims.add(claim)
         if job.crashes:  # it may kill this worker too, so it gets few neighbours

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import BinaryIO
 from uuid import UUID
 
-from common.domain.cost import TURN_SECONDS
+from common.domain.cost import TIME_SLICE_SECONDS
 from common.domain.job import Job
 from common.domain.processing import Processing
 from common.observability.telemetry import stage
@@ -87,4 +87,4 @@ class SourceFiles:
             self._closing.enter_context(self.shared)
 
         decoding_seconds = now() - began
-        self.kept_until = now() + min(DECODING_FACTOR * decoding_seconds, LONGEST_FACTOR * TURN_SECONDS)
+        self.kept_until = now() + min(DECODING_FACTOR * decoding_seconds, LONGEST_FACTOR * TIME_SLICE_SECONDS)

@@ -6,7 +6,7 @@ from common.domain.image import Priority
 from common.domain.message import JobMessage
 from tests.support.virtual_time import in_virtual_time
 from tests.support.world import LEASE, World
-from worker.jobs.claim import NotBegun
+from worker.jobs.claimer import NotClaiming
 
 
 @in_virtual_time
@@ -16,7 +16,7 @@ async def test_a_worker_claims_nothing_while_it_defers_to_peers(tmp_path):
     claimer = world.claimer
     message = JobMessage(job_id=job.id, request_id="", queue=Priority.HIGH)
     claimer.fitness.defer_to_peers(True)
-    with pytest.raises(NotBegun):
+    with pytest.raises(NotClaiming):
         async with claimer.claiming(world.ports.jobs, message, LEASE):
             pass
     claimer.fitness.defer_to_peers(False)

@@ -18,10 +18,9 @@ from common.domain.message import JobMessage, decode, encode
 from common.errors import ImageNotFound, Unavailable
 from common.ports.broker import Delivery
 from tests.support.fake_stores import FakeStores
-from tests.support.job_runner import new_claimer
+from tests.support.job_runner import consume_with, new_claimer
 from tests.support.virtual_time import in_virtual_time, now
 from worker import consume as consume_module
-from worker.consume import consume
 
 
 @dataclass
@@ -68,11 +67,9 @@ def job(image_id: UUID | None = None) -> FakeDelivery:
     return FakeDelivery(encode(JobMessage(job_id=image_id or uuid7(), request_id="request-1")))
 
 
-async def run_until(
-    condition: asyncio.Event, source: FakeSource, handle: consume_module.Handle, shutdown_seconds: float = 5
-) -> None:
+async def run_until(condition: asyncio.Event, source: FakeSource, handle, shutdown_seconds: float = 5) -> None:
     stop = asyncio.Event()
-    running = asyncio.create_task(consume(source, handle, 2, stop, shutdown_seconds))
+    running = asyncio.create_task(consume_with(handle, source, 2, stop, shutdown_seconds))
     async with asyncio.timeout(5):
         await condition.wait()
         stop.set()
@@ -85,7 +82,7 @@ async def test_a_job_that_was_done_is_acked() -> None:
     done = asyncio.Event()
     seen: list[JobMessage] = []
 
-    async def handle(given: JobMessage, _) -> None:
+    async def handle(given: JobMessage) -> None:
         seen.append(given)
         if len(seen) == 3:
             done.set()
@@ -104,7 +101,7 @@ async def test_a_quarantined_job_never_runs_beside_another() -> None:
     steps = []
     claimer = new_claimer(2)
 
-    async def handle(given: JobMessage, _) -> None:
+    async def handle(given: JobMessage) -> None:
         number = [each.job_id for each in jobs].index(given.job_id)
         async with claimer.claiming(FakeStores(), given, timedelta(seconds=1)):
             steps.append(("begins", number))
@@ -134,7 +131,7 @@ async def test_the_error_decides_the_outcome_of_a_message(
     source = FakeSource([job()])
     done = asyncio.Event()
 
-    async def handle(given: JobMessage, _) -> None:
+    async def handle(given: JobMessage) -> None:
         done.set()
         raise error
 
@@ -153,7 +150,7 @@ async def test_a_message_that_met_an_outage_is_requeued_only_after_a_pause() -> 
             times["requeue"] = now()
             requeued.set()
 
-    async def handle(given: JobMessage, _) -> None:
+    async def handle(given: JobMessage) -> None:
         times["outage"] = now()
         raise Unavailable("database", "gone")
 
@@ -169,7 +166,7 @@ async def test_a_message_that_cannot_be_read_is_rejected_and_the_next_is_done() 
     source = FakeSource([FakeDelivery(b"nonsense"), job()])
     done = asyncio.Event()
 
-    async def handle(given: JobMessage, _) -> None:
+    async def handle(given: JobMessage) -> None:
         done.set()
 
     await run_until(done, source, handle)
@@ -187,7 +184,7 @@ async def test_no_more_run_at_once_than_there_is_room_for() -> None:
 
     last_id = decode(source._deliveries[-1].body, None).job_id
 
-    async def handle(given: JobMessage, _) -> None:
+    async def handle(given: JobMessage) -> None:
         nonlocal running, most
         running += 1
         most = max(most, running)
@@ -199,7 +196,7 @@ async def test_no_more_run_at_once_than_there_is_room_for() -> None:
         running -= 1
 
     stop = asyncio.Event()
-    consuming = asyncio.create_task(consume(source, handle, 2, stop, 5))
+    consuming = asyncio.create_task(consume_with(handle, source, 2, stop, 5))
     async with asyncio.timeout(5):
         await full.wait()
         assert source.taken == 2
@@ -217,7 +214,7 @@ async def test_stopping_lets_what_runs_finish() -> None:
     source = FakeSource([job()])
     started = asyncio.Event()
 
-    async def handle(given: JobMessage, _) -> None:
+    async def handle(given: JobMessage) -> None:
         started.set()
         await asyncio.sleep(0.05)
 
@@ -231,7 +228,7 @@ async def test_stopping_requeues_what_does_not_finish_in_time() -> None:
     source = FakeSource([job()])
     started = asyncio.Event()
 
-    async def handle(given: JobMessage, _) -> None:
+    async def handle(given: JobMessage) -> None:
         started.set()
         await asyncio.Event().wait()
 
@@ -256,7 +253,7 @@ async def test_a_broken_source_ends_the_loop_with_its_error() -> None:
             raise RuntimeError("broken")
             yield
 
-    async def handle(given: JobMessage, _) -> None: ...
+    async def handle(given: JobMessage) -> None: ...
 
     with pytest.raises(RuntimeError, match="broken"):
-        await consume(Broken([]), handle, 1, asyncio.Event(), 1)
+        await consume_with(handle, Broken([]), 1, asyncio.Event(), 1)

@@ -99,7 +99,7 @@ async def test_renditions_that_gave_way_are_measured(world: World, monkeypatch: 
     def counts():
         return sampled("queue_seconds_count", priority="high"), sampled("turnaround_seconds_count", status="completed")
 
-    monkeypatch.setattr(claimed_image, "TURN_SECONDS", 0)
+    monkeypatch.setattr(claimed_image, "TIME_SLICE_SECONDS", 0)
     image = await world.submit(world.upload_of(b"good", further=("resize:7", "resize:8")))
     await world.submit(principal=BOB)
     waits, ends = counts()

@@ -277,7 +277,7 @@ async def test_a_worker_that_stops_gives_all_renditions_back(world: World) -> No
 async def test_renditions_that_take_long_are_left_while_others_wait(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(claimed_image, "TURN_SECONDS", 0)
+    monkeypatch.setattr(claimed_image, "TIME_SLICE_SECONDS", 0)
     alone = await world.process(await submitted_several(world))
     image = await submitted_several(world)
     await world.submit(principal=BOB)
@@ -295,7 +295,7 @@ async def test_renditions_that_take_long_are_left_while_others_wait(
 async def test_links_and_their_owners_renditions_get_a_message_each(
     world: World, monkeypatch: pytest.MonkeyPatch, is_left_by: str
 ) -> None:
-    monkeypatch.setattr(claimed_image, "TURN_SECONDS", 0)
+    monkeypatch.setattr(claimed_image, "TIME_SLICE_SECONDS", 0)
     upload = await world.process_it()
     assert upload is not None
     requesters = (AskedBy.LINK, AskedBy.LINK, AskedBy.NAME)
@@ -318,7 +318,7 @@ async def test_links_and_their_owners_renditions_get_a_message_each(
 async def test_renditions_that_were_left_do_not_wait_for_the_dispatcher(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(claimed_image, "TURN_SECONDS", 0)
+    monkeypatch.setattr(claimed_image, "TIME_SLICE_SECONDS", 0)
     image = await submitted_several(world)
     of_bob = await world.submit(principal=BOB)
 
@@ -333,7 +333,7 @@ async def test_renditions_that_were_left_do_not_wait_for_the_dispatcher(
 async def test_renditions_for_links_give_way_to_their_owners_other_images(
     world: World, monkeypatch: pytest.MonkeyPatch, asked_by: AskedBy, made: int
 ) -> None:
-    monkeypatch.setattr(claimed_image, "TURN_SECONDS", 0)
+    monkeypatch.setattr(claimed_image, "TIME_SLICE_SECONDS", 0)
     upload = await world.process_it()
     assert upload is not None
     rows = [rendition_of(upload, f"resize:{width}", sha256=upload.sha256, asked_by=asked_by) for width in (10, 11, 12)]
@@ -350,7 +350,7 @@ async def test_renditions_for_links_give_way_to_their_owners_other_images(
 
 @in_virtual_time
 async def test_an_images_links_give_way_to_a_newer_link(world, monkeypatch):
-    monkeypatch.setattr(claimed_image, "TURN_SECONDS", 0)
+    monkeypatch.setattr(claimed_image, "TIME_SLICE_SECONDS", 0)
     upload = await world.process_it()
     *crawled, visited = [
         rendition_of(upload, f"resize:{10 + at}", sha256=upload.sha256, asked_by=AskedBy.LINK) for at in range(4)
@@ -414,7 +414,7 @@ async def test_a_picture_that_was_slow_to_decode_is_not_decoded_again_for_its_ot
     async def decode_slowly(*_: object) -> None:
         await asyncio.sleep(0.3)
 
-    monkeypatch.setattr(claimed_image, "TURN_SECONDS", 0.2)
+    monkeypatch.setattr(claimed_image, "TIME_SLICE_SECONDS", 0.2)
     monkeypatch.setattr(world.renderer, "share", decode_slowly)
     image = await submitted_several(world)
     await world.submit(principal=BOB)

@@ -14,7 +14,7 @@ from tests.support.polling import eventually
 from tests.support.virtual_time import in_virtual_time
 from tests.support.world import World
 from worker.app import run_worker
-from worker.jobs import claimer
+from worker.jobs import next_claim
 
 
 @pytest.mark.slow
@@ -22,7 +22,7 @@ from worker.jobs import claimer
 async def test_a_busy_worker_drops_them_and_leaves_enough_for_the_images_that_wait(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(claimer, "MAX_JOBLESS_MESSAGES", 20)
+    monkeypatch.setattr(next_claim, "MAX_JOBLESS_MESSAGES", 20)
     world = World(tmp_path)
     going_on = asyncio.Event()
     stop = asyncio.Event()
