@@ -30,9 +30,9 @@ from common.usecases.guard_database import sleep_or_stop, wait_for_database
 from worker.consume import BrokerOutage, consume
 from worker.jobs.claimer import Claimer
 from worker.jobs.dispatch_due import DispatchPolicy, dispatch_due, refill_queues
-from worker.jobs.end_attempt import ProcessPolicy
 from worker.jobs.fitness import Fitness
 from worker.jobs.held_jobs import HeldJobs
+from worker.jobs.policy import ProcessPolicy
 from worker.jobs.resume_jobs import Recovery
 from worker.jobs.runner import JobRunner
 from worker.pool.renderer import RENDER, RENDER_WITH_CREDIT, RenderPool

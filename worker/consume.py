@@ -1,8 +1,8 @@
 """Receives messages, runs the jobs that they wake the worker for, and responds to the broker once for each message.
 
-A message is acknowledged when the attempts at its jobs have ended, however they ended: the rows then say what comes
-next. It is requeued if the worker takes no more work, or if the database is unavailable. It is rejected, and so goes
-to the dead-letter queue, if it can't be read.
+- It is acknowledged when the attempts at its jobs have ended, however they ended. The rows then say what comes next.
+- It is requeued if the worker takes no more work, or if an outage keeps it from claiming or from storing an outcome.
+- It is rejected, and so goes to the dead-letter queue, if it can't be read.
 
 There is one exception. Only one message for each render process stays unacknowledged for so long. Further ones are
 acknowledged as soon as their jobs are claimed, because a deep prefetch would hide a backlog from idle workers. If the

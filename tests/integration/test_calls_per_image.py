@@ -46,7 +46,7 @@ from tests.support.pictures import photo_jpeg
 from tests.support.polling import eventually
 from tests.support.redis_servers import own_database
 from tests.support.wire import Wire
-from worker.jobs.end_attempt import ProcessPolicy
+from worker.jobs.policy import ProcessPolicy
 from worker.pool.renderer import RenderPool
 from worker.renders.serve_call import RequestRenderer
 

@@ -31,7 +31,7 @@ from tests.support.pictures import png
 from tests.support.rendering import LIMITS, is_near
 from worker.imaging.pdf.pages import measure_page
 from worker.imaging.rendering import Files, render
-from worker.jobs.end_attempt import ProcessPolicy
+from worker.jobs.policy import ProcessPolicy
 from worker.renders.render_slots import RenderSlots
 from worker.renders.serve_call import RequestRenderer
 

@@ -31,7 +31,7 @@ from tests.support.job_runner import new_claimer, process_job
 from tests.support.origins import FakeOrigin
 from tests.support.pictures import photo_jpeg
 from tests.support.sources import NEW, OLD, TellingRenderer, made, shop, signed
-from worker.jobs.end_attempt import ProcessPolicy
+from worker.jobs.policy import ProcessPolicy
 from worker.renders.render_slots import RenderSlots
 from worker.renders.serve_call import RequestRenderer
 

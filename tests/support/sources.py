@@ -22,7 +22,7 @@ from tests.support.gateway import ALICE, running
 from tests.support.job_runner import new_claimer, process_job
 from tests.support.origins import FakeOrigin
 from tests.support.pictures import photo_jpeg
-from worker.jobs.end_attempt import ProcessPolicy
+from worker.jobs.policy import ProcessPolicy
 from worker.renders.render_slots import RenderSlots
 from worker.renders.serve_call import RequestRenderer
 

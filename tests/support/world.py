@@ -44,7 +44,7 @@ from tests.support.job_runner import new_claimer, process_job
 from tests.support.store_image import store_image
 from tests.support.webhooks import NO_WEB, NO_WEBHOOKS
 from worker.jobs.dispatch_due import DispatchPolicy
-from worker.jobs.end_attempt import ProcessPolicy
+from worker.jobs.policy import ProcessPolicy
 from worker.jobs.resume_jobs import Recovery
 
 ALICE = Principal(subject="alice")

@@ -6,7 +6,7 @@ the job's row says what comes next. If even that can't be stored, the lease ends
 
 import asyncio
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass, fields
 from pathlib import Path
 
@@ -16,15 +16,17 @@ from common.domain.report import Tally
 from common.observability.telemetry import IN_PROGRESS, QUEUE_SECONDS, log, stage
 from common.ports import Ports
 from common.ports.blob_store import Bucket
+from common.ports.job_store import EndedJob
 from common.ports.renderer import Renderer, ResultBuffer
 from common.usecases.fetch_file import NewPath, full_disk_is_an_outage, temporary_paths
 from worker.jobs.claim import NotBegun
 from worker.jobs.claimed_image import ClaimedImage
 from worker.jobs.completions import Completions
-from worker.jobs.end_attempt import ErrorRecorder, ProcessPolicy, announce_end, complete_job
+from worker.jobs.end_attempt import ErrorRecorder, announce_end, complete_job
 from worker.jobs.end_remake import complete_remake
 from worker.jobs.held_jobs import HeldJobs
 from worker.jobs.leases import renewing_leases
+from worker.jobs.policy import ProcessPolicy
 from worker.jobs.postpone_job import may_wait_for_unfit
 from worker.renders.pass_on import passing_on
 from worker.renders.serve_call import parse_cached
@@ -76,41 +78,38 @@ class Attempt:
         Raises:
             Unavailable: The attempt has ended before that, and its outcome couldn't be stored.
         """
+        # The loop starts the task before it can deliver a cancellation here, so the attempt always gets an outcome.
         task = asyncio.create_task(self._run())
         self._image.add_attempt(task)
         try:
             await asyncio.wait([task, self._has_rendered], return_when=asyncio.FIRST_COMPLETED)
         except asyncio.CancelledError:
-            # The running job is released before the image's waiting ones.
-            task.cancel()
-            await asyncio.wait([task])
+            # After the render, the image cancels the task. Before it, this job is released ahead of the waiting ones.
+            if not self._has_rendered.done():
+                task.cancel()
+                await task
             raise
+
         if not self._has_rendered.done():
-            task.result()
+            task.result()  # raises the attempt's error
 
     async def _run(self) -> None:
         """Takes the claimed job through its steps."""
-        job = self._job
-        worker = self._worker
-        _measure_wait(job)
+        _measure_wait(self._job)
 
-        async with self._recording_errors(), self._holding_job() as new_path:
+        async with self._recording_errors(), self._holding_job() as new_path, self._passing_on():
             inputs = await self._fetch(new_path)
             picture = await self._render(inputs, new_path)
             del inputs  # or the original would stay in memory while the store is slow
 
-            with worker.held.storing(picture.result.size_bytes):
+            with self._worker.held.storing(picture.result.size_bytes):
                 self._has_rendered.set_result(None)
                 await self._store(picture)
 
                 async with self._image.completing:
-                    if job.remake:
-                        await complete_remake(worker.ports, worker.tally, job, picture.result, worker.policy)
-                        return
-                    ended = await complete_job(worker.ports, worker.tally, job, picture.result, self._completions)
+                    ended = await self._complete(picture)
                     if ended:
-                        await announce_end(worker.ports, job, ended)  # invalidates the cache
-                        _log_completion(job, picture.result)
+                        await self._invalidate_cache(ended, picture)
 
     async def _fetch(self, new_path: NewPath) -> _Inputs:
         files = self._image.files
@@ -145,6 +144,25 @@ class Attempt:
             result = picture.result
             await self._worker.ports.blobs.put(Bucket.PROCESSED, result.key, picture.content, result.content_type)
 
+    async def _complete(self, picture: _Picture) -> EndedJob | None:
+        """Completes the job's row. Returns None if nothing is left to announce."""
+        job = self._job
+        worker = self._worker
+        if job.remake:
+            await complete_remake(worker.ports, worker.tally, job, picture.result, worker.policy)  # announces itself
+            return None
+        return await complete_job(worker.ports, worker.tally, job, picture.result, self._completions)
+
+    async def _invalidate_cache(self, ended: EndedJob, picture: _Picture) -> None:
+        """Invalidates the cached status, and tells waiting readers and the log that the job is completed."""
+        await announce_end(self._worker.ports, self._job, ended)
+        _log_completion(self._job, picture.result)
+
+    def _passing_on(self) -> AbstractAsyncContextManager[None]:
+        """Leaves the job to another worker, if that has a font, extra or plugin which this one lacks."""
+        job = self._job
+        return passing_on(self._worker.ports, self._worker.renderer, job.tried_by, can_wait=may_wait_for_unfit(job))
+
     @asynccontextmanager
     async def _holding_job(self) -> AsyncIterator[NewPath]:
         """Renews the job's lease during the block. Yields a function that names a new temporary file."""
@@ -152,9 +170,7 @@ class Attempt:
         worker = self._worker
         async with renewing_leases(worker.ports.jobs, [job], worker.policy.lease):
             with IN_PROGRESS.track_inprogress(), full_disk_is_an_outage(), temporary_paths() as new_path:
-                # If this worker lacks a font, extra or plugin, the job goes to a worker that has it.
-                async with passing_on(worker.ports, worker.renderer, job.tried_by, can_wait=may_wait_for_unfit(job)):
-                    yield new_path
+                yield new_path
 
     @asynccontextmanager
     async def _recording_errors(self) -> AsyncIterator[None]:

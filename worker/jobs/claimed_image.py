@@ -20,9 +20,9 @@ from common.usecases.announce import announce
 from common.usecases.fetch_file import MarkFiles
 from common.usecases.publish_job import publish
 from worker.jobs.claim import Claim, now
-from worker.jobs.end_attempt import ProcessPolicy
 from worker.jobs.held_jobs import HeldJobs
 from worker.jobs.leases import renewing_leases
+from worker.jobs.policy import ProcessPolicy
 from worker.jobs.source_files import SourceFiles
 
 # After this time, the visitor who followed a link has probably left.
@@ -72,7 +72,7 @@ class ClaimedImage:
             attempt.result()
 
     async def next_job(self) -> Job | None:
-        """Returns the claimed job first, and then the image's others. Returns None if the worker should go on."""
+        """Returns the claimed job first, and then the image's others. Returns None if no further one should begin."""
         if self._slice_ends_at is None:
             return await self._first_job()
 
@@ -151,6 +151,7 @@ class ClaimedImage:
     @asynccontextmanager
     async def _keeping_unbegun(self) -> AsyncIterator[None]:
         """Renews the leases of the waiting jobs during the block. Then frees the files, and releases those jobs."""
+        # The renewals follow the list, so they end for each job that is handed out. Its attempt takes them over.
         leases = renewing_leases(self._ports.jobs, self._unbegun, self._policy.lease)
         try:
             async with leases if self.claim.job.has_others else nullcontext():

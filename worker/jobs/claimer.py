@@ -74,7 +74,8 @@ class Claimer:
         Raises:
             NotClaiming: The worker takes no more work.
         """
-        async with self._admission(message):
+        admission = self._alone() if message and message.is_quarantined else self._beside_others()
+        async with admission:
             async with self.lock:
                 batch = await self._batch_for(store, message, lease)
 
@@ -118,7 +119,7 @@ class Claimer:
                     return _Batch([job] if job else [])
                 case NextClaim.NEXT_JOBS:
                     return _Batch(await self._claim_next_jobs(store, message, lease))
-                case NextClaim.NOTHING:
+                case NextClaim.DROP_MESSAGE:
                     self._jobless_messages -= 1
                     return _Batch()
                 case NextClaim.JOB_FOR_SPARE:
@@ -126,7 +127,7 @@ class Claimer:
                     if jobs:
                         return _Batch(jobs, is_for_spare=True)
                     await self._wait_for_change()
-                case NextClaim.WAIT:
+                case _:
                     await self._wait_for_change()
 
     def _state(self) -> WorkerState:
@@ -186,23 +187,24 @@ class Claimer:
         return False
 
     @asynccontextmanager
-    async def _admission(self, message: JobMessage | None) -> AsyncIterator[None]:
-        """Waits until the message may be handled.
-
-        A quarantined job has crashed workers before, so it runs alone. Its message waits for all earlier ones to end,
-        and keeps the entrance locked until it has ended itself.
-        """
+    async def _beside_others(self) -> AsyncIterator[None]:
+        """Admits a usual message, as soon as no quarantined job runs or waits."""
         async with self._entrance:
-            if message and message.is_quarantined:
-                while self._admitted_messages:
-                    await self.held.changed.wait()
-                yield
-                return
-
-        self._admitted_messages += 1
+            self._admitted_messages += 1
         try:
             yield
         finally:
             self._admitted_messages -= 1
             if not self._admitted_messages:
                 self.held.notify()
+
+    @asynccontextmanager
+    async def _alone(self) -> AsyncIterator[None]:
+        """Admits the message of a quarantined job, which has crashed workers before.
+
+        It waits for all earlier messages to end, and keeps all later ones out until it has ended itself.
+        """
+        async with self._entrance:
+            while self._admitted_messages:
+                await self.held.changed.wait()
+            yield

@@ -5,7 +5,7 @@ claim. The database refuses an old fence, so nothing changes then.
 """
 
 import asyncio
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from datetime import timedelta
 
 from common.domain.job import Job, RetryPolicy
@@ -13,7 +13,6 @@ from common.domain.rendition import Cause, DelayCode, Failure, Result
 from common.domain.report import Tally
 from common.domain.sentinels import empty_result_key, placeholder_mark
 from common.errors import Unavailable
-from common.formats import Limits
 from common.observability.telemetry import ATTEMPTS, DEAD_LETTERS, PROCESSED, RETRIES, TURNAROUND_SECONDS, log, stage
 from common.ports import Ports
 from common.ports.blob_store import Bucket
@@ -33,6 +32,7 @@ from worker.jobs.outcomes import (
     Retry,
     outcome_of,
 )
+from worker.jobs.policy import ProcessPolicy
 from worker.jobs.postpone_job import pass_on, postpone, wait_for_file, wait_for_readable
 from worker.jobs.resume_jobs import Recovery
 
@@ -41,27 +41,6 @@ from worker.jobs.resume_jobs import Recovery
 DEAD_LETTER_GRACE = timedelta(seconds=10)
 # How long to wait before trying again to store how an attempt ended, while the database is unavailable.
 STORE_AGAIN_SECONDS = 1.0
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ProcessPolicy:
-    """The times and limits for processing a job.
-
-    Attributes:
-        lease: How long a claim holds, unless the worker renews it.
-        stale_after: How long an image waits in the queue before its message may be lost.
-        database_timeout: How long a worker waits for an unavailable database, to record that an outage ended its
-            attempt. If it gives up, the job waits until its lease ends, and the attempt counts as a crash.
-        limits: The renderer's limits. A remake frees no picture that it couldn't make again within them.
-        render_seconds: The renderer's time limit, for the same purpose.
-    """
-
-    lease: timedelta
-    retry: RetryPolicy
-    stale_after: timedelta
-    database_timeout: timedelta = timedelta(0)
-    limits: Limits = field(default_factory=Limits)
-    render_seconds: float = 30
 
 
 async def complete_job(
@@ -150,7 +129,7 @@ class ErrorRecorder:
         """Queues the job for its next attempt, or fails it if this one was the last."""
         ports = self._ports
         policy = self._policy.retry
-        # Outages and bugs have an allowance of their own, which lasts for hours.
+        # The store counts every error that isn't the picture's fault as an outage. Their allowance lasts for hours.
         is_outage = retry.blame is not Blame.PICTURE
         if await give_up(ports, self._tally, policy, job, retry.failure, retry.cause.detail, outage=is_outage):
             return
@@ -211,7 +190,7 @@ async def give_up(
     """Fails the job if its attempts are used up, and returns whether they are.
 
     Args:
-        error: How the last attempt ended, if that is known.
+        error: A sentence on how the last attempt ended, if that is known.
         outage: The last attempt wasn't the picture's fault.
     """
     if not retry.gives_up(job, outage=outage):

@@ -19,7 +19,7 @@ class NextClaim(Enum):
     """Claim the job that the message names."""
     NEXT_JOBS = auto()
     """Claim whichever jobs the scheduler says are next."""
-    NOTHING = auto()
+    DROP_MESSAGE = auto()
     """Use up the message without a claim."""
     JOB_FOR_SPARE = auto()
     """Try to claim another owner's job for the spare render process."""
@@ -54,7 +54,7 @@ def next_claim(message: JobMessage | None, worker: WorkerState) -> NextClaim:
     if worker.needs_job:
         return NextClaim.NEXT_JOBS
     if message and worker.jobless_messages > MAX_JOBLESS_MESSAGES:
-        return NextClaim.NOTHING
+        return NextClaim.DROP_MESSAGE
     if worker.may_fill_spare:
         return NextClaim.JOB_FOR_SPARE
     return NextClaim.WAIT

@@ -24,7 +24,8 @@ from worker.jobs.claim import Claim
 from worker.jobs.claimed_image import ClaimedImage
 from worker.jobs.claimer import Claimer
 from worker.jobs.completions import Completions
-from worker.jobs.end_attempt import ErrorRecorder, ProcessPolicy
+from worker.jobs.end_attempt import ErrorRecorder
+from worker.jobs.policy import ProcessPolicy
 from worker.jobs.resume_jobs import Recovery
 
 

@@ -52,7 +52,7 @@ from tests.support.promises import Promises
 from tests.support.virtual_time import in_virtual_time
 from tests.support.world import ALICE, LEASE, RENDITIONS, STALE, World, submitted
 from worker.jobs.dispatch_due import DispatchPolicy, dispatch_due, refill_queues
-from worker.jobs.end_attempt import ProcessPolicy
+from worker.jobs.policy import ProcessPolicy
 from worker.upkeep.do_chores import UpkeepPolicy, do_chores, sweep_if_due
 from worker.upkeep.expire_images import empty_trash
 from worker.upkeep.sweep import sweep

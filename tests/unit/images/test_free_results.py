@@ -17,7 +17,7 @@ from gateway.images.remake_rendition import free_rendition
 from tests.support.builders import cause
 from tests.support.remakes import library
 from tests.support.world import ALICE, LEASE, LIMITS, RENDITIONS
-from worker.jobs.end_attempt import ProcessPolicy
+from worker.jobs.policy import ProcessPolicy
 
 every_way = pytest.mark.parametrize("way", ["remake", "remove", "DELETE"])
 

@@ -49,7 +49,7 @@ from tests.support.promises import Promises
 from tests.support.stepped import Outage, Stepped
 from tests.support.world import ADMIN, ALICE, BOB, LEASE, STALE, World
 from worker.jobs.dispatch_due import DispatchPolicy, dispatch_due
-from worker.jobs.end_attempt import ProcessPolicy
+from worker.jobs.policy import ProcessPolicy
 from worker.upkeep.sweep import sweep
 
 RETRY = RetryPolicy(max_attempts=2, max_outages=3, first_delay=timedelta(0))

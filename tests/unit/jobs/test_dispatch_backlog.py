@@ -18,7 +18,7 @@ from tests.support.builders import cause
 from tests.support.job_runner import process_job
 from tests.support.world import BOB, DISPATCH, LEASE, RETRY, STALE, World
 from worker.jobs.dispatch_due import BATCH, CLAIM_WITHIN, HOLD, dispatch_due, refill_queues
-from worker.jobs.end_attempt import ProcessPolicy
+from worker.jobs.policy import ProcessPolicy
 from worker.upkeep.find_stranded_jobs import find_stranded_jobs
 
 MANY = BATCH + 10

@@ -36,7 +36,7 @@ from tests.support.virtual_time import in_virtual_time
 from tests.support.world import ALICE, BOB, DISPATCH, LEASE, RETRY, STALE
 from worker.jobs import claimed_image, end_attempt
 from worker.jobs.dispatch_due import BATCH, HOLD, DispatchPolicy, dispatch_due
-from worker.jobs.end_attempt import ProcessPolicy
+from worker.jobs.policy import ProcessPolicy
 
 POLICY = ProcessPolicy(lease=LEASE, retry=RETRY, stale_after=STALE)
 

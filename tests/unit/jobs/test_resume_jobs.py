@@ -17,7 +17,7 @@ from tests.support.job_runner import process_job
 from tests.support.virtual_time import in_virtual_time
 from tests.support.world import LEASE, STALE, World
 from worker.app import retry_policy
-from worker.jobs.end_attempt import ProcessPolicy
+from worker.jobs.policy import ProcessPolicy
 from worker.jobs.postpone_job import postpone
 from worker.jobs.resume_jobs import Recovery
 

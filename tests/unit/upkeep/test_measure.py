@@ -199,7 +199,7 @@ async def test_a_lost_lease_is_counted(tmp_path: Path) -> None:
     from tests.support.job_runner import new_claimer, process_job
     from tests.support.polling import eventually
     from tests.support.world import RETRY
-    from worker.jobs.end_attempt import ProcessPolicy
+    from worker.jobs.policy import ProcessPolicy
 
     world = World(tmp_path)
     before = value("leases_lost_total")
