@@ -154,7 +154,7 @@ class RenderPool:
                 mark_files = [inputs.enter_context(open_source(mark)) for mark in marks]
                 files = Files(source_file, written, shared, mark_files)
                 request = _Request(self._render, files, processing, owner, self._cpu_limit(cpu_seconds), keywords)
-                rendered = await self._run(request)
+                rendered = await self._result_of(request)
 
             if not isinstance(rendered, Rendered):
                 raise RuntimeError("a render process responded without a result")
@@ -164,7 +164,7 @@ class RenderPool:
         with open_source(source) as reading, unnamed_file(0) as unused:
             files = Files(reading, unused)
             request = _Request(MEASURE, files, Processing(page=page), owner, self._cpu_limit(cpu_seconds))
-            measured = await self._run(request)
+            measured = await self._result_of(request)
         if not isinstance(measured, Measured):
             raise crashed()
         return measured
@@ -180,7 +180,9 @@ class RenderPool:
 
         try:
             with open_source(source) as reading, unnamed_file(width * height * bytes_per_pixel) as pixels:
-                await self._run(_Request(SHARE, Files(reading, pixels), shared, owner, self._settings.render_seconds))
+                await self._result_of(
+                    _Request(SHARE, Files(reading, pixels), shared, owner, self._settings.render_seconds)
+                )
                 return read_only(pixels)
         except (Unavailable, RenderFailed, OSError) as error:
             # Without shared pixels, each render decodes the file itself, and reports its own error. Only the time
@@ -196,21 +198,21 @@ class RenderPool:
         configured = self._settings.render_seconds
         return min(requested_seconds or configured, configured)
 
-    async def _run(self, request: _Request) -> Rendered | Measured | None:
+    async def _result_of(self, request: _Request) -> Rendered | Measured | None:
         """Runs the request in a child. Returns its result, or raises the error that the child reports."""
-        match await self._run_in_slot(request):
+        match await self._outcome_in_slot(request):
             case Failure(code=code, detail=detail, mark_id=mark_id, lacking=lacking):
                 raise PictureRefused(code, detail, mark_id, lacking=lacking)
             case DiskFull(errno=number):
                 raise OSError(number, os.strerror(number))
             case PluginFault() as fault:
                 raise _plugin_failed(fault, request.processing)
-            case str() as traceback:
+            case str() as traceback:  # A child reports an unexpected exception as the text of its traceback.
                 raise RuntimeError(f"in a render process:\n{traceback}")
             case rendered:
                 return rendered
 
-    async def _run_in_slot(self, request: _Request) -> Outcome:
+    async def _outcome_in_slot(self, request: _Request) -> Outcome:
         """Waits for a slot, and returns a child's response. If that child is killed, tries once more alone.
 
         Raises RenderFailed if the child ends, and Unavailable if none begins or the fork server ends again and again.
@@ -220,24 +222,27 @@ class RenderPool:
             async with self._occupy(1):
                 if request.processing.needs_faces:
                     await self._require_face_models()
-                return await self._run_in_any_process(request, message)
+                return await self._send_to_live_process(request, message)
         except _ProcessKilled:
             log.warning(
                 "render process killed, probably for lack of memory; trying again alone", memory_bytes=usable_bytes()
             )
-        return await self._run_alone(request, message)
+        return await self._retry_alone(request, message)
 
-    async def _run_alone(self, request: _Request, message: bytes) -> Outcome:
+    async def _retry_alone(self, request: _Request, message: bytes) -> Outcome:
         """Runs the request while no other child takes any memory."""
         try:
             async with self._occupy(self._slots):
                 self._idle.end_all()
-                return await self._run_in_any_process(request, message)
+                return await self._send_to_live_process(request, message)
         except _ProcessKilled:
             raise _out_of_memory() from None
 
     def _message_for(self, request: _Request) -> bytes:
-        """Returns the request and the operator's limits, as they are sent to a child."""
+        """Returns the request and the operator's limits, as they are sent to a child.
+
+        The open files aren't in these bytes, so senders need both this message and the request.
+        """
         return ChildRequest(
             mark_count=len(request.files.marks),
             function=request.function,
@@ -262,7 +267,7 @@ class RenderPool:
                     held.callback(self._free.release)
             yield
 
-    async def _run_in_any_process(self, request: _Request, message: bytes) -> Outcome:
+    async def _send_to_live_process(self, request: _Request, message: bytes) -> Outcome:
         """Runs the request in one of its owner's processes, and in a new one if that process is lost."""
         for number in range(_MAX_PROCESSES_PER_RENDER):
             with suppress(_ProcessLost):
@@ -294,14 +299,16 @@ class RenderPool:
             detail = "The renderer hung on this picture. Try it in another format."
             raise RenderInterrupted(FailureCode.ATTEMPTS_EXHAUSTED, detail) from None
 
-        # A number is the exit code of a process that has ended without a response.
-        if response == -signal.SIGKILL:
+        if not isinstance(response, int):
+            return response
+
+        # A number is the exit code of a process that has ended without a response. A signal's number is negated.
+        exit_code = response
+        if exit_code == -signal.SIGKILL:
             CHILDREN_LOST.labels("crashed").inc()
             request.files.empty_target()
             raise _ProcessKilled
-        if isinstance(response, int):
-            raise _error_for_exit(response, request)
-        return response
+        raise _error_for_exit(exit_code, request)
 
     @asynccontextmanager
     async def _process_for(self, owner: str, *, must_be_new: bool) -> AsyncIterator[RenderProcess]:
