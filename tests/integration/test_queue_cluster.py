@@ -39,7 +39,7 @@ def quick_checks(monkeypatch):
         "connection.CHECK": 2,
         "consumer.WATCH": 0.1,
         "consumer.RECONNECT": 0.1,
-        "connection.HEARTBEAT": 600,
+        "broker_address.HEARTBEAT": 600,
     }.items():
         monkeypatch.setattr(f"common.adapters.rabbitmq.{name}_SECONDS", seconds)
 
