@@ -163,7 +163,7 @@ class BlobStore(Protocol):
     async def check(self) -> None: ...
 
     def check_free_space(self) -> None:
-        """Raises Full if the server's disk is too full for new pictures.
+        """Checks that the server's disk has room for new pictures, and raises Full if not.
 
         Callers ask before they begin work whose result `put` would refuse. Only a single server watches its disk.
         """

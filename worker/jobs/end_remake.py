@@ -207,7 +207,7 @@ async def _duplicate(ports: Ports, picture: Result, key: str) -> None:
 
 
 async def _check_stored(ports: Ports, key: str, size_bytes: int | None) -> None:
-    """Raises RenderInterrupted unless the file has this size. A size of None expects no file.
+    """Checks that the file has this size, and raises RenderInterrupted if not. None expects no file.
 
     Otherwise a store that loses writes would replace the old picture with nothing.
     """

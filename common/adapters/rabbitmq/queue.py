@@ -193,7 +193,7 @@ class _SharedSession:
         return self._session
 
     def raise_if_misconfigured(self) -> None:
-        """Raises WrongConfiguration if a setting made the last attempt to connect fail."""
+        """Checks that no setting made the last connection fail, and raises WrongConfiguration if one did."""
         if isinstance(self._last_failure, WrongConfiguration):
             raise self._last_failure.with_traceback(None) from None
 
