@@ -12,8 +12,8 @@ from fastapi import Depends, Request
 from fastapi.openapi.models import HTTPBearer
 from fastapi.security.base import SecurityBase
 
+from common.domain.accounts.principal import Principal, Role, admitted
 from common.domain.confirmed_reads import confirmed_reads
-from common.domain.principal import Principal, Role, admitted
 from common.errors import Forbidden, Unauthorized
 from gateway.rate_limit import check_rate
 from gateway.requests.parameters import only_known_parameters

@@ -17,8 +17,8 @@ from functools import partial
 from typing import TypeVar
 
 from common.config.settings import Settings
-from common.domain.erasure import ErasingAccounts
-from common.domain.ticket import MAX_UPLOADS
+from common.domain.accounts.erasure import ErasingAccounts
+from common.domain.accounts.ticket import MAX_UPLOADS
 from common.observability.telemetry import RENDERS_SHED, UPLOADS_SHED
 from gateway.admission import Demand, Limit, Losses, Meter, Shares, WorkBound
 from gateway.http.spool import BudgetedSpool, MemoryBudget

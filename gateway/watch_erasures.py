@@ -5,7 +5,7 @@ import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from common.domain.erasure import POLL_SECONDS, WRITER, ErasingAccounts
+from common.domain.accounts.erasure import POLL_SECONDS, WRITER, ErasingAccounts
 from common.errors import AccountErasing, NotMigrated, Unavailable, WrongConfiguration
 from common.observability.telemetry import log
 from common.ports import Ports

@@ -25,7 +25,7 @@ from bench.size.backlog import QUICK_SIZES, SIZES, TIMEOUT_SECONDS, observed
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.schema.migrate import upgrade
 from common.config.settings import load
-from common.domain.audit import hash_filename, hash_key
+from common.domain.accounts.audit import hash_filename, hash_key
 from common.ports import Ports
 from common.wiring.database import sql_stores
 from gateway.audit.list_entries import audit_filter, list_entries

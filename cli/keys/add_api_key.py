@@ -2,8 +2,8 @@
 
 from datetime import UTC, datetime, timedelta
 
-from common.domain.api_key import NAME, PREFIX, ApiKey, hash_of, new_secret
-from common.domain.principal import Role, is_account
+from common.domain.accounts.api_key import NAME, PREFIX, ApiKey, hash_of, new_secret
+from common.domain.accounts.principal import Role, is_account
 from common.errors import InvalidParameter
 from common.ports.api_key_store import ApiKeyStore
 

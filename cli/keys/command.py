@@ -11,8 +11,8 @@ from cli.help import Commands
 from cli.installation import DATA, configure_logging, quiet_settings, run_with_ports
 from cli.keys.add_api_key import check_api_key
 from cli.messages import RequestFailed, WrongUsage, printable
-from common.domain.api_key import NAME, PREFIX, ApiKey
-from common.domain.principal import Role, subject_of
+from common.domain.accounts.api_key import NAME, PREFIX, ApiKey
+from common.domain.accounts.principal import Role, subject_of
 from common.errors import InvalidParameter, WrongConfiguration
 
 if TYPE_CHECKING:

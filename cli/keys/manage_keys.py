@@ -3,8 +3,8 @@
 from datetime import timedelta
 
 from cli.keys.add_api_key import add_api_key
-from common.domain.audit import Action
-from common.domain.principal import COMMAND, Role
+from common.domain.accounts.audit import Action
+from common.domain.accounts.principal import COMMAND, Role
 from common.ports import Ports
 from common.usecases.record_action import record_action
 

@@ -12,8 +12,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, date, datetime
 
-from common.domain.api_key import PREFIX, SECRET, ApiKey, hash_of
-from common.domain.principal import Principal
+from common.domain.accounts.api_key import PREFIX, SECRET, ApiKey, hash_of
+from common.domain.accounts.principal import Principal
 from common.errors import NotMigrated, Unauthorized, Unavailable, WrongConfiguration
 from common.ports.api_key_store import ApiKeyStore
 from common.ports.issuer import TokenVerifier

@@ -23,7 +23,7 @@ from jose.backends.cryptography_backend import CryptographyRSAKey
 from jose.exceptions import JOSEError, JWKError
 
 from common.adapters.keycloak.key_set import MIN_RSA_BITS, read_jwks
-from common.domain.principal import BACKEND, ROLES, SUBJECTS
+from common.domain.accounts.principal import BACKEND, ROLES, SUBJECTS
 
 ALGORITHM = "RS256"
 PASSWORD = "password"  # noqa: S105 - the demo users' password, as the documentation tells everybody

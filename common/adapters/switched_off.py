@@ -6,7 +6,7 @@ They take nothing new. Upkeep can still remove what was stored before.
 from collections.abc import Collection, Sequence
 from datetime import datetime
 
-from common.domain.audit import AuditEntry
+from common.domain.accounts.audit import AuditEntry
 from common.ports.audit_log import AuditFilter, AuditLog, AuditPosition
 from common.ports.name_store import NameStore
 

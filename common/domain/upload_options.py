@@ -6,10 +6,10 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from common.domain import processing
+from common.domain.accounts.principal import Principal
+from common.domain.accounts.ticket import Ticket
 from common.domain.image import OriginCopy, Priority
-from common.domain.principal import Principal
 from common.domain.processing import Processing
-from common.domain.ticket import Ticket
 from common.errors import Forbidden, InvalidParameter
 from common.formats import OPT_INS, Format
 

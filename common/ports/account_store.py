@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Protocol
 
+from common.domain.accounts.ticket import Ticket
 from common.domain.job import Job
-from common.domain.ticket import Ticket
 
 
 class AccountStore(Protocol):

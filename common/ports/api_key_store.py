@@ -3,7 +3,7 @@
 from datetime import date
 from typing import Protocol
 
-from common.domain.api_key import ApiKey
+from common.domain.accounts.api_key import ApiKey
 
 
 class ApiKeyStore(Protocol):

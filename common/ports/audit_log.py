@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Protocol
 from uuid import UUID
 
-from common.domain.audit import AuditEntry
+from common.domain.accounts.audit import AuditEntry
 
 # An entry's time and id, by which entries are ordered.
 AuditPosition = tuple[datetime, UUID]

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Protocol
 
-from common.domain.principal import Principal
+from common.domain.accounts.principal import Principal
 
 MAX_DOCUMENT_CHARACTERS = 65_536
 

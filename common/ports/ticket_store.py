@@ -7,7 +7,7 @@ from datetime import timedelta
 from typing import Protocol
 from uuid import UUID
 
-from common.domain.ticket import Ticket
+from common.domain.accounts.ticket import Ticket
 
 
 class TicketStore(Protocol):

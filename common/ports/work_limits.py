@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol, Self, TypeVar
 
-from common.domain.erasure import ErasingAccounts
+from common.domain.accounts.erasure import ErasingAccounts
 from common.observability.timings import Timings
 from common.runtime.coalescer import TaskQueue
 

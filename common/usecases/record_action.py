@@ -6,11 +6,11 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from uuid import UUID
 
-from common.domain.audit import Action, AuditEntry, PictureNames, hash_filename, hash_key
+from common.domain.accounts.audit import Action, AuditEntry, PictureNames, hash_filename, hash_key
+from common.domain.accounts.principal import Actor, pseudonym
 from common.domain.ids import uuid7
 from common.domain.image import Image
 from common.domain.image_keys import own_key
-from common.domain.principal import Actor, pseudonym
 from common.errors import Unavailable
 from common.observability.telemetry import current_request_id, log
 from common.ports import Ports

@@ -5,9 +5,9 @@ Each use case raises Forbidden unless the caller is an admin.
 
 from dataclasses import dataclass
 
-from common.domain.audit import Action
-from common.domain.erasure import ErasingAccounts
-from common.domain.principal import Principal, is_subject
+from common.domain.accounts.audit import Action
+from common.domain.accounts.erasure import ErasingAccounts
+from common.domain.accounts.principal import Principal, is_subject
 from common.domain.webhook import EVERYBODY
 from common.errors import AccountErasing, AccountInUse, AccountNotFound, Forbidden
 from common.observability.telemetry import log

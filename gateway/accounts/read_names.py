@@ -5,7 +5,7 @@ With REMEMBER_NAMES=false, none is known.
 
 from collections.abc import Collection, Iterable
 
-from common.domain.principal import Principal, is_subject
+from common.domain.accounts.principal import Principal, is_subject
 from common.errors import Forbidden, InvalidParameter
 from common.ports import Ports
 

@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 
-from common.domain.principal import Principal
+from common.domain.accounts.principal import Principal
 from common.observability.telemetry import log
 from common.ports import Ports
 

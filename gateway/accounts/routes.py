@@ -6,7 +6,7 @@ from typing import Annotated
 from fastapi import APIRouter, Path, Query, Request, Response
 from pydantic import BaseModel, Field, field_validator
 
-from common.domain.names import LONGEST_NAME
+from common.domain.accounts.names import LONGEST_NAME
 from gateway.accounts.manage_accounts import erase_account, get_account, list_accounts, set_quota
 from gateway.accounts.read_names import MAX_NAMES, search_names
 from gateway.auth import Caller

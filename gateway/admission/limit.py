@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass, field
 
-from common.domain.principal import pseudonym
+from common.domain.accounts.principal import pseudonym
 from common.errors import Overloaded
 from gateway.admission.clock import call_later, now
 from gateway.admission.fair_queue import FairQueue

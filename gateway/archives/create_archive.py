@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
-from common.domain.erasure import ErasingAccounts
-from common.domain.principal import Principal
+from common.domain.accounts.erasure import ErasingAccounts
+from common.domain.accounts.principal import Principal
 from common.errors import ImageNotFound, RateLimited, Unavailable
 from common.ports import Ports
 

@@ -11,10 +11,10 @@ from uuid import UUID
 from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, ConfigDict, Field, WithJsonSchema
 
-from common.domain.api_key import hash_of
+from common.domain.accounts.api_key import hash_of
+from common.domain.accounts.principal import Principal
 from common.domain.confirmed_reads import confirmed_reads
 from common.domain.labels import LONGEST_KEY, LONGEST_SEARCH, MAX_TAGS, checked_key, checked_tags, checked_words
-from common.domain.principal import Principal
 from common.domain.rendition import ImageStatus
 from common.errors import InvalidParameter
 from common.ports.catalog import ListFilter

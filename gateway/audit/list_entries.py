@@ -9,8 +9,8 @@ from uuid import UUID
 
 from pydantic import BaseModel, Field
 
+from common.domain.accounts.principal import Principal
 from common.domain.labels import checked_key
-from common.domain.principal import Principal
 from common.errors import Forbidden, InvalidParameter
 from common.ports import Ports
 from common.ports.audit_log import AuditFilter, AuditPosition

@@ -15,8 +15,8 @@ from fastapi import APIRouter, Query, Request, Response
 from pydantic import BaseModel
 from starlette.types import Receive, Scope, Send
 
+from common.domain.accounts.principal import Principal
 from common.domain.event import ALL_TYPES, DEFAULT_TYPES, EventType
-from common.domain.principal import Principal
 from common.errors import EventsExpired, InvalidParameter, Unavailable
 from common.observability.telemetry import EVENT_STREAMS, EVENTS_SENT
 from common.usecases.describe_event import EventResource

@@ -3,12 +3,12 @@
 import asyncio
 from dataclasses import replace
 
-from common.domain.audit import Action
+from common.domain.accounts.audit import Action
+from common.domain.accounts.principal import Principal
 from common.domain.change import Change
 from common.domain.image import Image
 from common.domain.image_keys import own_key
 from common.domain.job import Account
-from common.domain.principal import Principal
 from common.errors import ImageNotFound, PreconditionFailed
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits

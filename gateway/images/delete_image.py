@@ -15,11 +15,11 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from uuid import UUID
 
-from common.domain.audit import Action
+from common.domain.accounts.audit import Action
+from common.domain.accounts.principal import Principal
 from common.domain.freeing import is_within_limits
 from common.domain.image_edit import delete_name
 from common.domain.job import image_of
-from common.domain.principal import Principal
 from common.domain.processing import parse
 from common.errors import ImageNotFound, ImageTrashed, InvalidProcessing, NoSuchRendition, PreconditionFailed
 from common.observability.telemetry import log

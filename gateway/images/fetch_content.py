@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from typing import cast
 from uuid import UUID
 
+from common.domain.accounts.principal import Principal
 from common.domain.image import Image, Upload
-from common.domain.principal import Principal
 from common.domain.rendition import FailureCode, Rendition
 from common.errors import (
     Archived,

@@ -11,8 +11,8 @@ from contextlib import suppress
 from typing import TypeVar
 from uuid import UUID
 
+from common.domain.accounts.principal import Principal
 from common.domain.image import Image
-from common.domain.principal import Principal
 from common.domain.rendition import Rendition
 from common.errors import ImageNotFound, Unavailable
 from common.observability.telemetry import CACHE_READS, WAITS, log

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from uuid import UUID
 
+from common.domain.accounts.principal import Principal
 from common.domain.image import Image, Usage
-from common.domain.principal import Principal
 from common.errors import Forbidden
 from common.ports import Ports
 from common.ports.catalog import PAGE_ROWS, ListFilter

@@ -11,7 +11,7 @@ from datetime import timedelta
 from typing import NamedTuple, TypeVar
 from uuid import UUID
 
-from common.domain.principal import visitors_of
+from common.domain.accounts.principal import visitors_of
 from common.domain.remake import REPAIR_EVERY
 from common.domain.rendition import FailureCode, Rendition
 from common.errors import BlobNotFound, FileLost, ResultLost, StoreFault, Unavailable, Unreadable

@@ -3,10 +3,10 @@
 from datetime import UTC, datetime
 from uuid import UUID
 
+from common.domain.accounts.principal import Principal
 from common.domain.image import Image
 from common.domain.job import JobState
 from common.domain.job_selection import JobSelection
-from common.domain.principal import Principal
 from common.domain.processing import parse
 from common.domain.rendition import ImageStatus
 from common.errors import Forbidden, ImageTrashed, InvalidProcessing

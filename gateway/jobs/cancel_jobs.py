@@ -4,10 +4,10 @@ import asyncio
 from datetime import datetime
 from uuid import UUID
 
-from common.domain.audit import Action
+from common.domain.accounts.audit import Action
+from common.domain.accounts.principal import Actor, Principal
 from common.domain.job_selection import JobSelection
 from common.domain.labels import checked_tags
-from common.domain.principal import Actor, Principal
 from common.errors import Forbidden, InvalidParameter
 from common.observability.telemetry import log
 from common.ports import Ports

@@ -8,8 +8,8 @@ from uuid import UUID
 
 from pydantic import BaseModel
 
+from common.domain.accounts.principal import Principal
 from common.domain.image import Priority
-from common.domain.principal import Principal
 from common.domain.report import GONE_AFTER, ListedState, worker_names
 from common.errors import Forbidden
 from common.ports import Ports

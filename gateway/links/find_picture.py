@@ -16,11 +16,11 @@ from functools import partial
 from typing import cast
 from uuid import UUID
 
+from common.domain.accounts.principal import VISITORS, visitors_of
 from common.domain.cost import estimated_seconds
 from common.domain.image import Priority, Upload
 from common.domain.job import Job
 from common.domain.link import Link, seconds_left
-from common.domain.principal import VISITORS, visitors_of
 from common.domain.processing import Processing, parse
 from common.domain.rendition import AskedBy, FailureCode, ImageStatus, Rendition
 from common.domain.steps.plugin import AbsentStep

@@ -10,7 +10,7 @@ from uuid import UUID
 
 from pydantic import BaseModel
 
-from common.domain.principal import Principal
+from common.domain.accounts.principal import Principal
 from common.domain.report import worker_names
 from common.errors import Forbidden
 from common.ports import Ports

@@ -14,8 +14,8 @@ from uuid import UUID
 
 from pydantic import TypeAdapter
 
+from common.domain.accounts.principal import is_subject
 from common.domain.labels import checked_key, checked_tags
-from common.domain.principal import is_subject
 from common.errors import InvalidParameter
 from common.ports.report_store import JobPosition
 

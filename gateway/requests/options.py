@@ -7,9 +7,9 @@ from fastapi import Request
 from pydantic import BaseModel, ConfigDict, Field
 
 from common.config.settings import Settings
+from common.domain.accounts.principal import Principal
 from common.domain.image import DEFAULT_NAME, Priority
 from common.domain.labels import checked_key, checked_metadata, checked_tags
-from common.domain.principal import Principal
 from common.domain.upload_options import UploadOptions, checked_priority
 from gateway.http.json_bodies import json_body
 from gateway.http.multipart import FORM_ALLOWANCE_BYTES

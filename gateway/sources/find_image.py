@@ -9,9 +9,9 @@ from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 
+from common.domain.accounts.principal import VISITORS
 from common.domain.cloudinary import is_overwritten
 from common.domain.image import Upload
-from common.domain.principal import VISITORS
 from common.domain.source import NO_PICTURE, SourcePath
 from common.domain.wrong_clock import is_far_ahead
 from common.errors import ImageNotFound, OriginFailed, RateLimited, TooLarge, Unavailable, UnsupportedMedia

@@ -5,8 +5,8 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from uuid import UUID
 
+from common.domain.accounts.principal import VISITORS
 from common.domain.image import Upload
-from common.domain.principal import VISITORS
 from common.domain.source import SourcePath
 from common.errors import ImageNotFound, InvalidParameter, OriginRefused, TooLarge, UnsupportedMedia
 from common.formats import MEASURED

@@ -11,8 +11,8 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 
+from common.domain.accounts.principal import visitors_of
 from common.domain.job import Account
-from common.domain.principal import visitors_of
 from common.domain.source import Source
 from common.errors import RateLimited, Unavailable
 from common.observability.telemetry import RATE_UNKNOWN, log

@@ -6,11 +6,11 @@ from dataclasses import replace
 from functools import partial
 from uuid import UUID
 
+from common.domain.accounts.principal import Actor
+from common.domain.accounts.ticket import Ticket
 from common.domain.filenames import safe_name
 from common.domain.image import Image
 from common.domain.job import Account
-from common.domain.principal import Actor
-from common.domain.ticket import Ticket
 from common.domain.upload_options import stored_options
 from common.errors import TicketExpired, Unavailable
 from common.formats import Format

@@ -3,8 +3,8 @@
 from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 
+from common.domain.accounts.ticket import INCOMING, Ticket, hash_of, new_secret
 from common.domain.ids import uuid7
-from common.domain.ticket import INCOMING, Ticket, hash_of, new_secret
 from common.domain.upload_options import UploadOptions, options_as_text
 from common.errors import UnsupportedMedia, readable_size, too_large
 from common.ports import Ports

@@ -10,9 +10,9 @@ from datetime import UTC, datetime
 from pathlib import Path
 from uuid import UUID
 
+from common.domain.accounts.principal import Actor, Principal
+from common.domain.accounts.ticket import Ticket
 from common.domain.image import Image
-from common.domain.principal import Actor, Principal
-from common.domain.ticket import Ticket
 from common.domain.upload_options import stored_options
 from common.errors import (
     AccountErasing,

@@ -6,9 +6,9 @@ from fastapi import APIRouter, Request, Response
 from fastapi.exceptions import RequestValidationError
 
 from common.domain import labels
+from common.domain.accounts.principal import Principal
 from common.domain.confirmed_reads import confirmed_reads
 from common.domain.image import Image, Priority
-from common.domain.principal import Principal
 from common.domain.upload_options import UploadOptions
 from common.errors import TooLarge
 from common.formats import Format

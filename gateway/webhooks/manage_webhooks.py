@@ -9,10 +9,10 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from uuid import UUID
 
-from common.domain.audit import Action
+from common.domain.accounts.audit import Action
+from common.domain.accounts.principal import Principal
 from common.domain.event import Event, EventType
 from common.domain.ids import uuid7
-from common.domain.principal import Principal
 from common.domain.webhook import EVERYBODY, Delivery, Webhook
 from common.errors import Forbidden, InvalidParameter, WebhookNotFound
 from common.ports import Ports

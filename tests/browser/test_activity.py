@@ -2,7 +2,7 @@
 
 from playwright.sync_api import expect
 
-from common.domain.audit import Action
+from common.domain.accounts.audit import Action
 from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import row
 from tests.browser.library_view import stored

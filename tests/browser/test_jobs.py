@@ -14,7 +14,7 @@ from playwright.sync_api import expect
 from cli.installation import run_with_ports
 from cli.keys.add_api_key import add_api_key
 from common.config.settings import load
-from common.domain.principal import Role
+from common.domain.accounts.principal import Role
 from common.usecases.announce import announce
 from tests.browser.accessibility import assert_accessible
 from tests.browser.actions import PHOTO, row

@@ -13,8 +13,8 @@ from sqlalchemy import select, text
 from cli.keys.add_api_key import add_api_key
 from common.adapters.configured_sources import ConfiguredSources
 from common.adapters.sql.schema.metadata import METADATA
+from common.domain.accounts.principal import Role
 from common.domain.event import EventType
-from common.domain.principal import Role
 from common.domain.source import Source
 from common.domain.variant import VariantId
 from common.ports.blob_store import Bucket
@@ -237,7 +237,7 @@ async def test_only_a_slow_request_costs_a_query(world, images, monkeypatch):
     await read_erasures(world.ports, world.app.state.gateway.limits.erasing)
     ran = recorded(images)
     for seconds, queries in ((3600, 0), (0, 1)):
-        monkeypatch.setattr("common.domain.erasure.UNCHECKED_SECONDS", seconds)
+        monkeypatch.setattr("common.domain.accounts.erasure.UNCHECKED_SECONDS", seconds)
         await ticket(world)
         assert sum("recent_erasures" in text for text, _ in ran) == queries
 
@@ -269,7 +269,7 @@ async def test_an_erasure_that_ends_while_the_token_is_checked_refuses_the_reque
 
 
 async def test_a_request_that_is_older_than_the_remembered_erasures_stores_nothing(world, images, monkeypatch):
-    monkeypatch.setattr("common.domain.erasure.KEEP_ERASURES_FOR", timedelta(0))
+    monkeypatch.setattr("common.domain.accounts.erasure.KEEP_ERASURES_FOR", timedelta(0))
 
     assert (await world.upload()).status_code == 400
     assert not tables_of("alice", await all_rows(images))

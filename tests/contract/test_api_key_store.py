@@ -5,8 +5,8 @@ from datetime import UTC, date, datetime
 
 import pytest
 
-from common.domain.api_key import ApiKey
-from common.domain.principal import Role
+from common.domain.accounts.api_key import ApiKey
+from common.domain.accounts.principal import Role
 from tests.support.fake_api_keys import FakeApiKeyStore
 
 MADE = datetime(2030, 1, 1, tzinfo=UTC)

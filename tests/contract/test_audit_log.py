@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from common.config.settings import Settings
+from common.domain.accounts.principal import pseudonym
 from common.domain.ids import uuid7
-from common.domain.principal import pseudonym
 from common.ports.audit_log import AuditFilter
 from tests.support.fake_audit import an_entry
 from tests.support.gateway import ADMIN, ALICE, slug

@@ -8,7 +8,7 @@ import pytest
 
 from common.adapters.switched_off import SwitchedOffNameStore
 from common.config.settings import Settings
-from common.domain.principal import Principal
+from common.domain.accounts.principal import Principal
 from gateway.accounts.read_names import search_names
 from tests.support.builders import image
 from tests.support.fake_audit import an_entry

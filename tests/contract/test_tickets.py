@@ -5,9 +5,9 @@ from datetime import UTC, datetime
 
 import pytest
 
+from common.domain.accounts.ticket import Ticket
 from common.domain.ids import uuid7
 from common.domain.image import IdempotencyKey
-from common.domain.ticket import Ticket
 from common.errors import QuotaExceeded, TicketExpired
 from common.ports.image_store import AddedImage
 from tests.support.builders import image
@@ -107,7 +107,7 @@ async def test_tickets_at_once_take_no_more_than_the_quota_and_expired_ones_make
 
 
 async def test_a_busy_shop_with_a_small_quota_gets_tickets_and_its_old_ones_go_early(images, monkeypatch):
-    monkeypatch.setattr("common.domain.ticket.MANY_TICKETS", 5)
+    monkeypatch.setattr("common.domain.accounts.ticket.MANY_TICKETS", 5)
     old = await issued(images, -2 * HOUR)
     recent = await issued(images, -HOUR / 2)
     completed = await issued(images, -2 * HOUR, sha256="a")

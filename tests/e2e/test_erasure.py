@@ -9,7 +9,7 @@ import pytest
 from cli.installation import settings_for
 from cli.keys.add_api_key import add_api_key
 from common.config.settings import Settings
-from common.domain.principal import Role, pseudonym
+from common.domain.accounts.principal import Role, pseudonym
 from common.errors import BlobNotFound
 from common.ports.blob_store import Bucket
 from common.wiring import open_ports

@@ -15,7 +15,7 @@ from structlog.testing import capture_logs
 
 from cli.embedded.settings import folder_settings
 from common.adapters.sql.accounts.audit import SqlAuditLog
-from common.domain.principal import Principal, pseudonym
+from common.domain.accounts.principal import Principal, pseudonym
 from common.ports import Stores
 from common.wiring import migrate, open_ports
 from tests.support.commands import run_command

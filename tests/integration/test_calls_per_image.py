@@ -29,9 +29,9 @@ from redis.asyncio import Redis
 from common.adapters.rabbitmq import RabbitMqQueue
 from common.adapters.sql.jobs import mark_queued
 from common.config.settings import Settings, load
+from common.domain.accounts.principal import Principal
 from common.domain.job import RetryPolicy
 from common.domain.message import JobMessage
-from common.domain.principal import Principal
 from common.domain.report import Tally
 from common.ports.job_store import MAX_BATCH
 from common.usecases.fetch_file import MarkFiles

@@ -16,8 +16,8 @@ from cli.doctor.certificates import Endpoint, tls_endpoints
 from cli.doctor.examine import Grade
 from cli.doctor.examine_ageing import examine_ageing
 from common.config.settings import Settings
-from common.domain.api_key import ApiKey
-from common.domain.principal import Role
+from common.domain.accounts.api_key import ApiKey
+from common.domain.accounts.principal import Role
 from tests.support.databases import execute, opened
 
 

@@ -6,7 +6,7 @@ from typer.testing import CliRunner
 from cli.installation import run_with_ports, settings_for
 from cli.main import app
 from cli.messages import RequestFailed, WrongUsage
-from common.domain.principal import subject_of
+from common.domain.accounts.principal import subject_of
 from common.errors import Unauthorized
 from common.wiring import open_dev_issuer
 

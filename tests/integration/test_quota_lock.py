@@ -13,7 +13,7 @@ from uuid import uuid4
 
 import pytest
 
-from common.domain.erasure import WRITER, Writer
+from common.domain.accounts.erasure import WRITER, Writer
 from common.domain.image import IdempotencyKey, Image, original_only_rendition
 from common.errors import AccountErasing, QuotaExceeded
 from tests.support.builders import image, rendition_of, several

@@ -21,11 +21,11 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.images import rows as image_rows
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.schema.migrate import upgrade
+from common.domain.accounts.principal import Principal
 from common.domain.diagnosis import Diagnosis
 from common.domain.ids import uuid7
 from common.domain.image import Image
 from common.domain.job import Job, image_of, jobs_of
-from common.domain.principal import Principal
 from common.domain.rendition import AskedBy, ImageStatus
 from common.errors import Unavailable, WrongConfiguration
 from common.ports.catalog import ListFilter

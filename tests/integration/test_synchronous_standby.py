@@ -16,8 +16,8 @@ import pytest
 
 from cli.installation import run_with_ports
 from cli.keys.add_api_key import add_api_key
+from common.domain.accounts.principal import Role
 from common.domain.confirmed_reads import confirmed_reads
-from common.domain.principal import Role
 from common.errors import Unavailable
 from common.ports.blob_store import Bucket
 from common.usecases.finish_deletion import finish_due_deletions

@@ -13,9 +13,9 @@ import pytest
 
 from cli.standalone import embedded_settings
 from common.config.settings import Settings, load
+from common.domain.accounts.principal import Principal
 from common.domain.image import Priority
 from common.domain.message import JobMessage
-from common.domain.principal import Principal
 from common.errors import Unavailable
 from common.ports import Ports
 from common.wiring import migrate, open_ports

@@ -5,7 +5,7 @@ tests/contract/test_audit_log.py tests the real one.
 
 from datetime import UTC, datetime
 
-from common.domain.audit import AuditEntry, hash_filename, hash_key
+from common.domain.accounts.audit import AuditEntry, hash_filename, hash_key
 from common.domain.ids import uuid7
 
 

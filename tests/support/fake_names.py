@@ -3,7 +3,7 @@
 tests/contract/test_names.py tests the real store.
 """
 
-from common.domain.names import fold_case
+from common.domain.accounts.names import fold_case
 
 
 class FakeNameStore:

@@ -13,6 +13,7 @@ from uuid import UUID
 
 from common.domain import image_keys as keys
 from common.domain import image_keys as moving
+from common.domain.accounts.ticket import LATE_UPLOADS, TicketUsage
 from common.domain.cache_tags import key_digest
 from common.domain.change import Change
 from common.domain.cost import turn_costs
@@ -25,7 +26,6 @@ from common.domain.labels import compared_name, compared_tag
 from common.domain.processing import parse
 from common.domain.rendition import CANCELLATION, AskedBy, Cause, DelayCode, Failure, ImageStatus, Rendition, Result
 from common.domain.search_text import searched_form, searched_words
-from common.domain.ticket import LATE_UPLOADS, TicketUsage
 from common.domain.variant import MAX_DAYS_AHEAD, VariantId, least_used, shows_whole_picture
 from common.domain.wrong_clock import RetentionClock
 from common.errors import IdempotencyMismatch, QuotaExceeded, TooManyRenditions

@@ -21,8 +21,8 @@ from common.adapters.memory import (
     MemoryStatusNotifier,
 )
 from common.config.settings import Settings
+from common.domain.accounts.principal import Principal
 from common.domain.job import Job, image_of
-from common.domain.principal import Principal
 from common.domain.rendition import Failure, FailureCode, Result
 from common.errors import Unavailable
 from common.ports import Ports

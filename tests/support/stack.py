@@ -220,7 +220,7 @@ def _store_key(data: Path, name: str, role: str) -> str:
     # Imported here, because small programs use this module too.
     from cli.installation import run_with_ports, settings_for
     from cli.keys.add_api_key import add_api_key
-    from common.domain.principal import Role
+    from common.domain.accounts.principal import Role
 
     # In a thread, because the caller may run an event loop.
     with ThreadPoolExecutor(1) as thread:

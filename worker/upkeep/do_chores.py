@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
-from common.domain.erasure import KEEP_ERASURES_FOR
+from common.domain.accounts.erasure import KEEP_ERASURES_FOR
 from common.domain.image import TRASH_DAYS
 from common.domain.wrong_clock import CHECK_CLOCK, RetentionClock
 from common.errors import Full, Unavailable

@@ -9,8 +9,8 @@ The images go first, as if each were deleted through the API. The webhooks go la
 import asyncio
 from datetime import datetime
 
+from common.domain.accounts.erasure import MIN_DURATION
 from common.domain.confirmed_reads import confirmed_reads
-from common.domain.erasure import MIN_DURATION
 from common.errors import Unavailable
 from common.observability.telemetry import log
 from common.ports import Ports

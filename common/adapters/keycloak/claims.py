@@ -7,7 +7,7 @@ into nested claims, such as `realm_access.roles`.
 import re
 from typing import Any
 
-from common.domain.principal import is_account, is_subject
+from common.domain.accounts.principal import is_account, is_subject
 from common.errors import Unauthorized
 
 REALM_ROLES = "realm_access.roles"

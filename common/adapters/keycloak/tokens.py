@@ -24,8 +24,8 @@ from jose.utils import base64url_decode
 from common.adapters.keycloak.claims import REALM_ROLES, account_named, roles_named
 from common.adapters.keycloak.key_set import ALGORITHMS, KeySource
 from common.adapters.keycloak.marks import has_access_mark, is_anonymous, other_kind_marked
-from common.domain.names import name_in
-from common.domain.principal import Principal
+from common.domain.accounts.names import name_in
+from common.domain.accounts.principal import Principal
 from common.errors import Unauthorized
 
 # By how much the clocks of the issuer and the gateway may differ.

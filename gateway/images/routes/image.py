@@ -9,11 +9,11 @@ from fastapi import APIRouter, Query, Request, Response
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, ValidatorFunctionWrapHandler, field_validator
 
 from common.domain import processing
+from common.domain.accounts.principal import Principal
 from common.domain.change import Change
 from common.domain.filenames import safe_name
 from common.domain.image import Image
 from common.domain.labels import checked_key, checked_tags
-from common.domain.principal import Principal
 from common.domain.step_arguments import plain
 from common.errors import InvalidParameter
 from common.formats import Format

@@ -6,8 +6,8 @@ from typing import Annotated, Literal
 from fastapi import APIRouter, Query, Request, Response
 from pydantic import BaseModel
 
+from common.domain.accounts.principal import Role
 from common.domain.labels import LONGEST_KEY, LONGEST_SEARCH, MAX_WORDS, checked_key, checked_tags, checked_words
-from common.domain.principal import Role
 from common.domain.rendition import ImageStatus
 from common.ports.catalog import ListFilter
 from common.resources import IMAGES, ImageResource

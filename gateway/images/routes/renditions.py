@@ -6,8 +6,8 @@ from typing import Annotated
 from fastapi import APIRouter, Path, Request, Response
 from pydantic import BaseModel, ConfigDict, Field, StrictBool
 
+from common.domain.accounts.principal import Principal
 from common.domain.image import Priority
-from common.domain.principal import Principal
 from common.domain.rendition import Rendition
 from common.domain.upload_options import NAME, check_name, checked_priority
 from common.errors import InvalidParameter

@@ -11,10 +11,10 @@ from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, ConfigDict, Field, create_model
 
 from common.config.settings import Settings
+from common.domain.accounts.principal import Principal
+from common.domain.accounts.ticket import MAX_UPLOADS, TICKET_PREFIX, Ticket
 from common.domain.confirmed_reads import confirmed_reads
 from common.domain.image import Image
-from common.domain.principal import Principal
-from common.domain.ticket import MAX_UPLOADS, TICKET_PREFIX, Ticket
 from common.errors import ImageNotFound, Unavailable
 from common.formats import opt_ins_of
 from common.resources import ImageResource, ImageResult, RenditionResource

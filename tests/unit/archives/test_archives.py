@@ -13,9 +13,9 @@ from datetime import UTC, datetime
 import pytest
 from structlog.testing import capture_logs
 
-from common.domain.api_key import ApiKey, hash_of
+from common.domain.accounts.api_key import ApiKey, hash_of
+from common.domain.accounts.principal import Role
 from common.domain.ids import uuid7
-from common.domain.principal import Role
 from common.ports.blob_store import Bucket
 from gateway.http import zip_stream
 from gateway.http.zip_stream import ZipEntry, zip_chunks, zip_size

@@ -2,7 +2,7 @@
 
 import pytest
 
-from common.domain.principal import Principal, admitted
+from common.domain.accounts.principal import Principal, admitted
 from common.domain.upload_options import checked_priority
 from common.errors import Forbidden
 

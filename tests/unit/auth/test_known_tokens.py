@@ -15,7 +15,7 @@ from jose.utils import base64url_encode
 
 from common.adapters.keycloak import KeycloakTokenVerifier, tokens
 from common.adapters.keycloak.key_set import read_jwks
-from common.domain.principal import Principal
+from common.domain.accounts.principal import Principal
 from common.errors import Unauthorized
 from tests.support.minting import (
     CLIENT,

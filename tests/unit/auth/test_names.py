@@ -7,9 +7,9 @@ from unittest.mock import AsyncMock
 import pytest
 from structlog.testing import capture_logs
 
-from common.domain.audit import Action
-from common.domain.names import fold_case, name_in
-from common.domain.principal import COMMAND, Principal
+from common.domain.accounts.audit import Action
+from common.domain.accounts.names import fold_case, name_in
+from common.domain.accounts.principal import COMMAND, Principal
 from common.usecases.record_action import record_image_action
 from gateway.accounts.remember_names import NameRecorder
 from tests.support.builders import image

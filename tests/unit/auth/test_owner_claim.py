@@ -6,7 +6,7 @@ from uuid import uuid4
 import pytest
 
 from common.adapters.keycloak import KeycloakTokenVerifier
-from common.domain.principal import VISITORS
+from common.domain.accounts.principal import VISITORS
 from common.errors import Unauthorized
 from gateway.sources.unsigned_budget import Visitor, fetch_account, visitors_of
 from gateway.tickets.check_ticket import holders_of, own_account

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from cli.accounts.calls import print_accounts
-from common.domain.principal import pseudonym
+from common.domain.accounts.principal import pseudonym
 
 
 @pytest.mark.parametrize("prefix", ["", "visitors of ", "unsigned visitors of ", "ticket holders of ", "fetches for "])

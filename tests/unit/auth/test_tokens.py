@@ -6,7 +6,7 @@ Each attack in the table is refused for its own reason, next to the tokens that 
 import pytest
 
 from common.adapters.keycloak import KeycloakTokenVerifier
-from common.domain.principal import Principal
+from common.domain.accounts.principal import Principal
 from common.errors import Unauthorized
 from tests.support.minting import SUBJECT, with_claims
 from tests.support.token_table import GOOD, NOT_A_JWT, REFUSED, TOO_LARGE, verifier_of_the_table

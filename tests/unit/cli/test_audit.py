@@ -8,7 +8,7 @@ import pytest
 from typer.testing import CliRunner
 
 from cli.main import app
-from common.domain.audit import hash_filename
+from common.domain.accounts.audit import hash_filename
 from tests.support.data_folders import DataFolder
 from tests.support.fake_audit import an_entry
 

@@ -11,8 +11,8 @@ from PIL import Image
 from prometheus_client import REGISTRY
 
 from common.adapters.rate_limiter import WindowRateLimiter
+from common.domain.accounts.principal import COMMAND
 from common.domain.job_selection import JobSelection
-from common.domain.principal import COMMAND
 from common.domain.processing import parse
 from common.domain.rendition import FailureCode
 from common.domain.variant import SMALL_BYTES

@@ -16,10 +16,10 @@ from unittest.mock import patch
 
 import pytest
 
+from common.domain.accounts.principal import Principal
 from common.domain.ids import uuid7
 from common.domain.image import Image
 from common.domain.job import image_of
-from common.domain.principal import Principal
 from common.domain.rendition import ImageStatus
 from common.domain.report import Tally
 from common.errors import ImageNotFound, Unavailable

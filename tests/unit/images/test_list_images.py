@@ -5,8 +5,8 @@ from uuid import UUID
 
 import pytest
 
+from common.domain.accounts.principal import Principal
 from common.domain.image import Image
-from common.domain.principal import Principal
 from common.domain.rendition import ImageStatus
 from common.errors import Forbidden
 from common.ports.catalog import ListFilter

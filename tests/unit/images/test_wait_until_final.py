@@ -11,9 +11,9 @@ from uuid import UUID
 import pytest
 from prometheus_client import REGISTRY
 
+from common.domain.accounts.principal import Principal
 from common.domain.image import Image
 from common.domain.job import image_of
-from common.domain.principal import Principal
 from common.domain.rendition import FailureCode, ImageStatus
 from common.errors import ImageNotFound, PictureRefused, Unavailable
 from common.ports import Ports

@@ -10,8 +10,8 @@ from unittest.mock import patch
 import pytest
 
 from common.config.settings import load
+from common.domain.accounts.principal import Principal
 from common.domain.image import Priority
-from common.domain.principal import Principal
 from common.domain.processing import parse
 from common.domain.rendition import AskedBy, ImageStatus
 from common.errors import Unavailable

@@ -5,7 +5,7 @@ from urllib.parse import quote
 
 import pytest
 
-from common.domain.principal import Principal
+from common.domain.accounts.principal import Principal
 from common.domain.processing import parse
 from common.domain.rendition import FailureCode
 from common.domain.steps import STEPS

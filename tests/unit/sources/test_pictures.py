@@ -14,7 +14,7 @@ import pytest
 from PIL import Image
 from structlog.testing import capture_logs
 
-from common.domain.principal import Principal
+from common.domain.accounts.principal import Principal
 from common.errors import RateLimited
 from gateway.images.delete_image import delete_image
 from gateway.sources import fetch_copy, find_image

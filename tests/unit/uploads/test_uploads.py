@@ -13,9 +13,9 @@ import httpx
 import pytest
 from starlette.types import Message, Receive, Scope, Send
 
+from common.domain.accounts.principal import Principal
 from common.domain.image import Image, Priority
 from common.domain.job import image_of
-from common.domain.principal import Principal
 from common.domain.processing import DEFAULT
 from common.domain.rendition import ImageStatus
 from common.errors import UnsupportedMedia

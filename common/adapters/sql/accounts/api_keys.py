@@ -10,8 +10,8 @@ from sqlalchemy import delete, select, update
 
 from common.adapters.sql.accounts.tables import API_KEYS
 from common.adapters.sql.connections.database import Database
-from common.domain.api_key import ApiKey
-from common.domain.principal import Role
+from common.domain.accounts.api_key import ApiKey
+from common.domain.accounts.principal import Role
 
 _K = API_KEYS.c
 _ALL = select(API_KEYS).where(_K.role.in_([role.value for role in Role]))

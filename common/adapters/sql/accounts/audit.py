@@ -14,7 +14,7 @@ from sqlalchemy import ColumnElement, Select, delete, insert, literal, select, t
 from common.adapters.sql.accounts.tables import AUDIT_ENTRIES
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.index_order import LeadingKey
-from common.domain.audit import AuditEntry, hash_filename, hash_key
+from common.domain.accounts.audit import AuditEntry, hash_filename, hash_key
 from common.ports.audit_log import AuditFilter, AuditPosition
 
 _A = AUDIT_ENTRIES.c

@@ -7,7 +7,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.accounts.tables import AUDIT_ENTRIES
 from common.adapters.sql.index_order import LeadingKey
-from common.domain.audit import Action, erased_actor
+from common.domain.accounts.audit import Action, erased_actor
 
 _A = AUDIT_ENTRIES.c
 _RENAME = update(AUDIT_ENTRIES).where(_A.id == bindparam("of_id")).values(actor=bindparam("hashed"), actor_account=None)

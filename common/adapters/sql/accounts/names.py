@@ -14,8 +14,8 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.erasure_check import is_erased, name_digest
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.index_order import LeadingKey
-from common.domain.erasure import KEEP_ERASURES_FOR
-from common.domain.names import KEEP_NAMES_FOR, fold_case
+from common.domain.accounts.erasure import KEEP_ERASURES_FOR
+from common.domain.accounts.names import KEEP_NAMES_FOR, fold_case
 
 _A = AUDIT_ENTRIES.c
 _N = NAMES.c

@@ -20,9 +20,9 @@ from common.adapters.sql.images.meanings import IS_FIRST
 from common.adapters.sql.images.rows import mark_many_deleted
 from common.adapters.sql.images.tables import IMAGES, KEYS
 from common.adapters.sql.jobs.tables import BACKLOG_COUNTS
+from common.domain.accounts.ticket import Ticket
 from common.domain.event import EventType
 from common.domain.job import Job
-from common.domain.ticket import Ticket
 
 _C = IMAGES.c
 _D = DELIVERIES.c

@@ -17,7 +17,7 @@ from common.adapters.sql.accounts.tables import TICKETS
 from common.adapters.sql.columns import Row, first_as, first_or_none
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.owner_limits import check_quota, lock_quota
-from common.domain.ticket import LATE_UPLOADS, Ticket, TicketUsage
+from common.domain.accounts.ticket import LATE_UPLOADS, Ticket, TicketUsage
 from common.errors import TicketExpired
 
 _T = TICKETS.c

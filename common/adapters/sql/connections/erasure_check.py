@@ -12,7 +12,7 @@ from sqlalchemy import ColumnElement, Select, bindparam, exists, select
 
 from common.adapters.sql.accounts.tables import ERASURES, RECENT_ERASURES
 from common.adapters.sql.columns import Row
-from common.domain.erasure import writer_to_check
+from common.domain.accounts.erasure import writer_to_check
 from common.errors import AccountErasing
 
 _R = RECENT_ERASURES.c

@@ -6,8 +6,8 @@ from datetime import datetime
 from enum import StrEnum
 from uuid import UUID
 
-from common.domain.names import fold_case
-from common.domain.principal import pseudonym
+from common.domain.accounts.names import fold_case
+from common.domain.accounts.principal import pseudonym
 
 
 class Action(StrEnum):

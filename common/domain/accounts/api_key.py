@@ -10,7 +10,7 @@ import secrets
 from dataclasses import dataclass
 from datetime import date, datetime
 
-from common.domain.principal import Principal, Role
+from common.domain.accounts.principal import Principal, Role
 
 PREFIX = "ipk_"
 RANDOM_BYTES = 24
