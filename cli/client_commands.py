@@ -247,8 +247,8 @@ The old image
     from cli.importing.store_files import ImportOptions
     from cli.push.command import requested_renditions, requested_tags
     from common.config.settings import load
+    from common.domain.delivery.link import with_bars
     from common.domain.labels import MAX_TAGS
-    from common.domain.link import with_bars
     from common.formats import opt_ins_of
 
     settings = load()

@@ -19,7 +19,7 @@ import httpx
 import minio
 import redis
 
-from common.domain.link import link_path
+from common.domain.delivery.link import link_path
 
 # The gateway and Grafana both have this port.
 LOCAL = "http://127.0.0.1:3000"

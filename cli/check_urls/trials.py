@@ -13,8 +13,8 @@ from cli.check_urls.recognise import SIGNATURE_PARAMETER, SplitUrl
 from common.dialects.cloudinary.url import signature_segment, split
 from common.dialects.url_parser import CLOUDINARY, UrlParser
 from common.domain.cloudinary import Cloud
+from common.domain.delivery.link import signature_of
 from common.domain.file_types import FILE_TYPES
-from common.domain.link import signature_of
 from common.domain.processing import Processing
 from common.domain.source import Source
 from common.errors import ImageProcessorError

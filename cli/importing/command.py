@@ -16,7 +16,7 @@ from cli.messages import RequestFailed, WrongUsage, printable
 from cli.running import finishes
 from cli.session import EXIT_STOPPED, check_steps, exit_if_incomplete, logged_in, own_account
 from common.config.settings import Settings
-from common.domain.link import asks_for_auto, parse_linked
+from common.domain.delivery.link import asks_for_auto, parse_linked
 from common.errors import InvalidProcessing
 from common.runtime.plugins import load_plugins
 from image_processor_client import AsyncClient, ImageProcessorError

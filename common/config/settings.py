@@ -49,7 +49,7 @@ from common.config.value_parsing import SECONDS, understood
 from common.config.worker import WorkerSettings
 from common.dialects.url_parser import UrlParser
 from common.domain.accounts.principal import subject_of
-from common.domain.link import link_path
+from common.domain.delivery.link import link_path
 from common.errors import WrongConfiguration
 from common.runtime.amqp_urls import node_urls
 from common.runtime.logins import FileSecret

@@ -5,7 +5,7 @@ from contextlib import AbstractAsyncContextManager
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
-from common.domain.byte_range import ByteRange
+from common.domain.delivery.byte_range import ByteRange
 
 # A path that no origin has, to see how it responds.
 NO_SUCH_FILE = "image-processor-check.jpg"

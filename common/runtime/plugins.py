@@ -6,7 +6,7 @@ from importlib.metadata import EntryPoint, entry_points
 from typing import cast
 
 import image_processor_plugin as interface
-from common.domain.link import EXPIRES
+from common.domain.delivery.link import EXPIRES
 from common.domain.processing import parse
 from common.domain.step_arguments import ALIASES
 from common.domain.steps import STEPS

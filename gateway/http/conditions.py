@@ -12,7 +12,7 @@ from fastapi import Request
 from starlette.datastructures import Headers
 from starlette.exceptions import HTTPException
 
-from common.domain.byte_range import ByteRange
+from common.domain.delivery.byte_range import ByteRange
 
 _ENTITY_TAG = re.compile(r'(?:W/)?("[\x21\x23-\x7e\x80-\xff]*")')
 # Apache, Caddy and Jetty add the name of their compression to a tag. No tag of an image ends like that.

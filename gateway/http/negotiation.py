@@ -2,7 +2,7 @@
 
 from starlette.datastructures import Headers
 
-from common.domain.accept_header import best_match, media_ranges
+from common.domain.delivery.accept_header import best_match, media_ranges
 from common.errors import NotAcceptable
 
 JSON = "application/json"

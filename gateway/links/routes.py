@@ -6,7 +6,7 @@ from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, ConfigDict, Field, StrictBool
 
 from common.domain.accounts.principal import visitors_of
-from common.domain.link import PREFIX, Link, is_private
+from common.domain.delivery.link import PREFIX, Link, is_private
 from common.errors import ImageNotFound, ResultLost
 from common.observability.telemetry import OLD_KEY_LINKS
 from gateway.auth import Caller

@@ -16,8 +16,8 @@ from common.dialects.protections import protections_of
 from common.dialects.svg_output import CLEANED, drawn
 from common.dialects.unsigned_sizes import within_sizes
 from common.dialects.url_parser import IMGPROXY, PREFIXES, ParsedRequest, UrlParser
-from common.domain import link
 from common.domain.accounts.principal import Principal, Role
+from common.domain.delivery import link
 from common.domain.image import Upload
 from common.domain.processing import Processing
 from common.domain.source import DIGEST_MARK, PREFIX, Source, path_in

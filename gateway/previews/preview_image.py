@@ -9,9 +9,9 @@ from functools import partial
 from uuid import uuid4
 
 from common.domain.accounts.principal import Principal
+from common.domain.delivery.link import parse_linked
 from common.domain.image import Upload
 from common.domain.job import Account
-from common.domain.link import parse_linked
 from common.domain.processing import Processing
 from common.domain.rendition import Failure, FailureCode
 from common.errors import ImageTrashed, Unavailable

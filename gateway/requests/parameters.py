@@ -9,7 +9,7 @@ from pydantic import BeforeValidator, StringConstraints
 
 from common.config.settings import Settings
 from common.domain import processing
-from common.domain.link import asks_for_auto, canonical_linked
+from common.domain.delivery.link import asks_for_auto, canonical_linked
 from common.domain.processing import Processing
 from common.errors import InvalidParameter
 from gateway.http.filenames import readable

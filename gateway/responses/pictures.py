@@ -13,7 +13,7 @@ from uuid import UUID
 from fastapi import Request, Response
 
 from common.domain.accounts.principal import Principal, visitors_of
-from common.domain.link import seconds_left
+from common.domain.delivery.link import seconds_left
 from common.errors import ImageNotFound, ResultLost
 from common.formats import Format
 from common.ports.blob_store import CHUNK_BYTES

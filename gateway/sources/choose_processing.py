@@ -7,7 +7,7 @@ from functools import lru_cache
 from common.dialects import Original
 from common.dialects.canonical import canonical
 from common.dialects.url_parser import ParsedRequest
-from common.domain.accept_header import best_match, media_ranges
+from common.domain.delivery.accept_header import best_match, media_ranges
 from common.domain.image import Upload
 from common.domain.leeway import Leeway
 from common.domain.processing import Processing

@@ -8,9 +8,9 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from urllib.parse import quote
 
 from common.dialects.url_parser import ParsedRequest
-from common.domain.byte_range import ByteRange
+from common.domain.delivery.byte_range import ByteRange
+from common.domain.delivery.link import seconds_left
 from common.domain.file_types import FILE_TYPES, extension_of
-from common.domain.link import seconds_left
 from common.domain.source import SourcePath
 from common.errors import (
     ImageNotFound,

@@ -14,9 +14,9 @@ from typing import NamedTuple, TypeVar
 from uuid import UUID
 
 from common.dialects.url_parser import ParsedRequest
+from common.domain.delivery.link import seconds_left
 from common.domain.ids import time_of
 from common.domain.image import Upload
-from common.domain.link import seconds_left
 from common.domain.rendition import FailureCode
 from common.domain.source import NO_PICTURE, SourcePath
 from common.domain.variant import Variant

@@ -10,7 +10,7 @@ from contextlib import AsyncExitStack
 
 import pytest
 
-from common.domain.byte_range import ByteRange
+from common.domain.delivery.byte_range import ByteRange
 from common.errors import ImageNotFound, OriginFailed, OriginRefused
 from common.ports.origin import PartRequest
 from tests.support.origin_places import LARGE, at_server, origin_at, write

@@ -1,4 +1,4 @@
-"""The programs in docs/guides/links.md sign as common/domain/link.py does."""
+"""The programs in docs/guides/links.md sign as common/domain/delivery/link.py does."""
 
 import re
 import shutil

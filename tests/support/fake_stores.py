@@ -14,9 +14,9 @@ from uuid import UUID
 from common.domain import image_keys as keys
 from common.domain import image_keys as moving
 from common.domain.accounts.ticket import LATE_UPLOADS, TicketUsage
-from common.domain.cache_tags import key_digest
 from common.domain.change import Change
 from common.domain.cost import turn_costs
+from common.domain.delivery.cache_tags import key_digest
 from common.domain.fetch import Finding
 from common.domain.ids import uuid7
 from common.domain.image import HIDDEN_VALIDATOR, ONLY_IN_FIRST, IdempotencyKey, Image, Priority, Usage

@@ -12,7 +12,7 @@ from urllib.parse import urlencode
 from uuid import UUID
 
 from common.domain.accounts.principal import Principal
-from common.domain.cache_tags import key_digest
+from common.domain.delivery.cache_tags import key_digest
 from common.domain.event import DEFAULT_TYPES, NO_IMAGE, Event, EventType
 from common.domain.ids import uuid7
 from common.domain.processing import Processing

@@ -8,7 +8,7 @@ from uuid import UUID
 import httpx
 
 from common.config.settings import DEVELOPMENT_LINK_KEY
-from common.domain.link import link_path
+from common.domain.delivery.link import link_path
 from common.domain.rendition import Result
 from common.ports.blob_store import Bucket
 from tests.support.gateway import MOMENT, World

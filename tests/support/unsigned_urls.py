@@ -16,7 +16,7 @@ from common.dialects.imgix import names
 from common.dialects.imgix.query import Query
 from common.dialects.imgproxy import option_names
 from common.dialects.thumbor import filters
-from common.domain.link import signature_of
+from common.domain.delivery.link import signature_of
 
 ORIGIN = "http://localhost/shop/"
 KEYS = {"imgproxy_key": b"key".hex(), "imgproxy_salt": b"salt".hex(), "thumbor_security_key": "key"}

@@ -10,7 +10,7 @@ from http import HTTPStatus
 
 from common.adapters.origins import silence_limit
 from common.adapters.origins.compression import decompressed, is_compressed
-from common.domain.byte_range import ByteRange
+from common.domain.delivery.byte_range import ByteRange
 from common.errors import OriginFailed, OriginRefused
 from common.ports.origin import FilePart, PartRequest
 from common.ports.web_client import ResponseHead, declared_bytes

@@ -7,7 +7,7 @@ from email.utils import parsedate_tz
 from fastapi import Request, Response
 
 from common.dialects.url_parser import ParsedRequest
-from common.domain.byte_range import ByteRange
+from common.domain.delivery.byte_range import ByteRange
 from common.domain.file_types import content_type_of, extension_of
 from common.domain.filenames import safe_name
 from common.errors import PreconditionFailed

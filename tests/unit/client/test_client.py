@@ -14,7 +14,7 @@ from uuid import UUID, uuid4
 import httpx
 import pytest
 
-from common.domain.link import link_path
+from common.domain.delivery.link import link_path
 from common.resources import ImageResource, ImageResult, Placeholder, RenditionResource
 from common.usecases.describe_event import EventResource
 from gateway.audit.list_entries import AuditEntryResource

@@ -14,7 +14,7 @@ from uuid import UUID
 import pytest
 from prometheus_client import REGISTRY
 
-from common.domain.cache_tags import key_tag
+from common.domain.delivery.cache_tags import key_tag
 from common.domain.event import Event, EventType
 from common.domain.ids import uuid7
 from gateway.admission import Limit, Shares

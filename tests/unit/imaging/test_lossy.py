@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from PIL import Image, ImageChops, ImageDraw, ImageFilter, ImageStat
 
-from common.domain.link import canonical_linked
+from common.domain.delivery.link import canonical_linked
 from common.domain.processing import parse
 from common.domain.quality import same_look
 from common.errors import InvalidProcessing

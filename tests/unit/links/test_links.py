@@ -159,7 +159,7 @@ async def test_link_expires(world: World, monkeypatch: pytest.MonkeyPatch) -> No
 
     # also for somebody who asks when the picture has just been shown
     now = datetime.now(UTC).timestamp()
-    monkeypatch.setattr("common.domain.link.time.time", lambda: now + 101)
+    monkeypatch.setattr("common.domain.delivery.link.time.time", lambda: now + 101)
     assert slug(await world.http.get(lasting)) == (410, "link-expired")
 
 
@@ -172,7 +172,7 @@ async def test_a_remembered_link_that_has_expired_starts_no_render(
     with patch.object(world.images, "rendition", AsyncMock(side_effect=Unavailable("database", "away"))):
         assert (await world.http.get(path)).status_code == 503
     now = datetime.now(UTC).timestamp()
-    monkeypatch.setattr("common.domain.link.time.time", lambda: now + 101)
+    monkeypatch.setattr("common.domain.delivery.link.time.time", lambda: now + 101)
     monkeypatch.setattr(find_picture, "LONGEST_WAIT_SECONDS", 1)  # no worker would end a render
 
     response = await world.http.get(path)

@@ -18,7 +18,7 @@ from cli.renditions.add_to_all import OUT_OF_REACH, add_to_all
 from cli.renditions.selection import Selection
 from common.adapters.configured_sources import ConfiguredSources
 from common.adapters.origins.folder import FolderOrigin
-from common.domain.link import link_path
+from common.domain.delivery.link import link_path
 from common.domain.processing import parse
 from common.errors import FileLost
 from common.ports.blob_store import CHUNK_BYTES, Bucket

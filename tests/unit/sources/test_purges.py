@@ -9,7 +9,7 @@ import httpx
 import pytest
 
 from common.config.settings import DEVELOPMENT_LINK_KEY
-from common.domain.cache_tags import key_tag
+from common.domain.delivery.cache_tags import key_tag
 from common.domain.rendition import FailureCode
 from common.errors import ImageNotFound, PictureRefused, Unavailable
 from common.ports.event_log import BEGINNING

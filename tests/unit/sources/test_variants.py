@@ -14,9 +14,9 @@ import pytest
 from prometheus_client import REGISTRY
 
 from common.adapters.rate_limiter import WindowRateLimiter
+from common.domain.delivery.link import link_path
 from common.domain.image import Priority
 from common.domain.job import Account
-from common.domain.link import link_path
 from common.domain.processing import parse
 from common.domain.rendition import AskedBy, FailureCode
 from common.domain.variant import TRAILER_BYTES, Variant

@@ -17,7 +17,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.events.moved_events import EventOrder
 from common.adapters.sql.events.tables import EVENTS
-from common.domain.cache_tags import key_digest
+from common.domain.delivery.cache_tags import key_digest
 from common.domain.event import DEFAULT_TYPES, NO_IMAGE, Event, EventType
 from common.domain.ids import uuid7
 from common.domain.job import Job

@@ -15,7 +15,7 @@ from sqlalchemy.sql.dml import ReturningInsert
 from common.adapters.sql.columns import UtcDateTime
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.sources.tables import FETCHES, PURGES
-from common.domain.cache_tags import key_digest
+from common.domain.delivery.cache_tags import key_digest
 from common.domain.fetch import Finding
 
 Insert = postgresql.Insert | sqlite.Insert

@@ -15,7 +15,7 @@ from common.adapters.sql.images.meanings import IS_COPY
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.sources.findings import NEVER, OF_PURGE, record_finding, this_moment
 from common.adapters.sql.sources.tables import FETCHES, PURGES
-from common.domain.cache_tags import key_digest
+from common.domain.delivery.cache_tags import key_digest
 from common.domain.fetch import Finding
 from common.domain.image import HIDDEN_VALIDATOR, OriginCopy
 from common.ports.path_store import Committed, PathState

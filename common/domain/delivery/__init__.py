@@ -1,0 +1,1 @@
+"""How a picture reaches a visitor: signed links, the choice of a format, ranges, and a CDN's tags."""
