@@ -11,7 +11,7 @@ import typer
 from cli.help import Commands
 from cli.installation import DATA, quiet_settings, run_with_ports
 from cli.messages import RequestFailed, counted, printable
-from common.domain.webhook import DeliveryStatus
+from common.domain.events.webhook import DeliveryStatus
 
 if TYPE_CHECKING:
     from common.ports import Ports

@@ -13,7 +13,7 @@ from cli.running import finishes, run
 from cli.session import EXIT_STOPPED, logged_in
 from common.config.settings import load
 from common.domain.accounts.principal import pseudonym
-from common.domain.webhook import EVERYBODY
+from common.domain.events.webhook import EVERYBODY
 from common.errors import readable_size
 from image_processor_client import AsyncClient, ImageProcessorError, Refused
 

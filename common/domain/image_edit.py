@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Any
 from uuid import UUID
 
-from common.domain.event import EventType
+from common.domain.events.event import EventType
 from common.domain.image import Image
 from common.domain.job import REMADE_ABOVE_FENCE, Job, image_of
 from common.domain.rendition import AskedBy, Result

@@ -15,7 +15,7 @@ from datetime import timedelta
 from typing import cast
 from uuid import UUID
 
-from common.domain.event import EventType
+from common.domain.events.event import EventType
 from common.domain.image_edit import ImageEdit, cancel_remake_of
 from common.domain.job import Job, new_job
 from common.domain.processing import parse

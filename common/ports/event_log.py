@@ -5,7 +5,7 @@ from datetime import timedelta
 from typing import Protocol
 from uuid import UUID
 
-from common.domain.event import DEFAULT_TYPES, Event, EventType
+from common.domain.events.event import DEFAULT_TYPES, Event, EventType
 
 # The position before the first event.
 BEGINNING = UUID(int=0)

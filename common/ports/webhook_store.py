@@ -5,8 +5,8 @@ from datetime import timedelta
 from typing import Protocol
 from uuid import UUID
 
-from common.domain.event import Event, EventType
-from common.domain.webhook import Delivery, Webhook
+from common.domain.events.event import Event, EventType
+from common.domain.events.webhook import Delivery, Webhook
 
 
 class WebhookStore(Protocol):

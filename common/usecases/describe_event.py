@@ -8,7 +8,7 @@ from uuid import UUID
 from pydantic import BaseModel
 
 from common.domain.delivery.cache_tags import tags_of_digests
-from common.domain.event import NO_IMAGE, Event, EventType
+from common.domain.events.event import NO_IMAGE, Event, EventType
 from common.domain.image import Retention
 from common.domain.rendition import Rendition
 from common.ports import Ports

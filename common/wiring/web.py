@@ -7,7 +7,7 @@ from contextlib import AsyncExitStack
 from functools import cached_property
 
 from common.config.settings import Settings
-from common.domain.webhook import RESPONSE_TIMEOUT_SECONDS
+from common.domain.events.webhook import RESPONSE_TIMEOUT_SECONDS
 from common.ports.web_client import Downloader, ResponseHead, WebClient
 
 

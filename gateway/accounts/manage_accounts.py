@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from common.domain.accounts.audit import Action
 from common.domain.accounts.erasure import ErasingAccounts
 from common.domain.accounts.principal import Principal, is_subject
-from common.domain.webhook import EVERYBODY
+from common.domain.events.webhook import EVERYBODY
 from common.errors import AccountErasing, AccountInUse, AccountNotFound, Forbidden
 from common.observability.telemetry import log
 from common.ports import Ports

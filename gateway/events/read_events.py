@@ -14,7 +14,7 @@ from uuid import UUID
 from weakref import WeakValueDictionary
 
 from common.domain.accounts.principal import Principal
-from common.domain.event import ALL_TYPES, Event, EventType
+from common.domain.events.event import ALL_TYPES, Event, EventType
 from common.errors import EventsExpired, ImageProcessorError, Unavailable
 from common.observability.telemetry import log
 from common.ports import Ports

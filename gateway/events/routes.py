@@ -16,7 +16,7 @@ from pydantic import BaseModel
 from starlette.types import Receive, Scope, Send
 
 from common.domain.accounts.principal import Principal
-from common.domain.event import ALL_TYPES, DEFAULT_TYPES, EventType
+from common.domain.events.event import ALL_TYPES, DEFAULT_TYPES, EventType
 from common.errors import EventsExpired, InvalidParameter, Unavailable
 from common.observability.telemetry import EVENT_STREAMS, EVENTS_SENT
 from common.usecases.describe_event import EventResource

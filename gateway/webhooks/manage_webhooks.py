@@ -11,9 +11,9 @@ from uuid import UUID
 
 from common.domain.accounts.audit import Action
 from common.domain.accounts.principal import Principal
-from common.domain.event import Event, EventType
+from common.domain.events.event import Event, EventType
+from common.domain.events.webhook import EVERYBODY, Delivery, Webhook
 from common.domain.ids import uuid7
-from common.domain.webhook import EVERYBODY, Delivery, Webhook
 from common.errors import Forbidden, InvalidParameter, WebhookNotFound
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits

@@ -7,8 +7,8 @@ from uuid import UUID
 from fastapi import APIRouter, Path, Request, Response
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field
 
-from common.domain.event import ALL_TYPES, DEFAULT_TYPES, EventType
-from common.domain.webhook import Delivery, DeliveryStatus, Webhook
+from common.domain.events.event import ALL_TYPES, DEFAULT_TYPES, EventType
+from common.domain.events.webhook import Delivery, DeliveryStatus, Webhook
 from common.resources import WEBHOOKS
 from gateway.auth import Caller
 from gateway.http.json_bodies import describes_json, json_body

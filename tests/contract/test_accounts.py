@@ -14,7 +14,7 @@ from cli.keys.add_api_key import add_api_key
 from common.adapters.configured_sources import ConfiguredSources
 from common.adapters.sql.schema.metadata import METADATA
 from common.domain.accounts.principal import Role
-from common.domain.event import EventType
+from common.domain.events.event import EventType
 from common.domain.source import Source
 from common.domain.variant import VariantId
 from common.ports.blob_store import Bucket

@@ -7,7 +7,7 @@ import pytest
 from sqlalchemy import insert
 
 from common.adapters.sql.events.tables import EVENTS
-from common.domain.event import Event, EventType
+from common.domain.events.event import Event, EventType
 from common.domain.ids import uuid7
 from common.errors import EventsExpired
 from common.ports.event_log import BEGINNING, EventLog

@@ -8,9 +8,9 @@ import pytest
 from sqlalchemy import insert, select, update
 
 from common.adapters.sql.events.tables import DELIVERIES, EVENTS, WEBHOOKS
-from common.domain.event import EventType
+from common.domain.events.event import EventType
+from common.domain.events.webhook import Delivery, DeliveryStatus, Webhook
 from common.domain.ids import uuid7
-from common.domain.webhook import Delivery, DeliveryStatus, Webhook
 from common.errors import TooManyWebhooks
 from common.ports.event_log import BEGINNING
 from tests.support.image_stores import HOUR, completed, failed

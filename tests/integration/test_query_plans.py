@@ -26,6 +26,7 @@ from common.adapters.sql.images.search_index import COMMON_HITS
 from common.adapters.sql.jobs.claim import trading_turns
 from common.adapters.sql.jobs.scheduler import OF_ACCOUNT, ONE, account_name, new_turn
 from common.domain.change import Change
+from common.domain.events.webhook import Webhook
 from common.domain.ids import uuid7
 from common.domain.image import IdempotencyKey
 from common.domain.job import Account
@@ -33,7 +34,6 @@ from common.domain.job_selection import JobSelection
 from common.domain.rendition import Failure, FailureCode, ImageStatus, Result
 from common.domain.report import ListedState
 from common.domain.variant import VariantId
-from common.domain.webhook import Webhook
 from common.ports.audit_log import AuditFilter
 from common.ports.catalog import ListFilter
 from common.ports.event_log import BEGINNING

@@ -16,8 +16,8 @@ from common.adapters.sql.jobs.tables import CHORES
 from common.adapters.web.client import HttpWebClient
 from common.config.settings import Settings
 from common.domain.delivery.cache_tags import key_tag
-from common.domain.event import Event, EventType
-from common.domain.webhook import Delivery, DeliveryStatus, Webhook
+from common.domain.events.event import Event, EventType
+from common.domain.events.webhook import Delivery, DeliveryStatus, Webhook
 from tests.support.databases import opened, postgres_database, sqlite_database
 from tests.support.gateway import World
 from tests.support.image_stores import completed, failed

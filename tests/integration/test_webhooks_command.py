@@ -11,7 +11,7 @@ from typer.testing import CliRunner
 
 from cli.main import app
 from cli.messages import RequestFailed
-from common.domain.webhook import Webhook
+from common.domain.events.webhook import Webhook
 from tests.support.databases import opened, sqlite_database
 from tests.support.image_stores import completed
 from tests.support.webhooks import webhook

@@ -13,7 +13,7 @@ from uuid import UUID
 
 from common.domain.accounts.principal import Principal
 from common.domain.delivery.cache_tags import key_digest
-from common.domain.event import DEFAULT_TYPES, NO_IMAGE, Event, EventType
+from common.domain.events.event import DEFAULT_TYPES, NO_IMAGE, Event, EventType
 from common.domain.ids import uuid7
 from common.domain.processing import Processing
 from common.domain.rendition import Rendered

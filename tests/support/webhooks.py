@@ -4,9 +4,9 @@ from datetime import UTC, datetime
 from typing import Any
 
 from common.adapters.web.client import HttpWebClient
-from common.domain.event import EventType
+from common.domain.events.event import EventType
+from common.domain.events.webhook import Webhook
 from common.domain.ids import uuid7
-from common.domain.webhook import Webhook
 from tests.support.stores import SqlStores
 
 SECRET = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"

@@ -6,7 +6,7 @@ from uuid import UUID
 
 import pytest
 
-from common.domain.event import Event, EventType
+from common.domain.events.event import Event, EventType
 from common.domain.ids import uuid7
 from common.domain.rendition import AskedBy
 from common.usecases.describe_event import describe_event

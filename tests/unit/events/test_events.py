@@ -15,7 +15,7 @@ import pytest
 from prometheus_client import REGISTRY
 
 from common.domain.delivery.cache_tags import key_tag
-from common.domain.event import Event, EventType
+from common.domain.events.event import Event, EventType
 from common.domain.ids import uuid7
 from gateway.admission import Limit, Shares
 from gateway.events.read_events import PAGE_EVENTS, SHORTEST_PAUSE_SECONDS

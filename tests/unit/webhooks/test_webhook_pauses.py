@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from common.domain.webhook import pause_after
+from common.domain.events.webhook import pause_after
 
 NOW = datetime(2026, 11, 6, 8, tzinfo=UTC)
 

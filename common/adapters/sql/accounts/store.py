@@ -21,7 +21,7 @@ from common.adapters.sql.images.rows import mark_many_deleted
 from common.adapters.sql.images.tables import IMAGES, KEYS
 from common.adapters.sql.jobs.tables import BACKLOG_COUNTS
 from common.domain.accounts.ticket import Ticket
-from common.domain.event import EventType
+from common.domain.events.event import EventType
 from common.domain.job import Job
 
 _C = IMAGES.c

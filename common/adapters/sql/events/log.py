@@ -18,7 +18,7 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.events.moved_events import EventOrder
 from common.adapters.sql.events.tables import EVENTS
 from common.domain.delivery.cache_tags import key_digest
-from common.domain.event import DEFAULT_TYPES, NO_IMAGE, Event, EventType
+from common.domain.events.event import DEFAULT_TYPES, NO_IMAGE, Event, EventType
 from common.domain.ids import uuid7
 from common.domain.job import Job
 from common.errors import EventsExpired, Unavailable

@@ -10,7 +10,7 @@ from sqlalchemy import BigInteger, Column, Integer, Table, Text
 from sqlmodel import Field, SQLModel
 
 from common.adapters.sql.columns import UtcDateTime
-from common.domain.event import EventType
+from common.domain.events.event import EventType
 
 # Programs of a later version may write others, which this one leaves out.
 KNOWN_EVENTS = tuple(EventType)

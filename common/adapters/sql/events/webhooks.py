@@ -16,8 +16,8 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.events.tables import DELIVERIES, KNOWN_EVENTS, WEBHOOKS
 from common.adapters.sql.index_order import InIndexOrder
 from common.adapters.sql.jobs.scheduler import ONE
-from common.domain.event import Event, EventType
-from common.domain.webhook import Delivery, DeliveryStatus, Webhook
+from common.domain.events.event import Event, EventType
+from common.domain.events.webhook import Delivery, DeliveryStatus, Webhook
 from common.errors import TooManyWebhooks
 
 _W = WEBHOOKS.c

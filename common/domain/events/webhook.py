@@ -8,7 +8,7 @@ from email.utils import parsedate_to_datetime
 from enum import StrEnum
 from uuid import UUID
 
-from common.domain.event import Event, EventType
+from common.domain.events.event import Event, EventType
 
 # A webhook with this owner gets everybody's events.
 EVERYBODY = "*"
