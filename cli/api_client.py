@@ -10,7 +10,7 @@ import httpx
 from cli.embedded.settings import service_using
 from cli.messages import RequestFailed, WrongUsage
 from common.config.settings import Settings
-from common.domain import legacy_sentences
+from common.domain.images import legacy_sentences
 from common.errors import Overloaded, Unreadable
 from common.runtime.connections import DIRECT, trusting_also
 from image_processor_client import ApiKey, AsyncClient, ClientCredentials, ImageProcessorError, Password, Refused

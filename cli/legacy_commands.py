@@ -22,9 +22,9 @@ from cli.failed.command import NEWER, parse_age, to_json, to_row
 from cli.help import Commands
 from cli.installation import DATA, quiet_settings, run_with_ports
 from cli.messages import RequestFailed, WrongUsage, counted, printable
+from common.domain.images.rendition import FailureCode
 from common.domain.job import Job
 from common.domain.message import JobMessage, dead_letter_headers, encode
-from common.domain.rendition import FailureCode
 from common.errors import Unavailable
 
 if TYPE_CHECKING:

@@ -26,7 +26,7 @@ from cli.push.command import with_default
 from cli.push.report import PushReport
 from cli.push.send_files import PushOptions, push
 from common.config.settings import Settings
-from common.domain.image import DEFAULT_NAME
+from common.domain.images.image import DEFAULT_NAME
 from common.domain.steps import Grayscale
 from common.errors import WrongConfiguration
 from common.runtime.http_server import listen

@@ -10,8 +10,8 @@ from uuid import UUID
 
 from pydantic import BaseModel, ConfigDict, Field, computed_field
 
-from common.domain.image import Image, Priority, Retention
-from common.domain.rendition import Delay, FailureCode, ImageStatus, Rendition
+from common.domain.images.image import Image, Priority, Retention
+from common.domain.images.rendition import Delay, FailureCode, ImageStatus, Rendition
 
 IMAGES = "/api/v1/images"
 WEBHOOKS = "/api/v1/webhooks"

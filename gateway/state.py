@@ -15,7 +15,7 @@ from common.config.setting_files import warn_once
 from common.config.settings import Settings
 from common.domain.accounts.principal import Principal
 from common.domain.events.event import Event
-from common.domain.image import Image
+from common.domain.images.image import Image
 from common.domain.protection_gaps import protection_gaps
 from common.observability.telemetry import count_source_from_zero
 from common.ports import Ports

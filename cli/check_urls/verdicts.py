@@ -18,7 +18,7 @@ from common.dialects.unsigned_steps import FURTHER_STEPS
 from common.dialects.url_parser import CLOUDINARY, ParsedRequest
 from common.domain.delivery.link import seconds_left
 from common.domain.file_types import FILE_TYPES, extension_of
-from common.domain.image import Upload
+from common.domain.images.image import Upload
 from common.domain.source import PREFIX
 from common.errors import (
     AddressUnknown,

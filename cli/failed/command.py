@@ -18,8 +18,8 @@ import typer
 from cli.help import Commands
 from cli.installation import DATA, quiet_settings, run_with_ports
 from cli.messages import RequestFailed, WrongUsage, counted, printable
+from common.domain.images.rendition import FailureCode
 from common.domain.job import Job, image_of
-from common.domain.rendition import FailureCode
 
 if TYPE_CHECKING:
     from common.ports import Ports

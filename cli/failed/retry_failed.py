@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from uuid import UUID
 
+from common.domain.images.rendition import FailureCode
 from common.domain.job import Job
-from common.domain.rendition import FailureCode
 from common.ports import Ports
 from common.usecases.retry_jobs import retry_jobs
 

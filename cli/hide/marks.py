@@ -6,7 +6,7 @@ It is `hidden-<id of the hidden image>-<digest of the edit>`. Release 1.48.0 wro
 import hashlib
 import re
 
-from common.domain.filenames import LONGEST
+from common.domain.images.filenames import LONGEST
 
 MARK_START = "hidden-"
 MARK = re.compile(rf"{MARK_START}(?P<id>[0-9a-f]{{8}}(?:-[0-9a-f]{{4}}){{3}}-[0-9a-f]{{12}})-[0-9a-f]{{16}}")

@@ -11,7 +11,7 @@ import typer
 
 from cli.hide.edits import Copy
 from cli.messages import RequestFailed
-from common.domain.filenames import fitting_name
+from common.domain.images.filenames import fitting_name
 from image_processor_client import AsyncClient, Refused
 from image_processor_client.resources import Image
 

@@ -10,10 +10,10 @@ from cli.push.report import PushReport
 from cli.push.send_files import PushOptions, push
 from cli.session import check_steps, exit_if_incomplete, logged_in
 from common.config.settings import Settings
-from common.domain.image import DEFAULT_NAME, NO_PROCESSING
-from common.domain.labels import checked_tags
+from common.domain.images.image import DEFAULT_NAME, NO_PROCESSING
+from common.domain.images.labels import checked_tags
+from common.domain.images.upload_options import check_name
 from common.domain.processing import DEFAULT
-from common.domain.upload_options import check_name
 from common.errors import InvalidParameter
 from image_processor_client import AsyncClient, ImageProcessorError
 

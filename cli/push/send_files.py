@@ -18,9 +18,9 @@ from cli.push.notes import Made, Notes, Owner, open_notes
 from cli.push.report import PushReport
 from cli.refused_names import detecting_refused_name
 from cli.running import finishes
-from common.domain.image import DEFAULT_NAME
-from common.domain.labels import folded
-from common.domain.rendition import FailureCode
+from common.domain.images.image import DEFAULT_NAME
+from common.domain.images.labels import folded
+from common.domain.images.rendition import FailureCode
 from common.errors import StalledBody, Unreadable
 from common.formats import Format, opt_ins_of
 from image_processor_client import (

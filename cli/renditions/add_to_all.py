@@ -7,11 +7,11 @@ from datetime import datetime
 
 from cli.renditions.report import FAILED_REPLACEMENT
 from cli.renditions.selection import Selection
-from common.domain.image import Image, Priority
-from common.domain.image_keys import is_failed_replacement
+from common.domain.images.image import Image, Priority
+from common.domain.images.image_keys import is_failed_replacement
+from common.domain.images.step_losses import REDACTED, is_redacted
 from common.domain.job import jobs_of
 from common.domain.processing import Processing
-from common.domain.step_losses import REDACTED, is_redacted
 from common.errors import (
     FileLost,
     ImageNotFound,

@@ -8,8 +8,8 @@ from datetime import timedelta
 from typing import TypeVar
 
 from cli.messages import counted
-from common.domain.image import Upload
-from common.domain.image_keys import own_key
+from common.domain.images.image import Upload
+from common.domain.images.image_keys import own_key
 from common.errors import Archived, TryLater, Unreadable, readable_size
 
 T = TypeVar("T")

@@ -12,10 +12,10 @@ from uuid import UUID
 
 from cli.renditions.add_to_all import OUT_OF_REACH
 from cli.renditions.report import Report
-from common.domain.image import Upload
+from common.domain.images.image import Upload
+from common.domain.images.rendition import Rendition
 from common.domain.job import FILE_DENIED, AttemptError, Job
 from common.domain.processing import parse
-from common.domain.rendition import Rendition
 from common.errors import (
     Archived,
     FileLost,

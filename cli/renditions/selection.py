@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 from uuid import UUID
 
-from common.domain.image import Image
+from common.domain.images.image import Image
 from common.ports import Ports
 from common.ports.catalog import ListFilter
 

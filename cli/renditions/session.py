@@ -16,11 +16,11 @@ from cli.renditions.report import Report
 from cli.renditions.selection import Selection
 from cli.renditions.verify_files import Verification
 from common.adapters.memory import MemoryQueue
-from common.domain.image import Priority
-from common.domain.labels import checked_key, checked_tags
+from common.domain.images.image import Priority
+from common.domain.images.labels import checked_key, checked_tags
+from common.domain.images.upload_options import check_name
 from common.domain.message import JobMessage
 from common.domain.processing import Processing
-from common.domain.upload_options import check_name
 from common.errors import InvalidParameter, InvalidProcessing, readable_size
 from common.ports import Ports
 from common.ports.blob_store import Bucket

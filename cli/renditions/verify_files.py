@@ -11,9 +11,9 @@ from typing import NamedTuple
 from cli.renditions.report import Report
 from cli.renditions.run_tasks import AT_ONCE, PROGRESS_SECONDS, Task, TaskRunner, in_background, jobs_by_image
 from cli.renditions.selection import Selection
-from common.domain.image import Image, RawObject
+from common.domain.images.image import Image, RawObject
+from common.domain.images.rendition import Result
 from common.domain.job import Job
-from common.domain.rendition import Result
 from common.errors import Archived, BlobNotFound, Unreadable
 from common.ports import Ports
 from common.ports.blob_store import Bucket

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Generic, TypeVar
 
-from common.domain.image import Priority
+from common.domain.images.image import Priority
 from common.domain.message import TRACEPARENT, JobMessage
 from common.errors import Full, Unavailable
 from common.observability.telemetry import PUBLISH_SECONDS, PUBLISHES

@@ -13,7 +13,7 @@ from typing import overload
 from uuid import UUID
 
 from common.adapters.broker_messages import PriorityBuffer
-from common.domain.image import Image, Priority
+from common.domain.images.image import Image, Priority
 from common.domain.job import Job
 from common.domain.message import JobMessage, dead_letter_headers, encode
 from common.errors import PassedOn, Unavailable

@@ -9,7 +9,7 @@ from typing import Literal
 from pydantic import BaseModel, Field, SecretStr, field_validator
 
 from common.config.value_parsing import YEAR_SECONDS, AddressingStyle
-from common.domain.image import TRASH_DAYS, Retention
+from common.domain.images.image import TRASH_DAYS, Retention
 
 DEVELOPMENT_KEY = "minioadmin"
 DEFAULT_REGION = "us-east-1"

@@ -15,7 +15,7 @@ from typing import NamedTuple, Self
 from common.dialects.notes import Note
 from common.dialects.thumbnail import Thumbnail
 from common.dialects.watermarks import Mark
-from common.domain.image import Upload
+from common.domain.images.image import Upload
 from common.domain.leeway import Leeway
 from common.domain.processing import Processing
 from common.domain.step_arguments import Point

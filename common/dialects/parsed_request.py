@@ -12,7 +12,7 @@ from common.dialects.stored_orientation import as_stored, turned_back
 from common.dialects.svg_output import CLEANED, drawn, only_scales
 from common.dialects.unsigned_sizes import bounded, within_sizes
 from common.dialects.watermarks import with_marks
-from common.domain.image import Upload
+from common.domain.images.image import Upload
 from common.domain.leeway import Leeway
 from common.domain.processing import Processing, parse
 from common.domain.source import Source, SourcePath

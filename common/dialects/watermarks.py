@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from decimal import Decimal
 from uuid import NAMESPACE_URL, uuid5
 
-from common.domain.image import Upload
+from common.domain.images.image import Upload
 from common.domain.source import Source, SourcePath, path_in
 from common.domain.source_addresses import locate
 from common.domain.steps import Step, Watermark

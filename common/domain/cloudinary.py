@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from common.domain.ids import time_of
-from common.domain.image import Upload
+from common.domain.images.image import Upload
 from common.domain.processing import Processing
 from common.domain.steps import Watermark
 from common.formats import Format

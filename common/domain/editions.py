@@ -10,7 +10,7 @@ another name.
 from collections.abc import Callable
 from typing import NamedTuple
 
-from common.domain.image import Upload
+from common.domain.images.image import Upload
 from common.domain.leeway import Leeway
 from common.formats import Format
 

@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Self, cast
 from uuid import UUID
 
-from common.domain.image import OriginCopy, Upload
+from common.domain.images.image import OriginCopy, Upload
 from common.domain.wrong_clock import is_far_ahead
 
 

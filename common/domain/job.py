@@ -8,7 +8,7 @@ from enum import Enum, auto
 from typing import NamedTuple
 from uuid import UUID
 
-from common.domain.image import (
+from common.domain.images.image import (
     DEFAULT_NAME,
     NO_PROCESSING,
     ONLY_IN_FIRST,
@@ -18,7 +18,7 @@ from common.domain.image import (
     Upload,
     original_only_rendition,
 )
-from common.domain.rendition import AskedBy, Cause, DelayCode, ImageStatus, Rendition
+from common.domain.images.rendition import AskedBy, Cause, DelayCode, ImageStatus, Rendition
 
 # A job is quarantined after this many worker crashes in a row. One crash proves nothing: workers crash for many
 # reasons.

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal
 
-from common.domain.rendition import FailureCode
+from common.domain.images.rendition import FailureCode
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

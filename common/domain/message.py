@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 from uuid import UUID
 
-from common.domain.image import Priority
+from common.domain.images.image import Priority
 from common.domain.job import Job
 from common.errors import UnreadableMessage
 

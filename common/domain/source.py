@@ -11,8 +11,8 @@ from urllib.parse import quote, unquote
 
 from common.domain.cloudinary import Cloud
 from common.domain.file_types import extension_of
-from common.domain.image import Upload
-from common.domain.labels import LONGEST_KEY
+from common.domain.images.image import Upload
+from common.domain.images.labels import LONGEST_KEY
 from common.errors import InvalidPath
 from common.formats import MEASURED_EXTENSIONS, opt_ins_of
 

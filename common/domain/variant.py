@@ -19,9 +19,9 @@ from datetime import UTC, datetime
 from typing import NamedTuple, Self, TypeVar
 from uuid import UUID
 
-from common.domain.image import Upload
+from common.domain.images.image import Upload
+from common.domain.images.rendition import Rendered
 from common.domain.processing import Processing
-from common.domain.rendition import Rendered
 from common.domain.steps import Resize
 from common.domain.steps.filters import Blur, Sharpen
 from common.formats import Format

@@ -2,7 +2,7 @@
 
 from uuid import UUID
 
-from common.domain.rendition import Failure, FailureCode
+from common.domain.images.rendition import Failure, FailureCode
 from common.errors.base import ImageProcessorError
 
 

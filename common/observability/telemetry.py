@@ -13,9 +13,9 @@ from typing import TypeVar
 import structlog
 from prometheus_client import Counter, Gauge, Histogram
 
-from common.domain.image import Priority
+from common.domain.images.image import Priority
+from common.domain.images.rendition import FailureCode, ImageStatus
 from common.domain.job import Job
-from common.domain.rendition import FailureCode, ImageStatus
 from common.observability import tracing
 
 NAME = "image_processor"

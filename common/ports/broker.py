@@ -9,7 +9,7 @@ It may lose a message, deliver it twice, or change the order. Every broker is a 
 from collections.abc import AsyncGenerator
 from typing import Protocol, runtime_checkable
 
-from common.domain.image import Priority
+from common.domain.images.image import Priority
 from common.domain.job import Job
 from common.domain.message import JobMessage
 

@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from typing import Protocol
 from uuid import UUID
 
-from common.domain.image import Image, Usage
+from common.domain.images.image import Image, Usage
+from common.domain.images.rendition import ImageStatus
 from common.domain.job import Job
 from common.domain.job_selection import JobSelection
-from common.domain.rendition import ImageStatus
 
 # See `Catalog.page`.
 PAGE_ROWS = 500

@@ -1,12 +1,12 @@
 """The port to the keys that owners give their images.
 
-common/domain/image_keys.py decides which image gets a key.
+common/domain/images/image_keys.py decides which image gets a key.
 """
 
 from typing import Protocol
 from uuid import UUID
 
-from common.domain.image import Image, Upload
+from common.domain.images.image import Image, Upload
 
 
 class ImageKeyStore(Protocol):

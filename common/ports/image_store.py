@@ -9,10 +9,10 @@ from datetime import timedelta
 from typing import Protocol
 from uuid import UUID
 
-from common.domain.change import Change
-from common.domain.image import IdempotencyKey, Image
+from common.domain.images.change import Change
+from common.domain.images.image import IdempotencyKey, Image
+from common.domain.images.rendition import Rendered
 from common.domain.job import Job
-from common.domain.rendition import Rendered
 
 
 @dataclass(frozen=True, slots=True)

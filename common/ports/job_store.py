@@ -9,9 +9,9 @@ from datetime import timedelta
 from typing import NamedTuple, Protocol
 from uuid import UUID
 
-from common.domain.image import Image
+from common.domain.images.image import Image
+from common.domain.images.rendition import Cause, Failure, Result
 from common.domain.job import Account, Job
-from common.domain.rendition import Cause, Failure, Result
 
 # See `JobStore.next_accounts`.
 NEXT_TURNS = 100
@@ -91,7 +91,7 @@ class JobStore(Protocol):
         The job is never due again.
 
         If that completes a replacement, the key passes to it, unless the holder was accepted later (see
-        domain/image_keys.py). The loser gets a new version, and the key as its `former_key`. A copy that loses is
+        domain/images/image_keys.py). The loser gets a new version, and the key as its `former_key`. A copy that loses is
         marked as deleted instead, due now, unless it `stays_without_key`. The job is returned as it is after that.
 
         An image without renditions takes the result's placeholder, unless it has one that is as good (see

@@ -12,7 +12,7 @@ from typing import NamedTuple, Protocol
 from uuid import UUID
 
 from common.domain.fetch import Finding
-from common.domain.image import Image, OriginCopy, Upload
+from common.domain.images.image import Image, OriginCopy, Upload
 
 # Far longer than a fetch can take, and short enough that requests for missing paths can't fill the table.
 FETCHES_KEPT = timedelta(hours=1)

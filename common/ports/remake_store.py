@@ -8,7 +8,7 @@ from datetime import timedelta
 from typing import Protocol
 from uuid import UUID
 
-from common.domain.image_edit import ImageEdit
+from common.domain.images.image_edit import ImageEdit
 
 
 class RemakeStore(Protocol):

@@ -12,10 +12,10 @@ from typing import Protocol, overload
 
 from common.domain.editions import LATEST_EDITION
 from common.domain.forecast import pictures_per_process
-from common.domain.image import RawObject
+from common.domain.images.image import RawObject
+from common.domain.images.rendition import Failure, Rendered
 from common.domain.job import Account
 from common.domain.leeway import Leeway
-from common.domain.rendition import Failure, Rendered
 from common.errors import Unavailable
 from common.ports.renderer import Measured
 

@@ -5,10 +5,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import BinaryIO, Protocol
 
+from common.domain.images.rendition import Measured as Measured
+from common.domain.images.rendition import Rendered
 from common.domain.leeway import Leeway
 from common.domain.processing import Processing
-from common.domain.rendition import Measured as Measured
-from common.domain.rendition import Rendered
 from common.formats import Size
 
 # The `service` of the Unavailable that a renderer raises for `fill:face` while it lacks the models.

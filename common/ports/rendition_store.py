@@ -5,9 +5,9 @@ from datetime import datetime, timedelta
 from typing import Protocol
 from uuid import UUID
 
-from common.domain.image import Upload
+from common.domain.images.image import Upload
+from common.domain.images.rendition import Rendition
 from common.domain.job import Job
-from common.domain.rendition import Rendition
 
 # How long the objects of an evicted rendition stay, for downloads in progress.
 DELETION_GRACE = timedelta(seconds=10)

@@ -2,7 +2,7 @@
 
 from typing import Protocol
 
-from common.domain.image import Upload
+from common.domain.images.image import Upload
 from common.domain.source import Source, SourcePath
 
 

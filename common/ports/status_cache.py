@@ -5,7 +5,7 @@ from contextlib import AbstractContextManager
 from typing import Protocol
 from uuid import UUID
 
-from common.domain.image import Image
+from common.domain.images.image import Image
 
 # How long a cache keeps an entry. So readers never see a status that is older than this, whatever goes wrong.
 CACHED_SECONDS = 5

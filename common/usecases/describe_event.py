@@ -9,8 +9,8 @@ from pydantic import BaseModel
 
 from common.domain.delivery.cache_tags import tags_of_digests
 from common.domain.events.event import NO_IMAGE, Event, EventType
-from common.domain.image import Retention
-from common.domain.rendition import Rendition
+from common.domain.images.image import Retention
+from common.domain.images.rendition import Rendition
 from common.ports import Ports
 from common.resources import Addresses, ImageResource, RenditionResource
 

@@ -5,11 +5,11 @@ from functools import partial
 from uuid import UUID
 
 from common.domain.confirmed_reads import confirmed_reads
-from common.domain.freeing import RenderLimits, is_within_limits, may_be_freed
-from common.domain.image import Upload
+from common.domain.images.freeing import RenderLimits, is_within_limits, may_be_freed
+from common.domain.images.image import Upload
+from common.domain.images.remake import KEEP_RETIRED_FOR
+from common.domain.images.rendition import Rendition
 from common.domain.processing import parse
-from common.domain.remake import KEEP_RETIRED_FOR
-from common.domain.rendition import Rendition
 from common.errors import Unavailable
 from common.observability.telemetry import log
 from common.ports import Ports

@@ -9,8 +9,8 @@ from uuid import UUID
 from common.domain.accounts.audit import Action, AuditEntry, PictureNames, hash_filename, hash_key
 from common.domain.accounts.principal import Actor, pseudonym
 from common.domain.ids import uuid7
-from common.domain.image import Image
-from common.domain.image_keys import own_key
+from common.domain.images.image import Image
+from common.domain.images.image_keys import own_key
 from common.errors import Unavailable
 from common.observability.telemetry import current_request_id, log
 from common.ports import Ports

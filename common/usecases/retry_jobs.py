@@ -4,9 +4,9 @@ import asyncio
 from collections.abc import AsyncIterator, Sequence
 from uuid import UUID
 
+from common.domain.images.rendition import AskedBy
 from common.domain.job import Job, image_of
 from common.domain.job_selection import JobSelection
-from common.domain.rendition import AskedBy
 from common.errors import InvalidParameter, Unavailable
 from common.observability.telemetry import CACHE_LOST_INVALIDATIONS, about, log
 from common.ports import Ports

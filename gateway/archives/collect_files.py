@@ -10,7 +10,7 @@ from typing import NamedTuple
 from uuid import UUID
 
 from common.domain.accounts.principal import Principal
-from common.domain.image import Upload
+from common.domain.images.image import Upload
 from common.errors import BlobNotFound, FileLost, ImageNotFound, TooLarge
 from common.ports import Ports
 from common.ports.blob_store import Bucket

@@ -5,7 +5,7 @@ import re
 import unicodedata
 from collections.abc import Sequence
 
-from common.domain.filenames import fitting_name, safe_name
+from common.domain.images.filenames import fitting_name, safe_name
 
 # Disks allow 255 bytes a name, and macOS 1,024 a path. This leaves space for a number, and for the folder that is
 # unpacked into.

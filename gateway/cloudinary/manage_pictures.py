@@ -11,10 +11,10 @@ from uuid import UUID
 from common.dialects.cloudinary import delivery_path
 from common.dialects.protections import protections_of
 from common.domain.accounts.principal import Principal
-from common.domain.change import Change
 from common.domain.cloudinary import Cloud, version_of
-from common.domain.image import Image, Upload
-from common.domain.labels import checked_key, checked_tags
+from common.domain.images.change import Change
+from common.domain.images.image import Image, Upload
+from common.domain.images.labels import checked_key, checked_tags
 from common.domain.processing import Processing
 from common.domain.source import Source, SourcePath
 from common.errors import BadRequest, ImageNotFound, InvalidParameter, KeyTaken, PreconditionFailed, Unavailable

@@ -11,7 +11,7 @@ from email.errors import HeaderParseError
 from email.header import decode_header, make_header
 from urllib.parse import quote, unquote_to_bytes
 
-from common.domain.filenames import fitting_name
+from common.domain.images.filenames import fitting_name
 
 _CHARSET = r"utf-?8|us-ascii|iso-8859-[0-9]+|windows-125[0-8]"
 # RFC 8187. The first alternative skips quoted text, which may look like a parameter.

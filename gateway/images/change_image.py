@@ -5,9 +5,9 @@ from dataclasses import replace
 
 from common.domain.accounts.audit import Action
 from common.domain.accounts.principal import Principal
-from common.domain.change import Change
-from common.domain.image import Image
-from common.domain.image_keys import own_key
+from common.domain.images.change import Change
+from common.domain.images.image import Image
+from common.domain.images.image_keys import own_key
 from common.domain.job import Account
 from common.errors import ImageNotFound, PreconditionFailed
 from common.ports import Ports

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable
 from uuid import UUID
 
 from common.domain.cost import MarkSizes
-from common.domain.image import Upload
+from common.domain.images.image import Upload
 from common.domain.processing import Processing
 from common.errors import FileLost, InvalidProcessing
 from common.formats import Format

@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import TypeVar, cast
 from uuid import UUID
 
-from common.domain import image_keys
-from common.domain.change import Change
-from common.domain.image import Image, RawObject, Upload
+from common.domain.images import image_keys
+from common.domain.images.change import Change
+from common.domain.images.image import Image, RawObject, Upload
 from common.domain.source import DIGEST_MARK, SourcePath
 from common.errors import BlobNotFound, FileLost, ImageNotFound, OriginFailed, SourceUnknown
 from common.observability.telemetry import log

@@ -17,8 +17,8 @@ from uuid import UUID
 
 from common.domain.accounts.audit import Action
 from common.domain.accounts.principal import Principal
-from common.domain.freeing import is_within_limits
-from common.domain.image_edit import delete_name
+from common.domain.images.freeing import is_within_limits
+from common.domain.images.image_edit import delete_name
 from common.domain.job import image_of
 from common.domain.processing import parse
 from common.errors import ImageNotFound, ImageTrashed, InvalidProcessing, NoSuchRendition, PreconditionFailed

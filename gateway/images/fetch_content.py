@@ -13,8 +13,8 @@ from typing import cast
 from uuid import UUID
 
 from common.domain.accounts.principal import Principal
-from common.domain.image import Image, Upload
-from common.domain.rendition import FailureCode, Rendition
+from common.domain.images.image import Image, Upload
+from common.domain.images.rendition import FailureCode, Rendition
 from common.errors import (
     Archived,
     BlobNotFound,

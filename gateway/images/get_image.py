@@ -12,8 +12,8 @@ from typing import TypeVar
 from uuid import UUID
 
 from common.domain.accounts.principal import Principal
-from common.domain.image import Image
-from common.domain.rendition import Rendition
+from common.domain.images.image import Image
+from common.domain.images.rendition import Rendition
 from common.errors import ImageNotFound, Unavailable
 from common.observability.telemetry import CACHE_READS, WAITS, log
 from common.ports import Ports

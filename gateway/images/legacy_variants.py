@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import replace
 from uuid import UUID
 
-from common.domain.rendition import Rendition
+from common.domain.images.rendition import Rendition
 from common.domain.variant import SMALL_BYTES, Variant
 from common.errors import BlobNotFound
 from common.ports import Ports

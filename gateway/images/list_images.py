@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from uuid import UUID
 
 from common.domain.accounts.principal import Principal
-from common.domain.image import Image, Usage
+from common.domain.images.image import Image, Usage
 from common.errors import Forbidden
 from common.ports import Ports
 from common.ports.catalog import PAGE_ROWS, ListFilter

@@ -1,6 +1,6 @@
 """Ask for a remake of a rendition, or free one.
 
-common/domain/remake.py decides what that does to the image's jobs.
+common/domain/images/remake.py decides what that does to the image's jobs.
 """
 
 from collections.abc import Callable
@@ -8,12 +8,12 @@ from datetime import timedelta
 from functools import partial
 from uuid import UUID
 
-from common.domain.image import Image, Priority, Upload
-from common.domain.image_edit import ImageEdit, remove_name
+from common.domain.images.image import Image, Priority, Upload
+from common.domain.images.image_edit import ImageEdit, remove_name
+from common.domain.images.remake import request_content, request_remake, request_repair
+from common.domain.images.rendition import AskedBy, Rendition
+from common.domain.images.reservation import reserve
 from common.domain.processing import Processing, parse
-from common.domain.remake import request_content, request_remake, request_repair
-from common.domain.rendition import AskedBy, Rendition
-from common.domain.reservation import reserve
 from common.errors import Archived, FileLost, ImageNotFound, NoSuchRendition
 from common.ports import Ports
 from common.usecases.announce import announce_images

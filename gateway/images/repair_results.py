@@ -12,8 +12,8 @@ from typing import NamedTuple, TypeVar
 from uuid import UUID
 
 from common.domain.accounts.principal import visitors_of
-from common.domain.remake import REPAIR_EVERY
-from common.domain.rendition import FailureCode, Rendition
+from common.domain.images.remake import REPAIR_EVERY
+from common.domain.images.rendition import FailureCode, Rendition
 from common.errors import BlobNotFound, FileLost, ResultLost, StoreFault, Unavailable, Unreadable
 from common.observability.telemetry import LOST_RESULTS, log
 from common.ports import Ports

@@ -4,11 +4,11 @@ from datetime import UTC, datetime
 from uuid import UUID
 
 from common.domain.accounts.principal import Principal
-from common.domain.image import Image
+from common.domain.images.image import Image
+from common.domain.images.rendition import ImageStatus
 from common.domain.job import JobState
 from common.domain.job_selection import JobSelection
 from common.domain.processing import parse
-from common.domain.rendition import ImageStatus
 from common.errors import Forbidden, ImageTrashed, InvalidProcessing
 from common.ports import Ports
 from common.usecases.publish_job import publish

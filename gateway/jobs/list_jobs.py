@@ -9,7 +9,7 @@ from uuid import UUID
 from pydantic import BaseModel
 
 from common.domain.accounts.principal import Principal
-from common.domain.image import Priority
+from common.domain.images.image import Priority
 from common.domain.report import GONE_AFTER, ListedState, worker_names
 from common.errors import Forbidden
 from common.ports import Ports

@@ -6,7 +6,7 @@ from functools import lru_cache
 from common.dialects import Original
 from common.dialects.svg_output import CLEANED, only_scales
 from common.domain.delivery.accept_header import best_match, media_ranges, ranked_types
-from common.domain.image import Upload
+from common.domain.images.image import Upload
 from common.domain.processing import Processing
 from common.domain.quality import same_look
 from common.errors import InvalidProcessing

@@ -7,7 +7,7 @@ from functools import lru_cache
 
 from common.domain.accounts.principal import Principal
 from common.domain.delivery.link import PREFIX, Link, checkable, is_signed, parse_linked, seconds_left, without_end
-from common.domain.image import Image
+from common.domain.images.image import Image
 from common.errors import ImageNotFound, ImageTrashed, InvalidLink
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits

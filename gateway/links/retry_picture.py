@@ -4,9 +4,9 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from uuid import UUID
 
+from common.domain.images.remake import REPAIR_EVERY
+from common.domain.images.rendition import Rendition
 from common.domain.processing import parse
-from common.domain.remake import REPAIR_EVERY
-from common.domain.rendition import Rendition
 from common.errors import Archived, InvalidProcessing, QuotaExceeded, Unreadable
 from common.ports import Ports
 from common.usecases.publish_job import publish

@@ -6,7 +6,7 @@ from uuid import UUID
 from fastapi import APIRouter, Query, Request, Response
 from pydantic import BaseModel, ConfigDict, Field
 
-from common.domain.image import NO_PROCESSING
+from common.domain.images.image import NO_PROCESSING
 from common.domain.step_descriptions import described_steps
 from common.errors import InvalidParameter
 from gateway.auth import CallerOrReader

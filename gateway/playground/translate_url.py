@@ -18,7 +18,7 @@ from common.dialects.unsigned_sizes import within_sizes
 from common.dialects.url_parser import IMGPROXY, PREFIXES, ParsedRequest, UrlParser
 from common.domain.accounts.principal import Principal, Role
 from common.domain.delivery import link
-from common.domain.image import Upload
+from common.domain.images.image import Upload
 from common.domain.processing import Processing
 from common.domain.source import DIGEST_MARK, PREFIX, Source, path_in
 from common.domain.steps import Redact, Watermark

@@ -10,10 +10,10 @@ from uuid import uuid4
 
 from common.domain.accounts.principal import Principal
 from common.domain.delivery.link import parse_linked
-from common.domain.image import Upload
+from common.domain.images.image import Upload
+from common.domain.images.rendition import Failure, FailureCode
 from common.domain.job import Account
 from common.domain.processing import Processing
-from common.domain.rendition import Failure, FailureCode
 from common.errors import ImageTrashed, Unavailable
 from common.observability.telemetry import log
 from common.ports import Ports

@@ -8,9 +8,9 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from common.config.settings import Settings
 from common.domain.accounts.principal import Principal
-from common.domain.image import DEFAULT_NAME, Priority
-from common.domain.labels import checked_key, checked_metadata, checked_tags
-from common.domain.upload_options import UploadOptions, checked_priority
+from common.domain.images.image import DEFAULT_NAME, Priority
+from common.domain.images.labels import checked_key, checked_metadata, checked_tags
+from common.domain.images.upload_options import UploadOptions, checked_priority
 from gateway.http.json_bodies import json_body
 from gateway.http.multipart import FORM_ALLOWANCE_BYTES
 from gateway.requests.parameters import DESCRIBED

@@ -14,8 +14,8 @@ from typing import Any
 from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel
 
-from common.domain.image import Image
-from common.domain.rendition import Rendition
+from common.domain.images.image import Image
+from common.domain.images.rendition import Rendition
 from common.formats import Format
 from common.ports.blob_store import Bucket
 from common.resources import IMAGES, Addresses, ImageResource

@@ -8,7 +8,7 @@ from itertools import islice
 from fastapi import Request, Response
 
 from common.domain.accounts.principal import Principal
-from common.domain.image import Image
+from common.domain.images.image import Image
 from common.errors import ImageNotFound, Unavailable
 from gateway.responses.reading import NO_STORE, image_resource, json_response
 from gateway.responses.waiting import awaited

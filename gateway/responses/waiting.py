@@ -14,7 +14,7 @@ from fastapi import Request
 from starlette.datastructures import Headers
 
 from common.domain.accounts.principal import Principal
-from common.domain.image import Image
+from common.domain.images.image import Image
 from common.observability.telemetry import WAIT_SECONDS, WAITS
 from gateway.http.streaming import disconnected
 from gateway.images.get_image import Awaited, has_final_status, wait_until_final

@@ -8,7 +8,7 @@ from common.dialects import Original
 from common.dialects.canonical import canonical
 from common.dialects.url_parser import ParsedRequest
 from common.domain.delivery.accept_header import best_match, media_ranges
-from common.domain.image import Upload
+from common.domain.images.image import Upload
 from common.domain.leeway import Leeway
 from common.domain.processing import Processing
 from common.domain.steps import Crop, Flip, Mirror, Resize, Rotate, Trim

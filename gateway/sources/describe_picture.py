@@ -13,7 +13,7 @@ from common.dialects import Description, Facts, Original, Rights, UrlOptions
 from common.dialects.thumbnail import Thumbnail
 from common.dialects.url_parser import ParsedRequest
 from common.domain.ids import time_of
-from common.domain.image import Upload
+from common.domain.images.image import Upload
 from common.domain.processing import Processing, parse
 from common.domain.variant import Variant
 from common.formats import Format

@@ -17,10 +17,10 @@ from datetime import UTC, datetime
 from typing import TypeVar
 from uuid import UUID
 
-from common.domain.image import Upload
+from common.domain.images.image import Upload
+from common.domain.images.rendition import Rendered
 from common.domain.job import image_of
 from common.domain.processing import Processing
-from common.domain.rendition import Rendered
 from common.domain.source import Source
 from common.domain.steps import Crop
 from common.domain.variant import Variant, VariantId, day_of, shows_whole_picture

@@ -19,9 +19,9 @@ from typing import NamedTuple, cast
 import structlog
 
 from common.domain.fetch import Finding
-from common.domain.image import Image, OriginCopy, Priority, Upload
+from common.domain.images.image import Image, OriginCopy, Priority, Upload
+from common.domain.images.upload_options import UploadOptions
 from common.domain.source import SourcePath
-from common.domain.upload_options import UploadOptions
 from common.domain.variant import SMALL_BYTES
 from common.errors import ImageNotFound, OriginFailed, OriginRefused, TooLarge, Unavailable, UnsupportedMedia, too_large
 from common.observability.telemetry import SOURCE_FETCHES, SOURCE_REVALIDATIONS, log

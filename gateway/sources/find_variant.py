@@ -17,10 +17,10 @@ from uuid import UUID
 from common.domain.cloudinary import is_free
 from common.domain.cost import FETCHED_BYTES_PER_SECOND, render_seconds
 from common.domain.editions import STAND_IN_PREFIX, edition_of
-from common.domain.image import Upload
+from common.domain.images.image import Upload
+from common.domain.images.rendition import Failure, FailureCode
 from common.domain.leeway import Leeway
 from common.domain.processing import Processing
-from common.domain.rendition import Failure, FailureCode
 from common.domain.variant import SMALL_BYTES, TRAILER_BYTES, Variant, VariantId
 from common.errors import BlobNotFound, InvalidProcessing, OriginFailed, RateLimited, RenderFailed, Unavailable
 from common.formats import Format

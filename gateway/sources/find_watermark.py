@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from uuid import UUID
 
 from common.domain.accounts.principal import VISITORS
-from common.domain.image import Upload
+from common.domain.images.image import Upload
 from common.domain.source import SourcePath
 from common.errors import ImageNotFound, InvalidParameter, OriginRefused, TooLarge, UnsupportedMedia
 from common.formats import MEASURED

@@ -16,7 +16,7 @@ from uuid import UUID
 
 from common.domain.accounts.principal import Principal
 from common.domain.delivery.cache_tags import key_stem, tags_to_purge
-from common.domain.image import Upload
+from common.domain.images.image import Upload
 from common.domain.source import DIGEST_MARK, Source, SourcePath, decoded_path
 from common.domain.source_addresses import is_chosen_by_query
 from common.errors import ImageNotFound, InvalidParameter, OriginFailed, OriginRefused

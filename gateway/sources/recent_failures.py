@@ -6,7 +6,7 @@ A purge makes it forget (see records.py).
 import time
 from typing import Generic, NamedTuple, TypeVar
 
-from common.domain.rendition import Failure, FailureCode
+from common.domain.images.rendition import Failure, FailureCode
 from common.domain.source import NO_PICTURE, Source
 from common.errors import ImageNotFound, ImageProcessorError, OriginFailed, OriginRefused, TooLarge, UnsupportedMedia
 

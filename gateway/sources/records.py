@@ -29,8 +29,8 @@ from datetime import datetime
 from typing import NamedTuple
 from uuid import UUID
 
-from common.domain.image import Upload
-from common.domain.rendition import Failure, Measured
+from common.domain.images.image import Upload
+from common.domain.images.rendition import Failure, Measured
 from common.domain.source import SourcePath
 from common.domain.wrong_clock import is_far_ahead
 from common.ports import Ports

@@ -6,8 +6,8 @@ from contextlib import suppress
 from urllib.parse import quote
 
 from common.domain.accounts.principal import VISITORS
-from common.domain.image import Upload
-from common.domain.labels import LONGEST_KEY
+from common.domain.images.image import Upload
+from common.domain.images.labels import LONGEST_KEY
 from common.domain.source import NO_PICTURE, SourcePath, decoded_path
 from common.errors import ImageNotFound, OriginFailed
 from common.ports import Ports

@@ -16,8 +16,8 @@ from uuid import UUID
 from common.dialects.url_parser import ParsedRequest
 from common.domain.delivery.link import seconds_left
 from common.domain.ids import time_of
-from common.domain.image import Upload
-from common.domain.rendition import FailureCode
+from common.domain.images.image import Upload
+from common.domain.images.rendition import FailureCode
 from common.domain.source import NO_PICTURE, SourcePath
 from common.domain.variant import Variant
 from common.errors import FileLost, ImageNotFound, ImageProcessorError, RenderFailed, Unavailable, UnsupportedMedia

@@ -8,10 +8,10 @@ from uuid import UUID
 
 from common.domain.accounts.principal import Actor
 from common.domain.accounts.ticket import Ticket
-from common.domain.filenames import safe_name
-from common.domain.image import Image
+from common.domain.images.filenames import safe_name
+from common.domain.images.image import Image
+from common.domain.images.upload_options import stored_options
 from common.domain.job import Account
-from common.domain.upload_options import stored_options
 from common.errors import TicketExpired, Unavailable
 from common.formats import Format
 from common.ports import Ports

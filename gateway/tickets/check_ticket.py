@@ -15,9 +15,9 @@ from uuid import UUID
 from common.domain.accounts.principal import Principal
 from common.domain.accounts.ticket import Ticket, hash_of
 from common.domain.confirmed_reads import confirmed_reads
-from common.domain.image import Image
-from common.domain.rendition import AskedBy
-from common.domain.upload_options import stored_options
+from common.domain.images.image import Image
+from common.domain.images.rendition import AskedBy
+from common.domain.images.upload_options import stored_options
 from common.errors import ImageNotFound, InvalidTicket, QuotaExceeded, RateLimited, TicketExpired, Unavailable
 from common.observability.telemetry import RATE_LIMITED
 from common.ports import Ports

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from common.domain.accounts.ticket import INCOMING, Ticket, hash_of, new_secret
 from common.domain.ids import uuid7
-from common.domain.upload_options import UploadOptions, options_as_text
+from common.domain.images.upload_options import UploadOptions, options_as_text
 from common.errors import UnsupportedMedia, readable_size, too_large
 from common.ports import Ports
 from common.ports.blob_store import Bucket

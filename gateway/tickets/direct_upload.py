@@ -12,8 +12,8 @@ from uuid import UUID
 
 from common.domain.accounts.principal import Actor, Principal
 from common.domain.accounts.ticket import Ticket
-from common.domain.image import Image
-from common.domain.upload_options import stored_options
+from common.domain.images.image import Image
+from common.domain.images.upload_options import stored_options
 from common.errors import (
     AccountErasing,
     BadRequest,

@@ -9,13 +9,13 @@ from datetime import UTC, datetime
 from uuid import UUID
 
 from common.domain.cost import MarkSizes
-from common.domain.filenames import safe_name
 from common.domain.ids import uuid7
-from common.domain.image import DEFAULT_NAME, Image, Upload
+from common.domain.images.filenames import safe_name
+from common.domain.images.image import DEFAULT_NAME, Image, Upload
+from common.domain.images.rendition import Measured
+from common.domain.images.sentinels import replace_request
+from common.domain.images.upload_options import UploadOptions
 from common.domain.job import Account
-from common.domain.rendition import Measured
-from common.domain.sentinels import replace_request
-from common.domain.upload_options import UploadOptions
 from common.errors import UnsupportedMedia, too_large
 from common.formats import Format
 from common.formats.check_upload import inspect, inspect_quickly, measured_format

@@ -4,8 +4,8 @@ from contextlib import AbstractAsyncContextManager
 from datetime import timedelta
 from uuid import UUID
 
-from common.domain.image import Image, Upload
-from common.domain.rendition import FailureCode
+from common.domain.images.image import Image, Upload
+from common.domain.images.rendition import FailureCode
 from common.domain.steps import Watermark
 from common.errors import Unreadable
 from common.observability.telemetry import log

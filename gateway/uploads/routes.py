@@ -5,11 +5,11 @@ from typing import Any
 from fastapi import APIRouter, Request, Response
 from fastapi.exceptions import RequestValidationError
 
-from common.domain import labels
 from common.domain.accounts.principal import Principal
 from common.domain.confirmed_reads import confirmed_reads
-from common.domain.image import Image, Priority
-from common.domain.upload_options import UploadOptions
+from common.domain.images import labels
+from common.domain.images.image import Image, Priority
+from common.domain.images.upload_options import UploadOptions
 from common.errors import TooLarge
 from common.formats import Format
 from common.ports.work_limits import ReceivedFile

@@ -14,10 +14,10 @@ from dataclasses import dataclass
 from datetime import timedelta
 
 from common.domain.confirmed_reads import confirmed_reads
-from common.domain.image import IdempotencyKey, Image
+from common.domain.images.image import IdempotencyKey, Image
+from common.domain.images.sentinels import asks_to_replace
 from common.domain.job import JobState, jobs_of
 from common.domain.processing import DEFAULT
-from common.domain.sentinels import asks_to_replace
 from common.errors import AccountErasing, ImageProcessorError, Unavailable
 from common.observability.telemetry import REPLAYED, log
 from common.observability.tracing import span

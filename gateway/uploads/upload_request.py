@@ -5,7 +5,7 @@ from pathlib import Path
 from uuid import UUID
 
 from common.domain.accounts.principal import Actor
-from common.domain.upload_options import UploadOptions
+from common.domain.images.upload_options import UploadOptions
 from common.ports.work_limits import ReceivedFile
 from gateway.uploads.measure_file import Measure
 

@@ -6,10 +6,10 @@ from decimal import Decimal
 
 import pytest
 
-from common.domain.change import Change
 from common.domain.ids import uuid7
-from common.domain.image import Image, OriginCopy, Priority
-from common.domain.rendition import AskedBy
+from common.domain.images.change import Change
+from common.domain.images.image import Image, OriginCopy, Priority
+from common.domain.images.rendition import AskedBy
 from tests.support.builders import job, rendition_of
 from tests.support.image_stores import FAILURE, HOUR, RESULT, due
 

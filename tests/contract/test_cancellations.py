@@ -11,7 +11,7 @@ from sqlalchemy import func, select, text, update
 
 from common.adapters.sql.events.tables import EVENTS
 from common.adapters.sql.images.tables import IMAGES
-from common.domain.rendition import AskedBy
+from common.domain.images.rendition import AskedBy
 from tests.contract.keyed_images import COPY, TWO, add, end, holder, on_postgres, on_sql, replacing
 from tests.support.builders import cause, rendition_of, several
 from tests.support.gateway import ADMIN, ALICE, running, slug

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 from cli.failed.command import to_json
 from common.adapters.redis.status_cache import IMAGE
-from common.domain.rendition import Cause, DelayCode
+from common.domain.images.rendition import Cause, DelayCode
 from common.errors import PassedOn
 from tests.contract.keyed_images import TWO, add, on_sql
 from tests.support.image_stores import HOUR

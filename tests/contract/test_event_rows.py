@@ -7,8 +7,8 @@ import pytest
 from sqlalchemy import select
 
 from common.adapters.sql.events.tables import EVENTS
-from common.domain.image import Image
-from common.domain.rendition import AskedBy, Rendition
+from common.domain.images.image import Image
+from common.domain.images.rendition import AskedBy, Rendition
 from tests.support.builders import rendition_of, several
 from tests.support.image_stores import FAILURE, HOUR, RESULT, added, claimed, completed, failed, queued
 from tests.support.stores import AllStores, SqlStores

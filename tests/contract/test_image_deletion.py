@@ -9,9 +9,9 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from common.domain.ids import uuid7
-from common.domain.image import Image
+from common.domain.images.image import Image
+from common.domain.images.rendition import ImageStatus
 from common.domain.job import Job, image_of
-from common.domain.rendition import ImageStatus
 from common.ports.catalog import ListFilter
 from tests.support.image_stores import (
     EVERY_STATE,

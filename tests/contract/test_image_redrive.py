@@ -6,8 +6,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from common.domain.ids import uuid7
+from common.domain.images.rendition import ImageStatus
 from common.domain.job import LEASE_ENDED, AttemptError, Job
-from common.domain.rendition import ImageStatus
 from tests.support.builders import cause
 from tests.support.image_stores import (
     ERROR,

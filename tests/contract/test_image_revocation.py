@@ -6,7 +6,7 @@ from datetime import timedelta
 
 import pytest
 
-from common.domain.image import IdempotencyKey, Image
+from common.domain.images.image import IdempotencyKey, Image
 from common.domain.job import image_of
 from common.ports.catalog import ListFilter
 from tests.support.builders import image

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from common.domain.ids import uuid7
-from common.domain.image import Priority
+from common.domain.images.image import Priority
+from common.domain.images.rendition import ImageStatus
 from common.domain.job import Job
-from common.domain.rendition import ImageStatus
 from tests.support.builders import cause, image
 from tests.support.image_stores import (
     ERROR,

@@ -6,9 +6,9 @@ import pytest
 from sqlalchemy import select, update
 
 from common.adapters.sql.events.tables import DELIVERIES, EVENTS
-from common.domain.change import Change
 from common.domain.delivery.cache_tags import key_digest
 from common.domain.events.event import DEFAULT_TYPES, EventType
+from common.domain.images.change import Change
 from common.errors import KeyTaken
 from tests.contract.keyed_images import COPY, KEY, WORK, add, end, replacing
 from tests.contract.trashed_images import OTHER, RESTORE, TRASH, change, replaced, to

@@ -10,7 +10,7 @@ from prometheus_client import REGISTRY
 from pydantic import SecretStr
 
 from common.adapters.memory import MemoryQueue
-from common.domain.image import Priority
+from common.domain.images.image import Priority
 from common.domain.message import JobMessage, decode
 from common.errors import Unavailable
 from tests.support.brokers import BROKERS, own_queues, running_valkey

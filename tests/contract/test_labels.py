@@ -9,9 +9,9 @@ from uuid import UUID
 import pytest
 
 from common.adapters.sql.events.tables import EVENTS
-from common.domain.image import Priority
+from common.domain.images.image import Priority
+from common.domain.images.rendition import AskedBy
 from common.domain.processing import parse
-from common.domain.rendition import AskedBy
 from gateway.images.add_rendition import further_rendition
 from tests.contract.labelled_images import IMAGES, listed
 from tests.support.builders import image

@@ -14,11 +14,11 @@ from cli.renditions.plans import RemakeAll, Remove, Update, carry_out, count_tas
 from cli.renditions.report import Report
 from cli.renditions.selection import Selection
 from common.domain import abilities
-from common.domain.change import Change
-from common.domain.image import OriginCopy, Priority
+from common.domain.images.change import Change
+from common.domain.images.image import OriginCopy, Priority
+from common.domain.images.rendition import AskedBy, FailureCode, ImageStatus
+from common.domain.images.step_losses import next_steps
 from common.domain.processing import parse
-from common.domain.rendition import AskedBy, FailureCode, ImageStatus
-from common.domain.step_losses import next_steps
 from common.errors import Archived, PictureRefused, Unavailable
 from common.ports.blob_store import Bucket
 from common.ports.renderer import FACE_MODELS

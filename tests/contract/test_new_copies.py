@@ -8,8 +8,8 @@ from sqlalchemy import select
 
 from common.adapters.sql.events.tables import EVENTS
 from common.adapters.sql.images.tables import IMAGES
-from common.domain.rendition import AskedBy, ImageStatus
-from common.domain.sentinels import empty_result_key
+from common.domain.images.rendition import AskedBy, ImageStatus
+from common.domain.images.sentinels import empty_result_key
 from tests.contract.keyed_images import COPY, KEY, add, copy_at, on_sql
 from tests.support.builders import rendition_of
 from tests.support.image_stores import HOUR, RESULT, completed, due

@@ -6,7 +6,7 @@ import pytest
 from sqlalchemy import update
 
 from common.adapters.sql.images.tables import IMAGES
-from common.domain.rendition import AskedBy
+from common.domain.images.rendition import AskedBy
 from tests.support.builders import image, rendition_of
 from tests.support.image_stores import HOUR, RESULT
 

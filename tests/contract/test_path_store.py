@@ -6,7 +6,7 @@ from datetime import timedelta
 
 from common.adapters.sql.sources.findings import record_finding
 from common.domain.fetch import Finding
-from common.domain.image import OriginCopy
+from common.domain.images.image import OriginCopy
 from tests.contract.keyed_images import COPY, KEY, WORK, add, end, holder, new, on_postgres, replacing
 from tests.support.image_stores import HOUR
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from common.domain.image import IdempotencyKey, Image, Usage
+from common.domain.images.image import IdempotencyKey, Image, Usage
 from common.errors import QuotaExceeded
 from common.formats import Limits
 from gateway.images.add_rendition import RenditionPolicy, add_rendition
@@ -107,7 +107,7 @@ async def test_a_failed_rendition_needs_room_to_be_tried_again(images: AllStores
 async def test_very_many_tiny_renditions_count_for_their_rows(
     images: AllStores, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("common.domain.image.FREE_RENDITIONS", 1)
+    monkeypatch.setattr("common.domain.images.image.FREE_RENDITIONS", 1)
     upload = await failed(images, size_bytes=35)
     assert await images.usage("alice") == Usage(images=1, stored_bytes=35)
 

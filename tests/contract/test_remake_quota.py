@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 from sqlalchemy import text
 
-from common.domain.image import Priority
+from common.domain.images.image import Priority
 from common.domain.processing import parse
 from common.errors import QuotaExceeded
 from gateway.images.add_rendition import add_named_rendition, expected_bytes_of

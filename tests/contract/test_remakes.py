@@ -15,12 +15,12 @@ import pytest
 from sqlalchemy import select
 
 from common.adapters.sql.events.tables import EVENTS
-from common.domain.change import Change
 from common.domain.ids import uuid7
-from common.domain.image import Image, Priority
+from common.domain.images.change import Change
+from common.domain.images.image import Image, Priority
+from common.domain.images.rendition import AskedBy, FailureCode, ImageStatus
 from common.domain.job import Account
 from common.domain.processing import parse
-from common.domain.rendition import AskedBy, FailureCode, ImageStatus
 from common.domain.report import Tally
 from common.errors import (
     FileLost,

@@ -26,10 +26,10 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.jobs.render_queue import SqlCallQueue
 from common.config.settings import load
 from common.domain.editions import LATEST_EDITION
-from common.domain.image import RawObject
+from common.domain.images.image import RawObject
+from common.domain.images.rendition import Failure, FailureCode, Measured, Rendered
 from common.domain.job import Account
 from common.domain.leeway import Leeway
-from common.domain.rendition import Failure, FailureCode, Measured, Rendered
 from common.domain.variant import TRAILER_BYTES, Variant
 from common.errors import PassedOn, Unavailable
 from common.ports.blob_store import Bucket

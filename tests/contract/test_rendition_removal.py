@@ -6,8 +6,8 @@ from contextlib import suppress
 import pytest
 
 from common.domain.ids import uuid7
-from common.domain.image_edit import delete_name
-from common.domain.rendition import AskedBy
+from common.domain.images.image_edit import delete_name
+from common.domain.images.rendition import AskedBy
 from common.errors import NoSuchRendition, RenditionOfUpload, TooManyRenditions
 from tests.contract.keyed_images import COPY, new
 from tests.support.builders import rendition_of, several

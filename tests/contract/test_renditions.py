@@ -6,9 +6,9 @@ from dataclasses import replace
 import pytest
 
 from common.domain.ids import uuid7
-from common.domain.image import Image, Priority, Usage
+from common.domain.images.image import Image, Priority, Usage
+from common.domain.images.rendition import AskedBy, ImageStatus, Rendition
 from common.domain.job import Job, image_of, jobs_of
-from common.domain.rendition import AskedBy, ImageStatus, Rendition
 from common.errors import QuotaExceeded, TooManyRenditions
 from common.ports.catalog import ListFilter
 from tests.support.builders import cause, image, rendition_of, several

@@ -11,10 +11,10 @@ from sqlalchemy import select
 
 from common.adapters.sql.events.tables import EVENTS
 from common.adapters.sql.jobs.states import completing, failing
-from common.domain.change import Change
 from common.domain.ids import uuid7
-from common.domain.image import HIDDEN_VALIDATOR, IdempotencyKey, Image, OriginCopy, Priority, Usage
-from common.domain.rendition import AskedBy, ImageStatus
+from common.domain.images.change import Change
+from common.domain.images.image import HIDDEN_VALIDATOR, IdempotencyKey, Image, OriginCopy, Priority, Usage
+from common.domain.images.rendition import AskedBy, ImageStatus
 from common.errors import KeyTaken, QuotaExceeded
 from common.ports.catalog import ListFilter
 from tests.contract.keyed_images import (

@@ -2,9 +2,9 @@
 
 import pytest
 
-from common.domain.change import Change
 from common.domain.ids import uuid7
-from common.domain.image_keys import has_lost_target
+from common.domain.images.change import Change
+from common.domain.images.image_keys import has_lost_target
 from tests.contract.keyed_images import KEY, add, end, holder, new, replacing
 from tests.support.image_stores import HOUR
 

@@ -8,8 +8,8 @@ from uuid import uuid4
 import pytest
 
 from cli.failed.retry_failed import FailedFilter, find_failed
+from common.domain.images.rendition import AskedBy, Failure, FailureCode
 from common.domain.job_selection import JobSelection
-from common.domain.rendition import AskedBy, Failure, FailureCode
 from common.errors import QuotaExceeded
 from gateway.overview import read_overview
 from tests.support.builders import rendition_of, several

@@ -12,8 +12,8 @@ from redis.asyncio import Redis
 
 from common.adapters.memory import MemoryStatusCache
 from common.adapters.redis import RedisClient, RedisStatusCache
-from common.domain.image import Image, OriginCopy
-from common.domain.rendition import Failure, FailureCode, ImageStatus, Result
+from common.domain.images.image import Image, OriginCopy
+from common.domain.images.rendition import Failure, FailureCode, ImageStatus, Result
 from common.ports.status_cache import CACHED_SECONDS, StatusCache
 from tests.support.builders import image
 

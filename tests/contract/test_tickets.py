@@ -7,7 +7,7 @@ import pytest
 
 from common.domain.accounts.ticket import Ticket
 from common.domain.ids import uuid7
-from common.domain.image import IdempotencyKey
+from common.domain.images.image import IdempotencyKey
 from common.errors import QuotaExceeded, TicketExpired
 from common.ports.image_store import AddedImage
 from tests.support.builders import image

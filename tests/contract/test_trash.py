@@ -8,9 +8,9 @@ import pytest
 from sqlalchemy import select
 
 from common.adapters.sql.events.tables import EVENTS
-from common.domain.change import Change
-from common.domain.image import IdempotencyKey
-from common.domain.rendition import AskedBy, ImageStatus
+from common.domain.images.change import Change
+from common.domain.images.image import IdempotencyKey
+from common.domain.images.rendition import AskedBy, ImageStatus
 from common.errors import InvalidParameter, KeyTaken, PreconditionFailed
 from tests.contract.keyed_images import (
     COPY,

@@ -8,11 +8,11 @@ from uuid import UUID, uuid4
 import pytest
 from sqlalchemy import text
 
-from common.domain.change import Change
 from common.domain.ids import uuid7
-from common.domain.image import IdempotencyKey
+from common.domain.images.change import Change
+from common.domain.images.image import IdempotencyKey
+from common.domain.images.rendition import ImageStatus
 from common.domain.job import Job
-from common.domain.rendition import ImageStatus
 from common.domain.variant import VariantId
 from common.ports.upkeep import DueWork, Upkeep
 from common.ports.variant_store import VariantUse

@@ -9,8 +9,8 @@ from sqlalchemy import update
 
 from common.adapters.sql.images.tables import IMAGES
 from common.domain.ids import uuid7
-from common.domain.image import OriginCopy, Priority
-from common.domain.rendition import AskedBy
+from common.domain.images.image import OriginCopy, Priority
+from common.domain.images.rendition import AskedBy
 from common.domain.variant import MAX_DAYS_AHEAD, VariantId, day_of
 from common.errors import QuotaExceeded, TooManyRenditions
 from common.ports.variant_store import VariantUse

@@ -10,7 +10,7 @@ import pytest
 
 from common.adapters.memory import MemoryQueue
 from common.config.settings import load
-from common.domain.rendition import ImageStatus
+from common.domain.images.rendition import ImageStatus
 from common.errors import Unavailable
 from tests.support.builders import cause
 from tests.support.polling import eventually

@@ -1,6 +1,6 @@
 """Trashes, restores and moves images."""
 
-from common.domain.change import Change
+from common.domain.images.change import Change
 from tests.contract.keyed_images import end, replacing
 
 OTHER = "archive/red.jpg"

@@ -10,7 +10,7 @@ import httpx
 import pytest
 
 from common.config.settings import load
-from common.domain.image import Priority
+from common.domain.images.image import Priority
 from common.domain.message import JobMessage
 from common.errors import BlobNotFound, Unavailable
 from common.ports.blob_store import Bucket

@@ -15,7 +15,7 @@ from uuid import uuid4
 import pytest
 
 from common.adapters.rabbitmq import RabbitMqQueue
-from common.domain.image import Priority
+from common.domain.images.image import Priority
 from common.domain.message import JobMessage, decode
 from common.errors import WrongConfiguration
 from tests.support.broker import Broker, open_broker

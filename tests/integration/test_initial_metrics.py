@@ -8,8 +8,8 @@ from functools import cache
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from common.domain.image import Priority
-from common.domain.rendition import FailureCode, ImageStatus
+from common.domain.images.image import Priority
+from common.domain.images.rendition import FailureCode, ImageStatus
 from common.ports.blob_store import Bucket
 from worker.consume import MessageOutcome
 

@@ -11,7 +11,7 @@ from alembic import command
 from common.adapters.sql.connections.engine import open_engine
 from common.adapters.sql.schema.migrate import config_for, upgrade
 from common.config.settings import Settings
-from common.domain.rendition import ImageStatus
+from common.domain.images.rendition import ImageStatus
 from tests.conftest import require_url
 from tests.support.databases import opened, postgres_database
 from tests.support.image_stores import HOUR, RESULT

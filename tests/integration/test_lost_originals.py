@@ -17,7 +17,7 @@ from cli.main import main
 from cli.renditions import session
 from common.adapters.files.store import FileBlobStore
 from common.config.settings import load
-from common.domain.change import Change
+from common.domain.images.change import Change
 from common.ports.blob_store import Bucket
 from common.usecases.check_dependencies import Dependencies
 from tests.support import builders

@@ -24,8 +24,8 @@ from common.adapters.sql.images.tables import FOLDERS, IMAGES
 from common.adapters.sql.schema.metadata import METADATA
 from common.adapters.sql.schema.migrate import config_for, current_revision, head_revision, upgrade
 from common.config.settings import Settings
-from common.domain.image import IdempotencyKey
-from common.domain.rendition import ImageStatus
+from common.domain.images.image import IdempotencyKey
+from common.domain.images.rendition import ImageStatus
 from common.errors import NotMigrated, Unavailable
 from common.ports.catalog import ListFilter
 from tests.conftest import require_url

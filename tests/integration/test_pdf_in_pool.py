@@ -8,8 +8,8 @@ import pytest
 from PIL import Image, ImageStat
 
 from common.config.settings import Settings
+from common.domain.images.rendition import FailureCode, Measured
 from common.domain.processing import parse
-from common.domain.rendition import FailureCode, Measured
 from common.errors import PictureRefused
 from tests.support.pdf_files import page, pdf, stream, text_page
 from worker.imaging.text import fonts

@@ -7,8 +7,8 @@ import pytest
 from structlog.testing import capture_logs
 
 from common.config.settings import load
+from common.domain.images.rendition import FailureCode
 from common.domain.processing import parse
-from common.domain.rendition import FailureCode
 from common.errors import RenderInterrupted, WrongConfiguration
 from common.ports.renderer import ResultBuffer
 from tests.support.pictures import photo_png

@@ -22,7 +22,7 @@ from bench.processes import tree
 from common.config.setting_files import is_secret
 from common.config.settings import Settings, load
 from common.domain import processing
-from common.domain.rendition import FailureCode, Rendered
+from common.domain.images.rendition import FailureCode, Rendered
 from common.errors import PictureRefused, RenderInterrupted, Unavailable
 from common.ports.renderer import ResultBuffer
 from tests.support.pictures import photo_jpeg, png

@@ -16,7 +16,7 @@ from PIL import Image
 
 from common.config.settings import load
 from common.domain import processing
-from common.domain.rendition import FailureCode, Rendered
+from common.domain.images.rendition import FailureCode, Rendered
 from common.errors import PictureRefused, RenderInterrupted
 from common.formats import Format
 from tests.support.pictures import photo_jpeg

@@ -19,7 +19,7 @@ from sqlalchemy import func, select
 from cli.installation import run_with_ports
 from common.adapters.sql.connections.postgres_connections import socket_of
 from common.config.settings import load
-from common.domain.image import IdempotencyKey
+from common.domain.images.image import IdempotencyKey
 from common.errors import Unavailable
 from tests.support.builders import image
 from tests.support.chaos.proxy import Proxy

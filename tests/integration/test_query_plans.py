@@ -25,13 +25,13 @@ from common.adapters.sql.images.folders import FEW_KEYS, NEXT_IMAGES
 from common.adapters.sql.images.search_index import COMMON_HITS
 from common.adapters.sql.jobs.claim import trading_turns
 from common.adapters.sql.jobs.scheduler import OF_ACCOUNT, ONE, account_name, new_turn
-from common.domain.change import Change
 from common.domain.events.webhook import Webhook
 from common.domain.ids import uuid7
-from common.domain.image import IdempotencyKey
+from common.domain.images.change import Change
+from common.domain.images.image import IdempotencyKey
+from common.domain.images.rendition import Failure, FailureCode, ImageStatus, Result
 from common.domain.job import Account
 from common.domain.job_selection import JobSelection
-from common.domain.rendition import Failure, FailureCode, ImageStatus, Result
 from common.domain.report import ListedState
 from common.domain.variant import VariantId
 from common.ports.audit_log import AuditFilter

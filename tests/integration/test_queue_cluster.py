@@ -15,7 +15,7 @@ import uvloop
 from cli.doctor.examine import advice_on
 from common.adapters.accounts.rabbitmq import RabbitMqAccounts
 from common.adapters.rabbitmq import RabbitMqQueue
-from common.domain.image import Priority
+from common.domain.images.image import Priority
 from common.domain.message import JobMessage
 from common.errors import Unavailable, WrongConfiguration
 from tests.support.broker import open_broker

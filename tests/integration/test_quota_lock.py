@@ -14,7 +14,7 @@ from uuid import uuid4
 import pytest
 
 from common.domain.accounts.erasure import WRITER, Writer
-from common.domain.image import IdempotencyKey, Image, original_only_rendition
+from common.domain.images.image import IdempotencyKey, Image, original_only_rendition
 from common.errors import AccountErasing, QuotaExceeded
 from tests.support.builders import image, rendition_of, several
 from tests.support.databases import OTHERS, execute, opened, poll, transaction

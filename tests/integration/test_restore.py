@@ -20,9 +20,9 @@ from prometheus_client import REGISTRY
 
 from common.config.settings import Settings, load
 from common.domain.ids import uuid7
-from common.domain.image import Image, Priority
+from common.domain.images.image import Image, Priority
+from common.domain.images.rendition import Failure, FailureCode, ImageStatus
 from common.domain.processing import parse
-from common.domain.rendition import Failure, FailureCode, ImageStatus
 from common.errors import ResultLost
 from common.ports import Ports
 from common.ports.blob_store import Bucket

@@ -23,7 +23,7 @@ import pytest
 
 from common.config.settings import load
 from common.domain import processing
-from common.domain.rendition import Rendered
+from common.domain.images.rendition import Rendered
 from common.errors import PictureRefused, RenderInterrupted
 from common.formats import Limits
 from tests.support.outcomes import LIMITS, outcome

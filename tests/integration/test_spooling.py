@@ -12,8 +12,8 @@ from contextlib import suppress
 import pytest
 
 from common.config.settings import load
+from common.domain.images.rendition import Rendered
 from common.domain.processing import parse
-from common.domain.rendition import Rendered
 from common.errors import RenderInterrupted
 from common.ports.blob_store import IN_MEMORY_BYTES
 from common.ports.renderer import ResultBuffer

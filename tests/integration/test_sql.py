@@ -24,9 +24,9 @@ from common.adapters.sql.schema.migrate import upgrade
 from common.domain.accounts.principal import Principal
 from common.domain.diagnosis import Diagnosis
 from common.domain.ids import uuid7
-from common.domain.image import Image
+from common.domain.images.image import Image
+from common.domain.images.rendition import AskedBy, ImageStatus
 from common.domain.job import Job, image_of, jobs_of
-from common.domain.rendition import AskedBy, ImageStatus
 from common.errors import Unavailable, WrongConfiguration
 from common.ports.catalog import ListFilter
 from gateway.images.list_images import list_images

@@ -12,8 +12,8 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from common.adapters.sql.connections.engine import REFRESH_SCHEMA
-from common.domain.image import IdempotencyKey
-from common.domain.rendition import ImageStatus
+from common.domain.images.image import IdempotencyKey
+from common.domain.images.rendition import ImageStatus
 from common.errors import IdempotencyMismatch
 from common.ports.catalog import ListFilter
 from tests.support.builders import cause, image

@@ -15,7 +15,7 @@ import pytest
 from sqlalchemy import event, exc
 
 from common.adapters.sql.images.owner_limits import ROWS_PER_COMMIT
-from common.domain.image import IdempotencyKey
+from common.domain.images.image import IdempotencyKey
 from common.errors import IdempotencyMismatch, QuotaExceeded, Unavailable
 from tests.support.builders import image
 from tests.support.databases import OTHERS, execute, opened, patient, poll, transaction

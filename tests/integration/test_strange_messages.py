@@ -13,7 +13,7 @@ import pytest
 from pamqp import encode
 
 from common.adapters.rabbitmq import RabbitMqQueue
-from common.domain.image import Priority
+from common.domain.images.image import Priority
 from common.domain.message import JobMessage, decode
 from tests.support.broker import Broker, open_broker
 from tests.support.polling import eventually

@@ -9,8 +9,8 @@ import pytest
 from PIL import Image
 
 from common.config.settings import Settings
+from common.domain.images.rendition import FailureCode
 from common.domain.processing import parse
-from common.domain.rendition import FailureCode
 from common.errors import PictureRefused
 from worker.pool.renderer import RenderPool
 

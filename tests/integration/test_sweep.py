@@ -16,8 +16,8 @@ from common.adapters.files.store import FileBlobStore
 from common.adapters.minio import MinioBlobStore
 from common.config.settings import Settings
 from common.domain.ids import uuid7
-from common.domain.image import Image
-from common.domain.rendition import FailureCode, ImageStatus
+from common.domain.images.image import Image
+from common.domain.images.rendition import FailureCode, ImageStatus
 from common.errors import PictureRefused, Unavailable
 from common.ports import Ports
 from common.ports.blob_store import BlobStore, Bucket

@@ -13,7 +13,7 @@ from common.adapters.sql.images.conversions import new_row
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.schema.migrate import upgrade
 from common.domain.ids import uuid7
-from common.domain.image import Usage
+from common.domain.images.image import Usage
 from migrations import online
 from tests.conftest import require_url
 from tests.support.builders import image, job

@@ -14,7 +14,7 @@ import pytest
 from cli.standalone import embedded_settings
 from common.config.settings import Settings, load
 from common.domain.accounts.principal import Principal
-from common.domain.image import Priority
+from common.domain.images.image import Priority
 from common.domain.message import JobMessage
 from common.errors import Unavailable
 from common.ports import Ports

@@ -15,8 +15,8 @@ from cli.gateway import _verify_database
 from cli.installation import run_with_ports
 from common.adapters.sql.schema import transfer
 from common.config.settings import Settings
-from common.domain.change import Change
 from common.domain.events.event import ALL_TYPES
+from common.domain.images.change import Change
 from common.errors import WrongConfiguration
 from common.ports.audit_log import AuditFilter
 from common.ports.blob_store import Bucket

@@ -10,8 +10,8 @@ import yaml
 from common.adapters.rabbitmq.topology import DEAD_QUEUE, queue_name
 from common.adapters.redis_streams.streams import key_of
 from common.config.settings import Settings
-from common.domain.image import Priority
-from common.domain.rendition import ImageStatus
+from common.domain.images.image import Priority
+from common.domain.images.rendition import ImageStatus
 from common.observability.telemetry import BACKLOG, WORKERS_WANTED
 from tests.support.manifests import (
     ALL,

@@ -5,9 +5,9 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from common.domain.ids import uuid7
-from common.domain.image import UPLOAD_FIELDS, Image, Priority, Upload
+from common.domain.images.image import UPLOAD_FIELDS, Image, Priority, Upload
+from common.domain.images.rendition import Cause, DelayCode, Failure, FailureCode, ImageStatus
 from common.domain.job import AttemptError, Job, image_of
-from common.domain.rendition import Cause, DelayCode, Failure, FailureCode, ImageStatus
 
 
 def job(**changes: Any) -> Job:

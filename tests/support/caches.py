@@ -3,7 +3,7 @@
 from uuid import UUID
 
 from common.domain.ids import uuid7
-from common.domain.image import Image
+from common.domain.images.image import Image
 from common.ports.status_cache import StatusCache, StatusNotifier
 from tests.support.polling import eventually
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 from common.adapters.files.store import FileBlobStore
-from common.domain.image import Priority
+from common.domain.images.image import Priority
 from common.domain.variant import VariantId
 from common.ports.variant_store import VariantUse
 from gateway.images.delete_image import delete_image

@@ -4,7 +4,7 @@ import asyncio
 from contextlib import aclosing, asynccontextmanager
 from uuid import uuid4
 
-from common.domain.image import Priority
+from common.domain.images.image import Priority
 from common.domain.message import JobMessage, decode
 from common.errors import Unavailable
 from tests.support.polling import eventually

@@ -11,21 +11,30 @@ from itertools import count
 from typing import Any
 from uuid import UUID
 
-from common.domain import image_keys as keys
-from common.domain import image_keys as moving
 from common.domain.accounts.ticket import LATE_UPLOADS, TicketUsage
-from common.domain.change import Change
 from common.domain.cost import turn_costs
 from common.domain.delivery.cache_tags import key_digest
 from common.domain.fetch import Finding
 from common.domain.ids import uuid7
-from common.domain.image import HIDDEN_VALIDATOR, ONLY_IN_FIRST, IdempotencyKey, Image, Priority, Usage
-from common.domain.image_edit import ImageEdit, give_name
+from common.domain.images import image_keys as keys
+from common.domain.images import image_keys as moving
+from common.domain.images.change import Change
+from common.domain.images.image import HIDDEN_VALIDATOR, ONLY_IN_FIRST, IdempotencyKey, Image, Priority, Usage
+from common.domain.images.image_edit import ImageEdit, give_name
+from common.domain.images.labels import compared_name, compared_tag
+from common.domain.images.rendition import (
+    CANCELLATION,
+    AskedBy,
+    Cause,
+    DelayCode,
+    Failure,
+    ImageStatus,
+    Rendition,
+    Result,
+)
+from common.domain.images.search_text import searched_form, searched_words
 from common.domain.job import LEASE_ENDED, AttemptError, Job, JobState, image_of, jobs_of
-from common.domain.labels import compared_name, compared_tag
 from common.domain.processing import parse
-from common.domain.rendition import CANCELLATION, AskedBy, Cause, DelayCode, Failure, ImageStatus, Rendition, Result
-from common.domain.search_text import searched_form, searched_words
 from common.domain.variant import MAX_DAYS_AHEAD, VariantId, least_used, shows_whole_picture
 from common.domain.wrong_clock import RetentionClock
 from common.errors import IdempotencyMismatch, QuotaExceeded, TooManyRenditions

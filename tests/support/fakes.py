@@ -15,8 +15,8 @@ from common.domain.accounts.principal import Principal
 from common.domain.delivery.cache_tags import key_digest
 from common.domain.events.event import DEFAULT_TYPES, NO_IMAGE, Event, EventType
 from common.domain.ids import uuid7
+from common.domain.images.rendition import Rendered
 from common.domain.processing import Processing
-from common.domain.rendition import Rendered
 from common.errors import BlobNotFound, EventsExpired, Unauthorized
 from common.formats import Size
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket, Head

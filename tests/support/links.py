@@ -9,7 +9,7 @@ import httpx
 
 from common.config.settings import DEVELOPMENT_LINK_KEY
 from common.domain.delivery.link import link_path
-from common.domain.rendition import Result
+from common.domain.images.rendition import Result
 from common.ports.blob_store import Bucket
 from tests.support.gateway import MOMENT, World
 from tests.support.polling import eventually

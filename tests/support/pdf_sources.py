@@ -2,7 +2,7 @@
 
 from contextlib import asynccontextmanager
 
-from common.domain.rendition import FailureCode
+from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused, Unavailable
 from common.ports.render_calls import MeasureRequest
 from common.ports.renderer import Measured

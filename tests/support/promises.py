@@ -9,10 +9,10 @@ from datetime import timedelta
 from itertools import pairwise
 from uuid import UUID
 
-from common.domain.image import Image
+from common.domain.images.image import Image
+from common.domain.images.rendition import FailureCode, ImageStatus
 from common.domain.job import Job, RetryPolicy
 from common.domain.message import decode
-from common.domain.rendition import FailureCode, ImageStatus
 from common.domain.report import Tally
 from common.errors import ImageNotFound
 from common.ports.blob_store import Bucket

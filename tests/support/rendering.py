@@ -13,7 +13,7 @@ import pytest
 from PIL import Image
 
 from common.domain import processing
-from common.domain.rendition import FailureCode, Rendered
+from common.domain.images.rendition import FailureCode, Rendered
 from common.errors import PictureRefused
 from common.formats import Limits
 from worker.imaging.rendering import render_file

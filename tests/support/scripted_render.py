@@ -11,7 +11,7 @@ from contextlib import suppress
 
 import numpy
 
-from common.domain.rendition import Rendered
+from common.domain.images.rendition import Rendered
 from common.formats import Limits
 from worker.pool.files import Files
 from worker.pool.render_process import memory_bytes

@@ -11,9 +11,9 @@ from prometheus_client import REGISTRY
 from common.adapters.rate_limiter import WindowRateLimiter
 from common.config.settings import DEVELOPMENT_LINK_KEY
 from common.domain.delivery.link import signature_of
+from common.domain.images.rendition import FailureCode
 from common.domain.job import RetryPolicy
 from common.domain.message import decode
-from common.domain.rendition import FailureCode
 from common.domain.report import Tally
 from common.errors import PictureRefused
 from common.usecases.fetch_file import MarkFiles

@@ -3,7 +3,7 @@
 from contextlib import nullcontext
 from types import SimpleNamespace
 
-from common.domain.upload_options import UploadOptions
+from common.domain.images.upload_options import UploadOptions
 from common.ports.work_limits import ReceivedFile
 from gateway.uploads.store_upload import store_upload
 from gateway.uploads.upload_request import StoredFile, UploadRequest

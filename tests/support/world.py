@@ -21,14 +21,14 @@ from common.adapters.memory import (
     MemoryStatusCache,
     MemoryStatusNotifier,
 )
-from common.domain import image as domain
 from common.domain.accounts.principal import Principal
 from common.domain.ids import uuid7
-from common.domain.image import Image, Priority
+from common.domain.images import image as domain
+from common.domain.images.image import Image, Priority
+from common.domain.images.rendition import FailureCode, ImageStatus, Rendered
 from common.domain.job import Job, RetryPolicy, jobs_of
 from common.domain.message import JobMessage, decode
 from common.domain.processing import Processing, parse
-from common.domain.rendition import FailureCode, ImageStatus, Rendered
 from common.domain.report import Tally
 from common.errors import PictureRefused, RenderInterrupted
 from common.formats import Limits

@@ -18,9 +18,9 @@ from PIL import Image
 
 from common.domain import processing
 from common.domain.encoder_effort import Effort
+from common.domain.images.rendition import FailureCode, Rendered
 from common.domain.leeway import Leeway
 from common.domain.processing import Processing
-from common.domain.rendition import FailureCode, Rendered
 from common.domain.size_limits import check_size
 from common.errors import PictureRefused, readable_size
 from common.formats import Format, Limits, Size

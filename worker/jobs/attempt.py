@@ -10,8 +10,8 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass, fields
 from pathlib import Path
 
+from common.domain.images.rendition import Result
 from common.domain.job import Job
-from common.domain.rendition import Result
 from common.domain.report import Tally
 from common.observability.telemetry import IN_PROGRESS, QUEUE_SECONDS, log, stage
 from common.ports import Ports

@@ -5,8 +5,8 @@ import math
 from dataclasses import dataclass, field
 from uuid import UUID
 
+from common.domain.images.rendition import AskedBy
 from common.domain.job import Job
-from common.domain.rendition import AskedBy
 
 # A job is slow if it is expected to take longer than this, or has done so already.
 SLOW_SECONDS = 0.5

@@ -14,9 +14,9 @@ from collections.abc import AsyncIterator, Callable, Hashable
 from dataclasses import dataclass
 from datetime import timedelta
 
-from common.domain.image import Priority
+from common.domain.images.image import Priority
+from common.domain.images.rendition import Failure, FailureCode
 from common.domain.job import Job, RetryPolicy
-from common.domain.rendition import Failure, FailureCode
 from common.domain.report import Tally
 from common.errors import Unavailable
 from common.observability.telemetry import DISPATCHED, about, log

@@ -3,19 +3,19 @@
 A remake renders a completed rendition again, with new steps or to repair a lost file. Readers get the old picture until
 one transaction swaps in the new one, and every file is written before a row names it.
 
-common/domain/remake.py decides how the rows change. This module does the I/O.
+common/domain/images/remake.py decides how the rows change. This module does the I/O.
 """
 
 from collections.abc import Callable
 from contextlib import suppress
 
-from common.domain.freeing import RenderLimits
 from common.domain.ids import uuid7
-from common.domain.image_edit import ImageEdit
+from common.domain.images.freeing import RenderLimits
+from common.domain.images.image_edit import ImageEdit
+from common.domain.images.remake import end_remake, swap_result
+from common.domain.images.rendition import Failure, FailureCode, Priority, Result
 from common.domain.job import Job
 from common.domain.processing import parse
-from common.domain.remake import end_remake, swap_result
-from common.domain.rendition import Failure, FailureCode, Priority, Result
 from common.domain.report import Tally
 from common.errors import BlobNotFound, PictureRefused, RemakePending, RenderInterrupted, StoreFault, Unreadable
 from common.observability.telemetry import PROCESSED, log

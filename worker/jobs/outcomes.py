@@ -7,7 +7,7 @@ import asyncio
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from common.domain.rendition import Cause, DelayCode, Failure, FailureCode
+from common.domain.images.rendition import Cause, DelayCode, Failure, FailureCode
 from common.errors import (
     Archived,
     BlobNotFound,

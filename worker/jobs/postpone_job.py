@@ -6,9 +6,9 @@ A postponed attempt doesn't count towards the job's limit of attempts.
 from dataclasses import replace
 from datetime import timedelta
 
+from common.domain.images.remake import changes_steps
+from common.domain.images.rendition import AskedBy, Cause, DelayCode, Failure, FailureCode
 from common.domain.job import FILE_DENIED, Job, RetryPolicy
-from common.domain.remake import changes_steps
-from common.domain.rendition import AskedBy, Cause, DelayCode, Failure, FailureCode
 from common.domain.report import Tally
 from common.errors import Archived, PassedOn, Unreadable
 from common.observability.telemetry import PROCESSED, log

@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import Concatenate, NamedTuple, NoReturn, Self
 from uuid import UUID
 
-from common.domain.rendition import Failure, FailureCode, Measured, Rendered
+from common.domain.images.rendition import Failure, FailureCode, Measured, Rendered
 from common.domain.steps.plugin import PluginFailed
 from common.errors import DISK_FULL, PictureRefused
 from common.formats import Limits

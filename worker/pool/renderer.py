@@ -27,9 +27,9 @@ from typing import BinaryIO, Self
 
 from common.config.settings import Settings
 from common.domain import abilities
+from common.domain.images.rendition import Failure, FailureCode, Measured, Rendered
 from common.domain.leeway import Leeway
 from common.domain.processing import Processing
-from common.domain.rendition import Failure, FailureCode, Measured, Rendered
 from common.domain.steps.plugin import PluginFailed, PluginStep
 from common.errors import PictureRefused, RenderFailed, RenderInterrupted, Unavailable
 from common.formats import SNIFFED_BYTES, Format, Size, sniff

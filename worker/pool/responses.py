@@ -11,7 +11,7 @@ from typing import BinaryIO
 
 from pydantic import TypeAdapter
 
-from common.domain.rendition import Failure, FailureCode, Measured, Rendered
+from common.domain.images.rendition import Failure, FailureCode, Measured, Rendered
 from common.domain.steps.output import MAX_SECOND
 from common.errors import RenderInterrupted
 from common.formats import MEASURED, Format

@@ -11,8 +11,8 @@ from functools import lru_cache
 from pathlib import Path
 
 from common.domain import processing
-from common.domain.image import RawObject
-from common.domain.rendition import Failure, FailureCode
+from common.domain.images.image import RawObject
+from common.domain.images.rendition import Failure, FailureCode
 from common.domain.report import Tally
 from common.domain.variant import SMALL_BYTES, Variant
 from common.errors import BlobNotFound, InvalidProcessing, RenderFailed, RenderInterrupted, TryLater, Unavailable

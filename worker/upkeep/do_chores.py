@@ -12,7 +12,7 @@ from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
 from common.domain.accounts.erasure import KEEP_ERASURES_FOR
-from common.domain.image import TRASH_DAYS
+from common.domain.images.image import TRASH_DAYS
 from common.domain.wrong_clock import CHECK_CLOCK, RetentionClock
 from common.errors import Full, Unavailable
 from common.observability.telemetry import ROWS_WITHOUT_OBJECT, SWEEPS, log

@@ -5,8 +5,8 @@ Every worker measures the same.
 
 import math
 
-from common.domain.image import Priority
-from common.domain.rendition import ImageStatus
+from common.domain.images.image import Priority
+from common.domain.images.rendition import ImageStatus
 from common.domain.report import GONE_AFTER, Tally
 from common.domain.scaling import estimate_need
 from common.errors import Unavailable

@@ -15,8 +15,8 @@ from weakref import WeakValueDictionary
 from standardwebhooks import Webhook as Signer
 
 from common.domain.events.webhook import DISABLE_AFTER, RESPONSE_TIMEOUT_SECONDS, Delivery, Webhook, pause_after
-from common.domain.image import Retention
-from common.domain.rendition import Rendition
+from common.domain.images.image import Retention
+from common.domain.images.rendition import Rendition
 from common.errors import AddressRefused, NoResponse, Unavailable
 from common.observability.telemetry import WEBHOOK_DELIVERIES, log
 from common.ports import Ports

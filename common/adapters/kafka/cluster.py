@@ -25,7 +25,7 @@ from aiokafka.protocol.metadata import MetadataRequest
 
 from common.adapters.broker_messages import DEAD
 from common.domain.diagnosis import Diagnosis
-from common.domain.image import Priority
+from common.domain.images.image import Priority
 from common.errors import Unavailable, WrongConfiguration
 from common.observability.telemetry import log
 from common.runtime.logins import Login

@@ -20,7 +20,7 @@ from aiokafka.errors import CommitFailedError
 from common.adapters.broker_messages import DEAD, REQUEST_ID, PriorityBuffer, text_of
 from common.adapters.kafka.cluster import CLOSE_SECONDS, Cluster, translated
 from common.adapters.kafka.connection import Connection
-from common.domain.image import Priority
+from common.domain.images.image import Priority
 from common.domain.message import TRACEPARENT
 from common.errors import Unavailable
 from common.observability.telemetry import log

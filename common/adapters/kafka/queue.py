@@ -12,7 +12,7 @@ from common.adapters.broker_messages import counted, headers_of
 from common.adapters.kafka.cluster import PARTITIONS, Cluster
 from common.adapters.kafka.connection import Connection
 from common.adapters.kafka.consumer import Member
-from common.domain.image import Priority
+from common.domain.images.image import Priority
 from common.domain.message import JobMessage, encode
 from common.ports.broker import Delivery
 

@@ -17,7 +17,7 @@ from common.adapters.broker_messages import PriorityBuffer
 from common.adapters.rabbitmq.broker_address import BrokerAddress
 from common.adapters.rabbitmq.connection import Session, open_session, translated
 from common.adapters.rabbitmq.topology import queue_name
-from common.domain.image import Priority
+from common.domain.images.image import Priority
 from common.domain.message import read_traceparent
 from common.errors import Unavailable
 from common.observability.telemetry import log

@@ -14,7 +14,7 @@ from typing import Any
 from aio_pika import Connection, ExchangeType
 from aiormq.exceptions import ChannelAccessRefused, ChannelNotFoundEntity, ChannelPreconditionFailed
 
-from common.domain.image import Priority
+from common.domain.images.image import Priority
 from common.errors import WrongConfiguration
 
 JOBS = "images"

@@ -12,7 +12,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from common.adapters.redis.client import RedisClient
 from common.adapters.redis.cluster_mode import KEYS_OF_TWO_SLOTS
-from common.domain.image import Image
+from common.domain.images.image import Image
 from common.ports.status_cache import CACHED_SECONDS
 
 IMAGE = TypeAdapter(Image)

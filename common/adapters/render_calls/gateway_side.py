@@ -32,8 +32,8 @@ from common.adapters.render_calls.queue import (
 from common.adapters.render_calls.worker_side import serve_queue
 from common.adapters.sql.jobs.render_queue import SqlCallQueue
 from common.domain.accounts.ticket import INCOMING
-from common.domain.image import RawObject
-from common.domain.rendition import Failure
+from common.domain.images.image import RawObject
+from common.domain.images.rendition import Failure
 from common.errors import Unavailable
 from common.observability.telemetry import log
 from common.observability.tracing import traceparent

@@ -17,7 +17,7 @@ from common.dialects import imgix
 from common.dialects.imgix.query import Query
 from common.dialects.unsigned_steps import FURTHER_STEPS
 from common.domain.file_types import FILE_TYPES, RUN_BY_BROWSERS
-from common.domain.labels import LONGEST_KEY
+from common.domain.images.labels import LONGEST_KEY
 from common.domain.source import decoded_path
 from common.errors import ImageNotFound, InvalidParameter
 from common.formats import EXTENSIONS

@@ -7,7 +7,7 @@ import unicodedata
 from collections.abc import Mapping
 from datetime import timedelta
 
-from common.domain.filenames import without_controls
+from common.domain.images.filenames import without_controls
 
 LONGEST_NAME = 100
 KEEP_NAMES_FOR = timedelta(days=90)

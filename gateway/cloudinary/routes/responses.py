@@ -9,7 +9,7 @@ from fastapi.responses import JSONResponse
 
 from common.config.settings import Settings
 from common.domain.cloudinary import PREFIX, version_of
-from common.domain.image import Upload
+from common.domain.images.image import Upload
 from common.errors import ImageProcessorError, RateLimited, Unavailable, UnsupportedMedia
 from common.formats import Format
 from gateway.cloudinary.manage_pictures import CloudPictures

@@ -10,10 +10,10 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError, ValidatorFun
 
 from common.domain import processing
 from common.domain.accounts.principal import Principal
-from common.domain.change import Change
-from common.domain.filenames import safe_name
-from common.domain.image import Image
-from common.domain.labels import checked_key, checked_tags
+from common.domain.images.change import Change
+from common.domain.images.filenames import safe_name
+from common.domain.images.image import Image
+from common.domain.images.labels import checked_key, checked_tags
 from common.domain.step_arguments import plain
 from common.errors import InvalidParameter
 from common.formats import Format

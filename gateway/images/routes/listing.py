@@ -7,8 +7,8 @@ from fastapi import APIRouter, Query, Request, Response
 from pydantic import BaseModel
 
 from common.domain.accounts.principal import Role
-from common.domain.labels import LONGEST_KEY, LONGEST_SEARCH, MAX_WORDS, checked_key, checked_tags, checked_words
-from common.domain.rendition import ImageStatus
+from common.domain.images.labels import LONGEST_KEY, LONGEST_SEARCH, MAX_WORDS, checked_key, checked_tags, checked_words
+from common.domain.images.rendition import ImageStatus
 from common.ports.catalog import ListFilter
 from common.resources import IMAGES, ImageResource
 from gateway.auth import CallerOrReader

@@ -7,9 +7,9 @@ from fastapi import APIRouter, Path, Request, Response
 from pydantic import BaseModel, ConfigDict, Field, StrictBool
 
 from common.domain.accounts.principal import Principal
-from common.domain.image import Priority
-from common.domain.rendition import Rendition
-from common.domain.upload_options import NAME, check_name, checked_priority
+from common.domain.images.image import Priority
+from common.domain.images.rendition import Rendition
+from common.domain.images.upload_options import NAME, check_name, checked_priority
 from common.errors import InvalidParameter
 from common.resources import RenditionResource
 from gateway.auth import Caller, CallerOrReader

@@ -10,7 +10,7 @@ from common.dialects.ignored_names import ignored_names
 from common.dialects.url_parser import IMGPROXY, THUMBOR, ParsedRequest, UrlParser
 from common.domain.delivery.cache_tags import key_tag
 from common.domain.file_types import extension_of
-from common.domain.filenames import safe_name
+from common.domain.images.filenames import safe_name
 from common.domain.source import PREFIX
 from common.errors import ImageNotFound
 from common.observability.telemetry import OLD_KEY_LINKS

@@ -9,7 +9,7 @@ from uuid import UUID
 from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, Field
 
-from common.domain.filenames import safe_name
+from common.domain.images.filenames import safe_name
 from common.resources import ImageResource
 from gateway.auth import Caller
 from gateway.http.json_bodies import describes_json

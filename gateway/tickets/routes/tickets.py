@@ -14,7 +14,7 @@ from common.config.settings import Settings
 from common.domain.accounts.principal import Principal
 from common.domain.accounts.ticket import MAX_UPLOADS, TICKET_PREFIX, Ticket
 from common.domain.confirmed_reads import confirmed_reads
-from common.domain.image import Image
+from common.domain.images.image import Image
 from common.errors import ImageNotFound, Unavailable
 from common.formats import opt_ins_of
 from common.resources import ImageResource, ImageResult, RenditionResource

@@ -18,7 +18,7 @@ from uuid import UUID
 import asyncpg
 import redis
 
-from common.domain.image import Priority
+from common.domain.images.image import Priority
 from common.domain.message import JobMessage
 from common.ports import Ports
 from tests.support.brokers import KafkaQueues, RedisQueues

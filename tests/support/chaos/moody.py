@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 
 from cli.main import main
-from common.domain.rendition import Rendered
+from common.domain.images.rendition import Rendered
 from common.formats import Limits
 from tests.support.pictures import jpeg_segment, photo_jpeg, with_segments
 from worker import app

@@ -3,7 +3,7 @@
 import pytest
 
 from common.domain.accounts.principal import Principal, admitted
-from common.domain.upload_options import checked_priority
+from common.domain.images.upload_options import checked_priority
 from common.errors import Forbidden
 
 

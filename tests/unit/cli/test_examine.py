@@ -13,7 +13,7 @@ import pytest
 from cli.doctor.examine import Finding, Grade, advice_on, examine
 from common.adapters.memory import MemoryQueue
 from common.domain.diagnosis import Diagnosis
-from common.domain.rendition import ImageStatus
+from common.domain.images.rendition import ImageStatus
 from common.errors import FolderNotMigrated, Full, NotMigrated, Unavailable
 from common.ports.blob_store import Bucket
 from tests.support.world import World

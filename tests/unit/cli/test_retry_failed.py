@@ -11,8 +11,8 @@ import pytest
 from cli.failed.retry_failed import PAGE, FailedFilter, find_failed, retry_failed
 from common.domain.accounts.principal import Principal
 from common.domain.ids import uuid7
-from common.domain.image import Image
-from common.domain.rendition import FailureCode, ImageStatus
+from common.domain.images.image import Image
+from common.domain.images.rendition import FailureCode, ImageStatus
 from common.domain.report import Tally
 from common.errors import PictureRefused
 from common.ports import Ports

@@ -12,9 +12,9 @@ from prometheus_client import REGISTRY
 
 from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.accounts.principal import COMMAND
+from common.domain.images.rendition import FailureCode
 from common.domain.job_selection import JobSelection
 from common.domain.processing import parse
-from common.domain.rendition import FailureCode
 from common.domain.variant import SMALL_BYTES
 from common.ports.blob_store import Bucket
 from common.ports.web_client import Download

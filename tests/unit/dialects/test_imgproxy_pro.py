@@ -13,7 +13,7 @@ from common.config.settings import load
 from common.dialects import Original, imgproxy
 from common.dialects.file_at_url import file_at
 from common.dialects.ignored_names import ignored_names
-from common.domain.image import Upload
+from common.domain.images.image import Upload
 from common.errors import InvalidLink, InvalidParameter, InvalidProcessing, SignatureNeeded
 from common.formats import Format
 from tests.support.sources import DAMAGED, NEW, made, shop, shown

@@ -8,7 +8,7 @@ import pytest
 
 from common.domain.events.event import Event, EventType
 from common.domain.ids import uuid7
-from common.domain.rendition import AskedBy
+from common.domain.images.rendition import AskedBy
 from common.usecases.describe_event import describe_event
 from tests.support.builders import rendition_of
 from tests.support.gateway import MOMENT, RESOURCES, World, running

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from common.domain.rendition import FailureCode
+from common.domain.images.rendition import FailureCode
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Limits
 from tests.support.hostile_files import animated_webp, riff_chunk, webp, webp_canvas, webp_frame, webp_picture

@@ -10,7 +10,7 @@ from prometheus_client import REGISTRY
 from starlette.types import Message, Scope
 from structlog.testing import capture_logs
 
-from common.domain.rendition import FailureCode
+from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused, Unavailable
 from common.ports.blob_store import Blob
 from gateway.problems import QUOTED_CHARACTERS

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from common.domain.filenames import LONGEST, safe_name
+from common.domain.images.filenames import LONGEST, safe_name
 from gateway.http.filenames import content_disposition
 
 JPEG = "image/jpeg"

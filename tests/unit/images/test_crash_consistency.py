@@ -18,12 +18,12 @@ from pathlib import Path
 import pytest
 
 from cli.failed.retry_failed import FailedFilter, find_failed, retry_failed
-from common.domain.change import Change
 from common.domain.ids import uuid7
-from common.domain.image import Image
+from common.domain.images.change import Change
+from common.domain.images.image import Image
+from common.domain.images.rendition import AskedBy, FailureCode, ImageStatus
 from common.domain.job import RetryPolicy, image_of
 from common.domain.message import JobMessage
-from common.domain.rendition import AskedBy, FailureCode, ImageStatus
 from common.domain.report import Tally
 from common.errors import IdempotencyMismatch, ImageNotFound, RenderInterrupted, Unavailable
 from common.ports import Ports

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from common.domain.rendition import Delay, DelayCode
+from common.domain.images.rendition import Delay, DelayCode
 from tests.support.gateway import RESOURCES
 from tests.support.tickets import send, ticket
 

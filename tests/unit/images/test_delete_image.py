@@ -18,9 +18,9 @@ import pytest
 
 from common.domain.accounts.principal import Principal
 from common.domain.ids import uuid7
-from common.domain.image import Image
+from common.domain.images.image import Image
+from common.domain.images.rendition import ImageStatus
 from common.domain.job import image_of
-from common.domain.rendition import ImageStatus
 from common.domain.report import Tally
 from common.errors import ImageNotFound, Unavailable
 from common.ports import Ports

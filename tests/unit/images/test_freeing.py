@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from common.domain.freeing import is_within_limits, may_be_freed
+from common.domain.images.freeing import is_within_limits, may_be_freed
 from tests.support import builders
 from tests.support.image_stores import RESULT
 from tests.support.world import LIMITS, RENDITIONS

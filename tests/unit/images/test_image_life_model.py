@@ -31,10 +31,10 @@ from hypothesis.stateful import (
 
 from cli.failed.retry_failed import FailedFilter, find_failed, retry_failed
 from common.adapters.memory import MemoryQueue
-from common.domain.image import Priority
+from common.domain.images.image import Priority
+from common.domain.images.rendition import AskedBy, ImageStatus
 from common.domain.job import RetryPolicy
 from common.domain.message import JobMessage
-from common.domain.rendition import AskedBy, ImageStatus
 from common.domain.report import Tally
 from common.errors import ImageNotFound
 from common.formats import Limits

@@ -6,8 +6,8 @@ from uuid import UUID
 import pytest
 
 from common.domain.accounts.principal import Principal
-from common.domain.image import Image
-from common.domain.rendition import ImageStatus
+from common.domain.images.image import Image
+from common.domain.images.rendition import ImageStatus
 from common.errors import Forbidden
 from common.ports.catalog import ListFilter
 from gateway.images.delete_image import delete_image

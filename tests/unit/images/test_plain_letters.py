@@ -6,7 +6,7 @@ import unicodedata
 import pytest
 
 from common.adapters.sql.images.search import not_plain, plain_letters
-from common.domain.search_text import searched_form
+from common.domain.images.search_text import searched_form
 
 
 @pytest.mark.slow

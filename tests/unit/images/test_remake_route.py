@@ -2,7 +2,7 @@
 
 import pytest
 
-from common.domain.rendition import FailureCode
+from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused
 from tests.support.gateway import slug
 from tests.support.remaking_gateway import served_library, with_worker

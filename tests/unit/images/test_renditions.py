@@ -9,9 +9,9 @@ from uuid import UUID
 import httpx
 import pytest
 
+from common.domain.images.rendition import ImageStatus
 from common.domain.job import MANY_ATTEMPTS
 from common.domain.processing import DEFAULT
-from common.domain.rendition import ImageStatus
 from tests.support.gateway import ALICE, BOB, PICTURE, RESULT, World, running, slug
 
 PRESETS = {"thumb": "resize:200x200:fill|format:webp"}

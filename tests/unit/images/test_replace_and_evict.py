@@ -8,10 +8,10 @@ import pytest
 
 from cli.failed.retry_failed import find_jobs
 from common.domain.ids import uuid7
-from common.domain.image import Image, OriginCopy, Priority
+from common.domain.images.image import Image, OriginCopy, Priority
+from common.domain.images.rendition import AskedBy, ImageStatus
 from common.domain.job import VALIDATION
 from common.domain.processing import parse
-from common.domain.rendition import AskedBy, ImageStatus
 from common.errors import IdempotencyMismatch
 from common.formats import Limits
 from common.ports.blob_store import Bucket

@@ -7,7 +7,7 @@ from contextlib import suppress
 import pytest
 from PIL import Image, ImageSequence
 
-from common.domain.rendition import FailureCode
+from common.domain.images.rendition import FailureCode
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Format, Limits
 from common.formats.check_upload import read_header

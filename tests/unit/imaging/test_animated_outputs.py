@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from PIL import Image, ImageChops, ImageStat
 
-from common.domain.rendition import FailureCode
+from common.domain.images.rendition import FailureCode
 from common.formats import Format
 from common.formats.header import Disposal, StoredFrame
 from tests.support.pictures import photo

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from PIL import Image
 
-from common.domain.rendition import FailureCode
+from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused
 from common.formats import Limits
 from tests.support.pictures import photo

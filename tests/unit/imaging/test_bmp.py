@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from PIL import Image
 
-from common.domain.rendition import FailureCode
+from common.domain.images.rendition import FailureCode
 from common.formats import Limits
 from tests.support.pictures import stored
 from tests.support.rendering import BLUE, GREEN, QUARTERS, RED, WHITE, corners, image, is_near, refusal

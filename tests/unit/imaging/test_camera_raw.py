@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 from PIL import ExifTags, Image, ImageOps
 
-from common.domain.rendition import FailureCode
+from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused
 from common.formats import Limits
 from tests.support.raw_files import dng, gain_map

@@ -11,7 +11,7 @@ import pillow_heif
 import pytest
 from PIL import Image, ImageOps
 
-from common.domain.rendition import FailureCode
+from common.domain.images.rendition import FailureCode
 from common.formats import Format, Limits
 from tests.support.heif_files import ALPHA, Coded, box, coded, heif, item, mirrored, of_items, shown, turned
 from tests.support.pictures import exif_block, stored

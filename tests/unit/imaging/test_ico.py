@@ -9,7 +9,7 @@ from uuid import uuid4
 import pytest
 from PIL import Image
 
-from common.domain.rendition import FailureCode
+from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused, TooLarge, UnsupportedMedia
 from common.formats import Limits
 from common.formats.check_upload import inspect

@@ -9,7 +9,7 @@ import pytest
 from PIL import Image, ImageChops, ImageOps, ImageStat
 
 from common.domain import processing
-from common.domain.rendition import FailureCode
+from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused
 from common.formats import Format, Limits
 from common.formats.header import FileBytes

@@ -7,7 +7,7 @@ from uuid import uuid4
 import pytest
 from PIL import Image, ImageChops, ImageStat
 
-from common.domain.rendition import FailureCode, Measured
+from common.domain.images.rendition import FailureCode, Measured
 from common.errors import PictureRefused
 from common.formats import Limits
 from tests.support.pdf_files import encrypted, page, pdf, stream, text_page

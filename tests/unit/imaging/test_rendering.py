@@ -17,7 +17,7 @@ import pytest
 from PIL import Image, ImageChops, ImageStat
 
 from common.domain import processing
-from common.domain.rendition import FailureCode, Rendered
+from common.domain.images.rendition import FailureCode, Rendered
 from common.formats import Format, Limits
 from tests.support.pictures import (
     all_stored,

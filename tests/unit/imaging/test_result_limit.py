@@ -7,8 +7,8 @@ import pytest
 from PIL import Image
 
 from common.domain.cost import result_bytes
+from common.domain.images.rendition import FailureCode
 from common.domain.processing import parse
-from common.domain.rendition import FailureCode
 from common.errors import readable_size
 from common.formats import Format, Limits
 from tests.support.pictures import jpeg, photo, photo_png, png

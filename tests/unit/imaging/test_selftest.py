@@ -6,8 +6,8 @@ from io import BytesIO
 import pytest
 from PIL import Image, ImageChops
 
+from common.domain.images.rendition import Rendered
 from common.domain.processing import Processing
-from common.domain.rendition import Rendered
 from common.domain.steps import Grayscale
 from common.errors import WrongConfiguration
 from common.formats import Format, Limits, Size

@@ -10,7 +10,7 @@ from uuid import uuid4
 import pytest
 from PIL import Image, ImageChops
 
-from common.domain.rendition import FailureCode
+from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused
 from tests.support.svg_files import BLUE, RED, colours, embedded, svg
 from tests.support.svg_files import drawn as drawn

@@ -8,7 +8,7 @@ from contextlib import suppress
 import pytest
 from PIL import Image, ImageChops
 
-from common.domain.rendition import FailureCode
+from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused
 from common.formats import Limits
 from worker.imaging.rendering import render_file

@@ -7,7 +7,7 @@ from fractions import Fraction
 import pytest
 from PIL import Image, ImageOps
 
-from common.domain.rendition import FailureCode
+from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused
 from common.formats import Limits
 from tests.support.hdr_signals import SUNLIT, hdr_signal

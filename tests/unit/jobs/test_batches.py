@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from common.config.settings import load
-from common.domain.image import Priority
+from common.domain.images.image import Priority
 from common.domain.message import JobMessage
 from common.domain.processing import parse
 from tests.support.image_stores import RESULT

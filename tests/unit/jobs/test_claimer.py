@@ -2,7 +2,7 @@
 
 import pytest
 
-from common.domain.image import Priority
+from common.domain.images.image import Priority
 from common.domain.message import JobMessage
 from tests.support.virtual_time import in_virtual_time
 from tests.support.world import LEASE, World

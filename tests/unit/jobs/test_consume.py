@@ -13,7 +13,7 @@ import pytest
 from prometheus_client import REGISTRY
 
 from common.domain.ids import uuid7
-from common.domain.image import Priority
+from common.domain.images.image import Priority
 from common.domain.message import JobMessage, decode, encode
 from common.errors import ImageNotFound, Unavailable
 from common.ports.broker import Delivery

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from common.adapters.broker_messages import PriorityBuffer
-from common.domain.image import Image, Priority
+from common.domain.images.image import Image, Priority
+from common.domain.images.rendition import ImageStatus
 from common.domain.message import decode
-from common.domain.rendition import ImageStatus
 from common.domain.report import Tally
 from common.errors import Unavailable
 from tests.support.builders import cause

@@ -8,7 +8,7 @@ from unittest.mock import patch
 
 from common.adapters.memory import MemoryDelivery
 from common.config.settings import load
-from common.domain.rendition import ImageStatus
+from common.domain.images.rendition import ImageStatus
 from common.errors import Unavailable
 from tests.support.virtual_time import in_virtual_time, now
 from tests.support.world import World

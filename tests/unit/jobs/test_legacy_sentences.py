@@ -2,7 +2,7 @@
 
 import pytest
 
-from common.domain.legacy_sentences import problem_code, read_cause
+from common.domain.images.legacy_sentences import problem_code, read_cause
 from common.errors import Unreadable
 
 DENIED = (

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from common.domain.image import Image
-from common.domain.rendition import FailureCode, ImageStatus
+from common.domain.images.image import Image
+from common.domain.images.rendition import FailureCode, ImageStatus
 from common.errors import PictureRefused, RenderInterrupted
 from tests.support.gateway import ALICE, running
 from tests.support.gateway import World as GatewayWorld

@@ -14,8 +14,8 @@ from structlog.testing import capture_logs
 
 from common.config.settings import DEVELOPMENT_LINK_KEY
 from common.domain.ids import uuid7
-from common.domain.image import Priority
-from common.domain.rendition import AskedBy, Failure, FailureCode, ImageStatus
+from common.domain.images.image import Priority
+from common.domain.images.rendition import AskedBy, Failure, FailureCode, ImageStatus
 from common.errors import Unavailable
 from common.ports.blob_store import Blob
 from gateway.links import auto_format, find_picture

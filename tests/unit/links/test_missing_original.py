@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from common.domain.remake import REPAIR_EVERY
-from common.domain.rendition import FailureCode
+from common.domain.images.remake import REPAIR_EVERY
+from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused
 from common.ports.blob_store import Bucket
 from tests.support.gateway import ALICE

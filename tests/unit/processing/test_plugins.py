@@ -9,8 +9,8 @@ from structlog.testing import capture_logs
 
 from common.config.settings import load
 from common.domain.cost import check_cost, render_seconds
+from common.domain.images.rendition import ImageStatus
 from common.domain.processing import parse
-from common.domain.rendition import ImageStatus
 from common.domain.size_limits import check_size
 from common.domain.steps import STEPS
 from common.errors import InvalidProcessing, WrongConfiguration

@@ -7,9 +7,9 @@ from functools import partial
 import pytest
 
 from common.domain import abilities
+from common.domain.images.rendition import FailureCode
 from common.domain.job import Account
 from common.domain.processing import parse
-from common.domain.rendition import FailureCode
 from common.domain.report import Tally
 from common.errors import InvalidProcessing, PassedOn, PictureRefused, TryLater, Unavailable
 from common.formats import Format

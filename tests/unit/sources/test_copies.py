@@ -8,7 +8,7 @@ from unittest.mock import patch
 
 import pytest
 
-from common.domain.rendition import FailureCode
+from common.domain.images.rendition import FailureCode
 from common.errors import OriginRefused, PictureRefused, RateLimited
 from gateway.sources import find_image, recent_failures
 from tests.support.gateway import ALICE, slug

@@ -8,8 +8,8 @@ from unittest.mock import patch
 import pytest
 
 from common.dialects import Original
+from common.domain.images.rendition import FailureCode, Measured
 from common.domain.processing import parse
-from common.domain.rendition import FailureCode, Measured
 from common.errors import InvalidProcessing, PictureRefused
 from common.formats import Format
 from tests.support import vector_urls as urls

@@ -10,7 +10,7 @@ import pytest
 
 from common.config.settings import DEVELOPMENT_LINK_KEY
 from common.domain.delivery.cache_tags import key_tag
-from common.domain.rendition import FailureCode
+from common.domain.images.rendition import FailureCode
 from common.errors import ImageNotFound, PictureRefused, Unavailable
 from common.ports.event_log import BEGINNING
 from gateway.app import create_app

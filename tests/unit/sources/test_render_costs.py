@@ -7,8 +7,8 @@ from unittest.mock import AsyncMock
 import pytest
 
 from common.adapters.rate_limiter import WindowRateLimiter
+from common.domain.images.rendition import Failure, FailureCode, Measured
 from common.domain.job import Account
-from common.domain.rendition import Failure, FailureCode, Measured
 from common.domain.report import Tally
 from common.ports.render_calls import RenderedPicture, RenderRequest
 from tests.support.pictures import photo_jpeg

@@ -7,7 +7,7 @@ from unittest.mock import patch
 import pytest
 
 from common.domain.ids import uuid7
-from common.domain.image import Image
+from common.domain.images.image import Image
 from common.domain.job import jobs_of
 from common.domain.variant import SMALL_BYTES
 from common.errors import Unavailable

@@ -15,10 +15,10 @@ from prometheus_client import REGISTRY
 
 from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.delivery.link import link_path
-from common.domain.image import Priority
+from common.domain.images.image import Priority
+from common.domain.images.rendition import AskedBy, FailureCode
 from common.domain.job import Account
 from common.domain.processing import parse
-from common.domain.rendition import AskedBy, FailureCode
 from common.domain.variant import TRAILER_BYTES, Variant
 from common.errors import PictureRefused, RateLimited, RenderInterrupted
 from common.formats import Format, Limits

@@ -11,8 +11,8 @@ import pytest
 from common.config.sources import SourceSettings
 from common.dialects import imgix, imgproxy, thumbor
 from common.dialects.url_parser import ParsedRequest
+from common.domain.images.rendition import FailureCode
 from common.domain.processing import parse
-from common.domain.rendition import FailureCode
 from common.domain.source import SourcePath
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing, PictureRefused
 from tests.support.fakes import FakeRenderer

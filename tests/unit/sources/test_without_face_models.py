@@ -10,8 +10,8 @@ from cli.doctor.command import examine_face_models
 from cli.doctor.examine import Grade
 from common.config.settings import Settings
 from common.domain import abilities
+from common.domain.images.rendition import ImageStatus
 from common.domain.job import RetryPolicy
-from common.domain.rendition import ImageStatus
 from common.errors import Unavailable
 from common.ports.renderer import FACE_MODELS
 from tests.support.face_models import put_models, use_small_models

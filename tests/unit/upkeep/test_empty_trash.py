@@ -6,10 +6,10 @@ import pytest
 
 from cli.renditions.add_to_all import add_to_all
 from cli.renditions.selection import Selection
-from common.domain.change import Change
-from common.domain.image import Retention
+from common.domain.images.change import Change
+from common.domain.images.image import Retention
+from common.domain.images.rendition import ImageStatus
 from common.domain.processing import parse
-from common.domain.rendition import ImageStatus
 from tests.support.world import RENDITIONS, World
 from worker.upkeep.expire_images import empty_trash, expire_images
 

@@ -13,10 +13,10 @@ from prometheus_client import REGISTRY
 
 from common.adapters.memory import MemoryRenderCalls
 from common.config.settings import Settings
-from common.domain.image import Priority
+from common.domain.images.image import Priority
+from common.domain.images.rendition import FailureCode, ImageStatus
 from common.domain.job import Account
 from common.domain.message import JobMessage
-from common.domain.rendition import FailureCode, ImageStatus
 from common.errors import PictureRefused, RenderInterrupted, Unavailable
 from common.ports.render_calls import MeasureRequest
 from gateway.state import Gateway

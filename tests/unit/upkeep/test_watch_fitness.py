@@ -11,7 +11,7 @@ import pytest
 from prometheus_client import REGISTRY
 
 from common.config.settings import Settings, load
-from common.domain.rendition import ImageStatus
+from common.domain.images.rendition import ImageStatus
 from common.errors import Unavailable
 from tests.support.fake_reports import a_report
 from tests.support.virtual_time import in_virtual_time, now

@@ -9,8 +9,8 @@ import pytest
 from cli.doctor.examine import Grade
 from cli.doctor.examine_retention import examine_retention
 from common.config.settings import Settings
-from common.domain.change import Change
-from common.domain.rendition import ImageStatus
+from common.domain.images.change import Change
+from common.domain.images.rendition import ImageStatus
 from tests.support.fake_audit import an_entry
 from tests.support.world import World
 from worker.app import upkeep_policy

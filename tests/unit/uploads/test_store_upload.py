@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from common.domain.image import Priority
+from common.domain.images.image import Priority
+from common.domain.images.rendition import ImageStatus
 from common.domain.processing import parse
-from common.domain.rendition import ImageStatus
 from common.errors import IdempotencyMismatch, ImageNotFound, QuotaExceeded, Unavailable
 from common.ports.catalog import ListFilter
 from common.usecases.finish_deletion import finish_due_deletions

@@ -10,8 +10,8 @@ from io import BytesIO
 import pytest
 
 from common.dialects import Original
+from common.domain.images.rendition import Measured
 from common.domain.processing import parse
-from common.domain.rendition import Measured
 from common.errors import InvalidProcessing, PictureRefused
 from common.formats import Format, Limits, samples
 from common.formats.check_upload import recognize

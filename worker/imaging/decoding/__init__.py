@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pkgutil import resolve_name
 
+from common.domain.images.rendition import FailureCode
 from common.domain.processing import Processing
-from common.domain.rendition import FailureCode
 from common.domain.size_limits import check_size
 from common.errors import InvalidProcessing, PictureRefused, TooLarge, UnsupportedMedia
 from common.formats import Format, Limits

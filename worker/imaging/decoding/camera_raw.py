@@ -21,8 +21,8 @@ import numpy as np
 from numpy.typing import NDArray
 from PIL import Image, ImageOps
 
+from common.domain.images.rendition import FailureCode
 from common.domain.processing import Processing
-from common.domain.rendition import FailureCode
 from common.errors import PictureRefused, UnsupportedMedia
 from common.formats import Format, Limits, Size
 from common.formats.header import FileBytes, upright

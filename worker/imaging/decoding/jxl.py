@@ -15,8 +15,8 @@ import numpy as np
 from PIL import Image, ImageChops
 
 from common.domain import abilities
+from common.domain.images.rendition import FailureCode
 from common.domain.processing import Processing
-from common.domain.rendition import FailureCode
 from common.errors import PictureRefused
 from common.formats import Size
 from common.formats.header import Header

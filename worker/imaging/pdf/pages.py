@@ -14,7 +14,7 @@ from typing import Any
 
 from PIL import Image
 
-from common.domain.rendition import FailureCode, Measured
+from common.domain.images.rendition import FailureCode, Measured
 from common.errors import PictureRefused
 from common.formats import Size
 from common.formats.header import Box

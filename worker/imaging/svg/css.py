@@ -6,7 +6,7 @@ from typing import Any
 
 import tinycss2
 
-from common.domain.rendition import FailureCode
+from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused, TooLarge
 
 Token = Any

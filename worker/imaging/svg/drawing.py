@@ -8,8 +8,8 @@ from xml.etree.ElementTree import Element  # nosec B405  # only expat parses
 from PIL import Image
 from PIL.PngImagePlugin import PngImageFile
 
+from common.domain.images.rendition import FailureCode
 from common.domain.processing import Processing
-from common.domain.rendition import FailureCode
 from common.errors import PictureRefused
 from common.formats import Limits, Size
 from common.formats.header import Box

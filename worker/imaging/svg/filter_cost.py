@@ -9,7 +9,7 @@ from collections import Counter
 from dataclasses import dataclass
 from xml.etree.ElementTree import Element  # nosec B405  # only expat parses
 
-from common.domain.rendition import FailureCode
+from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused
 from worker.imaging.svg.reference_cycles import DEFINITIONS, by_id, named_in
 

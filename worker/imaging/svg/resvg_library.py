@@ -10,7 +10,7 @@ from importlib import import_module
 from typing import Any
 
 from common.domain import abilities
-from common.domain.rendition import FailureCode
+from common.domain.images.rendition import FailureCode
 from common.errors import PictureRefused
 from worker.imaging.text import fonts
 

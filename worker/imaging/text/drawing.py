@@ -13,8 +13,8 @@ from PIL import Image
 from PIL.PngImagePlugin import PngImageFile
 
 from common.domain import abilities
+from common.domain.images.rendition import FailureCode
 from common.domain.processing import Processing
-from common.domain.rendition import FailureCode
 from common.domain.steps.text import Text
 from common.errors import PictureRefused
 from common.formats import Size

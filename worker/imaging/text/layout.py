@@ -13,7 +13,7 @@ import uharfbuzz as hb
 from icu4py.breakers import CharacterBreaker, LineBreaker
 
 from common.domain import abilities
-from common.domain.rendition import FailureCode
+from common.domain.images.rendition import FailureCode
 from common.domain.steps.text import Text
 from common.errors import PictureRefused
 from worker.imaging.text.direction import from_the_left, levels_of

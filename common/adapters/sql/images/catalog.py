@@ -28,10 +28,10 @@ from common.adapters.sql.images.tags import is_any_rarer, stored_variants, tagge
 from common.adapters.sql.images.trash_and_versions import IS_EARLIER, counted_tags, is_of, trash_page
 from common.adapters.sql.jobs.mark_queued import PublishedBatch
 from common.adapters.sql.jobs.selection import select_ids
-from common.domain.image import Image, Usage
+from common.domain.images.image import Image, Usage
+from common.domain.images.rendition import AskedBy, ImageStatus
 from common.domain.job import Job, image_of
 from common.domain.job_selection import JobSelection
-from common.domain.rendition import AskedBy, ImageStatus
 from common.ports.catalog import PAGE_ROWS, ListFilter
 
 _C = IMAGES.c

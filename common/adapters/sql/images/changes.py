@@ -1,6 +1,6 @@
 """Changes a stored image: its labels, its key, and whether it is in the trash.
 
-common/domain/image_keys.py decides about the keys.
+common/domain/images/image_keys.py decides about the keys.
 
 The locks follow the order in image_keys.py: the keys, the image's first row, the holder's, and then those of earlier
 versions.
@@ -29,10 +29,10 @@ from common.adapters.sql.images.tables import IMAGES, IN_TRASH, KEYS
 from common.adapters.sql.images.trash_and_versions import HAS_FORMER_KEY
 from common.adapters.sql.sources.findings import this_moment
 from common.adapters.sql.sources.pins import is_pinned
-from common.domain import image_keys
-from common.domain.change import Change
-from common.domain.image import Image, Priority
-from common.domain.rendition import ImageStatus
+from common.domain.images import image_keys
+from common.domain.images.change import Change
+from common.domain.images.image import Image, Priority
+from common.domain.images.rendition import ImageStatus
 from common.ports.image_store import ChangedImage
 
 _C = IMAGES.c

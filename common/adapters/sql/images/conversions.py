@@ -12,12 +12,12 @@ from typing import Any
 
 from common.adapters.sql.columns import Row
 from common.adapters.sql.images.tables import IMAGES
-from common.domain import legacy_sentences, sentinels
-from common.domain.image import NO_PROCESSING, UPLOAD_FIELDS, OriginCopy, Priority, Upload
+from common.domain.images import legacy_sentences, sentinels
+from common.domain.images.image import NO_PROCESSING, UPLOAD_FIELDS, OriginCopy, Priority, Upload
+from common.domain.images.labels import compact
+from common.domain.images.rendition import AskedBy, Delay, DelayCode, Failure, FailureCode, ImageStatus, Remake, Result
+from common.domain.images.sentinels import read_copy, stored_check_time
 from common.domain.job import AttemptError, Job, JobState
-from common.domain.labels import compact
-from common.domain.rendition import AskedBy, Delay, DelayCode, Failure, FailureCode, ImageStatus, Remake, Result
-from common.domain.sentinels import read_copy, stored_check_time
 from common.formats import MEASURED, Format
 
 # Releases up to 0.20.0 append this to the processing of a job with an SVG or an ICO, and store an SVG under this type.

@@ -12,7 +12,7 @@ from uuid import UUID
 from sqlalchemy import BindParameter, ColumnElement, FromClause, func, or_
 
 from common.adapters.sql.images.tables import IMAGES
-from common.domain.rendition import AskedBy
+from common.domain.images.rendition import AskedBy
 
 _C = IMAGES.c
 _Id = UUID | ColumnElement[Any]

@@ -15,7 +15,7 @@ from common.adapters.sql.columns import Row
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.connections.prepared import Steps
 from common.adapters.sql.images.tables import TOTAL_CHANGES, TOTALS
-from common.domain.image import Usage
+from common.domain.images.image import Usage
 from common.errors import QuotaExceeded, Unavailable
 from common.observability.telemetry import QUOTA_USED
 

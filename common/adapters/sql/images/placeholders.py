@@ -14,11 +14,11 @@ from common.adapters.sql.connections.prepared import Steps
 from common.adapters.sql.images.conversions import OLD_SUFFIX, to_job
 from common.adapters.sql.images.rows import ROWS_OF_IMAGE
 from common.adapters.sql.images.tables import IMAGES
-from common.domain import sentinels
-from common.domain.image import NO_PROCESSING, Image
+from common.domain.images import sentinels
+from common.domain.images.image import NO_PROCESSING, Image
+from common.domain.images.rendition import ImageStatus, Rendered
 from common.domain.job import Job, image_of
 from common.domain.processing import parse
-from common.domain.rendition import ImageStatus, Rendered
 from common.domain.variant import shows_whole_picture
 from common.errors import Unavailable
 

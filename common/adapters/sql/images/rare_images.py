@@ -12,7 +12,7 @@ from common.adapters.sql.images.meanings import image_id_in
 from common.adapters.sql.images.paging import written_out
 from common.adapters.sql.images.tables import IMAGES, NOT_COMPLETED
 from common.adapters.sql.images.trash_and_versions import HAS_FORMER_KEY
-from common.domain.rendition import ImageStatus
+from common.domain.images.rendition import ImageStatus
 from common.ports.catalog import ListFilter
 
 # With more rows than this, a scan usually fills the page sooner.

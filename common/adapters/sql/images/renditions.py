@@ -18,10 +18,10 @@ from common.adapters.sql.images.rows import inserting, new_rows
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.jobs.states import retrying
 from common.adapters.sql.sources.eviction import IS_LEGACY_VARIANT, is_legacy_variant, taking_over
-from common.domain.image import Upload
-from common.domain.image_edit import ImageEdit, check_room, give_name
+from common.domain.images.image import Upload
+from common.domain.images.image_edit import ImageEdit, check_room, give_name
+from common.domain.images.rendition import Rendition
 from common.domain.job import Job
-from common.domain.rendition import Rendition
 
 _C = IMAGES.c
 _ID = bindparam("of_image", type_=_C.id.type)

@@ -27,7 +27,7 @@ from common.adapters.sql.images.tables import IMAGES, KEYS
 from common.adapters.sql.jobs.scheduler import OF_ACCOUNT, account_name, new_turn
 from common.adapters.sql.sources.tables import LINKED_COPIES
 from common.domain.cost import turn_costs
-from common.domain.image import Image
+from common.domain.images.image import Image
 from common.domain.job import Job, image_of
 
 _C = IMAGES.c

@@ -29,8 +29,8 @@ from sqlalchemy.dialects.postgresql import ARRAY
 
 from common.adapters.sql.images.paging import written_out
 from common.adapters.sql.images.tables import IMAGES
-from common.domain.labels import compared_name
-from common.domain.search_text import ACCENTS, ACUTE, REPLACED, searched_form, searched_words, stacked_marks
+from common.domain.images.labels import compared_name
+from common.domain.images.search_text import ACCENTS, ACUTE, REPLACED, searched_form, searched_words, stacked_marks
 
 _C = IMAGES.c
 # Common characters whose searched form doesn't depend on their neighbours, as ranges of a regular expression.

@@ -28,8 +28,8 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.images.paging import Paging, written_out
 from common.adapters.sql.images.tables import IMAGES, TEXTS
-from common.domain.labels import compared_name
-from common.domain.search_text import searched_words
+from common.domain.images.labels import compared_name
+from common.domain.images.search_text import searched_words
 from common.ports.catalog import ListFilter
 
 # With this many hits among the next images, a scan fills the page sooner than the index lists all hits.

@@ -41,12 +41,12 @@ from common.adapters.sql.jobs.mark_queued import PublishedBatch
 from common.adapters.sql.schema.migrate import current_revision, head_revision
 from common.adapters.sql.sources.findings import this_moment
 from common.adapters.sql.sources.new_copies import CopyBatch
-from common.domain import image_keys
-from common.domain.change import Change
 from common.domain.diagnosis import Diagnosis
-from common.domain.image import IdempotencyKey, Image
+from common.domain.images import image_keys
+from common.domain.images.change import Change
+from common.domain.images.image import IdempotencyKey, Image
+from common.domain.images.rendition import Rendered
 from common.domain.job import Job, image_of, jobs_of
-from common.domain.rendition import Rendered
 from common.errors import FolderNotMigrated, IdempotencyMismatch, NotMigrated, Unavailable
 from common.ports.image_store import AddedImage, ChangedImage, OpenSnapshot
 

@@ -26,7 +26,7 @@ class ImageRow(SQLModel, table=True):
     Nobody sees a `deleted` row, which stays until its objects are gone.
 
     meanings.py names the kinds of rows, and conversions.py the forms that earlier releases wrote.
-    common/domain/sentinels.py explains the values that have a second meaning.
+    common/domain/images/sentinels.py explains the values that have a second meaning.
     """
 
     __tablename__ = "images"

@@ -17,7 +17,7 @@ from common.adapters.sql.connections.prepared import Parameters, PreparedStateme
 from common.adapters.sql.images.owner_limits import adding_up, check_bytes, to_usage
 from common.adapters.sql.images.rows import computed_columns
 from common.adapters.sql.images.tables import IMAGES
-from common.domain.image import Image, Usage
+from common.domain.images.image import Image, Usage
 
 # After a longer wait for the lock, `check_writer` is repeated. With UNCHECKED_SECONDS, this is less than an erasure
 # lasts.

@@ -33,7 +33,7 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.tables import IMAGES, NOT_COMPLETED
 from common.adapters.sql.jobs.states import unfinished_state
 from common.adapters.sql.jobs.tables import BACKLOG_COUNTS
-from common.domain.rendition import ImageStatus
+from common.domain.images.rendition import ImageStatus
 from common.domain.report import ACCOUNTS_SHOWN, KEEP_REPORTS_FOR
 from common.errors import Unavailable
 

@@ -11,8 +11,8 @@ from common.adapters.sql.images.conversions import to_job
 from common.adapters.sql.images.meanings import STORED_IMAGE_ID
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.jobs.states import failed_columns, is_cancellable
+from common.domain.images.rendition import CANCELLATION
 from common.domain.job import Job
-from common.domain.rendition import CANCELLATION
 
 _C = IMAGES.c
 # For PostgreSQL's advisory locks: any number that nothing else in the database uses.

@@ -47,7 +47,7 @@ from common.adapters.sql.jobs.states import (
     may_be_claimed,
     moved_to,
 )
-from common.domain.rendition import ImageStatus
+from common.domain.images.rendition import ImageStatus
 from common.ports.job_store import MAX_BATCH
 
 _C = IMAGES.c

@@ -45,8 +45,8 @@ from common.adapters.sql.jobs.states import (
     queued_where,
     turn_or,
 )
+from common.domain.images.rendition import AskedBy, ImageStatus
 from common.domain.job import Job
-from common.domain.rendition import AskedBy, ImageStatus
 
 _C = IMAGES.c
 _IN_ORDER = InIndexOrder(IMAGES)

@@ -17,7 +17,7 @@ from common.adapters.sql.connections.prepared import PreparedStatement
 from common.adapters.sql.images.meanings import is_row_of, is_row_of_any
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.jobs.states import now_in
-from common.domain.rendition import AskedBy, ImageStatus
+from common.domain.images.rendition import AskedBy, ImageStatus
 from common.errors import Unavailable
 
 _C = IMAGES.c

@@ -20,8 +20,8 @@ from common.adapters.sql.jobs.backlog import JobGroup, busiest_accounts, count_b
 from common.adapters.sql.jobs.listing import list_jobs
 from common.adapters.sql.jobs.states import FAILURE_CODE
 from common.adapters.sql.jobs.tables import WORKER_REPORTS
+from common.domain.images.legacy_sentences import shown_sentence
 from common.domain.job import Job
-from common.domain.legacy_sentences import shown_sentence
 from common.domain.report import KEEP_REPORTS_FOR, MINUTES_SHOWN, ListedState, Report
 from common.ports.report_store import FailureCount, Figures, JobCounts, JobPosition, Minute
 

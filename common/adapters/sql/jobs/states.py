@@ -29,9 +29,9 @@ from common.adapters.sql.connections.database import Database
 from common.adapters.sql.images.meanings import CRASHES, IS_COPY, UPLOAD_FIRST, crashes_column, is_row_of
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.jobs import scheduler
-from common.domain import legacy_sentences
+from common.domain.images import legacy_sentences
+from common.domain.images.rendition import FINAL, AskedBy, Cause, DelayCode, Failure, FailureCode, ImageStatus
 from common.domain.job import CRASHES_BEFORE_QUARANTINE, LEASE_ENDED
-from common.domain.rendition import FINAL, AskedBy, Cause, DelayCode, Failure, FailureCode, ImageStatus
 
 _C = IMAGES.c
 # Where a job is on its way through the workers. During a remake, its `status` stays `completed` for readers.

@@ -38,8 +38,8 @@ from common.adapters.sql.jobs.states import (
     queued_where,
     retrying,
 )
+from common.domain.images.rendition import FINAL, Cause, Failure, ImageStatus, Result
 from common.domain.job import Account, Job
-from common.domain.rendition import FINAL, Cause, Failure, ImageStatus, Result
 from common.errors import Unavailable
 from common.ports.job_store import Completion, EndedJob
 

@@ -24,7 +24,7 @@ from common.ports.blob_store import Bucket
 
 _LOCK_SECONDS = 60
 _HAS_ORIGINAL = "upload_id IS NULL AND NOT deleted"
-# An original-only row has no result: see common/domain/sentinels.py.
+# An original-only row has no result: see common/domain/images/sentinels.py.
 _HAS_RESULT = "result_key NOT LIKE '%/0' AND NOT deleted"
 _HAS_FILE = "sha256 IS NOT NULL"
 

@@ -30,10 +30,10 @@ from common.adapters.sql.images.rows import locked_image, mark_rows_deleted
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.jobs.scheduler import account_name, new_turn
 from common.adapters.sql.sources.pins import is_pinned
-from common.domain import sentinels
-from common.domain.image import Priority
+from common.domain.images import sentinels
+from common.domain.images.image import Priority
+from common.domain.images.rendition import AskedBy
 from common.domain.job import Account, Job
-from common.domain.rendition import AskedBy
 from common.domain.variant import MAX_DAYS_AHEAD
 from common.ports.rendition_store import DELETION_GRACE
 

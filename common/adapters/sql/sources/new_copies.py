@@ -20,10 +20,10 @@ from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.jobs.states import JOB_ID
 from common.adapters.sql.sources.findings import locking_purge, parameters_of, recording, this_moment
 from common.domain.fetch import Finding
-from common.domain.image import Image
+from common.domain.images.image import Image
+from common.domain.images.rendition import ImageStatus
+from common.domain.images.sentinels import empty_result_key
 from common.domain.job import jobs_of
-from common.domain.rendition import ImageStatus
-from common.domain.sentinels import empty_result_key
 from common.errors import Unavailable
 
 _C = IMAGES.c

@@ -17,7 +17,7 @@ from common.adapters.sql.sources.findings import NEVER, OF_PURGE, record_finding
 from common.adapters.sql.sources.tables import FETCHES, PURGES
 from common.domain.delivery.cache_tags import key_digest
 from common.domain.fetch import Finding
-from common.domain.image import HIDDEN_VALIDATOR, OriginCopy
+from common.domain.images.image import HIDDEN_VALIDATOR, OriginCopy
 from common.ports.path_store import Committed, PathState
 
 _C = IMAGES.c

@@ -9,9 +9,9 @@ from datetime import datetime
 from typing import TypeVar
 from uuid import UUID
 
-from common.domain.image import Image, Upload, original_only_rendition
-from common.domain.rendition import AskedBy, ImageStatus
-from common.domain.sentinels import asks_to_replace
+from common.domain.images.image import Image, Upload, original_only_rendition
+from common.domain.images.rendition import AskedBy, ImageStatus
+from common.domain.images.sentinels import asks_to_replace
 from common.errors import InvalidParameter, KeyTaken
 
 AnyUpload = TypeVar("AnyUpload", bound=Upload)

@@ -8,9 +8,9 @@ from datetime import datetime
 from decimal import Decimal
 from typing import Any
 
-from common.domain import image_keys
-from common.domain.image import Image
-from common.domain.labels import checked_metadata, compact, merged
+from common.domain.images import image_keys
+from common.domain.images.image import Image
+from common.domain.images.labels import checked_metadata, compact, merged
 from common.errors import PreconditionFailed
 
 

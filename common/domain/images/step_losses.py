@@ -1,8 +1,8 @@
 """What a picture would lose if its name got new steps."""
 
-from common.domain.image import Image
+from common.domain.images.image import Image
+from common.domain.images.rendition import Rendition
 from common.domain.processing import Processing, parse
-from common.domain.rendition import Rendition
 from common.domain.step_arguments import POSITIONS
 from common.domain.steps import Crop, Redact, Resize, Text, Watermark
 

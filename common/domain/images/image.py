@@ -11,8 +11,8 @@ from typing import Any, NamedTuple, Self
 from uuid import UUID
 
 from common.domain.ids import uuid7
-from common.domain.rendition import AskedBy, Delay, Failure, ImageStatus, Rendition, Result
-from common.domain.rendition import Priority as Priority
+from common.domain.images.rendition import AskedBy, Delay, Failure, ImageStatus, Rendition, Result
+from common.domain.images.rendition import Priority as Priority
 
 # The name of a rendition that was asked for without one.
 DEFAULT_NAME = "default"

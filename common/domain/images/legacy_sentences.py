@@ -9,7 +9,7 @@ on.
 import re
 from typing import Any
 
-from common.domain.rendition import Cause, DelayCode, Failure, FailureCode
+from common.domain.images.rendition import Cause, DelayCode, Failure, FailureCode
 from common.errors import Overloaded, Unreadable
 
 # These were stored as `limit-exceeded`, with the true code before the detail.

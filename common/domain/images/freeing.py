@@ -6,9 +6,9 @@ In doubt, a picture stays.
 from typing import Protocol
 
 from common.domain.cost import check_cost
-from common.domain.image import Upload
+from common.domain.images.image import Upload
+from common.domain.images.rendition import Rendition
 from common.domain.processing import parse
-from common.domain.rendition import Rendition
 from common.domain.size_limits import check_size
 from common.domain.steps import Text
 from common.errors import InvalidProcessing

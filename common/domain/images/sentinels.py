@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from uuid import UUID
 
 from common.domain.ids import uuid7
-from common.domain.image import OriginCopy, Upload
+from common.domain.images.image import OriginCopy, Upload
 
 _CENTURY = timedelta(days=36_525)
 

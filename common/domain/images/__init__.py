@@ -1,0 +1,1 @@
+"""Images with their renditions and labels, and every change of them."""
