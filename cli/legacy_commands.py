@@ -23,8 +23,8 @@ from cli.help import Commands
 from cli.installation import DATA, quiet_settings, run_with_ports
 from cli.messages import RequestFailed, WrongUsage, counted, printable
 from common.domain.images.rendition import FailureCode
-from common.domain.job import Job
-from common.domain.message import JobMessage, dead_letter_headers, encode
+from common.domain.jobs.job import Job
+from common.domain.jobs.message import JobMessage, dead_letter_headers, encode
 from common.errors import Unavailable
 
 if TYPE_CHECKING:

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from contextvars import Context
 
-from common.domain.report import GONE_AFTER, REPORT_EVERY
+from common.domain.jobs.report import GONE_AFTER, REPORT_EVERY
 from common.errors import Unavailable
 from common.ports import Ports
 

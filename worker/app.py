@@ -13,8 +13,8 @@ from starlette.applications import Starlette
 from starlette.routing import Route
 
 from common.config.settings import Settings
-from common.domain.job import RetryPolicy
-from common.domain.report import Tally
+from common.domain.jobs.job import RetryPolicy
+from common.domain.jobs.report import Tally
 from common.errors import WrongConfiguration
 from common.observability.probes import PROBES
 from common.observability.telemetry import log

@@ -18,7 +18,7 @@ from enum import StrEnum
 
 import structlog
 
-from common.domain.message import decode
+from common.domain.jobs.message import decode
 from common.errors import Unavailable, UnreadableMessage
 from common.observability.telemetry import DELIVERIES, log
 from common.observability.tracing import span

@@ -9,7 +9,7 @@ import tempfile
 from contextlib import suppress
 from uuid import UUID
 
-from common.domain.report import REPORT_EVERY
+from common.domain.jobs.report import REPORT_EVERY
 from common.errors import BlobNotFound, Full, Unavailable
 from common.observability.telemetry import UNFIT, log
 from common.ports import Ports

@@ -34,7 +34,7 @@ from common.adapters.sql.jobs.tables import BACKLOG_COUNTS
 from common.adapters.sql.schema.migrate import upgrade
 from common.config.settings import Settings
 from common.domain.images.image import Priority
-from common.domain.message import JobMessage
+from common.domain.jobs.message import JobMessage
 from common.ports.blob_store import Bucket
 from common.runtime.connections import DIRECT
 from common.runtime.overlap import overlap

@@ -17,7 +17,7 @@ from bench.running import run_command, running
 from bench.size.backlog import QUICK_SIZES, SIZES, TIMEOUT_SECONDS, Observer, bearer, filled
 from bench.waiting_jobs import OWNER, WaitingJobs
 from common.adapters.sql.images.tables import IMAGES
-from common.domain.report import ListedState
+from common.domain.jobs.report import ListedState
 from common.ports.report_store import JobPosition
 from common.runtime.connections import DIRECT
 from gateway.jobs.routes import JOBS

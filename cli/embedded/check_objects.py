@@ -8,7 +8,7 @@ from contextlib import aclosing
 from dataclasses import dataclass
 from uuid import UUID
 
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.runtime.overlap import overlap

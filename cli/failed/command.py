@@ -19,7 +19,7 @@ from cli.help import Commands
 from cli.installation import DATA, quiet_settings, run_with_ports
 from cli.messages import RequestFailed, WrongUsage, counted, printable
 from common.domain.images.rendition import FailureCode
-from common.domain.job import Job, image_of
+from common.domain.jobs.job import Job, image_of
 
 if TYPE_CHECKING:
     from common.ports import Ports

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from uuid import UUID
 
 from common.domain.images.rendition import FailureCode
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 from common.ports import Ports
 from common.usecases.retry_jobs import retry_jobs
 

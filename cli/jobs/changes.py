@@ -16,7 +16,7 @@ from cli.installation import DATA, quiet_settings, run_with_ports
 from cli.messages import WrongUsage, counted
 from common.domain.accounts.principal import COMMAND, is_subject
 from common.domain.images.rendition import FailureCode
-from common.domain.job_selection import JobSelection
+from common.domain.jobs.job_selection import JobSelection
 
 if TYPE_CHECKING:
     from common.ports import Ports

@@ -13,7 +13,7 @@ from cli.help import Commands
 from cli.installation import DATA, quiet_settings, run_with_ports
 from cli.jobs.changes import OWNER, cancel, retry
 from cli.messages import counted, printable, with_name
-from common.domain.report import ListedState
+from common.domain.jobs.report import ListedState
 
 app = Commands("List, retry and cancel jobs.")
 

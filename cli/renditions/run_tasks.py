@@ -14,7 +14,7 @@ from cli.renditions.add_to_all import OUT_OF_REACH
 from cli.renditions.report import Report
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Rendition
-from common.domain.job import FILE_DENIED, AttemptError, Job
+from common.domain.jobs.job import FILE_DENIED, AttemptError, Job
 from common.domain.processing import parse
 from common.errors import (
     Archived,

@@ -13,7 +13,7 @@ from cli.renditions.run_tasks import AT_ONCE, PROGRESS_SECONDS, Task, TaskRunner
 from cli.renditions.selection import Selection
 from common.domain.images.image import Image, RawObject
 from common.domain.images.rendition import Result
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 from common.errors import Archived, BlobNotFound, Unreadable
 from common.ports import Ports
 from common.ports.blob_store import Bucket

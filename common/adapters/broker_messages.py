@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from typing import Generic, TypeVar
 
 from common.domain.images.image import Priority
-from common.domain.message import TRACEPARENT, JobMessage
+from common.domain.jobs.message import TRACEPARENT, JobMessage
 from common.errors import Full, Unavailable
 from common.observability.telemetry import PUBLISH_SECONDS, PUBLISHES
 

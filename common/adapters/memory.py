@@ -14,8 +14,8 @@ from uuid import UUID
 
 from common.adapters.broker_messages import PriorityBuffer
 from common.domain.images.image import Image, Priority
-from common.domain.job import Job
-from common.domain.message import JobMessage, dead_letter_headers, encode
+from common.domain.jobs.job import Job
+from common.domain.jobs.message import JobMessage, dead_letter_headers, encode
 from common.errors import PassedOn, Unavailable
 from common.ports.broker import Delivery
 from common.ports.render_calls import (

@@ -15,7 +15,7 @@ from operator import itemgetter
 from uuid import UUID
 
 from common.domain.encoder_effort import LEVELS, LOSSLESS_MILLISECONDS, Effort, level_of
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 from common.domain.processing import Processing, parse
 from common.domain.quality import FULL_COLOUR_QUALITY, max_retries
 from common.domain.step_arguments import MAX_SIDE

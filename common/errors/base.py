@@ -7,7 +7,7 @@ class ImageProcessorError(Exception):
     `detail` tells the caller what is wrong, and what to do about it.
 
     `code` tells clients' programs an error from others with the same problem type.
-    `lacking`: the ability whose lack may have caused it, by its name in common/domain/abilities.py.
+    `lacking`: the ability whose lack may have caused it, by its name in common/domain/jobs/abilities.py.
     """
 
     code: str | None = None

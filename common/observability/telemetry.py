@@ -15,7 +15,7 @@ from prometheus_client import Counter, Gauge, Histogram
 
 from common.domain.images.image import Priority
 from common.domain.images.rendition import FailureCode, ImageStatus
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 from common.observability import tracing
 
 NAME = "image_processor"

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from typing import Protocol
 
 from common.domain.accounts.ticket import Ticket
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 
 
 class AccountStore(Protocol):

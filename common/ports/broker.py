@@ -10,8 +10,8 @@ from collections.abc import AsyncGenerator
 from typing import Protocol, runtime_checkable
 
 from common.domain.images.image import Priority
-from common.domain.job import Job
-from common.domain.message import JobMessage
+from common.domain.jobs.job import Job
+from common.domain.jobs.message import JobMessage
 
 
 class JobQueue(Protocol):

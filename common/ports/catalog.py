@@ -10,8 +10,8 @@ from uuid import UUID
 
 from common.domain.images.image import Image, Usage
 from common.domain.images.rendition import ImageStatus
-from common.domain.job import Job
-from common.domain.job_selection import JobSelection
+from common.domain.jobs.job import Job
+from common.domain.jobs.job_selection import JobSelection
 
 # See `Catalog.page`.
 PAGE_ROWS = 500

@@ -4,7 +4,7 @@ from datetime import timedelta
 from typing import Protocol
 from uuid import UUID
 
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 
 
 class DispatchStore(Protocol):

@@ -12,7 +12,7 @@ from uuid import UUID
 from common.domain.images.change import Change
 from common.domain.images.image import IdempotencyKey, Image
 from common.domain.images.rendition import Rendered
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,7 +11,7 @@ from uuid import UUID
 
 from common.domain.images.image import Image
 from common.domain.images.rendition import Cause, Failure, Result
-from common.domain.job import Account, Job
+from common.domain.jobs.job import Account, Job
 
 # See `JobStore.next_accounts`.
 NEXT_TURNS = 100

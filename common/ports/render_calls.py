@@ -11,10 +11,10 @@ from pathlib import Path
 from typing import Protocol, overload
 
 from common.domain.editions import LATEST_EDITION
-from common.domain.forecast import pictures_per_process
 from common.domain.images.image import RawObject
 from common.domain.images.rendition import Failure, Rendered
-from common.domain.job import Account
+from common.domain.jobs.forecast import pictures_per_process
+from common.domain.jobs.job import Account
 from common.domain.leeway import Leeway
 from common.errors import Unavailable
 from common.ports.renderer import Measured

@@ -7,7 +7,7 @@ from uuid import UUID
 
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Rendition
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 
 # How long the objects of an evicted rendition stay, for downloads in progress.
 DELETION_GRACE = timedelta(seconds=10)

@@ -5,8 +5,8 @@ from datetime import datetime, timedelta
 from typing import NamedTuple, Protocol
 from uuid import UUID
 
-from common.domain.job import Job
-from common.domain.report import ListedState, Report
+from common.domain.jobs.job import Job
+from common.domain.jobs.report import ListedState, Report
 
 
 class JobPosition(NamedTuple):

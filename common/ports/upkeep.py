@@ -8,7 +8,7 @@ from typing import Protocol
 from uuid import UUID
 
 from common.domain.images.rendition import ImageStatus
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 from common.domain.variant import VariantId
 from common.domain.wrong_clock import RetentionClock
 

@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import NamedTuple, Protocol
 from uuid import UUID
 
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 from common.domain.variant import VariantId
 
 

@@ -5,7 +5,7 @@ from uuid import UUID
 
 from common.domain.images.image import Image
 from common.domain.images.rendition import AskedBy
-from common.domain.job import Job, JobState, image_of
+from common.domain.jobs.job import Job, JobState, image_of
 from common.errors import Unavailable
 from common.observability.telemetry import CACHE_LOST_INVALIDATIONS, LOST_NOTIFICATIONS, log
 from common.ports import Ports

@@ -8,7 +8,7 @@ from functools import partial
 from uuid import UUID
 
 from common.domain.confirmed_reads import confirmed_reads
-from common.domain.job import REMADE_ABOVE_FENCE, Job
+from common.domain.jobs.job import REMADE_ABOVE_FENCE, Job
 from common.errors import Unavailable
 from common.observability.telemetry import DELETED, about, log
 from common.ports import Ports

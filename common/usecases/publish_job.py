@@ -3,8 +3,8 @@
 import asyncio
 from datetime import timedelta
 
-from common.domain.job import Job
-from common.domain.message import JobMessage
+from common.domain.jobs.job import Job
+from common.domain.jobs.message import JobMessage
 from common.errors import Unavailable
 from common.observability.telemetry import PUBLISH_DEFERRED, log
 from common.observability.tracing import span, traceparent

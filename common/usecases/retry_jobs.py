@@ -5,8 +5,8 @@ from collections.abc import AsyncIterator, Sequence
 from uuid import UUID
 
 from common.domain.images.rendition import AskedBy
-from common.domain.job import Job, image_of
-from common.domain.job_selection import JobSelection
+from common.domain.jobs.job import Job, image_of
+from common.domain.jobs.job_selection import JobSelection
 from common.errors import InvalidParameter, Unavailable
 from common.observability.telemetry import CACHE_LOST_INVALIDATIONS, about, log
 from common.ports import Ports

@@ -13,7 +13,7 @@ from common.dialects.url_parser import ParsedRequest, UrlParser
 from common.domain.cloudinary import PREFIX
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Failure, FailureCode
-from common.domain.job import Account
+from common.domain.jobs.job import Account
 from common.domain.size_limits import check_size
 from common.errors import ImageProcessorError, InvalidParameter, InvalidProcessing, Unavailable, UnsupportedMedia
 from common.formats import Format, Size

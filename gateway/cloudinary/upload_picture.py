@@ -17,7 +17,7 @@ from common.domain.images.change import Change
 from common.domain.images.image import Image, Priority, Upload
 from common.domain.images.rendition import ImageStatus
 from common.domain.images.upload_options import UploadOptions
-from common.domain.job import Account
+from common.domain.jobs.job import Account
 from common.errors import (
     BadRequest,
     IdempotencyMismatch,

@@ -9,7 +9,7 @@ from common.domain.cost import MarkSizes, check_cost, result_bytes
 from common.domain.ids import uuid7
 from common.domain.images.image import Priority, Upload
 from common.domain.images.rendition import AskedBy, ImageStatus, Rendition
-from common.domain.job import Job, new_job
+from common.domain.jobs.job import Job, new_job
 from common.domain.processing import Processing, parse
 from common.domain.size_limits import check_size
 from common.domain.steps import Watermark

@@ -15,7 +15,7 @@ from uuid import UUID
 from common.domain.editions import STAND_IN_PREFIX, stand_in_leeway
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Failure
-from common.domain.job import VALIDATION, Account
+from common.domain.jobs.job import VALIDATION, Account
 from common.domain.leeway import Leeway
 from common.domain.processing import Processing, parse
 from common.domain.variant import VariantId

@@ -8,7 +8,7 @@ from common.domain.accounts.principal import Principal
 from common.domain.images.change import Change
 from common.domain.images.image import Image
 from common.domain.images.image_keys import own_key
-from common.domain.job import Account
+from common.domain.jobs.job import Account
 from common.errors import ImageNotFound, PreconditionFailed
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits

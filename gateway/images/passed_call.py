@@ -3,7 +3,7 @@
 import asyncio
 from contextlib import AsyncExitStack
 
-from common.domain.report import GONE_AFTER
+from common.domain.jobs.report import GONE_AFTER
 from common.errors import Unavailable
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits

@@ -6,8 +6,8 @@ from uuid import UUID
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import Image
 from common.domain.images.rendition import ImageStatus
-from common.domain.job import JobState
-from common.domain.job_selection import JobSelection
+from common.domain.jobs.job import JobState
+from common.domain.jobs.job_selection import JobSelection
 from common.domain.processing import parse
 from common.errors import Forbidden, ImageTrashed, InvalidProcessing
 from common.ports import Ports

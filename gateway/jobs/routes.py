@@ -7,7 +7,7 @@ from uuid import UUID
 from fastapi import APIRouter, Query, Request, Response
 from pydantic import BaseModel, ConfigDict, Field, TypeAdapter
 
-from common.domain.report import ListedState
+from common.domain.jobs.report import ListedState
 from gateway.auth import Caller
 from gateway.http.json_bodies import describes_json, json_body
 from gateway.http.negotiation import require_json

@@ -11,7 +11,7 @@ from uuid import UUID
 from pydantic import BaseModel
 
 from common.domain.accounts.principal import Principal
-from common.domain.report import worker_names
+from common.domain.jobs.report import worker_names
 from common.errors import Forbidden
 from common.ports import Ports
 from common.ports.report_store import FailureCount, JobCounts, Minute

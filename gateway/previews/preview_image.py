@@ -12,7 +12,7 @@ from common.domain.accounts.principal import Principal
 from common.domain.delivery.link import parse_linked
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Failure, FailureCode
-from common.domain.job import Account
+from common.domain.jobs.job import Account
 from common.domain.processing import Processing
 from common.errors import ImageTrashed, Unavailable
 from common.observability.telemetry import log

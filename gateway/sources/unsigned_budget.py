@@ -12,7 +12,7 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 
 from common.domain.accounts.principal import visitors_of
-from common.domain.job import Account
+from common.domain.jobs.job import Account
 from common.domain.source import Source
 from common.errors import RateLimited, Unavailable
 from common.observability.telemetry import RATE_UNKNOWN, log

@@ -11,7 +11,7 @@ from common.domain.accounts.ticket import Ticket
 from common.domain.images.filenames import safe_name
 from common.domain.images.image import Image
 from common.domain.images.upload_options import stored_options
-from common.domain.job import Account
+from common.domain.jobs.job import Account
 from common.errors import TicketExpired, Unavailable
 from common.formats import Format
 from common.ports import Ports

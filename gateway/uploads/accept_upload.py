@@ -15,7 +15,7 @@ from common.domain.images.image import DEFAULT_NAME, Image, Upload
 from common.domain.images.rendition import Measured
 from common.domain.images.sentinels import replace_request
 from common.domain.images.upload_options import UploadOptions
-from common.domain.job import Account
+from common.domain.jobs.job import Account
 from common.errors import UnsupportedMedia, too_large
 from common.formats import Format
 from common.formats.check_upload import inspect, inspect_quickly, measured_format

@@ -8,7 +8,7 @@ from pathlib import Path
 from uuid import UUID
 
 from common.domain.images.rendition import Failure, FailureCode
-from common.domain.job import Account
+from common.domain.jobs.job import Account
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Format
 from common.ports import Ports

@@ -16,7 +16,7 @@ from datetime import timedelta
 from common.domain.confirmed_reads import confirmed_reads
 from common.domain.images.image import IdempotencyKey, Image
 from common.domain.images.sentinels import asks_to_replace
-from common.domain.job import JobState, jobs_of
+from common.domain.jobs.job import JobState, jobs_of
 from common.domain.processing import DEFAULT
 from common.errors import AccountErasing, ImageProcessorError, Unavailable
 from common.observability.telemetry import REPLAYED, log

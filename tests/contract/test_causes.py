@@ -7,7 +7,7 @@ from sqlalchemy import select, update
 
 from common.adapters.sql.images.tables import IMAGES
 from common.domain.images.rendition import CANCELLATION, Cause, DelayCode, Failure, FailureCode
-from common.domain.job_selection import JobSelection
+from common.domain.jobs.job_selection import JobSelection
 from common.errors import Unreadable
 from tests.contract.keyed_images import on_sql
 from tests.support.image_stores import HOUR, added, claimed, completed

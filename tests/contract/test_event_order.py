@@ -12,7 +12,7 @@ from common.adapters.sql.events import moved_events
 from common.adapters.sql.events.tables import EVENTS
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.schema.migrate import upgrade
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 from common.errors import Unavailable
 from common.ports.event_log import BEGINNING
 from tests.support.image_stores import RESULT, claimed, completed

@@ -10,7 +10,7 @@ from datetime import timedelta
 import pytest
 
 from common.domain.images.image import IdempotencyKey, Image
-from common.domain.job import image_of, jobs_of
+from common.domain.jobs.job import image_of, jobs_of
 from common.errors import IdempotencyMismatch
 from common.ports.catalog import ListFilter
 from tests.support.builders import image

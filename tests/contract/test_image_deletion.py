@@ -11,7 +11,7 @@ import pytest
 from common.domain.ids import uuid7
 from common.domain.images.image import Image
 from common.domain.images.rendition import ImageStatus
-from common.domain.job import Job, image_of
+from common.domain.jobs.job import Job, image_of
 from common.ports.catalog import ListFilter
 from tests.support.image_stores import (
     EVERY_STATE,

@@ -7,7 +7,7 @@ import pytest
 
 from common.domain.ids import uuid7
 from common.domain.images.rendition import ImageStatus
-from common.domain.job import LEASE_ENDED, AttemptError, Job
+from common.domain.jobs.job import LEASE_ENDED, AttemptError, Job
 from tests.support.builders import cause
 from tests.support.image_stores import (
     ERROR,

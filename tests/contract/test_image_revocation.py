@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from common.domain.images.image import IdempotencyKey, Image
-from common.domain.job import image_of
+from common.domain.jobs.job import image_of
 from common.ports.catalog import ListFilter
 from tests.support.builders import image
 from tests.support.fake_stores import FakeStores

@@ -10,7 +10,7 @@ import pytest
 from common.domain.ids import uuid7
 from common.domain.images.image import Priority
 from common.domain.images.rendition import ImageStatus
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 from tests.support.builders import cause, image
 from tests.support.image_stores import (
     ERROR,

@@ -29,7 +29,7 @@ from hypothesis.stateful import (
 from common.adapters.sql.schema.migrate import upgrade
 from common.domain.images.image import IdempotencyKey, Image, Priority
 from common.domain.images.rendition import ImageStatus, Rendition
-from common.domain.job import Account, Job
+from common.domain.jobs.job import Account, Job
 from common.errors import IdempotencyMismatch
 from common.ports.catalog import ListFilter
 from common.ports.image_store import AddedImage

@@ -11,7 +11,7 @@ from pydantic import SecretStr
 
 from common.adapters.memory import MemoryQueue
 from common.domain.images.image import Priority
-from common.domain.message import JobMessage, decode
+from common.domain.jobs.message import JobMessage, decode
 from common.errors import Unavailable
 from tests.support.brokers import BROKERS, own_queues, running_valkey
 from tests.support.builders import failed_image

@@ -1,7 +1,7 @@
 """The state diagram in docs/architecture.md, on every adapter and the fake."""
 
 from common.domain.images.rendition import Failure, FailureCode
-from common.domain.job import JobState
+from common.domain.jobs.job import JobState
 from tests.support.builders import cause
 from tests.support.image_stores import ERROR, FAILURE, HOUR, PAST, RESULT, added
 

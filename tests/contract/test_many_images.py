@@ -13,11 +13,11 @@ from cli.renditions.add_to_all import add_to_all
 from cli.renditions.plans import RemakeAll, Remove, Update, carry_out, count_tasks
 from cli.renditions.report import Report
 from cli.renditions.selection import Selection
-from common.domain import abilities
 from common.domain.images.change import Change
 from common.domain.images.image import OriginCopy, Priority
 from common.domain.images.rendition import AskedBy, FailureCode, ImageStatus
 from common.domain.images.step_losses import next_steps
+from common.domain.jobs import abilities
 from common.domain.processing import parse
 from common.errors import Archived, PictureRefused, Unavailable
 from common.ports.blob_store import Bucket

@@ -19,9 +19,9 @@ from common.domain.ids import uuid7
 from common.domain.images.change import Change
 from common.domain.images.image import Image, Priority
 from common.domain.images.rendition import AskedBy, FailureCode, ImageStatus
-from common.domain.job import Account
+from common.domain.jobs.job import Account
+from common.domain.jobs.report import Tally
 from common.domain.processing import parse
-from common.domain.report import Tally
 from common.errors import (
     FileLost,
     ImageNotFound,
@@ -437,7 +437,7 @@ class History:
 
 @pytest.mark.parametrize("seed", range(int(os.environ.get("REMAKE_SEEDS", "8"))))
 async def test_random_histories_leave_no_gap_and_the_last_request_wins(shelf, seed, monkeypatch):
-    monkeypatch.setattr("common.domain.job.MANY_ATTEMPTS", 1000)
+    monkeypatch.setattr("common.domain.jobs.job.MANY_ATTEMPTS", 1000)
     image = await shelf.stored()
     await shelf.images.change(image.id, None, Change(key="a.jpg", sets_key=True))
     history = History(shelf, image, seed)

@@ -28,7 +28,7 @@ from common.config.settings import load
 from common.domain.editions import LATEST_EDITION
 from common.domain.images.image import RawObject
 from common.domain.images.rendition import Failure, FailureCode, Measured, Rendered
-from common.domain.job import Account
+from common.domain.jobs.job import Account
 from common.domain.leeway import Leeway
 from common.domain.variant import TRAILER_BYTES, Variant
 from common.errors import PassedOn, Unavailable

@@ -8,7 +8,7 @@ import pytest
 from common.domain.ids import uuid7
 from common.domain.images.image import Image, Priority, Usage
 from common.domain.images.rendition import AskedBy, ImageStatus, Rendition
-from common.domain.job import Job, image_of, jobs_of
+from common.domain.jobs.job import Job, image_of, jobs_of
 from common.errors import QuotaExceeded, TooManyRenditions
 from common.ports.catalog import ListFilter
 from tests.support.builders import cause, image, rendition_of, several

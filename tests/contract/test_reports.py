@@ -8,7 +8,7 @@ from sqlalchemy import select, update
 
 from common.adapters.sql.jobs.tables import WORKER_REPORTS
 from common.domain.images.rendition import Failure, FailureCode
-from common.domain.job import jobs_of
+from common.domain.jobs.job import jobs_of
 from common.ports.report_store import FailureCount
 from tests.support.builders import cause, several
 from tests.support.fake_reports import a_report

@@ -9,7 +9,7 @@ import pytest
 
 from cli.failed.retry_failed import FailedFilter, find_failed
 from common.domain.images.rendition import AskedBy, Failure, FailureCode
-from common.domain.job_selection import JobSelection
+from common.domain.jobs.job_selection import JobSelection
 from common.errors import QuotaExceeded
 from gateway.overview import read_overview
 from tests.support.builders import rendition_of, several
@@ -84,7 +84,7 @@ async def test_an_owners_retry_has_the_limits_of_a_new_rendition(world, images, 
     gateway.renditions = replace(gateway.renditions, max_stored_bytes=image.size_bytes + 1)
     assert slug(await retry(world, image))[1] == "quota-exceeded"
 
-    monkeypatch.setattr("common.domain.job.MANY_ATTEMPTS", 1)
+    monkeypatch.setattr("common.domain.jobs.job.MANY_ATTEMPTS", 1)
     assert (await retry(world, image)).status_code == 200
 
     await world.http.patch(f"/api/v1/images/{image.id}", headers=ALICE, json={"trashed": True})

@@ -12,7 +12,7 @@ from common.domain.ids import uuid7
 from common.domain.images.change import Change
 from common.domain.images.image import IdempotencyKey
 from common.domain.images.rendition import ImageStatus
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 from common.domain.variant import VariantId
 from common.ports.upkeep import DueWork, Upkeep
 from common.ports.variant_store import VariantUse

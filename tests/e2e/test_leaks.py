@@ -11,7 +11,7 @@ import pytest
 
 from common.config.settings import load
 from common.domain.images.image import Priority
-from common.domain.message import JobMessage
+from common.domain.jobs.message import JobMessage
 from common.errors import BlobNotFound, Unavailable
 from common.ports.blob_store import Bucket
 from common.wiring import open_ports

@@ -30,9 +30,9 @@ from common.adapters.rabbitmq import RabbitMqQueue
 from common.adapters.sql.jobs import mark_queued
 from common.config.settings import Settings, load
 from common.domain.accounts.principal import Principal
-from common.domain.job import RetryPolicy
-from common.domain.message import JobMessage
-from common.domain.report import Tally
+from common.domain.jobs.job import RetryPolicy
+from common.domain.jobs.message import JobMessage
+from common.domain.jobs.report import Tally
 from common.ports.job_store import MAX_BATCH
 from common.usecases.fetch_file import MarkFiles
 from common.wiring import open_ports

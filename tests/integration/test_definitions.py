@@ -16,7 +16,7 @@ import pytest
 
 from common.adapters.rabbitmq import RabbitMqQueue
 from common.domain.images.image import Priority
-from common.domain.message import JobMessage, decode
+from common.domain.jobs.message import JobMessage, decode
 from common.errors import WrongConfiguration
 from tests.support.broker import Broker, open_broker
 from tests.support.polling import eventually

@@ -6,7 +6,7 @@ from uuid import uuid4
 import pytest
 
 from common.adapters.files.store import FileBlobStore
-from common.domain.job import REMADE_ABOVE_FENCE
+from common.domain.jobs.job import REMADE_ABOVE_FENCE
 from common.errors import Unavailable
 from common.ports.blob_store import Bucket
 from common.usecases.finish_deletion import finish_deletion

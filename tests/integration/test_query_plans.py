@@ -30,9 +30,9 @@ from common.domain.ids import uuid7
 from common.domain.images.change import Change
 from common.domain.images.image import IdempotencyKey
 from common.domain.images.rendition import Failure, FailureCode, ImageStatus, Result
-from common.domain.job import Account
-from common.domain.job_selection import JobSelection
-from common.domain.report import ListedState
+from common.domain.jobs.job import Account
+from common.domain.jobs.job_selection import JobSelection
+from common.domain.jobs.report import ListedState
 from common.domain.variant import VariantId
 from common.ports.audit_log import AuditFilter
 from common.ports.catalog import ListFilter

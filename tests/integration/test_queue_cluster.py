@@ -16,7 +16,7 @@ from cli.doctor.examine import advice_on
 from common.adapters.accounts.rabbitmq import RabbitMqAccounts
 from common.adapters.rabbitmq import RabbitMqQueue
 from common.domain.images.image import Priority
-from common.domain.message import JobMessage
+from common.domain.jobs.message import JobMessage
 from common.errors import Unavailable, WrongConfiguration
 from tests.support.broker import open_broker
 from tests.support.polling import eventually

@@ -21,7 +21,7 @@ from common.adapters.rabbitmq import RabbitMqQueue
 from common.adapters.rabbitmq.topology import DEAD_QUEUE
 from common.domain.ids import uuid7
 from common.domain.images.image import Priority
-from common.domain.message import JobMessage
+from common.domain.jobs.message import JobMessage
 from tests.support.broker import MANAGEMENT_PORT, Broker, open_broker
 from tests.support.polling import eventually
 from tests.support.stack import free_port

@@ -21,7 +21,7 @@ from prometheus_client import REGISTRY
 from common.adapters.rabbitmq import RabbitMqQueue, consumer
 from common.adapters.rabbitmq.connection import Session
 from common.domain.images.image import Priority
-from common.domain.message import JobMessage, decode
+from common.domain.jobs.message import JobMessage, decode
 from common.errors import Full, Unavailable
 from common.ports.broker import Delivery
 from tests.support.broker import Broker, open_broker

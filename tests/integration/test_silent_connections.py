@@ -17,7 +17,7 @@ import pytest
 from common.adapters.redis import RedisClient, RedisSelectionStore, RedisStatusNotifier, notifier
 from common.adapters.redis.render_queue import RedisCallQueue
 from common.domain.images.image import Priority
-from common.domain.message import decode
+from common.domain.jobs.message import decode
 from common.errors import Unavailable
 from common.usecases import publish_job
 from tests.support.brokers import BROKERS, own_queues

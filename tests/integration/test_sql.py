@@ -26,7 +26,7 @@ from common.domain.diagnosis import Diagnosis
 from common.domain.ids import uuid7
 from common.domain.images.image import Image
 from common.domain.images.rendition import AskedBy, ImageStatus
-from common.domain.job import Job, image_of, jobs_of
+from common.domain.jobs.job import Job, image_of, jobs_of
 from common.errors import Unavailable, WrongConfiguration
 from common.ports.catalog import ListFilter
 from gateway.images.list_images import list_images

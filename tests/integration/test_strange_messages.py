@@ -14,7 +14,7 @@ from pamqp import encode
 
 from common.adapters.rabbitmq import RabbitMqQueue
 from common.domain.images.image import Priority
-from common.domain.message import JobMessage, decode
+from common.domain.jobs.message import JobMessage, decode
 from tests.support.broker import Broker, open_broker
 from tests.support.polling import eventually
 

@@ -9,7 +9,7 @@ import pytest
 
 from common.adapters.rabbitmq import RabbitMqQueue
 from common.domain.images.image import Priority
-from common.domain.message import JobMessage
+from common.domain.jobs.message import JobMessage
 from common.errors import Unavailable, WrongConfiguration
 from tests.support.broker import Broker, open_broker
 

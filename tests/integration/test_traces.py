@@ -15,7 +15,7 @@ from cli.standalone import embedded_settings
 from common.config.settings import Settings, load
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import Priority
-from common.domain.message import JobMessage
+from common.domain.jobs.message import JobMessage
 from common.errors import Unavailable
 from common.ports import Ports
 from common.wiring import migrate, open_ports

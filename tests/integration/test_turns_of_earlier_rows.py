@@ -11,7 +11,7 @@ from common.adapters.sql.connections.engine import open_engine
 from common.adapters.sql.images.conversions import new_row
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.schema.migrate import config_for, upgrade
-from common.domain.job import jobs_of
+from common.domain.jobs.job import jobs_of
 from tests.conftest import require_url
 from tests.support.builders import image, job, several
 from tests.support.databases import opened, postgres_database

@@ -7,7 +7,7 @@ from typing import Any
 from common.domain.ids import uuid7
 from common.domain.images.image import UPLOAD_FIELDS, Image, Priority, Upload
 from common.domain.images.rendition import Cause, DelayCode, Failure, FailureCode, ImageStatus
-from common.domain.job import AttemptError, Job, image_of
+from common.domain.jobs.job import AttemptError, Job, image_of
 
 
 def job(**changes: Any) -> Job:

@@ -5,7 +5,7 @@ from contextlib import aclosing, asynccontextmanager
 from uuid import uuid4
 
 from common.domain.images.image import Priority
-from common.domain.message import JobMessage, decode
+from common.domain.jobs.message import JobMessage, decode
 from common.errors import Unavailable
 from tests.support.polling import eventually
 

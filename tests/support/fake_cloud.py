@@ -17,10 +17,10 @@ import pytest
 from PIL import Image
 
 from common.adapters.rate_limiter import WindowRateLimiter
-from common.domain.job import RetryPolicy
+from common.domain.jobs.job import RetryPolicy
+from common.domain.jobs.message import decode
+from common.domain.jobs.report import Tally
 from common.domain.leeway import Leeway
-from common.domain.message import decode
-from common.domain.report import Tally
 from common.usecases.fetch_file import MarkFiles
 from common.wiring.sources import open_budgets
 from gateway.cloudinary import upload_picture

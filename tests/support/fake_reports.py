@@ -6,7 +6,7 @@ tests/contract/test_reports.py tests the real one.
 from datetime import UTC, datetime, timedelta
 
 from common.domain.ids import uuid7
-from common.domain.report import Report
+from common.domain.jobs.report import Report
 from common.ports.report_store import Figures, JobCounts, Minute
 
 NOW = datetime(2026, 1, 1, 12, tzinfo=UTC)

@@ -33,7 +33,7 @@ from common.domain.images.rendition import (
     Result,
 )
 from common.domain.images.search_text import searched_form, searched_words
-from common.domain.job import LEASE_ENDED, AttemptError, Job, JobState, image_of, jobs_of
+from common.domain.jobs.job import LEASE_ENDED, AttemptError, Job, JobState, image_of, jobs_of
 from common.domain.processing import parse
 from common.domain.variant import MAX_DAYS_AHEAD, VariantId, least_used, shows_whole_picture
 from common.domain.wrong_clock import RetentionClock

@@ -23,7 +23,7 @@ from common.adapters.memory import (
 from common.config.settings import Settings
 from common.domain.accounts.principal import Principal
 from common.domain.images.rendition import Failure, FailureCode, Result
-from common.domain.job import Job, image_of
+from common.domain.jobs.job import Job, image_of
 from common.errors import Unavailable
 from common.ports import Ports
 from common.ports.blob_store import Bucket

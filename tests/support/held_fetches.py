@@ -20,9 +20,9 @@ from starlette.datastructures import State
 
 from common.adapters.memory import MemoryRenderCalls
 from common.adapters.rate_limiter import WindowRateLimiter
-from common.domain.job import RetryPolicy
-from common.domain.message import JobMessage
-from common.domain.report import Tally
+from common.domain.jobs.job import RetryPolicy
+from common.domain.jobs.message import JobMessage
+from common.domain.jobs.report import Tally
 from common.errors import OriginFailed
 from gateway.sources import find_image, recent_failures, records
 from gateway.state import Gateway

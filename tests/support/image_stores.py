@@ -13,7 +13,7 @@ from sqlalchemy import update
 
 from common.adapters.sql.images.tables import IMAGES, KEYS
 from common.domain.images.rendition import Failure, FailureCode, ImageStatus, Result
-from common.domain.job import Job, jobs_of
+from common.domain.jobs.job import Job, jobs_of
 from tests.support.builders import cause, image
 from tests.support.fake_stores import FakeStores
 from tests.support.stores import AllStores, SqlStores

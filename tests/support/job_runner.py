@@ -2,7 +2,7 @@
 
 from contextlib import asynccontextmanager
 
-from common.domain.report import Tally
+from common.domain.jobs.report import Tally
 from common.usecases.fetch_file import MarkFiles
 from worker.consume import BrokerOutage, consume
 from worker.jobs.claimer import Claimer

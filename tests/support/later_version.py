@@ -10,7 +10,7 @@ from typing import Any
 
 from cli.main import main
 from common.adapters.rabbitmq import queue
-from common.domain.message import JobMessage, decode
+from common.domain.jobs.message import JobMessage, decode
 from worker import consume
 
 # -P keeps this folder out of the import path, as it has a module named gateway.

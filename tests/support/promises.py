@@ -11,9 +11,9 @@ from uuid import UUID
 
 from common.domain.images.image import Image
 from common.domain.images.rendition import FailureCode, ImageStatus
-from common.domain.job import Job, RetryPolicy
-from common.domain.message import decode
-from common.domain.report import Tally
+from common.domain.jobs.job import Job, RetryPolicy
+from common.domain.jobs.message import decode
+from common.domain.jobs.report import Tally
 from common.errors import ImageNotFound
 from common.ports.blob_store import Bucket
 from common.usecases.finish_deletion import finish_due_deletions

@@ -14,8 +14,8 @@ from types import SimpleNamespace
 
 import yaml
 
-from common.domain.job import Account
-from common.domain.report import Tally
+from common.domain.jobs.job import Account
+from common.domain.jobs.report import Tally
 from common.observability.telemetry import UNFINISHED, WORKERS_WANTED
 from common.ports.upkeep import Backlog
 from tests.support.fake_reports import NOW, FakeReportStore

@@ -12,9 +12,9 @@ from common.adapters.rate_limiter import WindowRateLimiter
 from common.config.settings import DEVELOPMENT_LINK_KEY
 from common.domain.delivery.link import signature_of
 from common.domain.images.rendition import FailureCode
-from common.domain.job import RetryPolicy
-from common.domain.message import decode
-from common.domain.report import Tally
+from common.domain.jobs.job import RetryPolicy
+from common.domain.jobs.message import decode
+from common.domain.jobs.report import Tally
 from common.errors import PictureRefused
 from common.usecases.fetch_file import MarkFiles
 from tests.support.fakes import FakeRenderer

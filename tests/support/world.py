@@ -26,10 +26,10 @@ from common.domain.ids import uuid7
 from common.domain.images import image as domain
 from common.domain.images.image import Image, Priority
 from common.domain.images.rendition import FailureCode, ImageStatus, Rendered
-from common.domain.job import Job, RetryPolicy, jobs_of
-from common.domain.message import JobMessage, decode
+from common.domain.jobs.job import Job, RetryPolicy, jobs_of
+from common.domain.jobs.message import JobMessage, decode
+from common.domain.jobs.report import Tally
 from common.domain.processing import Processing, parse
-from common.domain.report import Tally
 from common.errors import PictureRefused, RenderInterrupted
 from common.formats import Limits
 from common.observability.tracing import traceparent

@@ -10,8 +10,8 @@ from typing import Any
 
 from PIL import Image
 
-from common.domain import abilities
 from common.domain.images.rendition import Measured
+from common.domain.jobs import abilities
 from common.domain.processing import Processing, parse
 from common.domain.size_limits import check_size
 from common.domain.steps.output import MAX_SECOND

@@ -11,8 +11,8 @@ from dataclasses import dataclass, fields
 from pathlib import Path
 
 from common.domain.images.rendition import Result
-from common.domain.job import Job
-from common.domain.report import Tally
+from common.domain.jobs.job import Job
+from common.domain.jobs.report import Tally
 from common.observability.telemetry import IN_PROGRESS, QUEUE_SECONDS, log, stage
 from common.ports import Ports
 from common.ports.blob_store import Bucket

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from uuid import UUID
 
 from common.domain.images.rendition import AskedBy
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 
 # A job is slow if it is expected to take longer than this, or has done so already.
 SLOW_SECONDS = 0.5

@@ -12,7 +12,7 @@ from typing import Self
 from common.domain import processing
 from common.domain.cost import TIME_SLICE_SECONDS
 from common.domain.images.rendition import AskedBy
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 from common.errors import InvalidProcessing, Unavailable
 from common.observability.telemetry import log
 from common.ports import Ports

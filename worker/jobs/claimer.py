@@ -10,8 +10,8 @@ from contextlib import ExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from datetime import timedelta
 
-from common.domain.job import Job
-from common.domain.message import JobMessage
+from common.domain.jobs.job import Job
+from common.domain.jobs.message import JobMessage
 from common.observability.telemetry import PROCESSED, log
 from common.observability.tracing import span
 from common.ports.job_store import JobStore

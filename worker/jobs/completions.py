@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from uuid import UUID
 
 from common.domain.images.rendition import Result
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 from common.ports.job_store import Completion, EndedJob, JobStore
 
 # A finished job waits for the others for this share of its age, and at most for MAX_WAIT_SECONDS.

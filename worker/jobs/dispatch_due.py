@@ -16,8 +16,8 @@ from datetime import timedelta
 
 from common.domain.images.image import Priority
 from common.domain.images.rendition import Failure, FailureCode
-from common.domain.job import Job, RetryPolicy
-from common.domain.report import Tally
+from common.domain.jobs.job import Job, RetryPolicy
+from common.domain.jobs.report import Tally
 from common.errors import Unavailable
 from common.observability.telemetry import DISPATCHED, about, log
 from common.observability.tracing import span

@@ -10,8 +10,8 @@ from datetime import timedelta
 
 from common.domain.images.rendition import Cause, DelayCode, Failure, Result
 from common.domain.images.sentinels import empty_result_key, placeholder_mark
-from common.domain.job import Job, RetryPolicy
-from common.domain.report import Tally
+from common.domain.jobs.job import Job, RetryPolicy
+from common.domain.jobs.report import Tally
 from common.errors import Unavailable
 from common.observability.telemetry import ATTEMPTS, DEAD_LETTERS, PROCESSED, RETRIES, TURNAROUND_SECONDS, log, stage
 from common.ports import Ports

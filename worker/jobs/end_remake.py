@@ -14,9 +14,9 @@ from common.domain.images.freeing import RenderLimits
 from common.domain.images.image_edit import ImageEdit
 from common.domain.images.remake import end_remake, swap_result
 from common.domain.images.rendition import Failure, FailureCode, Priority, Result
-from common.domain.job import Job
+from common.domain.jobs.job import Job
+from common.domain.jobs.report import Tally
 from common.domain.processing import parse
-from common.domain.report import Tally
 from common.errors import BlobNotFound, PictureRefused, RemakePending, RenderInterrupted, StoreFault, Unreadable
 from common.observability.telemetry import PROCESSED, log
 from common.ports import Ports

@@ -12,8 +12,8 @@ from string import digits
 from typing import NamedTuple
 
 from common.domain.cost import estimated_seconds
-from common.domain.forecast import needs_job
-from common.domain.job import Job
+from common.domain.jobs.forecast import needs_job
+from common.domain.jobs.job import Job
 from common.runtime.cache import Cache
 from worker.jobs.claim import Claim, now
 

@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 
 from common.domain.images.rendition import AskedBy
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 from common.ports.job_store import MAX_BATCH
 from worker.jobs.claim import Claim, NotBegun, now
 from worker.jobs.forecast import Forecast

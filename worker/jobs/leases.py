@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 from datetime import timedelta
 from uuid import UUID
 
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 from common.errors import Unavailable
 from common.observability.telemetry import LEASES_LOST, log
 from common.ports.job_store import JobStore

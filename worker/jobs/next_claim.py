@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from common.domain.message import JobMessage
+from common.domain.jobs.message import JobMessage
 
 # Deleted images leave their messages behind. A busy worker drops those beyond this number, which take 10 MB in the
 # broker.

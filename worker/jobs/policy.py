@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from datetime import timedelta
 
-from common.domain.job import RetryPolicy
+from common.domain.jobs.job import RetryPolicy
 from common.formats import Limits
 
 

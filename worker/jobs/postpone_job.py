@@ -8,8 +8,8 @@ from datetime import timedelta
 
 from common.domain.images.remake import changes_steps
 from common.domain.images.rendition import AskedBy, Cause, DelayCode, Failure, FailureCode
-from common.domain.job import FILE_DENIED, Job, RetryPolicy
-from common.domain.report import Tally
+from common.domain.jobs.job import FILE_DENIED, Job, RetryPolicy
+from common.domain.jobs.report import Tally
 from common.errors import Archived, PassedOn, Unreadable
 from common.observability.telemetry import PROCESSED, log
 from common.ports import Ports

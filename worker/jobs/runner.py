@@ -9,9 +9,9 @@ from collections.abc import AsyncIterator, Coroutine, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import replace
 
-from common.domain.job import Job
-from common.domain.message import JobMessage
-from common.domain.report import Tally
+from common.domain.jobs.job import Job
+from common.domain.jobs.message import JobMessage
+from common.domain.jobs.report import Tally
 from common.errors import Unavailable
 from common.observability.telemetry import about
 from common.observability.tracing import span

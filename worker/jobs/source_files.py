@@ -7,7 +7,7 @@ from typing import BinaryIO
 from uuid import UUID
 
 from common.domain.cost import TIME_SLICE_SECONDS
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 from common.domain.processing import Processing
 from common.observability.telemetry import stage
 from common.ports import Ports

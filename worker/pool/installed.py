@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from importlib.util import find_spec
 from pathlib import Path
 
-from common.domain import abilities
+from common.domain.jobs import abilities
 from common.formats import Format
 
 _SUFFIXES = (".ttf", ".otf", ".ttc", ".otc")

@@ -26,8 +26,8 @@ from pathlib import Path
 from typing import BinaryIO, Self
 
 from common.config.settings import Settings
-from common.domain import abilities
 from common.domain.images.rendition import Failure, FailureCode, Measured, Rendered
+from common.domain.jobs import abilities
 from common.domain.leeway import Leeway
 from common.domain.processing import Processing
 from common.domain.steps.plugin import PluginFailed, PluginStep

@@ -8,7 +8,7 @@ import zlib
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from common.domain.report import GONE_AFTER
+from common.domain.jobs.report import GONE_AFTER
 from common.errors import ImageProcessorError, PassedOn
 from common.ports import Ports
 from common.ports.renderer import Renderer

@@ -6,8 +6,8 @@ from collections import deque
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from common.domain.job import Account
-from common.domain.report import AVERAGE_SECONDS
+from common.domain.jobs.job import Account
+from common.domain.jobs.report import AVERAGE_SECONDS
 
 
 class RenderSlots:

@@ -13,7 +13,7 @@ from pathlib import Path
 from common.domain import processing
 from common.domain.images.image import RawObject
 from common.domain.images.rendition import Failure, FailureCode
-from common.domain.report import Tally
+from common.domain.jobs.report import Tally
 from common.domain.variant import SMALL_BYTES, Variant
 from common.errors import BlobNotFound, InvalidProcessing, RenderFailed, RenderInterrupted, TryLater, Unavailable
 from common.observability.telemetry import IN_PROGRESS, PROCESSED, log, stage

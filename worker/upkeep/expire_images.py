@@ -8,7 +8,7 @@ from collections.abc import Container
 from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
-from common.domain.job import Job, image_of
+from common.domain.jobs.job import Job, image_of
 from common.observability.telemetry import EXPIRED, about, log
 from common.ports import Ports
 from common.usecases.announce import announce

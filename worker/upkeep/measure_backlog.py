@@ -7,8 +7,8 @@ import math
 
 from common.domain.images.image import Priority
 from common.domain.images.rendition import ImageStatus
-from common.domain.report import GONE_AFTER, Tally
-from common.domain.scaling import estimate_need
+from common.domain.jobs.report import GONE_AFTER, Tally
+from common.domain.jobs.scaling import estimate_need
 from common.errors import Unavailable
 from common.observability.telemetry import (
     BACKLOG,

@@ -13,7 +13,7 @@ from dataclasses import asdict
 from datetime import datetime
 
 from common.domain.ids import uuid7
-from common.domain.report import REPORT_EVERY, Report, Tally
+from common.domain.jobs.report import REPORT_EVERY, Report, Tally
 from common.observability.telemetry import log
 from common.ports import Ports
 from common.ports.renderer import Renderer

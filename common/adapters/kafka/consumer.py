@@ -21,7 +21,7 @@ from common.adapters.broker_messages import DEAD, REQUEST_ID, PriorityBuffer, te
 from common.adapters.kafka.cluster import CLOSE_SECONDS, Cluster, translated
 from common.adapters.kafka.connection import Connection
 from common.domain.images.image import Priority
-from common.domain.message import TRACEPARENT
+from common.domain.jobs.message import TRACEPARENT
 from common.errors import Unavailable
 from common.observability.telemetry import log
 

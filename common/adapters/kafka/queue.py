@@ -13,7 +13,7 @@ from common.adapters.kafka.cluster import PARTITIONS, Cluster
 from common.adapters.kafka.connection import Connection
 from common.adapters.kafka.consumer import Member
 from common.domain.images.image import Priority
-from common.domain.message import JobMessage, encode
+from common.domain.jobs.message import JobMessage, encode
 from common.ports.broker import Delivery
 
 RESULTS = ((UnknownTopicOrPartitionError, "unroutable"), (TopicAuthorizationFailedError, "refused"))

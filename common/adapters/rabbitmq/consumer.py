@@ -18,7 +18,7 @@ from common.adapters.rabbitmq.broker_address import BrokerAddress
 from common.adapters.rabbitmq.connection import Session, open_session, translated
 from common.adapters.rabbitmq.topology import queue_name
 from common.domain.images.image import Priority
-from common.domain.message import read_traceparent
+from common.domain.jobs.message import read_traceparent
 from common.errors import Unavailable
 from common.observability.telemetry import log
 

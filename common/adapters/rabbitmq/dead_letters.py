@@ -8,7 +8,7 @@ from uuid import UUID
 from common.adapters.rabbitmq.broker_address import BrokerAddress
 from common.adapters.rabbitmq.connection import open_session, translated
 from common.adapters.rabbitmq.topology import DEAD_QUEUE
-from common.domain.message import decode
+from common.domain.jobs.message import decode
 from common.errors import UnreadableMessage
 
 

@@ -27,8 +27,8 @@ from common.adapters.rabbitmq.consumer import Consumer
 from common.adapters.rabbitmq.topology import DEAD_LETTERS, DEAD_QUEUE, JOBS, queue_name
 from common.domain.ids import uuid7
 from common.domain.images.image import Priority
-from common.domain.job import Job
-from common.domain.message import TRACEPARENT, JobMessage, dead_letter_headers, encode
+from common.domain.jobs.job import Job
+from common.domain.jobs.message import TRACEPARENT, JobMessage, dead_letter_headers, encode
 from common.errors import Full, Unavailable, WrongConfiguration
 from common.observability.telemetry import log
 from common.ports.broker import Delivery

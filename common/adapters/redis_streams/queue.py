@@ -12,7 +12,7 @@ from pathlib import Path
 from common.adapters.broker_messages import counted, headers_of
 from common.adapters.redis_streams.streams import BODY, RedisDelivery, Streams
 from common.domain.images.image import Priority
-from common.domain.message import JobMessage, encode
+from common.domain.jobs.message import JobMessage, encode
 from common.errors import Unavailable
 from common.observability.telemetry import log
 from common.ports.broker import Delivery

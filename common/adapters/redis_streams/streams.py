@@ -13,7 +13,7 @@ from redis.exceptions import OutOfMemoryError
 from common.adapters.broker_messages import DEAD, REQUEST_ID, text_of
 from common.adapters.redis import RedisClient
 from common.domain.images.image import Priority
-from common.domain.message import TRACEPARENT
+from common.domain.jobs.message import TRACEPARENT
 from common.errors import Full, Unavailable
 from common.observability.telemetry import log
 

@@ -14,7 +14,7 @@ from pydantic import TypeAdapter
 
 from common.domain.images.image import RawObject
 from common.domain.images.rendition import Failure, Rendered
-from common.domain.job import Account
+from common.domain.jobs.job import Account
 from common.domain.leeway import Leeway
 from common.ports.renderer import Measured
 

@@ -12,7 +12,7 @@ from uuid import UUID
 from common.domain.events.event import EventType
 from common.domain.images.image import Image
 from common.domain.images.rendition import AskedBy, Result
-from common.domain.job import REMADE_ABOVE_FENCE, Job, image_of
+from common.domain.jobs.job import REMADE_ABOVE_FENCE, Job, image_of
 from common.errors import NoSuchRendition, RenditionOfUpload, ResultNotReady, TooManyRenditions
 
 

@@ -8,7 +8,7 @@ from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, ConfigDict, Field, WithJsonSchema
 
 from common.domain.images.rendition import FailureCode
-from common.domain.job_selection import JobSelection
+from common.domain.jobs.job_selection import JobSelection
 from common.errors import InvalidParameter
 from common.resources import ImageResource
 from gateway.auth import Caller

@@ -19,7 +19,7 @@ import asyncpg
 import redis
 
 from common.domain.images.image import Priority
-from common.domain.message import JobMessage
+from common.domain.jobs.message import JobMessage
 from common.ports import Ports
 from tests.support.brokers import KafkaQueues, RedisQueues
 from tests.support.chaos.faulty import faulty

@@ -13,7 +13,7 @@ from common.domain.accounts.principal import Principal
 from common.domain.ids import uuid7
 from common.domain.images.image import Image
 from common.domain.images.rendition import FailureCode, ImageStatus
-from common.domain.report import Tally
+from common.domain.jobs.report import Tally
 from common.errors import PictureRefused
 from common.ports import Ports
 from tests.support.caches import known

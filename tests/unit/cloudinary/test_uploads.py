@@ -13,7 +13,7 @@ from prometheus_client import REGISTRY
 from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.accounts.principal import COMMAND
 from common.domain.images.rendition import FailureCode
-from common.domain.job_selection import JobSelection
+from common.domain.jobs.job_selection import JobSelection
 from common.domain.processing import parse
 from common.domain.variant import SMALL_BYTES
 from common.ports.blob_store import Bucket

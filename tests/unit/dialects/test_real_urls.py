@@ -12,7 +12,7 @@ from cli.check_urls.access_log import requests_in
 from cli.check_urls.recognise import recognised
 from cli.check_urls.verdicts import Judge
 from common.adapters.rate_limiter import WindowRateLimiter
-from common.domain.report import Tally
+from common.domain.jobs.report import Tally
 from common.usecases.fetch_file import MarkFiles
 from tests.support.fakes import FakeRenderer
 from tests.support.gateway import running

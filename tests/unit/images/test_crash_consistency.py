@@ -22,9 +22,9 @@ from common.domain.ids import uuid7
 from common.domain.images.change import Change
 from common.domain.images.image import Image
 from common.domain.images.rendition import AskedBy, FailureCode, ImageStatus
-from common.domain.job import RetryPolicy, image_of
-from common.domain.message import JobMessage
-from common.domain.report import Tally
+from common.domain.jobs.job import RetryPolicy, image_of
+from common.domain.jobs.message import JobMessage
+from common.domain.jobs.report import Tally
 from common.errors import IdempotencyMismatch, ImageNotFound, RenderInterrupted, Unavailable
 from common.ports import Ports
 from common.ports.blob_store import IN_MEMORY_BYTES, BlobStore, Bucket

@@ -20,8 +20,8 @@ from common.domain.accounts.principal import Principal
 from common.domain.ids import uuid7
 from common.domain.images.image import Image
 from common.domain.images.rendition import ImageStatus
-from common.domain.job import image_of
-from common.domain.report import Tally
+from common.domain.jobs.job import image_of
+from common.domain.jobs.report import Tally
 from common.errors import ImageNotFound, Unavailable
 from common.ports import Ports
 from common.ports.blob_store import Bucket

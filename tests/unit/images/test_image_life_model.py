@@ -33,9 +33,9 @@ from cli.failed.retry_failed import FailedFilter, find_failed, retry_failed
 from common.adapters.memory import MemoryQueue
 from common.domain.images.image import Priority
 from common.domain.images.rendition import AskedBy, ImageStatus
-from common.domain.job import RetryPolicy
-from common.domain.message import JobMessage
-from common.domain.report import Tally
+from common.domain.jobs.job import RetryPolicy
+from common.domain.jobs.message import JobMessage
+from common.domain.jobs.report import Tally
 from common.errors import ImageNotFound
 from common.formats import Limits
 from common.ports import Ports

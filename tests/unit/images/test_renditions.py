@@ -10,7 +10,7 @@ import httpx
 import pytest
 
 from common.domain.images.rendition import ImageStatus
-from common.domain.job import MANY_ATTEMPTS
+from common.domain.jobs.job import MANY_ATTEMPTS
 from common.domain.processing import DEFAULT
 from tests.support.gateway import ALICE, BOB, PICTURE, RESULT, World, running, slug
 

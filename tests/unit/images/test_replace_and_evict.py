@@ -10,7 +10,7 @@ from cli.failed.retry_failed import find_jobs
 from common.domain.ids import uuid7
 from common.domain.images.image import Image, OriginCopy, Priority
 from common.domain.images.rendition import AskedBy, ImageStatus
-from common.domain.job import VALIDATION
+from common.domain.jobs.job import VALIDATION
 from common.domain.processing import parse
 from common.errors import IdempotencyMismatch
 from common.formats import Limits

@@ -11,7 +11,7 @@ from uuid import UUID
 import pytest
 
 from common.domain.images.rendition import ImageStatus
-from common.domain.job import image_of
+from common.domain.jobs.job import image_of
 from common.ports.blob_store import LINK_SECONDS, Bucket
 from tests.support.gateway import (
     ADMIN,

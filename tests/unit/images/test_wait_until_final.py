@@ -14,7 +14,7 @@ from prometheus_client import REGISTRY
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import Image
 from common.domain.images.rendition import FailureCode, ImageStatus
-from common.domain.job import image_of
+from common.domain.jobs.job import image_of
 from common.errors import ImageNotFound, PictureRefused, Unavailable
 from common.ports import Ports
 from gateway.images import get_image as module

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from PIL import Image, ImageChops, ImageStat
 
-from common.domain.job import VALIDATION
+from common.domain.jobs.job import VALIDATION
 from common.formats import Limits
 from common.formats.check_upload import inspect
 from tests.support.hostile_files import riff_chunk, tiff, webp, webp_canvas, webp_frame, webp_picture

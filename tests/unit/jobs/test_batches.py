@@ -10,7 +10,7 @@ import pytest
 
 from common.config.settings import load
 from common.domain.images.image import Priority
-from common.domain.message import JobMessage
+from common.domain.jobs.message import JobMessage
 from common.domain.processing import parse
 from tests.support.image_stores import RESULT
 from tests.support.job_runner import new_claimer

@@ -14,7 +14,7 @@ from prometheus_client import REGISTRY
 
 from common.domain.ids import uuid7
 from common.domain.images.image import Priority
-from common.domain.message import JobMessage, decode, encode
+from common.domain.jobs.message import JobMessage, decode, encode
 from common.errors import ImageNotFound, Unavailable
 from common.ports.broker import Delivery
 from tests.support.fake_stores import FakeStores

@@ -8,7 +8,7 @@ import pytest
 
 from common.domain.images.image import Priority
 from common.domain.images.rendition import DelayCode, FailureCode
-from common.domain.message import JobMessage
+from common.domain.jobs.message import JobMessage
 from common.errors import BlobNotFound, Full, InvalidProcessing, PictureRefused, RenderInterrupted, Unavailable
 from worker.jobs.next_claim import MAX_JOBLESS_MESSAGES, NextClaim, WorkerState, next_claim
 from worker.jobs.outcomes import Blame, Fail, Postpone, Release, outcome_of

@@ -11,8 +11,8 @@ import pytest
 from common.adapters.broker_messages import PriorityBuffer
 from common.domain.images.image import Image, Priority
 from common.domain.images.rendition import ImageStatus
-from common.domain.message import decode
-from common.domain.report import Tally
+from common.domain.jobs.message import decode
+from common.domain.jobs.report import Tally
 from common.errors import Unavailable
 from tests.support.builders import cause
 from tests.support.job_runner import process_job

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from common.domain.message import JobMessage, decode, encode, read_traceparent
+from common.domain.jobs.message import JobMessage, decode, encode, read_traceparent
 from common.errors import UnreadableMessage
 
 ID = UUID("01936c2e-0000-7000-8000-000000000000")

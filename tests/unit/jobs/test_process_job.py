@@ -14,12 +14,12 @@ import structlog
 from prometheus_client import REGISTRY
 from structlog.testing import capture_logs
 
-from common.domain import abilities
 from common.domain.images.image import Image, Priority
 from common.domain.images.rendition import AskedBy, FailureCode, ImageStatus, Result
-from common.domain.job import RetryPolicy
-from common.domain.message import JobMessage, decode
-from common.domain.report import Tally
+from common.domain.jobs import abilities
+from common.domain.jobs.job import RetryPolicy
+from common.domain.jobs.message import JobMessage, decode
+from common.domain.jobs.report import Tally
 from common.errors import ImageNotFound, InvalidProcessing, PictureRefused, RenderInterrupted, Unavailable
 from common.observability.tracing import span
 from common.ports.blob_store import Bucket

@@ -9,8 +9,8 @@ import pytest
 
 from common.config.settings import load
 from common.domain.images.rendition import Cause, DelayCode, FailureCode, ImageStatus
-from common.domain.job import RetryPolicy
-from common.domain.message import JobMessage
+from common.domain.jobs.job import RetryPolicy
+from common.domain.jobs.message import JobMessage
 from common.errors import Full, RenderInterrupted, Unavailable, Unreadable
 from common.ports.blob_store import Bucket
 from tests.support.job_runner import process_job

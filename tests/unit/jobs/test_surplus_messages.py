@@ -9,7 +9,7 @@ from common.config.settings import load
 from common.domain.ids import uuid7
 from common.domain.images.image import Priority
 from common.domain.images.rendition import ImageStatus
-from common.domain.message import JobMessage
+from common.domain.jobs.message import JobMessage
 from tests.support.polling import eventually
 from tests.support.virtual_time import in_virtual_time
 from tests.support.world import World

@@ -6,11 +6,11 @@ from functools import partial
 
 import pytest
 
-from common.domain import abilities
 from common.domain.images.rendition import FailureCode
-from common.domain.job import Account
+from common.domain.jobs import abilities
+from common.domain.jobs.job import Account
+from common.domain.jobs.report import Tally
 from common.domain.processing import parse
-from common.domain.report import Tally
 from common.errors import InvalidProcessing, PassedOn, PictureRefused, TryLater, Unavailable
 from common.formats import Format
 from common.ports.render_calls import RenderRequest

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from common.domain.job import Account
+from common.domain.jobs.job import Account
 from tests.support.virtual_time import in_virtual_time
 from worker.renders.render_slots import RenderSlots
 

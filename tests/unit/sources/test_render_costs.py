@@ -8,8 +8,8 @@ import pytest
 
 from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.images.rendition import Failure, FailureCode, Measured
-from common.domain.job import Account
-from common.domain.report import Tally
+from common.domain.jobs.job import Account
+from common.domain.jobs.report import Tally
 from common.ports.render_calls import RenderedPicture, RenderRequest
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import eventually

@@ -17,7 +17,7 @@ from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.delivery.link import link_path
 from common.domain.images.image import Priority
 from common.domain.images.rendition import AskedBy, FailureCode
-from common.domain.job import Account
+from common.domain.jobs.job import Account
 from common.domain.processing import parse
 from common.domain.variant import TRAILER_BYTES, Variant
 from common.errors import PictureRefused, RateLimited, RenderInterrupted

@@ -9,9 +9,9 @@ from structlog.testing import capture_logs
 from cli.doctor.command import examine_face_models
 from cli.doctor.examine import Grade
 from common.config.settings import Settings
-from common.domain import abilities
 from common.domain.images.rendition import ImageStatus
-from common.domain.job import RetryPolicy
+from common.domain.jobs import abilities
+from common.domain.jobs.job import RetryPolicy
 from common.errors import Unavailable
 from common.ports.renderer import FACE_MODELS
 from tests.support.face_models import put_models, use_small_models

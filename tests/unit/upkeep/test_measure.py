@@ -15,8 +15,8 @@ from common.adapters.memory import MemoryRenderCalls
 from common.config.settings import Settings
 from common.domain.images.image import Priority
 from common.domain.images.rendition import FailureCode, ImageStatus
-from common.domain.job import Account
-from common.domain.message import JobMessage
+from common.domain.jobs.job import Account
+from common.domain.jobs.message import JobMessage
 from common.errors import PictureRefused, RenderInterrupted, Unavailable
 from common.ports.render_calls import MeasureRequest
 from gateway.state import Gateway
@@ -195,7 +195,7 @@ async def test_how_many_attempts_an_image_took(world: World) -> None:
 
 
 async def test_a_lost_lease_is_counted(tmp_path: Path) -> None:
-    from common.domain.message import JobMessage
+    from common.domain.jobs.message import JobMessage
     from tests.support.job_runner import new_claimer, process_job
     from tests.support.polling import eventually
     from tests.support.world import RETRY

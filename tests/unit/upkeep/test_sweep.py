@@ -17,7 +17,7 @@ from prometheus_client import REGISTRY
 from common.domain.ids import uuid7
 from common.domain.images.image import Image
 from common.domain.images.rendition import ImageStatus
-from common.domain.job import Job, image_of
+from common.domain.jobs.job import Job, image_of
 from common.domain.variant import VariantId
 from common.errors import Full, Unavailable
 from common.ports import Ports

@@ -2,7 +2,7 @@
 
 import pytest
 
-from common.domain.scaling import estimate_need
+from common.domain.jobs.scaling import estimate_need
 from tests.support.fake_reports import a_report
 from tests.support.simulated_autoscaler import MIN_REPLICAS, Cluster
 from tests.support.virtual_time import run

@@ -6,7 +6,7 @@ from hashlib import sha256
 import pytest
 
 from common.adapters.rate_limiter import WindowRateLimiter
-from common.domain.job import Account
+from common.domain.jobs.job import Account
 from common.ports.render_calls import MEASURE_SECONDS
 from tests.support.gateway import ALICE, ORIGINAL, slug
 from tests.support.pdf_sources import LOCKED, MANUAL, PDF, SLOW, office

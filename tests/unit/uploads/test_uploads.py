@@ -16,7 +16,7 @@ from starlette.types import Message, Receive, Scope, Send
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import Image, Priority
 from common.domain.images.rendition import ImageStatus
-from common.domain.job import image_of
+from common.domain.jobs.job import image_of
 from common.domain.processing import DEFAULT
 from common.errors import UnsupportedMedia
 from common.ports.blob_store import IN_MEMORY_BYTES

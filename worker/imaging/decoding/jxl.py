@@ -14,8 +14,8 @@ from typing import Any
 import numpy as np
 from PIL import Image, ImageChops
 
-from common.domain import abilities
 from common.domain.images.rendition import FailureCode
+from common.domain.jobs import abilities
 from common.domain.processing import Processing
 from common.errors import PictureRefused
 from common.formats import Size

@@ -14,8 +14,8 @@ from functools import cache, lru_cache, partial
 from importlib import import_module
 from typing import Any
 
-from common.domain import abilities
 from common.domain.images.rendition import FailureCode
+from common.domain.jobs import abilities
 from common.errors import PictureRefused
 from worker.imaging.pdf.substitute_fonts import FontRequest
 from worker.imaging.text import fonts

@@ -9,8 +9,8 @@ from contextlib import contextmanager, suppress
 from importlib import import_module
 from typing import Any
 
-from common.domain import abilities
 from common.domain.images.rendition import FailureCode
+from common.domain.jobs import abilities
 from common.errors import PictureRefused
 from worker.imaging.text import fonts
 

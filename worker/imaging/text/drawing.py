@@ -12,8 +12,8 @@ import uharfbuzz as hb
 from PIL import Image
 from PIL.PngImagePlugin import PngImageFile
 
-from common.domain import abilities
 from common.domain.images.rendition import FailureCode
+from common.domain.jobs import abilities
 from common.domain.processing import Processing
 from common.domain.steps.text import Text
 from common.errors import PictureRefused

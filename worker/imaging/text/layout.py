@@ -12,8 +12,8 @@ from typing import NamedTuple
 import uharfbuzz as hb
 from icu4py.breakers import CharacterBreaker, LineBreaker
 
-from common.domain import abilities
 from common.domain.images.rendition import FailureCode
+from common.domain.jobs import abilities
 from common.domain.steps.text import Text
 from common.errors import PictureRefused
 from worker.imaging.text.direction import from_the_left, levels_of

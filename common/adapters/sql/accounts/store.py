@@ -22,7 +22,7 @@ from common.adapters.sql.images.tables import IMAGES, KEYS
 from common.adapters.sql.jobs.tables import BACKLOG_COUNTS
 from common.domain.accounts.ticket import Ticket
 from common.domain.events.event import EventType
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 
 _C = IMAGES.c
 _D = DELIVERIES.c

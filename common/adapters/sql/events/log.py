@@ -20,7 +20,7 @@ from common.adapters.sql.events.tables import EVENTS
 from common.domain.delivery.cache_tags import key_digest
 from common.domain.events.event import DEFAULT_TYPES, NO_IMAGE, Event, EventType
 from common.domain.ids import uuid7
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 from common.errors import EventsExpired, Unavailable
 from common.ports.event_log import BEGINNING
 

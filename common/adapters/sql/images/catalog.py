@@ -30,8 +30,8 @@ from common.adapters.sql.jobs.mark_queued import PublishedBatch
 from common.adapters.sql.jobs.selection import select_ids
 from common.domain.images.image import Image, Usage
 from common.domain.images.rendition import AskedBy, ImageStatus
-from common.domain.job import Job, image_of
-from common.domain.job_selection import JobSelection
+from common.domain.jobs.job import Job, image_of
+from common.domain.jobs.job_selection import JobSelection
 from common.ports.catalog import PAGE_ROWS, ListFilter
 
 _C = IMAGES.c

@@ -17,7 +17,7 @@ from common.domain.images.image import NO_PROCESSING, UPLOAD_FIELDS, OriginCopy,
 from common.domain.images.labels import compact
 from common.domain.images.rendition import AskedBy, Delay, DelayCode, Failure, FailureCode, ImageStatus, Remake, Result
 from common.domain.images.sentinels import read_copy, stored_check_time
-from common.domain.job import AttemptError, Job, JobState
+from common.domain.jobs.job import AttemptError, Job, JobState
 from common.formats import MEASURED, Format
 
 # Releases up to 0.20.0 append this to the processing of a job with an SVG or an ICO, and store an SVG under this type.

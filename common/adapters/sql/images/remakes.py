@@ -25,7 +25,7 @@ from common.domain.ids import uuid7
 from common.domain.images import sentinels
 from common.domain.images.image_edit import ImageEdit
 from common.domain.images.rendition import AskedBy
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 from common.ports.rendition_store import DELETION_GRACE
 
 _C = IMAGES.c

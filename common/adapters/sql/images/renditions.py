@@ -21,7 +21,7 @@ from common.adapters.sql.sources.eviction import IS_LEGACY_VARIANT, is_legacy_va
 from common.domain.images.image import Upload
 from common.domain.images.image_edit import ImageEdit, check_room, give_name
 from common.domain.images.rendition import Rendition
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 
 _C = IMAGES.c
 _ID = bindparam("of_image", type_=_C.id.type)

@@ -28,7 +28,7 @@ from common.adapters.sql.jobs.scheduler import OF_ACCOUNT, account_name, new_tur
 from common.adapters.sql.sources.tables import LINKED_COPIES
 from common.domain.cost import turn_costs
 from common.domain.images.image import Image
-from common.domain.job import Job, image_of
+from common.domain.jobs.job import Job, image_of
 
 _C = IMAGES.c
 _UPLOADS = bindparam("of_uploads", type_=_C.id.type, expanding=True)

@@ -46,7 +46,7 @@ from common.domain.images import image_keys
 from common.domain.images.change import Change
 from common.domain.images.image import IdempotencyKey, Image
 from common.domain.images.rendition import Rendered
-from common.domain.job import Job, image_of, jobs_of
+from common.domain.jobs.job import Job, image_of, jobs_of
 from common.errors import FolderNotMigrated, IdempotencyMismatch, NotMigrated, Unavailable
 from common.ports.image_store import AddedImage, ChangedImage, OpenSnapshot
 

@@ -34,7 +34,7 @@ from common.adapters.sql.images.tables import IMAGES, NOT_COMPLETED
 from common.adapters.sql.jobs.states import unfinished_state
 from common.adapters.sql.jobs.tables import BACKLOG_COUNTS
 from common.domain.images.rendition import ImageStatus
-from common.domain.report import ACCOUNTS_SHOWN, KEEP_REPORTS_FOR
+from common.domain.jobs.report import ACCOUNTS_SHOWN, KEEP_REPORTS_FOR
 from common.errors import Unavailable
 
 SMALL_BACKLOG = 1000

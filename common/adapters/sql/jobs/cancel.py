@@ -12,7 +12,7 @@ from common.adapters.sql.images.meanings import STORED_IMAGE_ID
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.jobs.states import failed_columns, is_cancellable
 from common.domain.images.rendition import CANCELLATION
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 
 _C = IMAGES.c
 # For PostgreSQL's advisory locks: any number that nothing else in the database uses.

@@ -46,7 +46,7 @@ from common.adapters.sql.jobs.states import (
     turn_or,
 )
 from common.domain.images.rendition import AskedBy, ImageStatus
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 
 _C = IMAGES.c
 _IN_ORDER = InIndexOrder(IMAGES)

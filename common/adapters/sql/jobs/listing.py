@@ -14,8 +14,8 @@ from common.adapters.sql.images.paging import written_out
 from common.adapters.sql.images.tables import IMAGES, NOT_COMPLETED
 from common.adapters.sql.jobs.dispatch import DISPATCH_AT
 from common.adapters.sql.jobs.states import is_final, unfinished_state
-from common.domain.job import Job
-from common.domain.report import ListedState
+from common.domain.jobs.job import Job
+from common.domain.jobs.report import ListedState
 from common.ports.report_store import JobPosition
 
 _C = IMAGES.c

@@ -21,8 +21,8 @@ from common.adapters.sql.jobs.listing import list_jobs
 from common.adapters.sql.jobs.states import FAILURE_CODE
 from common.adapters.sql.jobs.tables import WORKER_REPORTS
 from common.domain.images.legacy_sentences import shown_sentence
-from common.domain.job import Job
-from common.domain.report import KEEP_REPORTS_FOR, MINUTES_SHOWN, ListedState, Report
+from common.domain.jobs.job import Job
+from common.domain.jobs.report import KEEP_REPORTS_FOR, MINUTES_SHOWN, ListedState, Report
 from common.ports.report_store import FailureCount, Figures, JobCounts, JobPosition, Minute
 
 _C = IMAGES.c

@@ -12,7 +12,7 @@ from sqlalchemy import ColumnElement, Integer, Select, Text, bindparam, func, li
 
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.index_order import IndexColumns, InIndexOrder, LeadingKey
-from common.domain.job import Account
+from common.domain.jobs.job import Account
 from common.ports.job_store import NEXT_TURNS
 
 _C = IMAGES.c

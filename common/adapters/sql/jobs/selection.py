@@ -13,7 +13,7 @@ from common.adapters.sql.images.tables import IMAGES, NOT_COMPLETED, TAGS
 from common.adapters.sql.images.tags import stored_variants
 from common.adapters.sql.jobs.states import FAILED_AT, FAILURE_CODE, is_cancellable, is_pausing
 from common.domain.images.rendition import FailureCode
-from common.domain.job_selection import JobSelection
+from common.domain.jobs.job_selection import JobSelection
 
 # A page looks at this many jobs of each status at most, however few of them match.
 MAX_READ = 20_000

@@ -31,7 +31,7 @@ from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.jobs import scheduler
 from common.domain.images import legacy_sentences
 from common.domain.images.rendition import FINAL, AskedBy, Cause, DelayCode, Failure, FailureCode, ImageStatus
-from common.domain.job import CRASHES_BEFORE_QUARANTINE, LEASE_ENDED
+from common.domain.jobs.job import CRASHES_BEFORE_QUARANTINE, LEASE_ENDED
 
 _C = IMAGES.c
 # Where a job is on its way through the workers. During a remake, its `status` stays `completed` for readers.

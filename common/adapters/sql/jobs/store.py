@@ -39,7 +39,7 @@ from common.adapters.sql.jobs.states import (
     retrying,
 )
 from common.domain.images.rendition import FINAL, Cause, Failure, ImageStatus, Result
-from common.domain.job import Account, Job
+from common.domain.jobs.job import Account, Job
 from common.errors import Unavailable
 from common.ports.job_store import Completion, EndedJob
 

@@ -23,7 +23,7 @@ from common.domain.fetch import Finding
 from common.domain.images.image import Image
 from common.domain.images.rendition import ImageStatus
 from common.domain.images.sentinels import empty_result_key
-from common.domain.job import jobs_of
+from common.domain.jobs.job import jobs_of
 from common.errors import Unavailable
 
 _C = IMAGES.c

@@ -13,7 +13,7 @@ from typing import Any
 from uuid import UUID
 
 from common.domain.images.image import Priority
-from common.domain.job import Job
+from common.domain.jobs.job import Job
 from common.errors import UnreadableMessage
 
 TRACEPARENT = "traceparent"

@@ -6,7 +6,7 @@ Autoscalers and the overview go by this one rule.
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from common.domain.report import AVERAGE_SECONDS, Report
+from common.domain.jobs.report import AVERAGE_SECONDS, Report
 
 # Waits grow quickly when processes are busier than this, and a new worker takes a while to start.
 TARGET_BUSY = 0.7

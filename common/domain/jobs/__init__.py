@@ -1,0 +1,1 @@
+"""Jobs, their messages, and the workers that do them."""
