@@ -13,10 +13,10 @@ from rich.console import Console
 from rich.table import Table
 
 from bench.results import show, write_results
-from common.domain import cost
-from common.domain.encoder_effort import Effort
-from common.domain.processing import Processing, parse
-from common.domain.size_limits import check_size
+from common.domain.processings import cost
+from common.domain.processings.encoder_effort import Effort
+from common.domain.processings.processing import Processing, parse
+from common.domain.processings.size_limits import check_size
 from common.domain.steps import STEPS
 from common.formats import Format, Limits
 from tests.support.pictures import photo

@@ -24,8 +24,8 @@ from rich.table import Table
 
 from bench import installed
 from bench.results import show, write_results
-from common.domain.encoder_effort import Effort
-from common.domain.processing import parse
+from common.domain.processings.encoder_effort import Effort
+from common.domain.processings.processing import parse
 from common.errors import PictureRefused
 from common.formats import Format, Limits
 from common.formats.kinds import DEFAULT_QUALITY

@@ -22,7 +22,7 @@ from bench import processes
 from bench.accounts import ACCOUNTS, by_zipf
 from bench.results import median_ratio, show, write_results
 from common.config.settings import load
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.ports.renderer import Renderer, ResultBuffer
 from tests.support.pictures import jpeg, photo
 from worker.app import open_renderer

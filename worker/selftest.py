@@ -9,7 +9,7 @@ from base64 import b64decode
 from importlib.util import find_spec
 from typing import NoReturn
 
-from common.domain.processing import Processing, parse
+from common.domain.processings.processing import Processing, parse
 from common.domain.steps.plugin import PluginStep
 from common.errors import PictureRefused, RenderFailed, WrongConfiguration
 from common.formats import Format

@@ -13,7 +13,7 @@ from bench import pillows as both_pillows
 from bench import posters as video_frames
 from bench import steps as one_picture
 from bench.commands import Out
-from common.domain.cost import HAS_SIMD
+from common.domain.processings.cost import HAS_SIMD
 
 
 def accounts(

@@ -15,7 +15,7 @@ from common.dialects.url_parser import CLOUDINARY, UrlParser
 from common.domain.cloudinary import Cloud
 from common.domain.delivery.link import signature_of
 from common.domain.file_types import FILE_TYPES
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.source import Source
 from common.errors import ImageProcessorError
 

@@ -6,7 +6,7 @@ import sys
 from importlib.util import find_spec
 
 from cli.doctor.examine import Finding, Grade
-from common.domain.cost import HAS_SIMD
+from common.domain.processings.cost import HAS_SIMD
 from common.formats import Format
 from worker.pool.sandbox import SANDBOX_NEEDS
 from worker.selftest import INSTALL_PACKAGES, missing_packages

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from cli.hide.embedded import CLEANED, without_embedded
 from cli.messages import RequestFailed, WrongUsage, printable
-from common.domain.processing import split
+from common.domain.processings.processing import split
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits
 from common.formats.check_upload import inspect, measured_format, recognize

@@ -13,7 +13,7 @@ from common.config.settings import Settings
 from common.domain.images.image import DEFAULT_NAME, NO_PROCESSING
 from common.domain.images.labels import checked_tags
 from common.domain.images.upload_options import check_name
-from common.domain.processing import DEFAULT
+from common.domain.processings.processing import DEFAULT
 from common.errors import InvalidParameter
 from image_processor_client import AsyncClient, ImageProcessorError
 

@@ -11,7 +11,7 @@ from common.domain.images.image import Image, Priority
 from common.domain.images.image_keys import is_failed_replacement
 from common.domain.images.step_losses import REDACTED, is_redacted
 from common.domain.jobs.job import jobs_of
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.errors import (
     FileLost,
     ImageNotFound,

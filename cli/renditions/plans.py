@@ -12,7 +12,7 @@ from common.domain.images.image import Image, Priority
 from common.domain.images.image_keys import is_failed_replacement
 from common.domain.images.rendition import Rendition
 from common.domain.images.step_losses import content_left_by, loss_from, next_steps
-from common.domain.processing import Processing, parse
+from common.domain.processings.processing import Processing, parse
 from common.ports import Ports
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.remake_rendition import free_rendition, remake_rendition

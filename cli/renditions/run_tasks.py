@@ -15,7 +15,7 @@ from cli.renditions.report import Report
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Rendition
 from common.domain.jobs.job import FILE_DENIED, AttemptError, Job
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import (
     Archived,
     FileLost,

@@ -20,7 +20,7 @@ from common.domain.images.image import Priority
 from common.domain.images.labels import checked_key, checked_tags
 from common.domain.images.upload_options import check_name
 from common.domain.jobs.message import JobMessage
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.errors import InvalidParameter, InvalidProcessing, readable_size
 from common.ports import Ports
 from common.ports.blob_store import Bucket

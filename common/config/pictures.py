@@ -7,7 +7,7 @@ from typing import Any
 from pydantic import BaseModel, Field, ValidationInfo, field_validator, model_validator
 
 from common.domain.images.image import DEFAULT_NAME, NO_PROCESSING
-from common.domain.processing import DEFAULT, Processing, parse, resolve
+from common.domain.processings.processing import DEFAULT, Processing, parse, resolve
 from common.errors import InvalidProcessing
 from common.formats import Limits
 

@@ -17,7 +17,7 @@ from common.dialects.thumbnail import Thumbnail
 from common.dialects.watermarks import Mark
 from common.domain.images.image import Upload
 from common.domain.leeway import Leeway
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.step_arguments import Point
 from common.formats import Format, Size
 

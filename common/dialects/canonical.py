@@ -9,7 +9,7 @@ from decimal import Decimal
 from fractions import Fraction
 
 from common.dialects import Original
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.step_arguments import CENTER, POSITIONS
 from common.domain.steps import (
     Brightness,

@@ -5,8 +5,8 @@ from dataclasses import replace
 from common.dialects import Original, UrlOptions
 from common.dialects.canonical import canonical
 from common.domain.leeway import Leeway
-from common.domain.processing import MAX_STEPS, Processing
-from common.domain.quality import same_look
+from common.domain.processings.processing import MAX_STEPS, Processing
+from common.domain.processings.quality import same_look
 from common.formats import Format
 
 

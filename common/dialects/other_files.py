@@ -6,7 +6,7 @@ from common.dialects import Original, UrlOptions
 from common.dialects.imgix import read_expiry
 from common.dialects.imgix.query import Query
 from common.domain.file_types import VIDEOS, extension_of
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.source import SourcePath
 from common.errors import InvalidParameter, UnsupportedMedia
 from common.formats import Format

@@ -13,12 +13,12 @@ from common.dialects.imgix.query import Query
 from common.dialects.imgix.redaction import read_redaction
 from common.dialects.unsigned_sizes import within_sizes
 from common.dialects.watermarks import Mark
-from common.domain.hidden_areas import hidden_areas, hide_the_same
-from common.domain.processing import Processing
+from common.domain.processings.hidden_areas import hidden_areas, hide_the_same
+from common.domain.processings.processing import Processing
+from common.domain.processings.visible_watermark import with_visible_mark
 from common.domain.source import Source
 from common.domain.steps import Redact, Step, Watermark
 from common.domain.steps.redact import hides_faces, is_area
-from common.domain.visible_watermark import with_visible_mark
 from common.errors import InvalidProcessing, SignatureNeeded
 from common.formats import Size
 

@@ -6,7 +6,7 @@ Workers begin with the upright picture.
 from dataclasses import replace
 
 from common.dialects import Original
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.steps import Mirror, Rotate
 from common.formats.header import upright
 

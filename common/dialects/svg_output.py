@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from common.dialects import Original
 from common.dialects.canonical import canonical
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.steps import Fit, Resize, Step
 from common.formats import Format, Size
 

@@ -1,6 +1,6 @@
 """Bounds a chain of Cloudinary's transformations or of imgproxy's pipelines, in a URL without a signature."""
 
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.steps import Crop, Fit, Margin, Pad, Resize, Trim
 from common.errors import SignatureNeeded
 

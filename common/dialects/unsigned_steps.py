@@ -7,8 +7,8 @@ from contextlib import suppress
 from common.dialects import Original, UrlOptions
 from common.dialects.imgix.names import OPT_IN
 from common.dialects.imgproxy import option_names as imgproxy_names
-from common.domain.encoder_effort import Effort
-from common.domain.processing import Processing
+from common.domain.processings.encoder_effort import Effort
+from common.domain.processings.processing import Processing
 from common.domain.steps import STEPS, Crop, Margin, Overlay, Pad, Recolor, Redact, Resize, Watermark
 from common.errors import HOW_TO_SIGN, InvalidLink, InvalidParameter, InvalidProcessing, SignatureNeeded
 from common.formats import Format

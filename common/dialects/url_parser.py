@@ -20,7 +20,7 @@ from common.dialects.protections import protections_of, replaces_hiding
 from common.dialects.unsigned_steps import check_unsigned
 from common.dialects.watermarks import locate_mark
 from common.domain.cloudinary import PREFIX as CLOUD_PREFIX
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.source import NO_PICTURE, PREFIX, Source, SourcePath, path_in
 from common.domain.source_addresses import as_protected, locate, query_of
 from common.domain.step_arguments import printable

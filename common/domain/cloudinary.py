@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 
 from common.domain.ids import time_of
 from common.domain.images.image import Upload
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.steps import Watermark
 from common.formats import Format
 

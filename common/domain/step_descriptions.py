@@ -6,7 +6,7 @@ Plugins describe their own.
 from typing import Literal, NamedTuple
 
 import image_processor_plugin as interface
-from common.domain.encoder_effort import Effort
+from common.domain.processings.encoder_effort import Effort
 from common.domain.steps import STEPS, Filter
 from common.domain.steps.output import MAX_BYTES, MAX_PAGE, MAX_SECOND
 from common.domain.steps.plugin import Argument, PluginStep

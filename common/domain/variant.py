@@ -21,7 +21,7 @@ from uuid import UUID
 
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Rendered
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.steps import Resize
 from common.domain.steps.filters import Blur, Sharpen
 from common.formats import Format

@@ -170,7 +170,7 @@ class Traits:
     max_moving_pixels: int | None = None
     """Of one frame of an animation."""
     milliseconds: int = 60
-    """The CPU time to write a megapixel, where domain/encoder_effort.py has no figure.
+    """The CPU time to write a megapixel, where domain/processings/encoder_effort.py has no figure.
 
     The default is right for animations, whose frames mostly repeat what was there. A photo as PNG costs up to three
     times as much.

@@ -7,7 +7,7 @@ from typing import cast
 
 import image_processor_plugin as interface
 from common.domain.delivery.link import EXPIRES
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.domain.step_arguments import ALIASES
 from common.domain.steps import STEPS
 from common.domain.steps.output import OUTPUT

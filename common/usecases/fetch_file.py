@@ -12,7 +12,7 @@ from weakref import WeakValueDictionary
 
 from common.domain.images.image import RawObject, Upload
 from common.domain.images.rendition import FailureCode, Rendition
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import DISK_FULL, Archived, BlobNotFound, Full, PictureRefused, RenderInterrupted, Unreadable
 from common.ports import Ports
 from common.ports.blob_store import IN_MEMORY_BYTES, Bucket

@@ -9,7 +9,7 @@ from common.domain.images.freeing import RenderLimits, is_within_limits, may_be_
 from common.domain.images.image import Upload
 from common.domain.images.remake import KEEP_RETIRED_FOR
 from common.domain.images.rendition import Rendition
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import Unavailable
 from common.observability.telemetry import log
 from common.ports import Ports

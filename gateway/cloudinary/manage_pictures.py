@@ -15,7 +15,7 @@ from common.domain.cloudinary import Cloud, version_of
 from common.domain.images.change import Change
 from common.domain.images.image import Image, Upload
 from common.domain.images.labels import checked_key, checked_tags
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.source import Source, SourcePath
 from common.errors import BadRequest, ImageNotFound, InvalidParameter, KeyTaken, PreconditionFailed, Unavailable
 from common.formats import Format

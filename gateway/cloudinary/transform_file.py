@@ -14,7 +14,7 @@ from common.domain.cloudinary import PREFIX
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Failure, FailureCode
 from common.domain.jobs.job import Account
-from common.domain.size_limits import check_size
+from common.domain.processings.size_limits import check_size
 from common.errors import ImageProcessorError, InvalidParameter, InvalidProcessing, Unavailable, UnsupportedMedia
 from common.formats import Format, Size
 from common.ports import Ports

@@ -5,13 +5,13 @@ from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
-from common.domain.cost import MarkSizes, check_cost, result_bytes
 from common.domain.ids import uuid7
 from common.domain.images.image import Priority, Upload
 from common.domain.images.rendition import AskedBy, ImageStatus, Rendition
 from common.domain.jobs.job import Job, new_job
-from common.domain.processing import Processing, parse
-from common.domain.size_limits import check_size
+from common.domain.processings.cost import MarkSizes, check_cost, result_bytes
+from common.domain.processings.processing import Processing, parse
+from common.domain.processings.size_limits import check_size
 from common.domain.steps import Watermark
 from common.errors import ImageNotFound, ImageTrashed, InvalidProcessing
 from common.formats import Format, Limits

@@ -17,7 +17,7 @@ from common.domain.images.image import Upload
 from common.domain.images.rendition import Failure
 from common.domain.jobs.job import VALIDATION, Account
 from common.domain.leeway import Leeway
-from common.domain.processing import Processing, parse
+from common.domain.processings.processing import Processing, parse
 from common.domain.variant import VariantId
 from common.errors import FileLost, Unavailable
 from common.observability.telemetry import log

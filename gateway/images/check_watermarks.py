@@ -3,9 +3,9 @@
 from collections.abc import Collection, Iterable
 from uuid import UUID
 
-from common.domain.cost import MarkSizes
 from common.domain.images.image import Upload
-from common.domain.processing import Processing
+from common.domain.processings.cost import MarkSizes
+from common.domain.processings.processing import Processing
 from common.errors import FileLost, InvalidProcessing
 from common.formats import Format
 from common.ports import Ports

@@ -20,7 +20,7 @@ from common.domain.accounts.principal import Principal
 from common.domain.images.freeing import is_within_limits
 from common.domain.images.image_edit import delete_name
 from common.domain.jobs.job import image_of
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import ImageNotFound, ImageTrashed, InvalidProcessing, NoSuchRendition, PreconditionFailed
 from common.observability.telemetry import log
 from common.ports import Ports

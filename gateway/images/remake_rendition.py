@@ -13,7 +13,7 @@ from common.domain.images.image_edit import ImageEdit, remove_name
 from common.domain.images.remake import request_content, request_remake, request_repair
 from common.domain.images.rendition import AskedBy, Rendition
 from common.domain.images.reservation import reserve
-from common.domain.processing import Processing, parse
+from common.domain.processings.processing import Processing, parse
 from common.errors import Archived, FileLost, ImageNotFound, NoSuchRendition
 from common.ports import Ports
 from common.usecases.announce import announce_images

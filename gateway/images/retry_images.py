@@ -8,7 +8,7 @@ from common.domain.images.image import Image
 from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.job import JobState
 from common.domain.jobs.job_selection import JobSelection
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import Forbidden, ImageTrashed, InvalidProcessing
 from common.ports import Ports
 from common.usecases.publish_job import publish

@@ -7,8 +7,8 @@ from common.dialects import Original
 from common.dialects.svg_output import CLEANED, only_scales
 from common.domain.delivery.accept_header import best_match, media_ranges, ranked_types
 from common.domain.images.image import Upload
-from common.domain.processing import Processing
-from common.domain.quality import same_look
+from common.domain.processings.processing import Processing
+from common.domain.processings.quality import same_look
 from common.errors import InvalidProcessing
 from common.formats import Format
 from common.formats.photo_detection import HEAD_BYTES, is_opaque_and_lossy

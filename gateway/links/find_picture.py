@@ -17,12 +17,12 @@ from typing import cast
 from uuid import UUID
 
 from common.domain.accounts.principal import VISITORS, visitors_of
-from common.domain.cost import estimated_seconds
 from common.domain.delivery.link import Link, seconds_left
 from common.domain.images.image import Priority, Upload
 from common.domain.images.rendition import AskedBy, FailureCode, ImageStatus, Rendition
 from common.domain.jobs.job import Job
-from common.domain.processing import Processing, parse
+from common.domain.processings.cost import estimated_seconds
+from common.domain.processings.processing import Processing, parse
 from common.domain.steps.plugin import AbsentStep
 from common.domain.variant import SMALL_BYTES
 from common.errors import BlobNotFound, ImageNotFound, InvalidProcessing, QuotaExceeded, Unreadable

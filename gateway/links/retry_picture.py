@@ -6,7 +6,7 @@ from uuid import UUID
 
 from common.domain.images.remake import REPAIR_EVERY
 from common.domain.images.rendition import Rendition
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import Archived, InvalidProcessing, QuotaExceeded, Unreadable
 from common.ports import Ports
 from common.usecases.publish_job import publish

@@ -19,7 +19,7 @@ from common.dialects.url_parser import IMGPROXY, PREFIXES, ParsedRequest, UrlPar
 from common.domain.accounts.principal import Principal, Role
 from common.domain.delivery import link
 from common.domain.images.image import Upload
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.source import DIGEST_MARK, PREFIX, Source, path_in
 from common.domain.steps import Redact, Watermark
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing, UnsupportedMedia

@@ -13,7 +13,7 @@ from common.domain.delivery.link import parse_linked
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Failure, FailureCode
 from common.domain.jobs.job import Account
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.errors import ImageTrashed, Unavailable
 from common.observability.telemetry import log
 from common.ports import Ports

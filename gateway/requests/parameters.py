@@ -8,9 +8,9 @@ from fastapi import Path, Query, Request
 from pydantic import BeforeValidator, StringConstraints
 
 from common.config.settings import Settings
-from common.domain import processing
 from common.domain.delivery.link import asks_for_auto, canonical_linked
-from common.domain.processing import Processing
+from common.domain.processings import processing
+from common.domain.processings.processing import Processing
 from common.errors import InvalidParameter
 from gateway.http.filenames import readable
 from gateway.http.list_names import list_name
@@ -22,7 +22,7 @@ Limit = Annotated[int, Query(ge=1, le=100, description="items per page")]
 PRINTABLE = StringConstraints(min_length=1, max_length=255, pattern=r"^[^\x00-\x1f\x7f]+$")
 Cursor = Annotated[str | None, Query(max_length=600, description="`next_cursor` of the previous page")]
 EXAMPLES = ["resize:800|format:webp", "resize:400x300:fill", "grayscale|blur:2"]
-# For the API's description. common.domain.processing has the exact rules.
+# For the API's description. common.domain.processings.processing has the exact rules.
 DESCRIBED_IN_QUERY: dict[str, Any] = {"maxLength": processing.MAX_WITH_TEXTS}  # Bruno would send an example
 DESCRIBED: dict[str, Any] = {**DESCRIBED_IN_QUERY, "examples": EXAMPLES}
 

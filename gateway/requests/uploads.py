@@ -15,7 +15,7 @@ from common.domain.accounts.principal import Principal
 from common.domain.images.image import DEFAULT_NAME, NO_PROCESSING, Priority
 from common.domain.images.labels import checked_key, checked_tags, parsed_metadata
 from common.domain.images.upload_options import UploadOptions, check_name, checked_priority
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.errors import InvalidParameter, StalledBody, TooManyRenditions, readable_size
 from common.observability.telemetry import UPLOADS_SHED
 from gateway.http.multipart import MAX_PARTS, FormFields, ReceivedForm, receive_form

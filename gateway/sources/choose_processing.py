@@ -10,7 +10,7 @@ from common.dialects.url_parser import ParsedRequest
 from common.domain.delivery.accept_header import best_match, media_ranges
 from common.domain.images.image import Upload
 from common.domain.leeway import Leeway
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.steps import Crop, Flip, Mirror, Resize, Rotate, Trim
 from common.formats import Format
 from gateway.images.add_rendition import RenditionPolicy

@@ -20,7 +20,7 @@ from uuid import UUID
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Rendered
 from common.domain.jobs.job import image_of
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.source import Source
 from common.domain.steps import Crop
 from common.domain.variant import Variant, VariantId, day_of, shows_whole_picture

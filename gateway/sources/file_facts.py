@@ -9,7 +9,7 @@ from functools import partial
 
 from common.domain.images.image import RawObject, Upload
 from common.domain.images.rendition import Failure, FailureCode, Measured
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.errors import BlobNotFound, FileLost, RenderInterrupted
 from common.formats import Format
 from common.formats.check_upload import inspect

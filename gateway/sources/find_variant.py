@@ -15,12 +15,12 @@ from functools import partial
 from uuid import UUID
 
 from common.domain.cloudinary import is_free
-from common.domain.cost import FETCHED_BYTES_PER_SECOND, render_seconds
 from common.domain.editions import STAND_IN_PREFIX, edition_of
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Failure, FailureCode
 from common.domain.leeway import Leeway
-from common.domain.processing import Processing
+from common.domain.processings.cost import FETCHED_BYTES_PER_SECOND, render_seconds
+from common.domain.processings.processing import Processing
 from common.domain.variant import SMALL_BYTES, TRAILER_BYTES, Variant, VariantId
 from common.errors import BlobNotFound, InvalidProcessing, OriginFailed, RateLimited, RenderFailed, Unavailable
 from common.formats import Format

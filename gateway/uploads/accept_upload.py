@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from uuid import UUID
 
-from common.domain.cost import MarkSizes
 from common.domain.ids import uuid7
 from common.domain.images.filenames import safe_name
 from common.domain.images.image import DEFAULT_NAME, Image, Upload
@@ -16,6 +15,7 @@ from common.domain.images.rendition import Measured
 from common.domain.images.sentinels import replace_request
 from common.domain.images.upload_options import UploadOptions
 from common.domain.jobs.job import Account
+from common.domain.processings.cost import MarkSizes
 from common.errors import UnsupportedMedia, too_large
 from common.formats import Format
 from common.formats.check_upload import inspect, inspect_quickly, measured_format

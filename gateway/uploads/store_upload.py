@@ -17,7 +17,7 @@ from common.domain.confirmed_reads import confirmed_reads
 from common.domain.images.image import IdempotencyKey, Image
 from common.domain.images.sentinels import asks_to_replace
 from common.domain.jobs.job import JobState, jobs_of
-from common.domain.processing import DEFAULT
+from common.domain.processings.processing import DEFAULT
 from common.errors import AccountErasing, ImageProcessorError, Unavailable
 from common.observability.telemetry import REPLAYED, log
 from common.observability.tracing import span

@@ -10,7 +10,7 @@ from uuid import UUID
 
 from PIL import Image, ImageDraw
 
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.formats import Limits
 from worker.imaging.rendering import render_file
 

@@ -7,7 +7,7 @@ from itertools import product
 import numpy as np
 from PIL import Image
 
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from worker.imaging.steps.drawing import carried_out
 
 FILTERS = {

@@ -9,7 +9,7 @@ from sqlalchemy import select, update
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.jobs import backlog
 from common.adapters.sql.jobs.tables import BACKLOG_COUNTS
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from tests.support.builders import cause
 from tests.support.fake_reports import a_report
 from tests.support.gateway import ADMIN, ALICE, running

@@ -11,7 +11,7 @@ import pytest
 from common.adapters.sql.events.tables import EVENTS
 from common.domain.images.image import Priority
 from common.domain.images.rendition import AskedBy
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from gateway.images.add_rendition import further_rendition
 from tests.contract.labelled_images import IMAGES, listed
 from tests.support.builders import image

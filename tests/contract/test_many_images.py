@@ -18,7 +18,7 @@ from common.domain.images.image import OriginCopy, Priority
 from common.domain.images.rendition import AskedBy, FailureCode, ImageStatus
 from common.domain.images.step_losses import next_steps
 from common.domain.jobs import abilities
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import Archived, PictureRefused, Unavailable
 from common.ports.blob_store import Bucket
 from common.ports.renderer import FACE_MODELS

@@ -10,7 +10,7 @@ from cli.renditions.plans import Update
 from common.domain.images.image import Priority
 from common.domain.images.rendition import AskedBy, DelayCode, FailureCode
 from common.domain.jobs.report import Tally
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.ports.blob_store import Bucket
 from gateway.images.add_rendition import add_rendition, further_rendition
 from tests.support.builders import cause

@@ -7,7 +7,7 @@ import pytest
 from sqlalchemy import text
 
 from common.domain.images.image import Priority
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import QuotaExceeded
 from gateway.images.add_rendition import add_named_rendition, expected_bytes_of
 from tests.support import builders

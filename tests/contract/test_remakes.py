@@ -21,7 +21,7 @@ from common.domain.images.image import Image, Priority
 from common.domain.images.rendition import AskedBy, FailureCode, ImageStatus
 from common.domain.jobs.job import Account
 from common.domain.jobs.report import Tally
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import (
     FileLost,
     ImageNotFound,

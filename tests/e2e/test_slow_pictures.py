@@ -2,7 +2,7 @@
 
 import pytest
 
-from common.domain.cost import step_milliseconds
+from common.domain.processings.cost import step_milliseconds
 from common.domain.steps import Blur
 from tests.support.pictures import photo_jpeg
 from tests.support.polling import wait_until

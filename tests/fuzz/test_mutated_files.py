@@ -18,8 +18,8 @@ import pytest
 
 from bench.processes import tree
 from common.config.settings import load
-from common.domain import processing
 from common.domain.images.rendition import FailureCode, Rendered
+from common.domain.processings import processing
 from common.errors import PictureRefused, RenderInterrupted, TooLarge, UnsupportedMedia
 from common.formats import Limits
 from common.formats.check_upload import inspect

@@ -7,7 +7,7 @@ import pytest
 
 from cli.embedded.check_objects import check_objects
 from cli.renditions.plans import RemakeAll, Remove, Update
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.ports.blob_store import Bucket
 from tests.support.databases import opened, sqlite_database
 from tests.support.operated import Operated

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from common.config.settings import Settings
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import Unavailable
 from common.ports.renderer import FACE_MODELS
 from common.runtime.face_models import are_installed

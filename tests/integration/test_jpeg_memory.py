@@ -19,7 +19,7 @@ import resource, sys
 from worker.pool import fork_server
 from worker.imaging.decoding import damage_is_refused, decode
 from common.formats import Limits
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 fork_server._load_decoders()
 data = sys.stdin.buffer.read()
 pages = int(open("/proc/self/statm").read().split()[0])

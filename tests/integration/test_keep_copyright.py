@@ -1,7 +1,7 @@
 """KEEP_COPYRIGHT in a worker's own render processes, whose sandbox lets them import nothing."""
 
 from common.config.settings import Settings
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from tests.support.credited_files import exif, saved, sources
 from worker.app import open_renderer
 

@@ -7,8 +7,8 @@ import pytest
 from PIL import Image
 
 from common.config.settings import load
-from common.domain.cost import check_cost
-from common.domain.processing import parse
+from common.domain.processings.cost import check_cost
+from common.domain.processings.processing import parse
 from common.formats import Format, Limits
 from common.formats.check_upload import read_header
 from tests.support.heif_files import coded, heif

@@ -15,7 +15,7 @@ from structlog.testing import capture_logs
 from cli.doctor.examine import Grade
 from cli.doctor.examine_machine import examine_packages, examine_sandbox
 from common.config.settings import load
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import WrongConfiguration
 from common.ports.renderer import ResultBuffer
 from tests.support.pictures import photo, photo_jpeg

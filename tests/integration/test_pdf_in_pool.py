@@ -9,7 +9,7 @@ from PIL import Image, ImageStat
 
 from common.config.settings import Settings
 from common.domain.images.rendition import FailureCode, Measured
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import PictureRefused
 from tests.support.pdf_files import page, pdf, stream, text_page
 from worker.imaging.text import fonts

@@ -8,7 +8,7 @@ from structlog.testing import capture_logs
 
 from common.config.settings import load
 from common.domain.images.rendition import FailureCode
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import RenderInterrupted, WrongConfiguration
 from common.ports.renderer import ResultBuffer
 from tests.support.pictures import photo_png

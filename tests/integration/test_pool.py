@@ -21,8 +21,8 @@ from structlog.testing import capture_logs
 from bench.processes import tree
 from common.config.setting_files import is_secret
 from common.config.settings import Settings, load
-from common.domain import processing
 from common.domain.images.rendition import FailureCode, Rendered
+from common.domain.processings import processing
 from common.errors import PictureRefused, RenderInterrupted, Unavailable
 from common.ports.renderer import ResultBuffer
 from tests.support.pictures import photo_jpeg, png
@@ -555,7 +555,7 @@ import asyncio, signal, sys
 from pathlib import Path
 import uvloop
 from common.config.settings import load
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from tests.support.scripted_render import obey
 from worker.pool.renderer import RenderPool
 

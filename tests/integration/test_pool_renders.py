@@ -15,8 +15,8 @@ import pytest
 from PIL import Image
 
 from common.config.settings import load
-from common.domain import processing
 from common.domain.images.rendition import FailureCode, Rendered
+from common.domain.processings import processing
 from common.errors import PictureRefused, RenderInterrupted
 from common.formats import Format
 from tests.support.pictures import photo_jpeg

@@ -22,7 +22,7 @@ from common.config.settings import Settings, load
 from common.domain.ids import uuid7
 from common.domain.images.image import Image, Priority
 from common.domain.images.rendition import Failure, FailureCode, ImageStatus
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import ResultLost
 from common.ports import Ports
 from common.ports.blob_store import Bucket

@@ -22,8 +22,8 @@ from pathlib import Path
 import pytest
 
 from common.config.settings import load
-from common.domain import processing
 from common.domain.images.rendition import Rendered
+from common.domain.processings import processing
 from common.errors import PictureRefused, RenderInterrupted
 from common.formats import Limits
 from tests.support.outcomes import LIMITS, outcome

@@ -13,7 +13,7 @@ import pytest
 
 from common.config.settings import load
 from common.domain.images.rendition import Rendered
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import RenderInterrupted
 from common.ports.blob_store import IN_MEMORY_BYTES
 from common.ports.renderer import ResultBuffer

@@ -1,5 +1,5 @@
 from common.config.settings import load
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from tests.support.pictures import photo_jpeg
 from tests.support.rendering import render
 from worker.pool.renderer import RenderPool

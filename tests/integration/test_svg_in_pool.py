@@ -10,7 +10,7 @@ from PIL import Image
 
 from common.config.settings import Settings
 from common.domain.images.rendition import FailureCode
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import PictureRefused
 from worker.pool.renderer import RenderPool
 

@@ -15,7 +15,7 @@ from aiohttp import web
 from common.adapters.files.store import FileBlobStore
 from common.adapters.minio import MinioBlobStore
 from common.domain.images.rendition import ImageStatus
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import Archived, StoreFault, Unavailable, Unreadable
 from common.ports.blob_store import Bucket
 from common.usecases.read_object import read_object

@@ -12,7 +12,7 @@ WITHOUT_KERNELS = Path(__file__).parents[2] / "scripts/lib/without_kernels"
 REPORT = """
 import asyncio, sys
 from cli.doctor.examine_machine import examine_kernels
-from common.domain import cost
+from common.domain.processings import cost
 from worker.imaging import kernels
 
 finding = asyncio.run(examine_kernels())

@@ -16,7 +16,7 @@ from common.domain.delivery.cache_tags import key_digest
 from common.domain.events.event import DEFAULT_TYPES, NO_IMAGE, Event, EventType
 from common.domain.ids import uuid7
 from common.domain.images.rendition import Rendered
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.errors import BlobNotFound, EventsExpired, Unauthorized
 from common.formats import Size
 from common.ports.blob_store import CHUNK_BYTES, Blob, Bucket, Head

@@ -1,6 +1,6 @@
 """Random processings that fit a picture, for property tests."""
 
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 
 POSITIONS = ("center", "top", "right", "bottom-left", "0.1x0.9", "0.4x0.6", "0.97x0.02")
 

@@ -4,7 +4,7 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 
 from common.domain.images.image import Priority
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.ports.blob_store import Bucket
 from gateway.images.remake_rendition import remake_rendition
 from tests.support.databases import opened, sqlite_database

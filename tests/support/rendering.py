@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 from PIL import Image
 
-from common.domain import processing
 from common.domain.images.rendition import FailureCode, Rendered
+from common.domain.processings import processing
 from common.errors import PictureRefused
 from common.formats import Limits
 from worker.imaging.rendering import render_file

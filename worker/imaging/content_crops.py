@@ -10,8 +10,8 @@ from typing import Any
 
 from PIL import Image, ImageChops
 
-from common.domain.processing import Processing
-from common.domain.size_limits import check_step_sizes
+from common.domain.processings.processing import Processing
+from common.domain.processings.size_limits import check_step_sizes
 from common.domain.steps import Crop, Resize, Step, Trim
 from common.formats import Limits, Size
 from common.formats.header import Box

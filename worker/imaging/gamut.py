@@ -8,7 +8,7 @@ from functools import cache
 
 from PIL import Image
 
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.steps import Grayscale, Overlay, Recolor, Redact, Step, Text
 from common.domain.steps.plugin import PluginStep
 from common.domain.steps.redact import BLUR, PIXELATE

@@ -13,7 +13,7 @@ from typing import Any
 
 from PIL import Image, ImageFilter, _imaging
 
-from common.domain import cost
+from common.domain.processings import cost
 from common.formats import Size
 
 Box = tuple[float, float, float, float]

@@ -12,8 +12,8 @@ from PIL import Image
 
 from common.domain.images.rendition import Measured
 from common.domain.jobs import abilities
-from common.domain.processing import Processing, parse
-from common.domain.size_limits import check_size
+from common.domain.processings.processing import Processing, parse
+from common.domain.processings.size_limits import check_size
 from common.domain.steps.output import MAX_SECOND
 from common.errors import UnsupportedMedia
 from common.formats import Format, Limits

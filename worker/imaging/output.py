@@ -6,8 +6,8 @@ The file has the processing's quality, stays within its `max-bytes`, and has the
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from common.domain.processing import Processing
-from common.domain.quality import fitted, max_retries
+from common.domain.processings.processing import Processing
+from common.domain.processings.quality import fitted, max_retries
 from common.formats import Format, Size
 from worker.imaging.credit.fields import Credit
 from worker.imaging.credit.writing import avif_metadata, with_credit

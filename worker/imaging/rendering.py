@@ -16,12 +16,12 @@ from typing import Any
 
 from PIL import Image
 
-from common.domain import processing
-from common.domain.encoder_effort import Effort
 from common.domain.images.rendition import FailureCode, Rendered
 from common.domain.leeway import Leeway
-from common.domain.processing import Processing
-from common.domain.size_limits import check_size
+from common.domain.processings import processing
+from common.domain.processings.encoder_effort import Effort
+from common.domain.processings.processing import Processing
+from common.domain.processings.size_limits import check_size
 from common.errors import PictureRefused, readable_size
 from common.formats import Format, Limits, Size
 from common.formats.header import Header

@@ -15,8 +15,8 @@ from typing import BinaryIO
 
 from PIL import Image
 
-from common.domain import processing
-from common.domain.processing import Processing
+from common.domain.processings import processing
+from common.domain.processings.processing import Processing
 from common.formats import Format, Limits, sniff
 from common.formats.header import Header
 from worker.imaging.decoding import checked_header, damage_is_refused, frames_of

@@ -12,7 +12,7 @@ from itertools import compress
 
 from PIL import Image
 
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.steps import Crop, Fit, Flip, Mirror, Redact, Resize, Rotate, Step
 from common.domain.steps.redact import BLUR, PIXELATE
 from common.formats import Size

@@ -12,8 +12,8 @@ from uuid import UUID
 
 from PIL import Image
 
-from common.domain.cost import shared_mark_boxes
-from common.domain.processing import Processing
+from common.domain.processings.cost import shared_mark_boxes
+from common.domain.processings.processing import Processing
 from common.domain.steps import Redact, Resize, Watermark
 from common.errors import PictureRefused
 from common.formats import Format, Limits, Size

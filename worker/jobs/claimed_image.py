@@ -9,10 +9,10 @@ from contextlib import asynccontextmanager, nullcontext, suppress
 from datetime import timedelta
 from typing import Self
 
-from common.domain import processing
-from common.domain.cost import TIME_SLICE_SECONDS
 from common.domain.images.rendition import AskedBy
 from common.domain.jobs.job import Job
+from common.domain.processings import processing
+from common.domain.processings.cost import TIME_SLICE_SECONDS
 from common.errors import InvalidProcessing, Unavailable
 from common.observability.telemetry import log
 from common.ports import Ports

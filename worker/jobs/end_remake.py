@@ -16,7 +16,7 @@ from common.domain.images.remake import end_remake, swap_result
 from common.domain.images.rendition import Failure, FailureCode, Priority, Result
 from common.domain.jobs.job import Job
 from common.domain.jobs.report import Tally
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import BlobNotFound, PictureRefused, RemakePending, RenderInterrupted, StoreFault, Unreadable
 from common.observability.telemetry import PROCESSED, log
 from common.ports import Ports

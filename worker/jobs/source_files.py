@@ -6,9 +6,9 @@ from pathlib import Path
 from typing import BinaryIO
 from uuid import UUID
 
-from common.domain.cost import TIME_SLICE_SECONDS
 from common.domain.jobs.job import Job
-from common.domain.processing import Processing
+from common.domain.processings.cost import TIME_SLICE_SECONDS
+from common.domain.processings.processing import Processing
 from common.observability.telemetry import stage
 from common.ports import Ports
 from common.ports.renderer import Renderer

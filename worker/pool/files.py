@@ -9,7 +9,7 @@ from contextlib import ExitStack, contextmanager, nullcontext
 from pathlib import Path
 from typing import BinaryIO, NamedTuple, Self
 
-from common.domain.processing import MAX_MARKS
+from common.domain.processings.processing import MAX_MARKS
 from worker.pool.last_picture import LastPicture
 
 MAX_FILES = 3 + MAX_MARKS

@@ -29,7 +29,7 @@ from common.config.settings import Settings
 from common.domain.images.rendition import Failure, FailureCode, Measured, Rendered
 from common.domain.jobs import abilities
 from common.domain.leeway import Leeway
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.steps.plugin import PluginFailed, PluginStep
 from common.errors import PictureRefused, RenderFailed, RenderInterrupted, Unavailable
 from common.formats import SNIFFED_BYTES, Format, Size, sniff

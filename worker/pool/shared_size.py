@@ -6,8 +6,8 @@ worker/imaging/shared_decode.py makes it.
 from collections.abc import Sequence
 from math import ceil
 
-from common.domain.encoder_effort import Effort
-from common.domain.processing import Processing
+from common.domain.processings.encoder_effort import Effort
+from common.domain.processings.processing import Processing
 from common.domain.steps import Fit, Grayscale, Resize
 from common.formats import Size
 

@@ -10,7 +10,7 @@ from decimal import Decimal
 from common.dialects.imgix.colours import GAM_PER_DOUBLING
 from common.dialects.imgix.layout import BLUR_PER_SIGMA, SHARP_PER_AMOUNT
 from common.dialects.imgix.redaction import PARAMETERS
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.step_arguments import CENTER, POSITIONS, plain
 from common.domain.steps import (
     Blur,

@@ -10,7 +10,7 @@ from decimal import Decimal
 
 from common.dialects.imgproxy.option_syntax import LARGEST, OFF, colour, flag, from_base64, number, padded, whole
 from common.dialects.imgproxy.options import Options
-from common.domain.processing import MAX_STEPS
+from common.domain.processings.processing import MAX_STEPS
 from common.domain.steps import Overlay
 from common.domain.steps.overlay import DIRECTIONS, KEEP_ALPHA
 

@@ -11,7 +11,7 @@ from common.dialects.imgproxy.options import LEAST_BLUR, LEAST_SHARPEN, Options
 from common.dialects.imgproxy.watermark import PlacedText
 from common.dialects.notes import IgnoredUse, Note
 from common.dialects.values import tint
-from common.domain.processing import Processing, parse
+from common.domain.processings.processing import Processing, parse
 from common.domain.steps import Step
 from common.domain.steps.output import MAX_BYTES
 from common.domain.steps.redact import Redact, covering

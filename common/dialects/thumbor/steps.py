@@ -9,7 +9,7 @@ from typing import Literal
 
 from common.dialects import Original
 from common.dialects.thumbor.filters import Box, Colour, Effect, Filters
-from common.domain.processing import Processing, parse
+from common.domain.processings.processing import Processing, parse
 from common.domain.step_arguments import MAX_SIDE
 from common.domain.steps import Resize
 from common.formats import Format, Size

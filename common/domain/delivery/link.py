@@ -14,7 +14,7 @@ from datetime import UTC, datetime
 from functools import lru_cache
 from uuid import UUID
 
-from common.domain.processing import MAX_STEPS, Processing, parse
+from common.domain.processings.processing import MAX_STEPS, Processing, parse
 from common.domain.step_arguments import code_quoted, words_of
 from common.errors import InvalidParameter, InvalidProcessing, LinkExpired
 from common.formats import Format

@@ -5,11 +5,11 @@ In doubt, a picture stays.
 
 from typing import Protocol
 
-from common.domain.cost import check_cost
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Rendition
-from common.domain.processing import parse
-from common.domain.size_limits import check_size
+from common.domain.processings.cost import check_cost
+from common.domain.processings.processing import parse
+from common.domain.processings.size_limits import check_size
 from common.domain.steps import Text
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits

@@ -19,7 +19,7 @@ from common.domain.events.event import EventType
 from common.domain.images.image_edit import ImageEdit, cancel_remake_of
 from common.domain.images.rendition import AskedBy, Failure, ImageStatus, Priority, Remake, Rendition, Result
 from common.domain.jobs.job import Job, new_job
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.domain.steps import Redact
 from common.errors import ImageTrashed, PictureRefused, RateLimited, RemakePending, TooManyRenditions, Unavailable
 

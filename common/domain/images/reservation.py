@@ -2,11 +2,11 @@
 
 from dataclasses import replace
 
-from common.domain.cost import result_bytes
 from common.domain.images.freeing import RenderLimits, is_within_limits, may_be_freed
 from common.domain.images.image_edit import ImageEdit
 from common.domain.jobs.job import Job
-from common.domain.processing import parse
+from common.domain.processings.cost import result_bytes
+from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing
 from common.formats import Format
 

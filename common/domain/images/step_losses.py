@@ -2,7 +2,7 @@
 
 from common.domain.images.image import Image
 from common.domain.images.rendition import Rendition
-from common.domain.processing import Processing, parse
+from common.domain.processings.processing import Processing, parse
 from common.domain.step_arguments import POSITIONS
 from common.domain.steps import Crop, Redact, Resize, Text, Watermark
 

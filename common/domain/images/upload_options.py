@@ -5,11 +5,11 @@ import re
 from dataclasses import dataclass, field
 from typing import Any
 
-from common.domain import processing
 from common.domain.accounts.principal import Principal
 from common.domain.accounts.ticket import Ticket
 from common.domain.images.image import OriginCopy, Priority
-from common.domain.processing import Processing
+from common.domain.processings import processing
+from common.domain.processings.processing import Processing
 from common.errors import Forbidden, InvalidParameter
 from common.formats import OPT_INS, Format
 

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from decimal import Decimal
 from typing import Any
 
-from common.domain.encoder_effort import Effort
+from common.domain.processings.encoder_effort import Effort
 from common.domain.step_arguments import within
 from common.errors import InvalidProcessing
 from common.formats import OUTPUTS, Format

@@ -8,12 +8,12 @@ from typing import Annotated, Any, Literal
 from fastapi import APIRouter, Query, Request, Response
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, ValidatorFunctionWrapHandler, field_validator
 
-from common.domain import processing
 from common.domain.accounts.principal import Principal
 from common.domain.images.change import Change
 from common.domain.images.filenames import safe_name
 from common.domain.images.image import Image
 from common.domain.images.labels import checked_key, checked_tags
+from common.domain.processings import processing
 from common.domain.step_arguments import plain
 from common.errors import InvalidParameter
 from common.formats import Format

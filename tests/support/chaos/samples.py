@@ -15,8 +15,8 @@ from typing import Any
 
 from PIL import Image
 
-from common.domain import processing
 from common.domain.images.rendition import FailureCode, Rendered
+from common.domain.processings import processing
 from common.formats import Limits
 from tests.support.pictures import photo, photo_jpeg, photo_png, raw_png
 from worker.imaging.rendering import render_file

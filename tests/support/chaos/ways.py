@@ -5,7 +5,7 @@ Each returns the last response that it got.
 
 import httpx
 
-from common.domain.processing import DEFAULT
+from common.domain.processings.processing import DEFAULT
 from tests.support.direct_uploads import UPLOADS, announcement
 
 SECOND = "resize:40"

@@ -13,7 +13,7 @@ from cli.renditions import selection
 from cli.renditions.add_to_all import Totals, add_to_all
 from common.domain.images.image import Priority
 from common.domain.images.rendition import AskedBy, ImageStatus
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.formats import Limits
 from gateway.images.add_rendition import RenditionPolicy
 from gateway.images.delete_image import delete_image

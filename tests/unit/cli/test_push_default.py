@@ -9,7 +9,7 @@ from cli.messages import WrongUsage
 from cli.push.command import with_default
 from cli.push.report import PushReport
 from cli.push.send_files import PushOptions, push
-from common.domain.processing import DEFAULT
+from common.domain.processings.processing import DEFAULT
 
 IMAGE = {"id": "one", "renditions": {"default": {"result": {"content_type": "image/jpeg", "url": "link"}}}}
 

@@ -6,7 +6,7 @@ import pytest
 
 from common.config.settings import Settings
 from common.dialects.unsigned_steps import FURTHER_STEPS
-from common.domain.processing import OUTPUT
+from common.domain.processings.processing import OUTPUT
 from common.domain.steps import STEPS
 from common.errors import SignatureNeeded
 from image_processor_client import SourceUrls

@@ -9,7 +9,7 @@ from common.dialects import Original, Rights, UrlOptions, imgix
 from common.dialects.canonical import canonical
 from common.dialects.unsigned_sizes import bounded
 from common.dialects.unsigned_steps import check_unsigned
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.domain.steps import Resize
 from common.errors import InvalidLink
 from common.formats import Format

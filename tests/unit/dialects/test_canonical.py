@@ -7,7 +7,7 @@ from PIL import Image
 
 from common.dialects import Original
 from common.dialects.canonical import canonical
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing
 from common.formats import Format
 from tests.support.processings import final_size, random_steps

@@ -15,8 +15,8 @@ from common.dialects.cloudinary import delivery_path
 from common.dialects.cloudinary.url import signature_segment
 from common.dialects.file_at_url import file_at
 from common.domain.cloudinary import Cloud
-from common.domain.processing import parse
-from common.domain.size_limits import check_size
+from common.domain.processings.processing import parse
+from common.domain.processings.size_limits import check_size
 from common.domain.steps import Text
 from common.errors import (
     ImageNotFound,

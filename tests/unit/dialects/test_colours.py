@@ -11,7 +11,7 @@ from common.dialects import Original, imgix
 from common.dialects.canonical import canonical
 from common.dialects.imgix.from_processing import proposed_parameters
 from common.dialects.unsigned_steps import signed_only
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import InvalidParameter
 from common.formats import Format
 from tests.support.source_urls import parsed, signed

@@ -9,7 +9,7 @@ import pytest
 from common.dialects import Original, imgix
 from common.dialects.canonical import canonical
 from common.dialects.unsigned_sizes import bounded
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import InvalidParameter, UnsupportedOptions
 from common.formats import Format
 from tests.support.processings import final_size

@@ -13,8 +13,8 @@ from PIL import Image
 from common.dialects import Original
 from common.dialects.canonical import canonical
 from common.dialects.imgproxy import Config, is_signed, option_names, parse
-from common.domain import processing
-from common.domain.size_limits import check_step_sizes
+from common.domain.processings import processing
+from common.domain.processings.size_limits import check_step_sizes
 from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions
 from common.formats import Format, Limits
 from tests.support.rendering import corners, image, is_near

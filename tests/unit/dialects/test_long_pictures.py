@@ -9,9 +9,9 @@ from PIL import Image
 from common.config.settings import load
 from common.dialects import Original
 from common.dialects.url_parser import CLOUDINARY
-from common.domain.cost import result_bytes
-from common.domain.processing import parse
-from common.domain.size_limits import check_size
+from common.domain.processings.cost import result_bytes
+from common.domain.processings.processing import parse
+from common.domain.processings.size_limits import check_size
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits
 from worker.imaging.rendering import render

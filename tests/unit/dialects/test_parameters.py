@@ -8,7 +8,7 @@ import pytest
 from common.config.source_fields import read_source
 from common.dialects import Original
 from common.dialects.unsigned_steps import FURTHER_STEPS
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter
 from common.formats import Format
 from tests.support.source_urls import md5, parsed, signed, source

@@ -7,10 +7,10 @@ import pytest
 
 from common.config.settings import load
 from common.dialects import Original
-from common.domain.cost import check_cost, render_seconds
 from common.domain.delivery.link import signature_of
 from common.domain.images.image import Upload
-from common.domain.processing import parse
+from common.domain.processings.cost import check_cost, render_seconds
+from common.domain.processings.processing import parse
 from common.errors import ImageNotFound, InvalidParameter, InvalidProcessing, SignatureNeeded
 from common.formats import Format
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from common.dialects import Original
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import InvalidParameter
 from common.formats import Format
 from tests.support.sources import shop

@@ -8,7 +8,7 @@ import pytest
 
 from common.dialects import Original
 from common.dialects.thumbor import Config, is_signed, parse
-from common.domain import processing
+from common.domain.processings import processing
 from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions
 from common.formats import Format
 from tests.support.thumbor import PICTURES, is_same, ours, random_options, summary

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from common.domain import processing
+from common.domain.processings import processing
 from common.errors import PictureRefused, TooLarge, UnsupportedMedia
 from common.formats import Limits
 from common.formats.check_upload import inspect

@@ -5,7 +5,7 @@ from pathlib import Path
 from common.domain.images.image import Priority
 from common.domain.images.rendition import AskedBy, ImageStatus, Rendition
 from common.domain.jobs.job import Job
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.formats import Limits
 from gateway.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
 from gateway.images.get_image import get_image

@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 
 from common.domain.images.image import Priority
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.ports.blob_store import Bucket
 from common.usecases.finish_deletion import finish_due_deletions
 from common.usecases.free_results import delete_expired_results, delete_retired

@@ -11,7 +11,7 @@ import pytest
 
 from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.job import MANY_ATTEMPTS
-from common.domain.processing import DEFAULT
+from common.domain.processings.processing import DEFAULT
 from tests.support.gateway import ALICE, BOB, PICTURE, RESULT, World, running, slug
 
 PRESETS = {"thumb": "resize:200x200:fill|format:webp"}

@@ -11,7 +11,7 @@ from common.domain.ids import uuid7
 from common.domain.images.image import Image, OriginCopy, Priority
 from common.domain.images.rendition import AskedBy, ImageStatus
 from common.domain.jobs.job import VALIDATION
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import IdempotencyMismatch
 from common.formats import Limits
 from common.ports.blob_store import Bucket

@@ -10,7 +10,7 @@ from common.domain.images.image_edit import ImageEdit, give_name, remove_name
 from common.domain.images.remake import request_content, request_remake, swap_result
 from common.domain.images.rendition import AskedBy, ImageStatus
 from common.domain.images.reservation import reserve
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import ImageTrashed, RemakePending
 from tests.support.builders import job, rendition_of
 from tests.support.image_stores import RESULT

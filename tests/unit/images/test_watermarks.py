@@ -8,7 +8,7 @@ import pytest
 
 from cli.renditions.add_to_all import add_to_all
 from cli.renditions.selection import Selection
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import PictureRefused, RenderInterrupted
 from common.ports.blob_store import Bucket
 from common.usecases import fetch_file

@@ -3,10 +3,10 @@
 import pytest
 from PIL import Image
 
-from common.domain.cost import check_cost, result_bytes
 from common.domain.images.rendition import FailureCode
-from common.domain.processing import parse
-from common.domain.size_limits import check_size
+from common.domain.processings.cost import check_cost, result_bytes
+from common.domain.processings.processing import parse
+from common.domain.processings.size_limits import check_size
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits
 from tests.support.pictures import png

@@ -5,7 +5,7 @@ from math import pi
 import pytest
 from PIL import Image, ImageStat
 
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from tests.support.pictures import photo, png
 from tests.support.rendering import BLUE, RED, image
 from worker.imaging.steps.drawing import carried_out

@@ -3,7 +3,7 @@
 import pytest
 from PIL import Image, ImageStat
 
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from tests.support.pictures import photo
 from tests.support.rendering import GREEN, RED, is_near
 from worker.imaging.steps.drawing import carried_out

@@ -13,8 +13,8 @@ from PIL import Image, ImageSequence
 from common.dialects import Original
 from common.dialects.canonical import canonical
 from common.dialects.unsigned_sizes import bounded
-from common.domain.cost import render_seconds
-from common.domain.processing import parse
+from common.domain.processings.cost import render_seconds
+from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits
 from tests.support.pictures import exif_block, jpeg, photo, png, with_exif

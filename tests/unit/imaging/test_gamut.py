@@ -10,7 +10,7 @@ from uuid import uuid4
 import pytest
 from PIL import Image, ImageCms
 
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.formats import Limits
 from tests.support.heif_files import coded, colours, heif
 from tests.support.pictures import jpeg, linear_profile, png, stored

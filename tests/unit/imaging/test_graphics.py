@@ -6,7 +6,7 @@ import signal
 import pytest
 from PIL import Image, ImageDraw, ImageSequence
 
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.formats import Limits
 from tests.support.pictures import photo
 from tests.support.rendering import render

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 from PIL import Image, ImageChops, ImageOps, ImageStat
 
-from common.domain import processing
 from common.domain.images.rendition import FailureCode
+from common.domain.processings import processing
 from common.errors import PictureRefused
 from common.formats import Format, Limits
 from common.formats.header import FileBytes

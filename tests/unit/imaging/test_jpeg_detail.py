@@ -7,8 +7,8 @@ from functools import cache
 import pytest
 from PIL import Image, ImageChops, ImageStat
 
-from common.domain import processing
 from common.domain.images.rendition import FailureCode
+from common.domain.processings import processing
 from common.errors import ImageProcessorError, PictureRefused
 from common.formats import Format, Limits
 from common.formats.header import FileBytes

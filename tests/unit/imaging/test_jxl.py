@@ -15,7 +15,7 @@ from imagecodecs import jpegxl_decode, jpegxl_encode
 from PIL import Image
 
 from common.domain.images.rendition import FailureCode
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import Format, Limits
 from common.formats.check_upload import read_header

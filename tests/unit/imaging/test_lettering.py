@@ -7,7 +7,7 @@ from importlib.resources import files
 import pytest
 from PIL import Image, ImageChops, ImageSequence
 
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.domain.steps import Text
 from common.errors import PictureRefused
 from common.formats import Limits

@@ -8,8 +8,8 @@ import pytest
 from PIL import Image, ImageChops, ImageDraw, ImageFilter, ImageStat
 
 from common.domain.delivery.link import canonical_linked
-from common.domain.processing import parse
-from common.domain.quality import same_look
+from common.domain.processings.processing import parse
+from common.domain.processings.quality import same_look
 from common.errors import InvalidProcessing
 from common.formats import Format
 from tests.support.pictures import jpeg, photo, png

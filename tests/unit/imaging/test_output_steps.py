@@ -5,7 +5,7 @@ import io
 import pytest
 from PIL import Image
 
-from common.domain.quality import fitted, max_retries
+from common.domain.processings.quality import fitted, max_retries
 from common.formats import Limits
 from tests.support.pictures import jpeg, photo, photo_png
 from tests.support.rendering import BLUE, LIMITS, RED, WHITE, image, is_near, refusal, render

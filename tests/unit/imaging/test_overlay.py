@@ -3,7 +3,7 @@
 import pytest
 from PIL import Image
 
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing
 from tests.support.rendering import is_near
 from worker.imaging.steps.drawing import carried_out

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from PIL import Image, ImageChops
 
 from common.domain.images.rendition import FailureCode
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from tests.support.pictures import PNG_SIGNATURE, chunk, photo, photo_png, png, raw_png, stored
 from tests.support.rendering import LIMITS, QUARTERS, corners, image, is_near, quarters, refusal
 from worker.imaging.decoding import decode

@@ -6,7 +6,7 @@ tests/browser/test_css_filters.py compares it with a browser.
 import pytest
 from PIL import Image
 
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing
 from worker.imaging.steps.drawing import carried_out
 

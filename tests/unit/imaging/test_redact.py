@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 from PIL import Image
 
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from worker.imaging.steps.drawing import carried_out
 
 AREA = np.s_[10:70, 20:140]

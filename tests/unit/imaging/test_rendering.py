@@ -16,8 +16,8 @@ from typing import Any
 import pytest
 from PIL import Image, ImageChops, ImageStat
 
-from common.domain import processing
 from common.domain.images.rendition import FailureCode, Rendered
+from common.domain.processings import processing
 from common.formats import Format, Limits
 from tests.support.pictures import (
     all_stored,

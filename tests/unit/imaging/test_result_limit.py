@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 from PIL import Image
 
-from common.domain.cost import result_bytes
 from common.domain.images.rendition import FailureCode
-from common.domain.processing import parse
+from common.domain.processings.cost import result_bytes
+from common.domain.processings.processing import parse
 from common.errors import readable_size
 from common.formats import Format, Limits
 from tests.support.pictures import jpeg, photo, photo_png, png

@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 from PIL import Image, ImageCms, ImageDraw
 
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.errors import PictureRefused
 from common.formats import Limits
 from common.formats.webp import riff_chunk

@@ -7,7 +7,7 @@ import pytest
 from PIL import Image, ImageChops
 
 from common.domain.images.rendition import Rendered
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.steps import Grayscale
 from common.errors import WrongConfiguration
 from common.formats import Format, Limits, Size

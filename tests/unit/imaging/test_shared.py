@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from PIL import Image, ImageChops, ImageStat
 
-from common.domain.processing import Processing, parse
+from common.domain.processings.processing import Processing, parse
 from common.errors import PictureRefused
 from common.formats import Limits, Size
 from tests.support.pictures import exif_block, jpeg, photo, png, with_exif

@@ -9,8 +9,8 @@ import numpy as np
 import pytest
 from PIL import Image, ImageSequence
 
-from common.domain.encoder_effort import Effort
-from common.domain.processing import Processing
+from common.domain.processings.encoder_effort import Effort
+from common.domain.processings.processing import Processing
 from common.formats import Format, Limits
 from tests.support.pictures import photo, png
 from tests.support.rendering import image, render

@@ -10,7 +10,7 @@ import numpy as np
 import pytest
 from PIL import Image, ImageDraw, ImageSequence
 
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing
 from common.formats import Limits
 from tests.support.pictures import exif_block, jpeg, photo, png, with_exif

@@ -5,10 +5,10 @@ from uuid import uuid4
 import pytest
 from PIL import ImageChops
 
-from common.domain.cost import check_cost, result_bytes
 from common.domain.images.rendition import FailureCode
-from common.domain.processing import parse
-from common.domain.size_limits import check_size
+from common.domain.processings.cost import check_cost, result_bytes
+from common.domain.processings.processing import parse
+from common.domain.processings.size_limits import check_size
 from common.errors import InvalidProcessing, PictureRefused
 from common.formats import Format, Limits
 from tests.support.svg_files import (

@@ -9,7 +9,7 @@ import numpy as np
 import pytest
 from PIL import Image, ImageChops, ImageDraw, ImageSequence
 
-from common.domain.encoder_effort import Effort
+from common.domain.processings.encoder_effort import Effort
 from common.formats import Format
 from tests.support.pictures import photo
 from worker.imaging.decoding.picture import Frame

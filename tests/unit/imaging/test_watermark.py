@@ -7,7 +7,7 @@ from uuid import UUID
 import pytest
 from PIL import Image, ImageSequence
 
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing, PictureRefused
 from tests.support.pictures import BLACK, MARK, saved
 from tests.support.rendering import BLUE, GREEN, LIMITS, RED, WHITE, corners, is_near, quarters

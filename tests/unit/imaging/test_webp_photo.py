@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 from PIL import Image
 
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import PictureRefused
 from tests.support.pictures import photo, swapped_profile
 from tests.support.rendering import LIMITS, refusal

@@ -11,7 +11,7 @@ import pytest
 from common.config.settings import load
 from common.domain.images.image import Priority
 from common.domain.jobs.message import JobMessage
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from tests.support.image_stores import RESULT
 from tests.support.job_runner import new_claimer
 from tests.support.virtual_time import in_virtual_time, now

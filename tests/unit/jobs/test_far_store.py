@@ -13,7 +13,7 @@ from common.config.settings import load
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import Priority
 from common.domain.images.rendition import AskedBy, ImageStatus
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import Unavailable
 from gateway.images.add_rendition import add_rendition, further_rendition
 from tests.support.fakes import FakeBlobStore, FakeRenderer

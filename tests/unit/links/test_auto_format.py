@@ -6,7 +6,7 @@ from io import BytesIO
 
 import pytest
 
-from common.domain.quality import same_look
+from common.domain.processings.quality import same_look
 from common.formats import Format
 from common.formats.photo_detection import is_opaque_and_lossy
 from tests.support.gateway import ALICE, running

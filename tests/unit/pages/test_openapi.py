@@ -6,7 +6,7 @@ from unittest.mock import patch
 import pytest
 from fastapi import FastAPI
 
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from gateway.pages.openapi import NO_JSON
 from tests.support.gateway import CONTENTS, ORIGINAL, RESOURCES, World
 

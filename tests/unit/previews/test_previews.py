@@ -7,7 +7,7 @@ import pytest
 
 from common.domain.accounts.principal import Principal
 from common.domain.images.rendition import FailureCode
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.domain.steps import STEPS
 from common.domain.steps.output import OUTPUT
 from common.errors import PictureRefused, Unavailable

@@ -7,9 +7,9 @@ from uuid import UUID
 
 import pytest
 
-from common.domain import cost
-from common.domain.cost import check_cost
-from common.domain.processing import DEFAULT, parse
+from common.domain.processings import cost
+from common.domain.processings.cost import check_cost
+from common.domain.processings.processing import DEFAULT, parse
 from common.errors import InvalidProcessing
 from common.formats import Format, Size
 

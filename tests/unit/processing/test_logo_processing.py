@@ -2,9 +2,9 @@
 
 import pytest
 
-from common.domain.cost import render_seconds, result_bytes
-from common.domain.processing import parse
-from common.domain.size_limits import check_size
+from common.domain.processings.cost import render_seconds, result_bytes
+from common.domain.processings.processing import parse
+from common.domain.processings.size_limits import check_size
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits
 

@@ -8,10 +8,10 @@ import pytest
 from structlog.testing import capture_logs
 
 from common.config.settings import load
-from common.domain.cost import check_cost, render_seconds
 from common.domain.images.rendition import ImageStatus
-from common.domain.processing import parse
-from common.domain.size_limits import check_size
+from common.domain.processings.cost import check_cost, render_seconds
+from common.domain.processings.processing import parse
+from common.domain.processings.size_limits import check_size
 from common.domain.steps import STEPS
 from common.errors import InvalidProcessing, WrongConfiguration
 from common.formats import Format, Limits

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from common.config.value_parsing import _pairs
 from common.dialects import Original, imgix
 from common.domain.delivery.link import canonical_linked, link_path, with_bars
-from common.domain.processing import MAX_WITH_TEXTS, parse
+from common.domain.processings.processing import MAX_WITH_TEXTS, parse
 from common.errors import InvalidParameter, InvalidProcessing, SignatureNeeded, UnsupportedOptions
 from common.formats import Format
 from gateway.links.check_link import verify_link

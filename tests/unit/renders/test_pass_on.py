@@ -10,7 +10,7 @@ from common.domain.images.rendition import FailureCode
 from common.domain.jobs import abilities
 from common.domain.jobs.job import Account
 from common.domain.jobs.report import Tally
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing, PassedOn, PictureRefused, TryLater, Unavailable
 from common.formats import Format
 from common.ports.render_calls import RenderRequest

@@ -11,7 +11,7 @@ import pytest
 
 from common.domain.editions import EDITIONS, Edition, stand_in_leeway
 from common.domain.leeway import Leeway
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import Unavailable
 from common.formats import Format
 from gateway.sources.find_variant import VariantRequest

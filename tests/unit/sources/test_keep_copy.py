@@ -19,7 +19,7 @@ from cli.renditions.selection import Selection
 from common.adapters.configured_sources import ConfiguredSources
 from common.adapters.origins.folder import FolderOrigin
 from common.domain.delivery.link import link_path
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import FileLost
 from common.ports.blob_store import CHUNK_BYTES, Bucket
 from gateway.images.copy_files import opened_in_folder, read_start

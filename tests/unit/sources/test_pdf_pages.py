@@ -9,7 +9,7 @@ import pytest
 
 from common.dialects import Original
 from common.domain.images.rendition import FailureCode, Measured
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing, PictureRefused
 from common.formats import Format
 from tests.support import vector_urls as urls

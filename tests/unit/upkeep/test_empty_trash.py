@@ -9,7 +9,7 @@ from cli.renditions.selection import Selection
 from common.domain.images.change import Change
 from common.domain.images.image import Retention
 from common.domain.images.rendition import ImageStatus
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from tests.support.world import RENDITIONS, World
 from worker.upkeep.expire_images import empty_trash, expire_images
 

@@ -11,7 +11,7 @@ import pytest
 
 from common.domain.images.image import Priority
 from common.domain.images.rendition import ImageStatus
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import IdempotencyMismatch, ImageNotFound, QuotaExceeded, Unavailable
 from common.ports.catalog import ListFilter
 from common.usecases.finish_deletion import finish_due_deletions

@@ -17,7 +17,7 @@ from common.domain.accounts.principal import Principal
 from common.domain.images.image import Image, Priority
 from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.job import image_of
-from common.domain.processing import DEFAULT
+from common.domain.processings.processing import DEFAULT
 from common.errors import UnsupportedMedia
 from common.ports.blob_store import IN_MEMORY_BYTES
 from tests.support.gateway import ADMIN, ALICE, PICTURE, World, running, slug, unavailable

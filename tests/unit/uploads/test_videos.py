@@ -11,7 +11,7 @@ import pytest
 
 from common.dialects import Original
 from common.domain.images.rendition import Measured
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import InvalidProcessing, PictureRefused
 from common.formats import Format, Limits, samples
 from common.formats.check_upload import recognize

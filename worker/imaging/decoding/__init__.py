@@ -12,8 +12,8 @@ from contextlib import contextmanager
 from pkgutil import resolve_name
 
 from common.domain.images.rendition import FailureCode
-from common.domain.processing import Processing
-from common.domain.size_limits import check_size
+from common.domain.processings.processing import Processing
+from common.domain.processings.size_limits import check_size
 from common.errors import InvalidProcessing, PictureRefused, TooLarge, UnsupportedMedia
 from common.formats import Format, Limits
 from common.formats.check_upload import read_header

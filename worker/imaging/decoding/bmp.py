@@ -11,7 +11,7 @@ from collections.abc import Iterator
 import numpy as np
 from PIL.BmpImagePlugin import BmpImageFile
 
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.formats import Size
 from common.formats.bmp import BmpHeader
 from worker.imaging.decoding.colour import to_target

@@ -22,7 +22,7 @@ from numpy.typing import NDArray
 from PIL import Image, ImageOps
 
 from common.domain.images.rendition import FailureCode
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.errors import PictureRefused, UnsupportedMedia
 from common.formats import Format, Limits, Size
 from common.formats.header import FileBytes, upright

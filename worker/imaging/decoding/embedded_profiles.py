@@ -3,7 +3,7 @@
 Only libjxl can find that of a JPEG XL (see jxl.py).
 """
 
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.formats import tiff
 from common.formats.bmp import BmpHeader
 from common.formats.exif import is_adobe_rgb

@@ -13,7 +13,7 @@ from functools import partial
 from PIL import Image
 from PIL.GifImagePlugin import GifImageFile
 
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.formats.gif import GifFrame, GifHeader
 from worker.imaging.decoding.colour import to_target
 from worker.imaging.decoding.damage import errors_as_damage

@@ -21,7 +21,7 @@ import numpy as np
 import pillow_heif
 from PIL import Image
 
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.errors import UnsupportedMedia
 from common.formats import Size
 from common.formats.heif import HeifHeader, Layer, Tile

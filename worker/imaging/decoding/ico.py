@@ -8,7 +8,7 @@ from itertools import islice
 
 from PIL import Image
 
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.formats import Size
 from common.formats.ico import Bitmap, IcoHeader, row_bytes
 from worker.imaging.decoding.picture import Frame, still

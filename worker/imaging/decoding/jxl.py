@@ -16,7 +16,7 @@ from PIL import Image, ImageChops
 
 from common.domain.images.rendition import FailureCode
 from common.domain.jobs import abilities
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.errors import PictureRefused
 from common.formats import Size
 from common.formats.header import Header

@@ -15,7 +15,7 @@ import numpy as np
 from PIL import Image, ImageChops, ImageCms
 from PIL.TiffImagePlugin import TiffImageFile
 
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.errors import UnsupportedMedia
 from common.formats import Limits, tiff
 from common.formats.header import FileBytes

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from itertools import islice, repeat
 
-from common.domain.encoder_effort import Effort
+from common.domain.processings.encoder_effort import Effort
 from common.formats import Format
 from worker.imaging.decoding.damage import lack_of_memory_is_told
 from worker.imaging.decoding.icc_profiles import display_p3

@@ -4,7 +4,7 @@ import io
 import struct
 from collections.abc import Iterator
 
-from common.domain.encoder_effort import Effort
+from common.domain.processings.encoder_effort import Effort
 from common.formats import Format, Limits
 from common.formats.header import FileBytes
 from common.formats.heif_boxes import Span

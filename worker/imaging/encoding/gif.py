@@ -17,7 +17,7 @@ from dataclasses import dataclass, replace
 import numpy as np
 from PIL import Image, ImageChops
 
-from common.domain.encoder_effort import Effort
+from common.domain.processings.encoder_effort import Effort
 from common.formats import Size
 from common.formats.header import Box
 from worker.imaging.decoding.picture import Frame

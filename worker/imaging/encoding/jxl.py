@@ -5,7 +5,7 @@ import io
 import numpy as np
 from PIL import Image
 
-from common.domain.encoder_effort import Effort, level_of
+from common.domain.processings.encoder_effort import Effort, level_of
 from common.formats import Format
 from worker.imaging.decoding.damage import check_memory
 from worker.imaging.decoding.jxl import codec

@@ -10,8 +10,8 @@ from typing import Any
 
 from PIL import Image, ImageFile
 
-from common.domain.encoder_effort import Effort, level_of
-from common.domain.quality import FULL_COLOUR_QUALITY
+from common.domain.processings.encoder_effort import Effort, level_of
+from common.domain.processings.quality import FULL_COLOUR_QUALITY
 from common.formats import Format
 from worker.imaging.decoding import libavif  # noqa: F401 - lets Pillow save AVIF
 from worker.imaging.decoding.damage import check_memory

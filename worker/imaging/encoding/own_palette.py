@@ -8,7 +8,7 @@ Thin lines and letters consist of those mixed colours, so the original's palette
 import numpy as np
 from PIL import Image
 
-from common.domain.encoder_effort import Effort
+from common.domain.processings.encoder_effort import Effort
 from common.formats.png import SIGNATURE, chunk_of
 from worker.imaging.encoding.palette import MAX_COLOURS, strips
 from worker.imaging.encoding.png import with_palette

@@ -15,7 +15,7 @@ from fractions import Fraction
 import deflate
 from PIL import Image
 
-from common.domain.encoder_effort import Effort
+from common.domain.processings.encoder_effort import Effort
 from common.formats import Size, png
 from common.formats.header import Box
 from common.formats.png import SIGNATURE, chunk_of

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 
 from PIL import Image, ImageChops
 
-from common.domain.encoder_effort import Effort
+from common.domain.processings.encoder_effort import Effort
 from common.formats.header import Box
 from common.formats.webp import riff_chunk
 from worker.imaging.decoding.picture import Frame

@@ -2,7 +2,7 @@
 
 from PIL import Image, ImageChops, ImageFilter
 
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.errors import UnsupportedMedia
 from common.formats import Limits, Size
 from common.formats.check_upload import read_header

@@ -8,7 +8,7 @@ from urllib.parse import unquote_to_bytes
 from xml.etree.ElementTree import Element, TreeBuilder, tostring  # nosec B405  # only expat parses
 from xml.parsers import expat
 
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.errors import TooLarge, UnsupportedMedia
 from common.formats import SNIFFED_BYTES, Format, Limits, sniff, text_of
 from common.formats.check_upload import read_header

@@ -9,7 +9,7 @@ from PIL import Image
 from PIL.PngImagePlugin import PngImageFile
 
 from common.domain.images.rendition import FailureCode
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.errors import PictureRefused
 from common.formats import Limits, Size
 from common.formats.header import Box

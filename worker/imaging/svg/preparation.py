@@ -3,7 +3,7 @@
 import base64
 from xml.etree.ElementTree import Element  # nosec B405  # only expat parses
 
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.formats import Format, Limits
 from common.formats.check_upload import read_header
 from common.formats.header import Header

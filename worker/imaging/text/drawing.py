@@ -14,7 +14,7 @@ from PIL.PngImagePlugin import PngImageFile
 
 from common.domain.images.rendition import FailureCode
 from common.domain.jobs import abilities
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.steps.text import Text
 from common.errors import PictureRefused
 from common.formats import Size

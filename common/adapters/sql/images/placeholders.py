@@ -18,7 +18,7 @@ from common.domain.images import sentinels
 from common.domain.images.image import NO_PROCESSING, Image
 from common.domain.images.rendition import ImageStatus, Rendered
 from common.domain.jobs.job import Job, image_of
-from common.domain.processing import parse
+from common.domain.processings.processing import parse
 from common.domain.variant import shows_whole_picture
 from common.errors import Unavailable
 

@@ -20,12 +20,12 @@ from common.adapters.sql.images.tables import IMAGES, RETIRED_RESULTS
 from common.adapters.sql.jobs.scheduler import OF_ACCOUNT, account_name, new_turn
 from common.adapters.sql.jobs.states import JOB_ID
 from common.adapters.sql.sources.tables import LINKED_COPIES
-from common.domain.cost import turn_costs
 from common.domain.ids import uuid7
 from common.domain.images import sentinels
 from common.domain.images.image_edit import ImageEdit
 from common.domain.images.rendition import AskedBy
 from common.domain.jobs.job import Job
+from common.domain.processings.cost import turn_costs
 from common.ports.rendition_store import DELETION_GRACE
 
 _C = IMAGES.c

@@ -26,9 +26,9 @@ from common.adapters.sql.images.meanings import (
 from common.adapters.sql.images.tables import IMAGES, KEYS
 from common.adapters.sql.jobs.scheduler import OF_ACCOUNT, account_name, new_turn
 from common.adapters.sql.sources.tables import LINKED_COPIES
-from common.domain.cost import turn_costs
 from common.domain.images.image import Image
 from common.domain.jobs.job import Job, image_of
+from common.domain.processings.cost import turn_costs
 
 _C = IMAGES.c
 _UPLOADS = bindparam("of_uploads", type_=_C.id.type, expanding=True)

@@ -12,8 +12,8 @@ from decimal import Decimal
 from itertools import takewhile
 from uuid import UUID
 
-from common.domain.encoder_effort import Effort
 from common.domain.jobs import abilities
+from common.domain.processings.encoder_effort import Effort
 from common.domain.step_arguments import code_quoted, printable, readable, words_of
 from common.domain.steps import (
     STEPS,

@@ -9,7 +9,7 @@ from dataclasses import replace
 from fractions import Fraction
 from itertools import filterfalse
 
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.steps import Corners, Crop, Fit, Margin, Pad, Redact, Resize, Step, Trim, Watermark
 from common.domain.steps.placement import MAX_MARK_SIDE, Align, Extent, Place, Placement
 from common.domain.steps.tracing import Box, Move, around, box_of, is_empty, moves_of, overlap, traced_back, whole

@@ -1,6 +1,6 @@
 """Finds the parts of the original that a processing's `redact` steps hide."""
 
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.steps import Blur, Pixelate, Redact, Resize, Sharpen
 from common.domain.steps.plugin import PluginStep
 from common.domain.steps.redact import covering, is_area

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from common.domain.processing import Processing
+from common.domain.processings.processing import Processing
 from common.domain.step_arguments import MAX_KEPT_SIDE, MAX_SIDE
 from common.domain.steps import Crop, Resize
 from common.errors import InvalidProcessing
