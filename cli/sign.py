@@ -15,7 +15,7 @@ from common.config.settings import Settings
 from common.config.source_fields import NAME
 from common.dialects import imgix
 from common.domain.delivery.link import canonical_linked, signature_of, with_bars
-from common.domain.source import PREFIX, decoded_path
+from common.domain.sources.source import PREFIX, decoded_path
 from common.errors import ImageNotFound
 
 USAGE = (

@@ -13,7 +13,7 @@ from starlette.middleware import Middleware
 from starlette.types import ASGIApp
 
 from common.config.settings import Settings
-from common.domain.cloudinary import API_PREFIX
+from common.domain.sources.cloudinary import API_PREFIX
 from common.observability.probes import METRICS, PROBES, metrics
 from common.ports import Ports
 from common.runtime.distribution import installed_version

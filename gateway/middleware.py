@@ -30,9 +30,9 @@ from common.dialects.url_parser import IMGPROXY, THUMBOR
 from common.domain.accounts.erasure import WRITER, Writer
 from common.domain.accounts.principal import pseudonym
 from common.domain.accounts.ticket import TICKET_PREFIX
-from common.domain.cloudinary import API_PREFIX
 from common.domain.confirmed_reads import confirmed_reads
 from common.domain.ids import uuid7
+from common.domain.sources.cloudinary import API_PREFIX
 from common.errors import HeadersTooLarge, ImageNotFound, ImageProcessorError, OriginFailed, Unavailable
 from common.observability.probes import METRICS, PROBES
 from common.observability.telemetry import HTTP_REQUESTS, HTTP_SECONDS, SOURCE_SENT_BYTES, log

@@ -25,8 +25,8 @@ from starlette.types import Scope
 
 from common import errors
 from common.dialects.url_parser import PREFIXES
-from common.domain.cloudinary import API_PREFIX, API_VERSION
 from common.domain.delivery.link import PREFIX, is_private
+from common.domain.sources.cloudinary import API_PREFIX, API_VERSION
 from common.errors import ImageProcessorError
 from common.observability.telemetry import log
 

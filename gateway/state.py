@@ -16,7 +16,7 @@ from common.config.settings import Settings
 from common.domain.accounts.principal import Principal
 from common.domain.events.event import Event
 from common.domain.images.image import Image
-from common.domain.protection_gaps import protection_gaps
+from common.domain.sources.protection_gaps import protection_gaps
 from common.observability.telemetry import count_source_from_zero
 from common.ports import Ports
 from common.runtime.face_models import are_installed

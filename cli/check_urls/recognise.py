@@ -11,9 +11,9 @@ from common.dialects.cloudinary.url import SIGNATURE
 from common.dialects.imgproxy.info import INFO
 from common.dialects.imgproxy.option_names import LONG_NAMES
 from common.dialects.url_parser import CLOUDINARY, PREFIXES, UNSIGNED, UrlParser
-from common.domain.cloudinary import API_VERSION
-from common.domain.file_types import FILE_TYPES, extension_of
-from common.domain.source import PREFIX
+from common.domain.sources.cloudinary import API_VERSION
+from common.domain.sources.file_types import FILE_TYPES, extension_of
+from common.domain.sources.source import PREFIX
 from common.formats import EXTENSIONS
 
 # A proxy may serve the other server below so many folders, as in /media/resized/.

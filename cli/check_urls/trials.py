@@ -12,11 +12,11 @@ from typing import Self
 from cli.check_urls.recognise import SIGNATURE_PARAMETER, SplitUrl
 from common.dialects.cloudinary.url import signature_segment, split
 from common.dialects.url_parser import CLOUDINARY, UrlParser
-from common.domain.cloudinary import Cloud
 from common.domain.delivery.link import signature_of
-from common.domain.file_types import FILE_TYPES
 from common.domain.processings.processing import Processing
-from common.domain.source import Source
+from common.domain.sources.cloudinary import Cloud
+from common.domain.sources.file_types import FILE_TYPES
+from common.domain.sources.source import Source
 from common.errors import ImageProcessorError
 
 ANY_SOURCE = Source(name="any", owner="", key_prefix="", public=True)

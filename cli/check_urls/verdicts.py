@@ -17,9 +17,9 @@ from common.dialects.imgproxy import option_names as imgproxy_names
 from common.dialects.unsigned_steps import FURTHER_STEPS
 from common.dialects.url_parser import CLOUDINARY, ParsedRequest
 from common.domain.delivery.link import seconds_left
-from common.domain.file_types import FILE_TYPES, extension_of
 from common.domain.images.image import Upload
-from common.domain.source import PREFIX
+from common.domain.sources.file_types import FILE_TYPES, extension_of
+from common.domain.sources.source import PREFIX
 from common.errors import (
     AddressUnknown,
     CloudUnknown,

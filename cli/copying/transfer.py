@@ -28,7 +28,7 @@ from common.adapters.sql.schema.snapshot import Snapshot, StoredObject, open_sna
 from common.adapters.sql.schema.transfer import TransferTarget, open_target
 from common.config.settings import Settings, load
 from common.config.storage import SHARED_BUCKET
-from common.domain.variant import VariantId
+from common.domain.sources.variant import VariantId
 from common.errors import BlobNotFound, Unavailable, WrongConfiguration
 from common.ports.blob_store import BlobStore, Bucket
 from common.wiring import database_url, open_blobs

@@ -27,7 +27,7 @@ from cli.embedded.server_settings import IN_CONTAINER
 from cli.embedded.settings import service_using
 from cli.installation import served_folder
 from common.config.settings import Settings, load
-from common.domain.protection_gaps import protection_gaps
+from common.domain.sources.protection_gaps import protection_gaps
 from common.ports import Ports
 from common.ports.blob_store import Bucket
 from common.ports.origin import Origin

@@ -4,7 +4,7 @@ import asyncio
 from contextlib import suppress
 
 from cli.doctor.examine import Finding, Grade, advice_on
-from common.domain.source import Source
+from common.domain.sources.source import Source
 from common.errors import ImageNotFound, OriginFailed, OriginRefused
 from common.ports.origin import NO_SUCH_FILE, Origin
 

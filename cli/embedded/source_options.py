@@ -14,7 +14,7 @@ from cli.push.find_files import is_left_out, is_picture
 from common.config.origin_access import own_folders
 from common.config.settings import Settings, load_draft
 from common.config.source_fields import NAME, SourceFields, TrialSource, read_source, read_sources
-from common.domain.source import PREFIX, decoded_path
+from common.domain.sources.source import PREFIX, decoded_path
 from common.errors import ImageNotFound, WrongConfiguration
 from common.observability.telemetry import log
 

@@ -6,7 +6,7 @@ See SourceList in common/ports/source_list.py.
 from collections.abc import Iterable
 
 from common.domain.images.image import Upload
-from common.domain.source import Source, SourcePath, path_of_copy
+from common.domain.sources.source import Source, SourcePath, path_of_copy
 
 
 class ConfiguredSources:

@@ -7,8 +7,8 @@ from urllib.parse import quote, unquote
 from pydantic import BaseModel, Field, ValidationInfo, field_validator, model_validator
 
 from common.config.value_parsing import understood
-from common.domain.cloudinary import API_VERSION, UploadPreset
-from common.domain.source import decoded_path
+from common.domain.sources.cloudinary import API_VERSION, UploadPreset
+from common.domain.sources.source import decoded_path
 from common.errors import ImageNotFound
 
 PRESET_NAME = re.compile(r"[A-Za-z0-9_.-]{1,128}")

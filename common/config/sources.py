@@ -18,9 +18,9 @@ from common.config.value_parsing import SecretList
 from common.dialects.imgproxy import Config as ImgproxyConfig
 from common.dialects.protections import protections_of
 from common.dialects.thumbor import Config as ThumborConfig
-from common.domain.cloudinary import Cloud
-from common.domain.source import Source
-from common.domain.source_addresses import locate, private_paths, protected_twin
+from common.domain.sources.cloudinary import Cloud
+from common.domain.sources.source import Source
+from common.domain.sources.source_addresses import locate, private_paths, protected_twin
 from common.errors import ImageNotFound, WrongConfiguration
 
 _HEX_LIST = re.compile(r"(?:[0-9A-Fa-f]{2})+(?:,(?:[0-9A-Fa-f]{2})+)*")

@@ -16,8 +16,8 @@ from common.dialects.notes import Note
 from common.dialects.thumbnail import Thumbnail
 from common.dialects.watermarks import Mark
 from common.domain.images.image import Upload
-from common.domain.leeway import Leeway
 from common.domain.processings.processing import Processing
+from common.domain.sources.leeway import Leeway
 from common.domain.step_arguments import Point
 from common.formats import Format, Size
 

@@ -10,8 +10,8 @@ from common.dialects import cloudinary, imgproxy, thumbor
 from common.dialects.imgix.url import proxied_address
 from common.dialects.imgproxy.info import INFO
 from common.dialects.url_parser import CLOUDINARY, IMGPROXY, PREFIXES, THUMBOR, UNSIGNED, UrlParser
-from common.domain.source import NO_PICTURE, PREFIX, SourcePath, path_in
-from common.domain.source_addresses import locate
+from common.domain.sources.source import NO_PICTURE, PREFIX, SourcePath, path_in
+from common.domain.sources.source_addresses import locate
 from common.errors import InvalidParameter, InvalidPath
 
 

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 from common.dialects import Original, UrlOptions
 from common.dialects.canonical import canonical
-from common.domain.leeway import Leeway
 from common.domain.processings.processing import MAX_STEPS, Processing
 from common.domain.processings.quality import same_look
+from common.domain.sources.leeway import Leeway
 from common.formats import Format
 
 

@@ -5,9 +5,9 @@ import re
 from common.dialects import Original, UrlOptions
 from common.dialects.imgix import read_expiry
 from common.dialects.imgix.query import Query
-from common.domain.file_types import VIDEOS, extension_of
 from common.domain.processings.processing import Processing
-from common.domain.source import SourcePath
+from common.domain.sources.file_types import VIDEOS, extension_of
+from common.domain.sources.source import SourcePath
 from common.errors import InvalidParameter, UnsupportedMedia
 from common.formats import Format
 

@@ -13,10 +13,10 @@ from common.dialects.svg_output import CLEANED, drawn, only_scales
 from common.dialects.unsigned_sizes import bounded, within_sizes
 from common.dialects.watermarks import with_marks
 from common.domain.images.image import Upload
-from common.domain.leeway import Leeway
 from common.domain.processings.processing import Processing, parse
 from common.domain.processings.visible_watermark import with_visible_mark
-from common.domain.source import Source, SourcePath
+from common.domain.sources.leeway import Leeway
+from common.domain.sources.source import Source, SourcePath
 from common.domain.steps import Redact, Watermark
 from common.domain.steps.redact import hides_faces
 from common.errors import InvalidParameter

@@ -16,7 +16,7 @@ from common.dialects.watermarks import Mark
 from common.domain.processings.hidden_areas import hidden_areas, hide_the_same
 from common.domain.processings.processing import Processing
 from common.domain.processings.visible_watermark import with_visible_mark
-from common.domain.source import Source
+from common.domain.sources.source import Source
 from common.domain.steps import Redact, Step, Watermark
 from common.domain.steps.redact import hides_faces, is_area
 from common.errors import InvalidProcessing, SignatureNeeded

@@ -19,10 +19,10 @@ from common.dialects.parsed_request import ParsedRequest
 from common.dialects.protections import protections_of, replaces_hiding
 from common.dialects.unsigned_steps import check_unsigned
 from common.dialects.watermarks import locate_mark
-from common.domain.cloudinary import PREFIX as CLOUD_PREFIX
 from common.domain.processings.processing import Processing
-from common.domain.source import NO_PICTURE, PREFIX, Source, SourcePath, path_in
-from common.domain.source_addresses import as_protected, locate, query_of
+from common.domain.sources.cloudinary import PREFIX as CLOUD_PREFIX
+from common.domain.sources.source import NO_PICTURE, PREFIX, Source, SourcePath, path_in
+from common.domain.sources.source_addresses import as_protected, locate, query_of
 from common.domain.step_arguments import printable
 from common.errors import HOW_TO_SIGN, CloudUnknown, ImageNotFound, InvalidLink, InvalidParameter, InvalidPath
 

@@ -6,8 +6,8 @@ from decimal import Decimal
 from uuid import NAMESPACE_URL, uuid5
 
 from common.domain.images.image import Upload
-from common.domain.source import Source, SourcePath, path_in
-from common.domain.source_addresses import locate
+from common.domain.sources.source import Source, SourcePath, path_in
+from common.domain.sources.source_addresses import locate
 from common.domain.steps import Step, Watermark
 from common.domain.steps.placement import MAX_MARK_SIDE, Extent, Place, Placement
 from common.errors import ImageNotFound, InvalidParameter

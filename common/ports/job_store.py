@@ -95,7 +95,7 @@ class JobStore(Protocol):
         marked as deleted instead, due now, unless it `stays_without_key`. The job is returned as it is after that.
 
         An image without renditions takes the result's placeholder, unless it has one that is as good (see
-        common/domain/variant.py). It gets a new version and no event, and is among the `affected`.
+        common/domain/sources/variant.py). It gets a new version and no event, and is among the `affected`.
         """
 
     async def complete_batch(self, batch: Sequence[Completion]) -> dict[UUID, EndedJob]:

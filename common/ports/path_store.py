@@ -1,6 +1,6 @@
 """The port that orders the fetches and purges of sources' paths.
 
-common/domain/fetch.py has the rule.
+common/domain/sources/fetch.py has the rule.
 
 A finding *counts* unless its path was purged since the fetch began, or a fetch that began later has found something
 else.
@@ -11,8 +11,8 @@ from datetime import datetime, timedelta
 from typing import NamedTuple, Protocol
 from uuid import UUID
 
-from common.domain.fetch import Finding
 from common.domain.images.image import Image, OriginCopy, Upload
+from common.domain.sources.fetch import Finding
 
 # Far longer than a fetch can take, and short enough that requests for missing paths can't fill the table.
 FETCHES_KEPT = timedelta(hours=1)

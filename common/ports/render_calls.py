@@ -10,12 +10,12 @@ from datetime import datetime
 from pathlib import Path
 from typing import Protocol, overload
 
-from common.domain.editions import LATEST_EDITION
 from common.domain.images.image import RawObject
 from common.domain.images.rendition import Failure, Rendered
 from common.domain.jobs.forecast import pictures_per_process
 from common.domain.jobs.job import Account
-from common.domain.leeway import Leeway
+from common.domain.sources.editions import LATEST_EDITION
+from common.domain.sources.leeway import Leeway
 from common.errors import Unavailable
 from common.ports.renderer import Measured
 
@@ -46,7 +46,7 @@ class PassedCallPolicy(Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StandIn:
-    """The `large_key` and `leeway` for a worker that lacks this edition (see common/domain/editions.py)."""
+    """The `large_key` and `leeway` for a worker that lacks this edition (see common/domain/sources/editions.py)."""
 
     edition: int
     large_key: str
@@ -81,7 +81,7 @@ class RenderRequest:
 class RenderedPicture:
     """The picture that a render call has made.
 
-    `content` has at most SMALL_BYTES (see common/domain/variant.py).
+    `content` has at most SMALL_BYTES (see common/domain/sources/variant.py).
     It is None if the picture is stored under `large_key`.
 
     `seconds`: how long it kept a render process busy. `fetch_seconds`: how long its original took to come from the

@@ -7,8 +7,8 @@ from typing import BinaryIO, Protocol
 
 from common.domain.images.rendition import Measured as Measured
 from common.domain.images.rendition import Rendered
-from common.domain.leeway import Leeway
 from common.domain.processings.processing import Processing
+from common.domain.sources.leeway import Leeway
 from common.formats import Size
 
 # The `service` of the Unavailable that a renderer raises for `fill:face` while it lacks the models.

@@ -3,7 +3,7 @@
 from typing import Protocol
 
 from common.domain.images.image import Upload
-from common.domain.source import Source, SourcePath
+from common.domain.sources.source import Source, SourcePath
 
 
 class SourceList(Protocol):

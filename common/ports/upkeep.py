@@ -9,7 +9,7 @@ from uuid import UUID
 
 from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.job import Job
-from common.domain.variant import VariantId
+from common.domain.sources.variant import VariantId
 from common.domain.wrong_clock import RetentionClock
 
 TRASH_CHORE = "trash"

@@ -7,7 +7,7 @@ from typing import NamedTuple, Protocol
 from uuid import UUID
 
 from common.domain.jobs.job import Job
-from common.domain.variant import VariantId
+from common.domain.sources.variant import VariantId
 
 
 class VariantUse(NamedTuple):
@@ -45,7 +45,7 @@ class Freed:
 class VariantStore(Protocol):
     """Records what each source has stored and how much it is used, and evicts the least used.
 
-    Only evictions of rows wait for the disk. common/domain/variant.py explains the use score.
+    Only evictions of rows wait for the disk. common/domain/sources/variant.py explains the use score.
 
     gateway/images/legacy_variants.py explains *legacy variants*.
     """

@@ -9,7 +9,7 @@ from typing import TypeVar
 
 from common.config.origin_access import own_folders, own_prefixes, private_folders, store_of
 from common.config.settings import Settings
-from common.domain.cloudinary import budget_name
+from common.domain.sources.cloudinary import budget_name
 from common.ports.origin import Origin
 from common.ports.work_limits import RateLimiter
 

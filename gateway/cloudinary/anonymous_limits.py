@@ -8,8 +8,8 @@ from collections import defaultdict
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, nullcontext, suppress
 
-from common.domain.cloudinary import UploadPreset, budget_name
-from common.domain.source import Source
+from common.domain.sources.cloudinary import UploadPreset, budget_name
+from common.domain.sources.source import Source
 from common.errors import QuotaExceeded, RateLimited, Unavailable
 from common.observability.telemetry import RATE_LIMITED, log
 from common.ports import Ports

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from urllib.parse import quote
 
 from common.domain.images.labels import checked_metadata
-from common.domain.source import decoded_path
+from common.domain.sources.source import decoded_path
 from common.errors import ImageNotFound, InvalidParameter
 from gateway.http.list_names import json_list
 

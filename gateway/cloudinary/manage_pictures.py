@@ -11,12 +11,12 @@ from uuid import UUID
 from common.dialects.cloudinary import delivery_path
 from common.dialects.protections import protections_of
 from common.domain.accounts.principal import Principal
-from common.domain.cloudinary import Cloud, version_of
 from common.domain.images.change import Change
 from common.domain.images.image import Image, Upload
 from common.domain.images.labels import checked_key, checked_tags
 from common.domain.processings.processing import Processing
-from common.domain.source import Source, SourcePath
+from common.domain.sources.cloudinary import Cloud, version_of
+from common.domain.sources.source import Source, SourcePath
 from common.errors import BadRequest, ImageNotFound, InvalidParameter, KeyTaken, PreconditionFailed, Unavailable
 from common.formats import Format
 from common.observability.telemetry import log

@@ -10,7 +10,7 @@ import re
 import time
 from collections.abc import Collection
 
-from common.domain.cloudinary import Cloud
+from common.domain.sources.cloudinary import Cloud
 from common.errors import BadRequest, Unauthorized
 from gateway.cloudinary.fields import Fields
 

@@ -10,11 +10,11 @@ from dataclasses import dataclass, replace
 from common.dialects import Original
 from common.dialects.cloudinary import delivery_path
 from common.dialects.url_parser import ParsedRequest, UrlParser
-from common.domain.cloudinary import PREFIX
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Failure, FailureCode
 from common.domain.jobs.job import Account
 from common.domain.processings.size_limits import check_size
+from common.domain.sources.cloudinary import PREFIX
 from common.errors import ImageProcessorError, InvalidParameter, InvalidProcessing, Unavailable, UnsupportedMedia
 from common.formats import Format, Size
 from common.ports import Ports

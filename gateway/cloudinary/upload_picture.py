@@ -12,12 +12,12 @@ from functools import partial
 from typing import Protocol
 from uuid import UUID
 
-from common.domain.cloudinary import UploadPreset, version_of
 from common.domain.images.change import Change
 from common.domain.images.image import Image, Priority, Upload
 from common.domain.images.rendition import ImageStatus
 from common.domain.images.upload_options import UploadOptions
 from common.domain.jobs.job import Account
+from common.domain.sources.cloudinary import UploadPreset, version_of
 from common.errors import (
     BadRequest,
     IdempotencyMismatch,

@@ -12,13 +12,13 @@ from pathlib import Path
 from typing import NamedTuple, Protocol
 from uuid import UUID
 
-from common.domain.editions import STAND_IN_PREFIX, stand_in_leeway
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Failure
 from common.domain.jobs.job import VALIDATION, Account
-from common.domain.leeway import Leeway
 from common.domain.processings.processing import Processing, parse
-from common.domain.variant import VariantId
+from common.domain.sources.editions import STAND_IN_PREFIX, stand_in_leeway
+from common.domain.sources.leeway import Leeway
+from common.domain.sources.variant import VariantId
 from common.errors import FileLost, Unavailable
 from common.observability.telemetry import log
 from common.ports import Ports

@@ -17,7 +17,7 @@ from uuid import UUID
 from common.domain.images import image_keys
 from common.domain.images.change import Change
 from common.domain.images.image import Image, RawObject, Upload
-from common.domain.source import DIGEST_MARK, SourcePath
+from common.domain.sources.source import DIGEST_MARK, SourcePath
 from common.errors import BlobNotFound, FileLost, ImageNotFound, OriginFailed, SourceUnknown
 from common.observability.telemetry import log
 from common.ports import Ports

@@ -11,7 +11,7 @@ from dataclasses import replace
 from uuid import UUID
 
 from common.domain.images.rendition import Rendition
-from common.domain.variant import SMALL_BYTES, Variant
+from common.domain.sources.variant import SMALL_BYTES, Variant
 from common.errors import BlobNotFound
 from common.ports import Ports
 from common.ports.blob_store import Bucket

@@ -23,8 +23,8 @@ from common.domain.images.rendition import AskedBy, FailureCode, ImageStatus, Re
 from common.domain.jobs.job import Job
 from common.domain.processings.cost import estimated_seconds
 from common.domain.processings.processing import Processing, parse
+from common.domain.sources.variant import SMALL_BYTES
 from common.domain.steps.plugin import AbsentStep
-from common.domain.variant import SMALL_BYTES
 from common.errors import BlobNotFound, ImageNotFound, InvalidProcessing, QuotaExceeded, Unreadable
 from common.ports import Ports
 from common.ports.blob_store import Bucket

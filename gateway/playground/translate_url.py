@@ -20,7 +20,7 @@ from common.domain.accounts.principal import Principal, Role
 from common.domain.delivery import link
 from common.domain.images.image import Upload
 from common.domain.processings.processing import Processing
-from common.domain.source import DIGEST_MARK, PREFIX, Source, path_in
+from common.domain.sources.source import DIGEST_MARK, PREFIX, Source, path_in
 from common.domain.steps import Redact, Watermark
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing, UnsupportedMedia
 from common.formats import Format

@@ -5,7 +5,7 @@ from uuid import UUID
 
 from common import errors
 from common.dialects.url_parser import ParsedRequest
-from common.domain.source import SourcePath
+from common.domain.sources.source import SourcePath
 from gateway.sources.records import PathImage
 from gateway.sources.send_file import advise_files
 

@@ -9,8 +9,8 @@ from common.dialects.canonical import canonical
 from common.dialects.url_parser import ParsedRequest
 from common.domain.delivery.accept_header import best_match, media_ranges
 from common.domain.images.image import Upload
-from common.domain.leeway import Leeway
 from common.domain.processings.processing import Processing
+from common.domain.sources.leeway import Leeway
 from common.domain.steps import Crop, Flip, Mirror, Resize, Rotate, Trim
 from common.formats import Format
 from gateway.images.add_rendition import RenditionPolicy

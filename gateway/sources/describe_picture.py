@@ -15,7 +15,7 @@ from common.dialects.url_parser import ParsedRequest
 from common.domain.ids import time_of
 from common.domain.images.image import Upload
 from common.domain.processings.processing import Processing, parse
-from common.domain.variant import Variant
+from common.domain.sources.variant import Variant
 from common.formats import Format
 from common.ports.work_limits import Client
 from common.runtime.cache import Cache

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from common.dialects.url_parser import ParsedRequest
-from common.domain.variant import Variant
+from common.domain.sources.variant import Variant
 from common.errors import InvalidProcessing, Unavailable
 from common.ports.work_limits import Client
 from gateway.sources.find_variant import VariantRequest, Variants

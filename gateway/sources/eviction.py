@@ -21,9 +21,9 @@ from common.domain.images.image import Upload
 from common.domain.images.rendition import Rendered
 from common.domain.jobs.job import image_of
 from common.domain.processings.processing import Processing
-from common.domain.source import Source
+from common.domain.sources.source import Source
+from common.domain.sources.variant import Variant, VariantId, day_of, shows_whole_picture
 from common.domain.steps import Crop
-from common.domain.variant import Variant, VariantId, day_of, shows_whole_picture
 from common.errors import Unavailable
 from common.formats import Format
 from common.observability.telemetry import SOURCE_EVICTIONS, log

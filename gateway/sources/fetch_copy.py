@@ -18,11 +18,11 @@ from typing import NamedTuple, cast
 
 import structlog
 
-from common.domain.fetch import Finding
 from common.domain.images.image import Image, OriginCopy, Priority, Upload
 from common.domain.images.upload_options import UploadOptions
-from common.domain.source import SourcePath
-from common.domain.variant import SMALL_BYTES
+from common.domain.sources.fetch import Finding
+from common.domain.sources.source import SourcePath
+from common.domain.sources.variant import SMALL_BYTES
 from common.errors import ImageNotFound, OriginFailed, OriginRefused, TooLarge, Unavailable, UnsupportedMedia, too_large
 from common.observability.telemetry import SOURCE_FETCHES, SOURCE_REVALIDATIONS, log
 from common.observability.tracing import span
@@ -105,7 +105,7 @@ class Overtaken(Exception):
 
 
 class CopyFetcher:
-    """Asks sources' origins, and applies what they respond by the rule in common/domain/fetch.py."""
+    """Asks sources' origins, and applies what they respond by the rule in common/domain/sources/fetch.py."""
 
     def __init__(self, ports: Ports, limits: WorkLimits, policy: UploadPolicy) -> None:
         self._ports = ports

@@ -10,9 +10,9 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 
 from common.domain.accounts.principal import VISITORS
-from common.domain.cloudinary import is_overwritten
 from common.domain.images.image import Upload
-from common.domain.source import NO_PICTURE, SourcePath
+from common.domain.sources.cloudinary import is_overwritten
+from common.domain.sources.source import NO_PICTURE, SourcePath
 from common.domain.wrong_clock import is_far_ahead
 from common.errors import ImageNotFound, OriginFailed, RateLimited, TooLarge, Unavailable, UnsupportedMedia
 from common.observability.telemetry import log

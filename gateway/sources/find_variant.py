@@ -14,14 +14,14 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from uuid import UUID
 
-from common.domain.cloudinary import is_free
-from common.domain.editions import STAND_IN_PREFIX, edition_of
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Failure, FailureCode
-from common.domain.leeway import Leeway
 from common.domain.processings.cost import FETCHED_BYTES_PER_SECOND, render_seconds
 from common.domain.processings.processing import Processing
-from common.domain.variant import SMALL_BYTES, TRAILER_BYTES, Variant, VariantId
+from common.domain.sources.cloudinary import is_free
+from common.domain.sources.editions import STAND_IN_PREFIX, edition_of
+from common.domain.sources.leeway import Leeway
+from common.domain.sources.variant import SMALL_BYTES, TRAILER_BYTES, Variant, VariantId
 from common.errors import BlobNotFound, InvalidProcessing, OriginFailed, RateLimited, RenderFailed, Unavailable
 from common.formats import Format
 from common.observability.telemetry import SOURCE_HANDOVERS, SOURCE_RENDER_SECONDS, log, stage

@@ -7,7 +7,7 @@ from uuid import UUID
 
 from common.domain.accounts.principal import VISITORS
 from common.domain.images.image import Upload
-from common.domain.source import SourcePath
+from common.domain.sources.source import SourcePath
 from common.errors import ImageNotFound, InvalidParameter, OriginRefused, TooLarge, UnsupportedMedia
 from common.formats import MEASURED
 from common.ports import Ports

@@ -8,7 +8,7 @@ An origin may hold documents that nobody meant to show, so a source shows none w
 from pathlib import Path
 
 from common.domain.images.image import Upload
-from common.domain.source import NO_PICTURE, Source
+from common.domain.sources.source import NO_PICTURE, Source
 from common.errors import ImageNotFound, TooLarge, UnsupportedMedia
 from common.formats import MEASURED, Format
 from common.ports import Ports

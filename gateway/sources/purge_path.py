@@ -17,8 +17,8 @@ from uuid import UUID
 from common.domain.accounts.principal import Principal
 from common.domain.delivery.cache_tags import key_stem, tags_to_purge
 from common.domain.images.image import Upload
-from common.domain.source import DIGEST_MARK, Source, SourcePath, decoded_path
-from common.domain.source_addresses import is_chosen_by_query
+from common.domain.sources.source import DIGEST_MARK, Source, SourcePath, decoded_path
+from common.domain.sources.source_addresses import is_chosen_by_query
 from common.errors import ImageNotFound, InvalidParameter, OriginFailed, OriginRefused
 from common.observability.telemetry import log
 from common.ports import Ports

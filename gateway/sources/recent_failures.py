@@ -7,7 +7,7 @@ import time
 from typing import Generic, NamedTuple, TypeVar
 
 from common.domain.images.rendition import Failure, FailureCode
-from common.domain.source import NO_PICTURE, Source
+from common.domain.sources.source import NO_PICTURE, Source
 from common.errors import ImageNotFound, ImageProcessorError, OriginFailed, OriginRefused, TooLarge, UnsupportedMedia
 
 Reason = TypeVar("Reason")

@@ -31,7 +31,7 @@ from uuid import UUID
 
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Failure, Measured
-from common.domain.source import SourcePath
+from common.domain.sources.source import SourcePath
 from common.domain.wrong_clock import is_far_ahead
 from common.ports import Ports
 from common.ports.status_cache import CACHED_SECONDS

@@ -10,8 +10,8 @@ from urllib.parse import quote
 from common.dialects.url_parser import ParsedRequest
 from common.domain.delivery.byte_range import ByteRange
 from common.domain.delivery.link import seconds_left
-from common.domain.file_types import FILE_TYPES, extension_of
-from common.domain.source import SourcePath
+from common.domain.sources.file_types import FILE_TYPES, extension_of
+from common.domain.sources.source import SourcePath
 from common.errors import (
     ImageNotFound,
     ImageProcessorError,

@@ -18,8 +18,8 @@ from common.domain.delivery.link import seconds_left
 from common.domain.ids import time_of
 from common.domain.images.image import Upload
 from common.domain.images.rendition import FailureCode
-from common.domain.source import NO_PICTURE, SourcePath
-from common.domain.variant import Variant
+from common.domain.sources.source import NO_PICTURE, SourcePath
+from common.domain.sources.variant import Variant
 from common.errors import FileLost, ImageNotFound, ImageProcessorError, RenderFailed, Unavailable, UnsupportedMedia
 from common.ports import Ports
 from common.ports.blob_store import Bucket

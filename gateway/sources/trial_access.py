@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from common.domain.accounts.principal import Principal, subject_of
-from common.domain.source import Source
+from common.domain.sources.source import Source
 
 _DEMO_USER = subject_of("user")
 

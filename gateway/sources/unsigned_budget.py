@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 
 from common.domain.accounts.principal import visitors_of
 from common.domain.jobs.job import Account
-from common.domain.source import Source
+from common.domain.sources.source import Source
 from common.errors import RateLimited, Unavailable
 from common.observability.telemetry import RATE_UNKNOWN, log
 from common.ports import Ports

@@ -15,8 +15,8 @@ from common.adapters.configured_sources import ConfiguredSources
 from common.adapters.sql.schema.metadata import METADATA
 from common.domain.accounts.principal import Role
 from common.domain.events.event import EventType
-from common.domain.source import Source
-from common.domain.variant import VariantId
+from common.domain.sources.source import Source
+from common.domain.sources.variant import VariantId
 from common.ports.blob_store import Bucket
 from common.ports.variant_store import VariantUse
 from common.resources import WEBHOOKS

@@ -5,8 +5,8 @@ from dataclasses import replace
 from datetime import timedelta
 
 from common.adapters.sql.sources.findings import record_finding
-from common.domain.fetch import Finding
 from common.domain.images.image import OriginCopy
+from common.domain.sources.fetch import Finding
 from tests.contract.keyed_images import COPY, KEY, WORK, add, end, holder, new, on_postgres, replacing
 from tests.support.image_stores import HOUR
 

@@ -25,12 +25,12 @@ from common.adapters.render_calls.queue import FILE_BUDGET_BYTES, MAX_FILE_BYTES
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.jobs.render_queue import SqlCallQueue
 from common.config.settings import load
-from common.domain.editions import LATEST_EDITION
 from common.domain.images.image import RawObject
 from common.domain.images.rendition import Failure, FailureCode, Measured, Rendered
 from common.domain.jobs.job import Account
-from common.domain.leeway import Leeway
-from common.domain.variant import TRAILER_BYTES, Variant
+from common.domain.sources.editions import LATEST_EDITION
+from common.domain.sources.leeway import Leeway
+from common.domain.sources.variant import TRAILER_BYTES, Variant
 from common.errors import PassedOn, Unavailable
 from common.ports.blob_store import Bucket
 from common.ports.render_calls import MeasureRequest, RenderedPicture, RenderRequest, StandIn

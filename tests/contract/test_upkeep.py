@@ -13,7 +13,7 @@ from common.domain.images.change import Change
 from common.domain.images.image import IdempotencyKey
 from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.job import Job
-from common.domain.variant import VariantId
+from common.domain.sources.variant import VariantId
 from common.ports.upkeep import DueWork, Upkeep
 from common.ports.variant_store import VariantUse
 from tests.support.builders import image

@@ -11,7 +11,7 @@ from common.adapters.sql.images.tables import IMAGES
 from common.domain.ids import uuid7
 from common.domain.images.image import OriginCopy, Priority
 from common.domain.images.rendition import AskedBy
-from common.domain.variant import MAX_DAYS_AHEAD, VariantId, day_of
+from common.domain.sources.variant import MAX_DAYS_AHEAD, VariantId, day_of
 from common.errors import QuotaExceeded, TooManyRenditions
 from common.ports.variant_store import VariantUse
 from tests.support.builders import rendition_of

@@ -11,7 +11,7 @@ from sqlalchemy import bindparam, column, exc, insert, table, text
 
 from common.adapters.sql.connections.database import Database
 from common.domain.images.rendition import AskedBy
-from common.domain.variant import VariantId
+from common.domain.sources.variant import VariantId
 from common.ports.variant_store import VariantUse
 from tests.contract.keyed_images import copy_at
 from tests.support.builders import image, rendition_of

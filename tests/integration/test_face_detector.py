@@ -8,8 +8,8 @@ import pytest
 from PIL import Image, ImageDraw, ImageFilter
 
 from common.config.settings import Settings
-from common.domain.leeway import Leeway
 from common.domain.processings.processing import parse
+from common.domain.sources.leeway import Leeway
 from common.runtime.face_models import are_installed
 from tests.support.pictures import jpeg
 from tests.support.programs import missing

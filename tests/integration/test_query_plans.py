@@ -33,7 +33,7 @@ from common.domain.images.rendition import Failure, FailureCode, ImageStatus, Re
 from common.domain.jobs.job import Account
 from common.domain.jobs.job_selection import JobSelection
 from common.domain.jobs.report import ListedState
-from common.domain.variant import VariantId
+from common.domain.sources.variant import VariantId
 from common.ports.audit_log import AuditFilter
 from common.ports.catalog import ListFilter
 from common.ports.event_log import BEGINNING

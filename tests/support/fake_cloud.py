@@ -20,7 +20,7 @@ from common.adapters.rate_limiter import WindowRateLimiter
 from common.domain.jobs.job import RetryPolicy
 from common.domain.jobs.message import decode
 from common.domain.jobs.report import Tally
-from common.domain.leeway import Leeway
+from common.domain.sources.leeway import Leeway
 from common.usecases.fetch_file import MarkFiles
 from common.wiring.sources import open_budgets
 from gateway.cloudinary import upload_picture

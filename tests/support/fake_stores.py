@@ -13,7 +13,6 @@ from uuid import UUID
 
 from common.domain.accounts.ticket import LATE_UPLOADS, TicketUsage
 from common.domain.delivery.cache_tags import key_digest
-from common.domain.fetch import Finding
 from common.domain.ids import uuid7
 from common.domain.images import image_keys as keys
 from common.domain.images import image_keys as moving
@@ -35,7 +34,8 @@ from common.domain.images.search_text import searched_form, searched_words
 from common.domain.jobs.job import LEASE_ENDED, AttemptError, Job, JobState, image_of, jobs_of
 from common.domain.processings.cost import turn_costs
 from common.domain.processings.processing import parse
-from common.domain.variant import MAX_DAYS_AHEAD, VariantId, least_used, shows_whole_picture
+from common.domain.sources.fetch import Finding
+from common.domain.sources.variant import MAX_DAYS_AHEAD, VariantId, least_used, shows_whole_picture
 from common.domain.wrong_clock import RetentionClock
 from common.errors import IdempotencyMismatch, QuotaExceeded, TooManyRenditions
 from common.ports.catalog import PAGE_ROWS, ListFilter

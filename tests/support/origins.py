@@ -9,7 +9,7 @@ from tempfile import NamedTemporaryFile
 from types import SimpleNamespace
 from urllib.parse import unquote
 
-from common.domain.source import NO_PICTURE
+from common.domain.sources.source import NO_PICTURE
 from common.errors import ImageNotFound, OriginFailed
 from common.ports.origin import FilePart, LocalFile, OriginFile
 

@@ -4,7 +4,7 @@ import hashlib
 
 from common.dialects import imgproxy, thumbor
 from common.dialects.url_parser import UrlParser
-from common.domain.source import Source
+from common.domain.sources.source import Source
 
 
 def source(name="p", **fields):

@@ -5,7 +5,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from common.domain.variant import SMALL_BYTES
+from common.domain.sources.variant import SMALL_BYTES
 from common.ports.blob_store import Bucket
 from gateway.state import Gateway
 from tests.support.fakes import FakeRenderer

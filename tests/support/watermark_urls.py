@@ -5,7 +5,7 @@ from uuid import UUID
 
 from common.dialects import Original, imgproxy, thumbor
 from common.dialects.url_parser import UrlParser
-from common.domain.source import Source
+from common.domain.sources.source import Source
 from common.formats import Format
 
 PHOTO = Original(Format.JPEG, (1200, 800))

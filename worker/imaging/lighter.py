@@ -1,11 +1,11 @@
-"""Uses a variant's leeway (see common/domain/leeway.py) to find a lighter file for a still picture."""
+"""Uses a variant's leeway (see common/domain/sources/leeway.py) to find a lighter file for a still picture."""
 
 from dataclasses import replace
 from typing import NamedTuple
 
 from PIL import Image
 
-from common.domain.leeway import Leeway
+from common.domain.sources.leeway import Leeway
 from common.formats import Format, png
 from common.formats.header import Header
 from worker.imaging.decoding.picture import Frame

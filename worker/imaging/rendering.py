@@ -17,11 +17,11 @@ from typing import Any
 from PIL import Image
 
 from common.domain.images.rendition import FailureCode, Rendered
-from common.domain.leeway import Leeway
 from common.domain.processings import processing
 from common.domain.processings.encoder_effort import Effort
 from common.domain.processings.processing import Processing
 from common.domain.processings.size_limits import check_size
+from common.domain.sources.leeway import Leeway
 from common.errors import PictureRefused, readable_size
 from common.formats import Format, Limits, Size
 from common.formats.header import Header

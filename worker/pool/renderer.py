@@ -28,8 +28,8 @@ from typing import BinaryIO, Self
 from common.config.settings import Settings
 from common.domain.images.rendition import Failure, FailureCode, Measured, Rendered
 from common.domain.jobs import abilities
-from common.domain.leeway import Leeway
 from common.domain.processings.processing import Processing
+from common.domain.sources.leeway import Leeway
 from common.domain.steps.plugin import PluginFailed, PluginStep
 from common.errors import PictureRefused, RenderFailed, RenderInterrupted, Unavailable
 from common.formats import SNIFFED_BYTES, Format, Size, sniff

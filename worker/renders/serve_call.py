@@ -14,7 +14,7 @@ from common.domain.images.image import RawObject
 from common.domain.images.rendition import Failure, FailureCode
 from common.domain.jobs.report import Tally
 from common.domain.processings import processing
-from common.domain.variant import SMALL_BYTES, Variant
+from common.domain.sources.variant import SMALL_BYTES, Variant
 from common.errors import BlobNotFound, InvalidProcessing, RenderFailed, RenderInterrupted, TryLater, Unavailable
 from common.observability.telemetry import IN_PROGRESS, PROCESSED, log, stage
 from common.ports import Ports

@@ -30,7 +30,7 @@ from uuid import UUID
 from common.domain.accounts.ticket import INCOMING
 from common.domain.confirmed_reads import confirmed_reads
 from common.domain.jobs.job import Job
-from common.domain.variant import NAME_PATTERN, VariantId
+from common.domain.sources.variant import NAME_PATTERN, VariantId
 from common.errors import Archived, BlobNotFound, Unreadable
 from common.observability.telemetry import KEYS_EXPIRED, SWEPT, about, log
 from common.ports import Ports

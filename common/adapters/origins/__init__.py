@@ -7,7 +7,7 @@ import asyncio
 from collections.abc import AsyncIterator, Collection
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 
-from common.domain.source import NO_PICTURE
+from common.domain.sources.source import NO_PICTURE
 from common.errors import ImageNotFound, OriginFailed, OriginRefused
 from common.ports.origin import NO_SUCH_FILE, Origin
 

@@ -22,7 +22,7 @@ from typing import NamedTuple, TypeVar
 
 from common.adapters.files.store import BACKUP_ID
 from common.adapters.origins import silence_limit, time_limit
-from common.domain.source import NO_PICTURE
+from common.domain.sources.source import NO_PICTURE
 from common.errors import ImageNotFound, OriginFailed
 from common.ports.origin import FilePart, LocalFile, OriginFile, PartRequest
 

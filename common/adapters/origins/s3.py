@@ -21,7 +21,7 @@ from common.adapters.origins.compression import decompressed, is_compressed
 from common.adapters.origins.http_parts import open_part
 from common.adapters.origins.proxy import proxy_for
 from common.adapters.slow_line import Line
-from common.domain.source import NO_PICTURE
+from common.domain.sources.source import NO_PICTURE
 from common.errors import ImageNotFound, OriginFailed, Unavailable
 from common.ports.blob_store import CHUNK_BYTES
 from common.ports.origin import FilePart, OriginFile, PartRequest

@@ -29,7 +29,7 @@ from common.adapters.origins.http_parts import HTML, beginning_of, joined, open_
 from common.adapters.origins.proxy import proxy_for
 from common.adapters.slow_line import Line
 from common.adapters.web.downloads import HEADERS, MAX_REDIRECTS, REDIRECTS, HttpDownloader, Response, target_of
-from common.domain.source import NO_PICTURE
+from common.domain.sources.source import NO_PICTURE
 from common.errors import AddressRefused, ImageNotFound, ImportFailed, OriginFailed
 from common.formats import sniff
 from common.ports.origin import FilePart, OriginFile, PartRequest

@@ -15,7 +15,7 @@ from pydantic import TypeAdapter
 from common.domain.images.image import RawObject
 from common.domain.images.rendition import Failure, Rendered
 from common.domain.jobs.job import Account
-from common.domain.leeway import Leeway
+from common.domain.sources.leeway import Leeway
 from common.ports.renderer import Measured
 
 # A worker that hasn't renewed a lease for this long may be dead, so its request is sent again. Its reply still counts.

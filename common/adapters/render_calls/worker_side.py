@@ -23,9 +23,9 @@ from common.adapters.render_calls.queue import (
     decode,
     encode,
 )
-from common.domain.editions import LATEST_EDITION
-from common.domain.leeway import Leeway
-from common.domain.variant import Variant
+from common.domain.sources.editions import LATEST_EDITION
+from common.domain.sources.leeway import Leeway
+from common.domain.sources.variant import Variant
 from common.errors import PassedOn, Unavailable
 from common.observability.telemetry import log
 from common.observability.tracing import span

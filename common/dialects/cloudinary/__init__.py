@@ -20,10 +20,10 @@ from common.dialects.notes import IgnoredUse, Note
 from common.dialects.unsigned_chains import checked_chain
 from common.dialects.values import on_white
 from common.dialects.watermarks import Mark
-from common.domain.leeway import Leeway
 from common.domain.processings import processing as grammar
 from common.domain.processings.processing import MAX_STEPS, Processing
-from common.domain.source import Source
+from common.domain.sources.leeway import Leeway
+from common.domain.sources.source import Source
 from common.domain.step_arguments import printable
 from common.domain.steps import Redact, Step, Trim
 from common.domain.steps.output import MAX_PAGE

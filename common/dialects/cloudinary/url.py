@@ -10,8 +10,8 @@ from typing import NamedTuple
 from urllib.parse import quote, unquote
 
 from common.dialects.cloudinary.parameters import is_transformation
-from common.domain.cloudinary import Cloud
-from common.domain.source import NO_PICTURE
+from common.domain.sources.cloudinary import Cloud
+from common.domain.sources.source import NO_PICTURE
 from common.errors import InvalidParameter, InvalidPath
 from common.formats import EXTENSIONS
 

@@ -26,9 +26,9 @@ from common.dialects.imgix.steps import PADS, Layout, steps_for
 from common.dialects.notes import IgnoredUse, Note
 from common.dialects.values import number_in
 from common.domain.delivery.link import parse_linked
-from common.domain.leeway import Leeway
 from common.domain.processings.encoder_effort import Effort
 from common.domain.processings.processing import MAX_STEPS, Processing, resolve
+from common.domain.sources.leeway import Leeway
 from common.domain.step_arguments import printable
 from common.domain.steps import Recolor, Step, Trim
 from common.domain.steps.output import MAX_PAGE, SECOND, to_second

@@ -7,7 +7,7 @@ from urllib.parse import quote, unquote_to_bytes
 from common.dialects import imgix
 from common.dialects.imgix.query import MAX_QUERY
 from common.domain.delivery.link import is_signed
-from common.domain.source import PREFIX, Source
+from common.domain.sources.source import PREFIX, Source
 from common.errors import InvalidLink
 
 WRONG_SIGNATURE = "The URL's signature is wrong. A signed URL can't be changed; sign another one instead."

@@ -25,8 +25,8 @@ from common.dialects.imgproxy.steps import ignored_with_trim, impossible_with_tr
 from common.dialects.imgproxy.watermark import PlacedText, mark_of, text_of
 from common.dialects.other_files import no_picture
 from common.dialects.unsigned_chains import checked_chain
-from common.domain.leeway import Leeway
 from common.domain.processings.processing import Processing
+from common.domain.sources.leeway import Leeway
 from common.domain.steps import Step
 from common.domain.steps.output import to_second
 from common.errors import InvalidLink, InvalidParameter, UnsupportedOptions

@@ -16,7 +16,7 @@ from common.dialects import Description, UrlOptions
 from common.dialects.thumbor.filters import MERGED_SLASHES, read_filters, whole
 from common.dialects.thumbor.meta import write_meta
 from common.dialects.thumbor.steps import Layout, Side, beyond_trim, processing_for
-from common.domain.leeway import Leeway
+from common.domain.sources.leeway import Leeway
 from common.errors import InvalidParameter, UnsupportedOptions
 from common.formats import Format
 

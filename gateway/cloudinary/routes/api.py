@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 
 from fastapi import APIRouter, Request, Response
 
-from common.domain.cloudinary import API_PREFIX, PREFIX
+from common.domain.sources.cloudinary import API_PREFIX, PREFIX
 from common.errors import BadRequest, ImageNotFound, ImageProcessorError, Unauthorized, Unavailable
 from gateway.cloudinary.fields import Fields
 from gateway.cloudinary.manage_pictures import CloudPictures

@@ -8,8 +8,8 @@ from urllib.parse import urlsplit
 from fastapi.responses import JSONResponse
 
 from common.config.settings import Settings
-from common.domain.cloudinary import PREFIX, version_of
 from common.domain.images.image import Upload
+from common.domain.sources.cloudinary import PREFIX, version_of
 from common.errors import ImageProcessorError, RateLimited, Unavailable, UnsupportedMedia
 from common.formats import Format
 from gateway.cloudinary.manage_pictures import CloudPictures

@@ -8,8 +8,8 @@ from fastapi import Request, Response
 
 from common.dialects.url_parser import ParsedRequest
 from common.domain.delivery.byte_range import ByteRange
-from common.domain.file_types import content_type_of, extension_of
 from common.domain.images.filenames import safe_name
+from common.domain.sources.file_types import content_type_of, extension_of
 from common.errors import PreconditionFailed
 from common.ports.blob_store import CHUNK_BYTES
 from common.ports.origin import FilePart

@@ -9,9 +9,9 @@ from pydantic import BaseModel, Field
 from common.dialects.ignored_names import ignored_names
 from common.dialects.url_parser import IMGPROXY, THUMBOR, ParsedRequest, UrlParser
 from common.domain.delivery.cache_tags import key_tag
-from common.domain.file_types import extension_of
 from common.domain.images.filenames import safe_name
-from common.domain.source import PREFIX
+from common.domain.sources.file_types import extension_of
+from common.domain.sources.source import PREFIX
 from common.errors import ImageNotFound
 from common.observability.telemetry import OLD_KEY_LINKS
 from gateway.auth import CallerOrReader

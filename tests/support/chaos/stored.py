@@ -7,7 +7,7 @@ from hashlib import sha256
 from uuid import UUID
 
 from common.domain.images.sentinels import empty_result_key
-from common.domain.variant import NAME_PATTERN, TRAILER_BYTES, Variant
+from common.domain.sources.variant import NAME_PATTERN, TRAILER_BYTES, Variant
 from common.errors import BlobNotFound
 from common.ports import Ports
 from common.ports.blob_store import IN_MEMORY_BYTES, Bucket

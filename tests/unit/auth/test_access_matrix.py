@@ -15,10 +15,10 @@ import pytest
 from fastapi.routing import iter_route_contexts
 
 from common.adapters.dev_issuer import DevIssuer
-from common.domain.cloudinary import API_PREFIX
 from common.domain.ids import uuid7
 from common.domain.jobs.report import Tally
 from common.domain.processings.processing import DEFAULT
+from common.domain.sources.cloudinary import API_PREFIX
 from common.resources import WEBHOOKS
 from common.usecases.fetch_file import MarkFiles
 from gateway.app import create_app

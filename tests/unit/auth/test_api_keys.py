@@ -15,8 +15,8 @@ from cli.keys.add_api_key import add_api_key
 from common.adapters.api_keys import ApiKeyVerifier
 from common.domain.accounts.api_key import new_secret
 from common.domain.accounts.principal import Principal, Role
-from common.domain.cloudinary import API_PREFIX
 from common.domain.ids import uuid7
+from common.domain.sources.cloudinary import API_PREFIX
 from common.errors import Unauthorized, Unavailable
 from tests.support.event_streams import stream
 from tests.support.fake_api_keys import FakeApiKeyStore

@@ -7,7 +7,7 @@ import pytest
 
 from cli.doctor.examine import Grade
 from cli.doctor.examine_origin import examine_origin
-from common.domain.source import Source
+from common.domain.sources.source import Source
 from common.errors import OriginFailed, OriginRefused
 from common.ports.origin import NO_SUCH_FILE
 from tests.support.origins import FakeOrigin

@@ -9,7 +9,7 @@ import pytest
 from common.config.settings import Settings
 from common.dialects import Original
 from common.domain.delivery.link import signature_of
-from common.domain.source import decoded_path
+from common.domain.sources.source import decoded_path
 from common.formats import Format
 from image_processor_client import SourceUrls
 

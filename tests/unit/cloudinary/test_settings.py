@@ -2,7 +2,7 @@
 
 import pytest
 
-from common.domain.cloudinary import UploadPreset
+from common.domain.sources.cloudinary import UploadPreset
 from tests.support.settings import (
     empty_folder,  # noqa: F401 - a fixture
     refusal,

@@ -14,8 +14,8 @@ import pytest
 from structlog.testing import capture_logs
 
 from common.adapters.rate_limiter import WindowRateLimiter
-from common.domain.cloudinary import API_PREFIX, Cloud, is_free
 from common.domain.processings.processing import parse
+from common.domain.sources.cloudinary import API_PREFIX, Cloud, is_free
 from gateway.cloudinary.anonymous_limits import MIN_COUNTED_BYTES
 from gateway.tickets.check_ticket import holders_of
 from tests.support.fake_cloud import API, BLUE, KEY, LOGIN, RED, SECRET, SVG, cloud, refusal, signed

@@ -15,7 +15,7 @@ from common.domain.accounts.principal import COMMAND
 from common.domain.images.rendition import FailureCode
 from common.domain.jobs.job_selection import JobSelection
 from common.domain.processings.processing import parse
-from common.domain.variant import SMALL_BYTES
+from common.domain.sources.variant import SMALL_BYTES
 from common.ports.blob_store import Bucket
 from common.ports.web_client import Download
 from common.usecases.retry_jobs import retry_page

@@ -4,8 +4,8 @@ import pytest
 
 from common.adapters.origins.proxy import proxy_for
 from common.config.settings import load
-from common.domain.source import Source
-from common.domain.source_addresses import locate
+from common.domain.sources.source import Source
+from common.domain.sources.source_addresses import locate
 from common.errors import ImageNotFound, InvalidLink
 
 ORIGINS = {

@@ -14,9 +14,9 @@ from common.dialects import Original
 from common.dialects.cloudinary import delivery_path
 from common.dialects.cloudinary.url import signature_segment
 from common.dialects.file_at_url import file_at
-from common.domain.cloudinary import Cloud
 from common.domain.processings.processing import parse
 from common.domain.processings.size_limits import check_size
+from common.domain.sources.cloudinary import Cloud
 from common.domain.steps import Text
 from common.errors import (
     ImageNotFound,

@@ -11,7 +11,7 @@ import pytest
 
 from common.dialects import imgproxy, thumbor
 from common.dialects.url_parser import UrlParser
-from common.domain.source import Source
+from common.domain.sources.source import Source
 from common.errors import ImageProcessorError
 
 # Far over the limits, so that a linear parser takes some milliseconds and a quadratic one many seconds.

@@ -6,7 +6,7 @@ import random
 import pytest
 from PIL import Image, ImageChops, ImageDraw
 
-from common.domain.leeway import Leeway
+from common.domain.sources.leeway import Leeway
 from common.formats import sniff
 from tests.support.pictures import photo
 from tests.support.rendering import render

@@ -5,7 +5,7 @@ import io
 import pytest
 from PIL import Image
 
-from common.domain.leeway import Leeway
+from common.domain.sources.leeway import Leeway
 from common.formats import Limits, png
 from common.formats.check_upload import read_header
 from tests.support.credited_files import exif, saved

@@ -9,9 +9,9 @@ from uuid import uuid4
 
 import pytest
 
-from common.domain.editions import EDITIONS, Edition, stand_in_leeway
-from common.domain.leeway import Leeway
 from common.domain.processings.processing import parse
+from common.domain.sources.editions import EDITIONS, Edition, stand_in_leeway
+from common.domain.sources.leeway import Leeway
 from common.errors import Unavailable
 from common.formats import Format
 from gateway.sources.find_variant import VariantRequest

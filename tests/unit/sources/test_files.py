@@ -9,7 +9,7 @@ import pytest
 
 from common.adapters.rate_limiter import WindowRateLimiter
 from common.config.settings import load
-from common.domain.file_types import FILE_TYPES
+from common.domain.sources.file_types import FILE_TYPES
 from common.errors import Unavailable, WrongConfiguration
 from common.observability.timings import Timings
 from gateway.limits import FILES_OF_A_CLIENT, MAX_FILES

@@ -12,8 +12,8 @@ import pytest
 from PIL import Image
 
 from common.adapters.rate_limiter import WindowRateLimiter
-from common.domain.leeway import Leeway
 from common.domain.processings.processing import MAX_STEPS, parse
+from common.domain.sources.leeway import Leeway
 from common.errors import RateLimited, Unavailable
 from tests.support.pictures import photo
 from tests.support.sources import CAT, OLD, made, shown, signed

@@ -13,7 +13,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from common.domain.source import Source, SourcePath
+from common.domain.sources.source import Source, SourcePath
 from gateway.sources import find_image, recent_failures, records
 from gateway.state import Gateway
 from tests.support.gateway import ALICE

@@ -7,7 +7,7 @@ import pytest
 
 from cli.doctor.command import run_doctor
 from common.config.settings import load
-from common.domain.protection_gaps import protection_gaps
+from common.domain.sources.protection_gaps import protection_gaps
 from tests.support.settings import empty_folder, warned  # noqa: F401 - fixtures
 from tests.support.sources import shop
 

@@ -9,7 +9,7 @@ import pytest
 from common.domain.ids import uuid7
 from common.domain.images.image import Image
 from common.domain.jobs.job import jobs_of
-from common.domain.variant import SMALL_BYTES
+from common.domain.sources.variant import SMALL_BYTES
 from common.errors import Unavailable
 from common.ports.blob_store import Bucket
 from gateway.images import new_files

@@ -19,7 +19,7 @@ from common.domain.images.image import Priority
 from common.domain.images.rendition import AskedBy, FailureCode
 from common.domain.jobs.job import Account
 from common.domain.processings.processing import parse
-from common.domain.variant import TRAILER_BYTES, Variant
+from common.domain.sources.variant import TRAILER_BYTES, Variant
 from common.errors import PictureRefused, RateLimited, RenderInterrupted
 from common.formats import Format, Limits
 from common.ports.blob_store import Bucket

@@ -13,7 +13,7 @@ from common.dialects import imgix, imgproxy, thumbor
 from common.dialects.url_parser import ParsedRequest
 from common.domain.images.rendition import FailureCode
 from common.domain.processings.processing import parse
-from common.domain.source import SourcePath
+from common.domain.sources.source import SourcePath
 from common.errors import ImageNotFound, InvalidLink, InvalidParameter, InvalidProcessing, PictureRefused
 from tests.support.fakes import FakeRenderer
 from tests.support.gateway import ALICE

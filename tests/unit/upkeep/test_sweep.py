@@ -18,7 +18,7 @@ from common.domain.ids import uuid7
 from common.domain.images.image import Image
 from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.job import Job, image_of
-from common.domain.variant import VariantId
+from common.domain.sources.variant import VariantId
 from common.errors import Full, Unavailable
 from common.ports import Ports
 from common.ports.blob_store import Bucket

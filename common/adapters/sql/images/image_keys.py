@@ -32,10 +32,10 @@ from common.adapters.sql.images.trash_and_versions import HAS_FORMER_KEY
 from common.adapters.sql.sources.findings import record_finding, this_moment
 from common.adapters.sql.sources.pins import IS_PINNED, is_in_use, is_pinned
 from common.adapters.sql.sources.tables import LINKED_COPIES
-from common.domain.fetch import Finding
 from common.domain.images import image_keys
 from common.domain.images.image import HIDDEN_VALIDATOR, Image, Upload
 from common.domain.images.rendition import AskedBy, ImageStatus
+from common.domain.sources.fetch import Finding
 from common.domain.wrong_clock import is_far_ahead
 from common.ports.job_store import EndedJob
 

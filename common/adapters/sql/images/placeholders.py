@@ -1,6 +1,6 @@
 """Gives an original-only row the placeholder of a later picture.
 
-See common/domain/variant.py.
+See common/domain/sources/variant.py.
 """
 
 from collections.abc import Mapping
@@ -19,7 +19,7 @@ from common.domain.images.image import NO_PROCESSING, Image
 from common.domain.images.rendition import ImageStatus, Rendered
 from common.domain.jobs.job import Job, image_of
 from common.domain.processings.processing import parse
-from common.domain.variant import shows_whole_picture
+from common.domain.sources.variant import shows_whole_picture
 from common.errors import Unavailable
 
 _C = IMAGES.c

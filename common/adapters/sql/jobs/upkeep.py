@@ -32,7 +32,7 @@ from common.adapters.sql.sources.pins import IS_PINNED
 from common.adapters.sql.sources.tables import VARIANTS
 from common.domain.images.rendition import ImageStatus
 from common.domain.jobs.job import Job
-from common.domain.variant import VariantId
+from common.domain.sources.variant import VariantId
 from common.domain.wrong_clock import RetentionClock
 from common.ports.upkeep import TRASH_CHORE, Backlog, DueWork, Standby
 

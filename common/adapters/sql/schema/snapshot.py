@@ -18,7 +18,7 @@ from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.sources.pins import IS_PINNED
 from common.adapters.sql.sources.tables import LINKED_COPIES, VARIANTS
 from common.domain.accounts.ticket import INCOMING
-from common.domain.variant import VariantId
+from common.domain.sources.variant import VariantId
 from common.errors import Unavailable
 from common.ports.blob_store import Bucket
 

@@ -34,7 +34,7 @@ from common.domain.images import sentinels
 from common.domain.images.image import Priority
 from common.domain.images.rendition import AskedBy
 from common.domain.jobs.job import Account, Job
-from common.domain.variant import MAX_DAYS_AHEAD
+from common.domain.sources.variant import MAX_DAYS_AHEAD
 from common.ports.rendition_store import DELETION_GRACE
 
 _C = IMAGES.c

@@ -16,7 +16,7 @@ from common.adapters.sql.columns import UtcDateTime
 from common.adapters.sql.connections.database import Database
 from common.adapters.sql.sources.tables import FETCHES, PURGES
 from common.domain.delivery.cache_tags import key_digest
-from common.domain.fetch import Finding
+from common.domain.sources.fetch import Finding
 
 Insert = postgresql.Insert | sqlite.Insert
 NEVER = datetime(1970, 1, 1, tzinfo=UTC)

@@ -19,11 +19,11 @@ from common.adapters.sql.images.rows import inserting, new_rows
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.jobs.states import JOB_ID
 from common.adapters.sql.sources.findings import locking_purge, parameters_of, recording, this_moment
-from common.domain.fetch import Finding
 from common.domain.images.image import Image
 from common.domain.images.rendition import ImageStatus
 from common.domain.images.sentinels import empty_result_key
 from common.domain.jobs.job import jobs_of
+from common.domain.sources.fetch import Finding
 from common.errors import Unavailable
 
 _C = IMAGES.c

@@ -16,8 +16,8 @@ from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.sources.findings import NEVER, OF_PURGE, record_finding, this_moment
 from common.adapters.sql.sources.tables import FETCHES, PURGES
 from common.domain.delivery.cache_tags import key_digest
-from common.domain.fetch import Finding
 from common.domain.images.image import HIDDEN_VALIDATOR, OriginCopy
+from common.domain.sources.fetch import Finding
 from common.ports.path_store import Committed, PathState
 
 _C = IMAGES.c

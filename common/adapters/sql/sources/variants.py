@@ -18,7 +18,7 @@ from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.sources import eviction
 from common.adapters.sql.sources.eviction import IS_LEGACY_VARIANT, TODAY, least_used_rows, raised
 from common.adapters.sql.sources.tables import VARIANTS
-from common.domain.variant import MAX_DAYS_AHEAD, VariantId, least_used
+from common.domain.sources.variant import MAX_DAYS_AHEAD, VariantId, least_used
 from common.ports.variant_store import Freed, Recorded, VariantUse
 
 _C = VARIANTS.c

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from common.domain.images.image import Upload
-from common.domain.leeway import Leeway
+from common.domain.sources.leeway import Leeway
 from common.formats import Format
 
 

@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 from string import punctuation
 from urllib.parse import quote, unquote
 
-from common.domain.source import NO_PICTURE, Source, SourcePath, loosely, path_in
+from common.domain.sources.source import NO_PICTURE, Source, SourcePath, loosely, path_in
 from common.errors import AddressUnknown, ImageNotFound, InvalidLink, InvalidPath
 from common.formats import EXTENSIONS
 

@@ -9,10 +9,10 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 from urllib.parse import quote, unquote
 
-from common.domain.cloudinary import Cloud
-from common.domain.file_types import extension_of
 from common.domain.images.image import Upload
 from common.domain.images.labels import LONGEST_KEY
+from common.domain.sources.cloudinary import Cloud
+from common.domain.sources.file_types import extension_of
 from common.errors import InvalidPath
 from common.formats import MEASURED_EXTENSIONS, opt_ins_of
 

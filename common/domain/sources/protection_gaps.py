@@ -6,8 +6,8 @@ The operator may want them.
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
-from common.domain.file_types import VIDEOS
-from common.domain.source import Source
+from common.domain.sources.file_types import VIDEOS
+from common.domain.sources.source import Source
 
 
 class Gap(NamedTuple):

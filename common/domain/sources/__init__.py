@@ -1,0 +1,1 @@
+"""Sources, their fetches from an origin, and the variants that their URLs show."""
