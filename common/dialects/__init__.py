@@ -18,7 +18,7 @@ from common.dialects.watermarks import Mark
 from common.domain.images.image import Upload
 from common.domain.processings.processing import Processing
 from common.domain.sources.leeway import Leeway
-from common.domain.step_arguments import Point
+from common.domain.steps.arguments import Point
 from common.formats import Format, Size
 
 Json = dict[str, object]

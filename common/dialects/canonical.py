@@ -10,7 +10,6 @@ from fractions import Fraction
 
 from common.dialects import Original
 from common.domain.processings.processing import Processing
-from common.domain.step_arguments import CENTER, POSITIONS
 from common.domain.steps import (
     Brightness,
     Contrast,
@@ -29,6 +28,7 @@ from common.domain.steps import (
     Step,
     Trim,
 )
+from common.domain.steps.arguments import CENTER, POSITIONS
 from common.formats import Format, Size
 
 _MIDDLE = CENTER[0]

@@ -13,8 +13,8 @@ from itertools import takewhile
 from common.dialects import Original
 from common.dialects.unsigned_steps import SIZING, signed_only
 from common.domain.processings.processing import Processing
-from common.domain.step_arguments import MAX_SIDE, whole_pixels
 from common.domain.steps import Crop, Fit, Margin, Pad, Redact, Resize, Rotate, Step, Text, Trim
+from common.domain.steps.arguments import MAX_SIDE, whole_pixels
 from common.domain.steps.plugin import PluginStep
 from common.errors import SignatureNeeded
 from common.formats import Size

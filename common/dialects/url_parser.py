@@ -23,7 +23,7 @@ from common.domain.processings.processing import Processing
 from common.domain.sources.cloudinary import PREFIX as CLOUD_PREFIX
 from common.domain.sources.source import NO_PICTURE, PREFIX, Source, SourcePath, path_in
 from common.domain.sources.source_addresses import as_protected, locate, query_of
-from common.domain.step_arguments import printable
+from common.domain.steps.arguments import printable
 from common.errors import HOW_TO_SIGN, CloudUnknown, ImageNotFound, InvalidLink, InvalidParameter, InvalidPath
 
 __all__ = ["CLOUDINARY", "IMGPROXY", "PREFIXES", "THUMBOR", "UNSIGNED", "ParsedRequest", "UrlParser"]

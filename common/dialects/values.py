@@ -5,8 +5,8 @@ from decimal import Decimal
 from fractions import Fraction
 from typing import NamedTuple
 
-from common.domain.step_arguments import plain
 from common.domain.steps import Recolor
+from common.domain.steps.arguments import plain
 
 # Browsers compute these numbers, so they may look like 0.30000000000000004 or 1e-7.
 _NUMBER = re.compile(r"[+-]?([0-9]{1,12}(\.[0-9]{0,24})?|\.[0-9]{1,24})(e-[0-9]{1,2})?")

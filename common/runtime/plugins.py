@@ -8,8 +8,8 @@ from typing import cast
 import image_processor_plugin as interface
 from common.domain.delivery.link import EXPIRES
 from common.domain.processings.processing import parse
-from common.domain.step_arguments import ALIASES
 from common.domain.steps import STEPS
+from common.domain.steps.arguments import ALIASES
 from common.domain.steps.output import OUTPUT
 from common.domain.steps.plugin import PluginStep, step_class
 from common.errors import InvalidProcessing, WrongConfiguration

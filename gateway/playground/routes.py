@@ -7,7 +7,7 @@ from fastapi import APIRouter, Query, Request, Response
 from pydantic import BaseModel, ConfigDict, Field
 
 from common.domain.images.image import NO_PROCESSING
-from common.domain.step_descriptions import described_steps
+from common.domain.steps.descriptions import described_steps
 from common.errors import InvalidParameter
 from gateway.auth import CallerOrReader
 from gateway.http.negotiation import require_json

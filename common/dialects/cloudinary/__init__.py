@@ -24,8 +24,8 @@ from common.domain.processings import processing as grammar
 from common.domain.processings.processing import MAX_STEPS, Processing
 from common.domain.sources.leeway import Leeway
 from common.domain.sources.source import Source
-from common.domain.step_arguments import printable
 from common.domain.steps import Redact, Step, Trim
+from common.domain.steps.arguments import printable
 from common.domain.steps.output import MAX_PAGE
 from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions
 from common.formats import EXTENSIONS, OUTPUTS, Format

@@ -7,7 +7,6 @@ from common.dialects.cloudinary.parameters import Parameters, checked_number, rg
 from common.dialects.cloudinary.sizing import COMPASS, MODES
 from common.dialects.notes import IgnoredUse
 from common.dialects.values import Length, clamped, number_in, thousandths
-from common.domain.step_arguments import MAX_SIDE, Point, four_sides
 from common.domain.steps import (
     Blur,
     Brightness,
@@ -25,6 +24,7 @@ from common.domain.steps import (
     Step,
     Trim,
 )
+from common.domain.steps.arguments import MAX_SIDE, Point, four_sides
 from common.domain.steps.redact import BLUR, PIXELATE, covering
 from common.errors import InvalidParameter
 from common.formats import Size

@@ -12,8 +12,8 @@ from common.dialects.cloudinary.sizing import COMPASS, MODES
 from common.dialects.cloudinary.url import without_extension
 from common.dialects.values import Length, thousandths
 from common.dialects.watermarks import Mark
-from common.domain.step_arguments import MAX_SIDE, Point, coded
 from common.domain.steps import Step, Text
+from common.domain.steps.arguments import MAX_SIDE, Point, coded
 from common.domain.steps.placement import MAX_MARK_SIDE, Align, Extent, Place, Placement
 from common.domain.steps.text import Distance
 from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions

@@ -10,7 +10,7 @@ from fractions import Fraction
 from common.dialects.colour_names import NAMED_COLOURS
 from common.dialects.notes import IgnoredUse, Note
 from common.dialects.values import Length, number_in
-from common.domain.step_arguments import MAX_KEPT_SIDE, printable
+from common.domain.steps.arguments import MAX_KEPT_SIDE, printable
 from common.errors import InvalidParameter
 
 _PARAMETER = re.compile(

@@ -6,8 +6,8 @@ from fractions import Fraction
 
 from common.dialects.cloudinary.parameters import Parameters
 from common.dialects.values import Length, number_in, thousandths
-from common.domain.step_arguments import CENTER, MAX_KEPT_SIDE, MAX_SIDE, POSITIONS, Point, whole_pixels
 from common.domain.steps import Crop, Fit, Pad, Resize, Step
+from common.domain.steps.arguments import CENTER, MAX_KEPT_SIDE, MAX_SIDE, POSITIONS, Point, whole_pixels
 from common.domain.steps.geometry import DEFAULT_ZOOM
 from common.errors import InvalidParameter, UnsupportedOptions
 from common.formats import Size

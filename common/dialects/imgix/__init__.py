@@ -29,8 +29,8 @@ from common.domain.delivery.link import parse_linked
 from common.domain.processings.encoder_effort import Effort
 from common.domain.processings.processing import MAX_STEPS, Processing, resolve
 from common.domain.sources.leeway import Leeway
-from common.domain.step_arguments import printable
 from common.domain.steps import Recolor, Step, Trim
+from common.domain.steps.arguments import printable
 from common.domain.steps.output import MAX_PAGE, SECOND, to_second
 from common.domain.steps.plugin import PluginStep
 from common.errors import InvalidParameter, InvalidProcessing

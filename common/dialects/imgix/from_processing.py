@@ -11,7 +11,6 @@ from common.dialects.imgix.colours import GAM_PER_DOUBLING
 from common.dialects.imgix.layout import BLUR_PER_SIGMA, SHARP_PER_AMOUNT
 from common.dialects.imgix.redaction import PARAMETERS
 from common.domain.processings.processing import Processing
-from common.domain.step_arguments import CENTER, POSITIONS, plain
 from common.domain.steps import (
     Blur,
     Brightness,
@@ -34,6 +33,7 @@ from common.domain.steps import (
     Step,
     Trim,
 )
+from common.domain.steps.arguments import CENTER, POSITIONS, plain
 from common.formats import Format
 
 Parameters = dict[str, str]

@@ -7,8 +7,8 @@ from urllib.parse import quote
 from common.dialects.imgix.query import Query
 from common.dialects.values import thousandths
 from common.dialects.watermarks import Mark
-from common.domain.step_arguments import MAX_SIDE, coded
 from common.domain.steps import Text
+from common.domain.steps.arguments import MAX_SIDE, coded
 from common.domain.steps.placement import MAX_MARK_SIDE, Align, Extent, Place, Placement
 from common.errors import InvalidParameter, InvalidProcessing, UnsupportedOptions
 

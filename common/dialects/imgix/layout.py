@@ -12,7 +12,6 @@ from common.dialects.imgix.query import Query
 from common.dialects.imgix.steps import CUTS, PADS, Edges, Layout, Span
 from common.dialects.notes import IgnoredUse, Note, UnknownValue
 from common.dialects.values import Length, number_in, thousandths
-from common.domain.step_arguments import CENTER, MAX_SIDE, POSITIONS, Point
 from common.domain.steps import (
     Blur,
     Brightness,
@@ -26,6 +25,7 @@ from common.domain.steps import (
     Step,
     Trim,
 )
+from common.domain.steps.arguments import CENTER, MAX_SIDE, POSITIONS, Point
 from common.errors import InvalidParameter
 
 # imgix doesn't say what its numbers measure, so these are estimates: `blur` for a sigma of 1 pixel, and `sharp` for an

@@ -9,8 +9,8 @@ from fractions import Fraction
 from typing import NamedTuple
 
 from common.dialects.values import Length, thousandths
-from common.domain.step_arguments import CENTER, MAX_SIDE, Point, whole_pixels
 from common.domain.steps import Corners, Crop, Fit, Margin, Pad, Resize, Rotate, Step, Trim
+from common.domain.steps.arguments import CENTER, MAX_SIDE, Point, whole_pixels
 from common.formats import Size
 
 CUTS = ("crop", "min")

@@ -13,7 +13,7 @@ from common.dialects.imgproxy.option_readers import apply_option
 from common.dialects.imgproxy.option_syntax import OFF
 from common.dialects.imgproxy.options import Options
 from common.dialects.imgproxy.watermark import READERS as MARK_READERS
-from common.domain.step_arguments import printable
+from common.domain.steps.arguments import printable
 from common.errors import InvalidParameter
 
 # Of one URL, with those of its presets.

@@ -14,8 +14,8 @@ from common.dialects.imgproxy.gravity import ANCHORS
 from common.dialects.imgproxy.option_syntax import LARGEST, OFF, from_base64, number, padded, whole
 from common.dialects.imgproxy.options import Options
 from common.dialects.watermarks import Mark
-from common.domain.step_arguments import MAX_SIDE, coded
 from common.domain.steps import Text
+from common.domain.steps.arguments import MAX_SIDE, coded
 from common.domain.steps.placement import MAX_MARK_SIDE, Align, Extent, Place, Placement
 from common.errors import InvalidParameter, InvalidProcessing
 from common.formats import Size

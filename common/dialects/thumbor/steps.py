@@ -10,8 +10,8 @@ from typing import Literal
 from common.dialects import Original
 from common.dialects.thumbor.filters import Box, Colour, Effect, Filters
 from common.domain.processings.processing import Processing, parse
-from common.domain.step_arguments import MAX_SIDE
 from common.domain.steps import Resize
+from common.domain.steps.arguments import MAX_SIDE
 from common.formats import Format, Size
 
 DEFAULT_QUALITY = 80

@@ -15,7 +15,7 @@ from functools import lru_cache
 from uuid import UUID
 
 from common.domain.processings.processing import MAX_STEPS, Processing, parse
-from common.domain.step_arguments import code_quoted, words_of
+from common.domain.steps.arguments import code_quoted, words_of
 from common.errors import InvalidParameter, InvalidProcessing, LinkExpired
 from common.formats import Format
 

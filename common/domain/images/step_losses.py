@@ -3,8 +3,8 @@
 from common.domain.images.image import Image
 from common.domain.images.rendition import Rendition
 from common.domain.processings.processing import Processing, parse
-from common.domain.step_arguments import POSITIONS
 from common.domain.steps import Crop, Redact, Resize, Text, Watermark
+from common.domain.steps.arguments import POSITIONS
 
 REDACTED = "it has a redact step"
 

@@ -18,8 +18,8 @@ from common.domain.jobs.job import Job
 from common.domain.processings.encoder_effort import LEVELS, LOSSLESS_MILLISECONDS, Effort, level_of
 from common.domain.processings.processing import Processing, parse
 from common.domain.processings.quality import FULL_COLOUR_QUALITY, max_retries
-from common.domain.step_arguments import MAX_SIDE
 from common.domain.steps import Cost, Pad, Resize, Step, Trim, Watermark
+from common.domain.steps.arguments import MAX_SIDE
 from common.domain.steps.redact import hides_faces, search_tiles
 from common.errors import InvalidProcessing
 from common.formats import Format, Size

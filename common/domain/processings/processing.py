@@ -14,7 +14,6 @@ from uuid import UUID
 
 from common.domain.jobs import abilities
 from common.domain.processings.encoder_effort import Effort
-from common.domain.step_arguments import code_quoted, printable, readable, words_of
 from common.domain.steps import (
     STEPS,
     Brightness,
@@ -32,6 +31,7 @@ from common.domain.steps import (
     Trim,
     Watermark,
 )
+from common.domain.steps.arguments import code_quoted, printable, readable, words_of
 from common.domain.steps.output import LOSSLESS, OUTPUT
 from common.domain.steps.plugin import AbsentStep, PluginStep
 from common.domain.steps.redact import hides_faces, is_area

@@ -3,8 +3,8 @@
 from dataclasses import replace
 
 from common.domain.processings.processing import Processing
-from common.domain.step_arguments import MAX_KEPT_SIDE, MAX_SIDE
 from common.domain.steps import Crop, Resize
+from common.domain.steps.arguments import MAX_KEPT_SIDE, MAX_SIDE
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits, Size
 

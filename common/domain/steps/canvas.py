@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from fractions import Fraction
 from typing import Self
 
-from common.domain.step_arguments import (
+from common.domain.steps.arguments import (
     CENTER,
     MAX_KEPT_SIDE,
     MAX_SIDE,

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Self
 
-from common.domain.step_arguments import read_pixels
+from common.domain.steps.arguments import read_pixels
 from common.domain.steps.step import Cost, Filter, Step
 from common.errors import InvalidProcessing
 

@@ -8,7 +8,7 @@ from fractions import Fraction
 from functools import lru_cache
 from typing import Self
 
-from common.domain.step_arguments import (
+from common.domain.steps.arguments import (
     CENTER,
     MAX_KEPT_SIDE,
     Point,

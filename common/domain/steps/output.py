@@ -9,7 +9,7 @@ from decimal import Decimal
 from typing import Any
 
 from common.domain.processings.encoder_effort import Effort
-from common.domain.step_arguments import within
+from common.domain.steps.arguments import within
 from common.errors import InvalidProcessing
 from common.formats import OUTPUTS, Format
 

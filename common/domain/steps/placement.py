@@ -5,7 +5,7 @@ from decimal import Decimal
 from enum import StrEnum
 from typing import NamedTuple, Self
 
-from common.domain.step_arguments import MAX_SIDE, plain
+from common.domain.steps.arguments import MAX_SIDE, plain
 from common.errors import InvalidProcessing
 from common.formats import Size
 

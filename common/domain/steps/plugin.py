@@ -10,7 +10,7 @@ from operator import index
 from typing import Any, ClassVar, Self
 
 import image_processor_plugin as interface
-from common.domain.step_arguments import ALIASES, plain, read_decimal, within
+from common.domain.steps.arguments import ALIASES, plain, read_decimal, within
 from common.domain.steps.step import Cost, Step
 from common.errors import InvalidProcessing
 from common.formats import Size

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import Literal, Self
 
-from common.domain.step_arguments import plain, read_decimal
+from common.domain.steps.arguments import plain, read_decimal
 from common.domain.steps.step import Cost, Step
 from common.errors import InvalidProcessing
 

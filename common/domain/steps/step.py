@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import ClassVar, NamedTuple, Self
 
-from common.domain.step_arguments import plain, read_decimal
+from common.domain.steps.arguments import plain, read_decimal
 from common.errors import InvalidProcessing
 from common.formats import Size
 

@@ -8,7 +8,7 @@ from fractions import Fraction
 from operator import attrgetter
 from typing import Any, NamedTuple, Self
 
-from common.domain.step_arguments import (
+from common.domain.steps.arguments import (
     MAX_SIDE,
     POSITIONS,
     Point,

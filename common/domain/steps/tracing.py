@@ -4,8 +4,8 @@ from collections.abc import Iterable, Sequence
 from fractions import Fraction
 from typing import NamedTuple
 
-from common.domain.step_arguments import CENTER
 from common.domain.steps import Crop, Fit, Flip, Margin, Mirror, Pad, Resize, Rotate, Step, Trim
+from common.domain.steps.arguments import CENTER
 from common.formats import Size
 
 Span = tuple[Fraction | int, Fraction | int]

@@ -5,7 +5,7 @@ from decimal import Decimal
 from typing import Self
 from uuid import UUID
 
-from common.domain.step_arguments import POSITIONS, Point, plain, position_text, read_decimal, read_id, read_position
+from common.domain.steps.arguments import POSITIONS, Point, plain, position_text, read_decimal, read_id, read_position
 from common.domain.steps.placement import Placement
 from common.domain.steps.step import Cost, Step
 from common.errors import InvalidProcessing

@@ -14,7 +14,7 @@ from common.domain.images.filenames import safe_name
 from common.domain.images.image import Image
 from common.domain.images.labels import checked_key, checked_tags
 from common.domain.processings import processing
-from common.domain.step_arguments import plain
+from common.domain.steps.arguments import plain
 from common.errors import InvalidParameter
 from common.formats import Format
 from common.resources import Focus, ImageResource, StatusResource

@@ -9,7 +9,6 @@ from hypothesis import strategies as st
 from common.domain.delivery.link import parse_linked, without_end
 from common.domain.processings.processing import DEFAULT, MAX_TEXT, Processing, parse, resolve
 from common.domain.processings.size_limits import check_size
-from common.domain.step_arguments import MAX_SIDE, POSITIONS
 from common.domain.steps import (
     STEPS,
     Blur,
@@ -29,6 +28,7 @@ from common.domain.steps import (
     Step,
     Trim,
 )
+from common.domain.steps.arguments import MAX_SIDE, POSITIONS
 from common.domain.steps.output import MAX_BYTES, OUTPUT
 from common.errors import InvalidProcessing
 from common.formats import Format, Limits, Size

@@ -11,7 +11,7 @@ from math import sqrt
 import numpy as np
 from PIL import Image
 
-from common.domain.step_arguments import CENTER, Point
+from common.domain.steps.arguments import CENTER, Point
 from common.formats import Size
 from worker.imaging.subject.network import CELL, PIXELS, Array, likelihoods
 
