@@ -21,6 +21,7 @@ from cli.embedded.served_folder import (
     is_served,
     make_link_key,
     make_private,
+    names_bucket,
     record_settings,
     recorded_settings,
     stored_link_key,
@@ -189,18 +190,18 @@ def _check_store(settings: Settings) -> None:
     data = settings.data_dir
     blobs = settings.storage_path
     has_pictures = any(has_files(str(folder)) for folder in blobs.glob("[!.]*"))
-    if settings.storage_type == "s3" and has_pictures:
+    if has_pictures and not settings.files_are_on_this_disk:
         raise WrongConfiguration(
             "STORAGE_TYPE", f"the pictures are in {blobs}. Unset this, or first move them to the bucket"
         )
     recorded = recorded_settings(data)
-    if settings.storage_type == recorded.get("storage_type") == "s3":
+    if settings.uses_s3 and names_bucket(recorded):
         for name in sorted(OF_BUCKET - {"minio_region", "s3_addressing_style"}):
             if getattr(settings, name) != recorded.get(name):
                 log.warning(
                     f"{name.upper()} has changed since the last start. Stored pictures must be at the new place too."
                 )
-    if settings.storage_type == "local" and recorded.get("storage_type") == "s3" and not has_pictures:
+    if settings.files_are_on_this_disk and names_bucket(recorded) and not has_pictures:
         raise WrongConfiguration(
             "STORAGE_TYPE",
             f"the pictures of {data} are in a bucket. Unset this, copy them to {blobs}, or choose a new folder",
@@ -222,7 +223,7 @@ async def _serve(settings: Settings, stop: asyncio.Event) -> None:
 
 async def warn_of_wrong_store(settings: Settings, ports: Ports) -> None:
     """Warns if the database and the pictures don't belong together, as after a mistyped bucket name."""
-    is_local = settings.storage_type == "local"
+    is_local = settings.files_are_on_this_disk
     store = str(settings.storage_path.absolute()) if is_local else f"the bucket at {settings.minio_endpoint}"
     try:
         with suppress(Full):

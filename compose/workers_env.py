@@ -59,7 +59,7 @@ def write(address: str) -> None:
             "Kafka asks for no password, so it can't be published. "
             "Use RabbitMQ or Redis: see docs/operations/brokers.md."
         )
-    if settings.storage_type != "s3":
+    if settings.files_are_on_this_disk:
         sys.exit("Other machines can't read this one's STORAGE_PATH. Use an object store.")
     values = {
         name: value

@@ -300,5 +300,8 @@ def delivery_policy(settings: Settings) -> DeliveryPolicy:
 
 
 def retry_policy(settings: Settings) -> RetryPolicy:
-    is_s3 = settings.storage_type == "s3"
-    return RetryPolicy(max_attempts=settings.max_attempts, max_outages=settings.max_outages, waits_for_files=is_s3)
+    return RetryPolicy(
+        max_attempts=settings.max_attempts,
+        max_outages=settings.max_outages,
+        waits_for_files=settings.missing_files_may_return,
+    )

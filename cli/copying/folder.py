@@ -6,7 +6,7 @@ from pathlib import Path
 
 import typer
 
-from cli.embedded.served_folder import DATABASE, recorded_settings, write_durably
+from cli.embedded.served_folder import DATABASE, names_bucket, recorded_settings, write_durably
 from cli.embedded.server_settings import configured_settings, data_folder
 from cli.embedded.settings import check_is_whole
 from cli.messages import RequestFailed
@@ -33,7 +33,7 @@ def used_folder(data: Path | None) -> Path:
 
 
 def uses_bucket(data: Path) -> bool:
-    return recorded_settings(data).get("storage_type") == "s3"
+    return names_bucket(recorded_settings(data))
 
 
 def mark_bucket_shared(folder: Path) -> None:

@@ -49,7 +49,7 @@ def run_transfer(data: Path, *, skip_damaged: bool) -> None:
     installation.configure_logging("error", settings.log_format)
     if settings.is_one_process:
         raise WrongConfiguration("MODE", "run `transfer` with the settings of the full stack")
-    if settings.storage_type == "local" and settings.storage_path.resolve().is_relative_to(data.resolve()):
+    if settings.files_are_on_this_disk and settings.storage_path.resolve().is_relative_to(data.resolve()):
         raise WrongConfiguration("STORAGE_PATH", f"is within {data}. Choose a folder outside of it")
     with file_errors(), _without_server(data), tempfile.TemporaryDirectory() as scratch:
         typer.echo("Reading the database …", err=True)

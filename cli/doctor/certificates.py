@@ -39,7 +39,7 @@ def tls_endpoints(settings: Settings) -> list[Endpoint]:
     found: list[Endpoint] = []
     if settings.has_issuer and settings.mode != "embedded":
         found += _endpoints("issuer", settings.oidc_issuer or settings.keycloak_url)
-    if settings.storage_type == "s3":
+    if settings.uses_s3:
         found += _endpoints("object store", settings.minio_endpoint)
         found += _endpoints("object store", settings.minio_public_endpoint or "")
     if settings.mode == "distributed":

@@ -67,7 +67,7 @@ def running_embedded_folder() -> Path | None:
 async def run_doctor(settings: Settings, *, as_json: bool) -> bool:
     """Returns False if something has failed."""
     more, without, advice = _of_mode(settings)
-    if settings.minio_public_endpoint and settings.storage_type == "s3":
+    if settings.minio_public_endpoint and settings.uses_s3:
         more.append(("download URLs", lambda: examine_public_store(settings)))
     more.append(("face models", partial(examine_face_models, settings)))
     if settings.is_one_process or not await asyncio.to_thread(_is_gateway, settings):
@@ -121,7 +121,7 @@ def _of_mode(settings: Settings) -> tuple[list[tuple[str, Examination]], list[st
     return (
         more,
         ["clock", "queue", "cache", *without],
-        OF_SERVER | (OF_FOLDER if settings.storage_type == "local" else {}),
+        OF_SERVER | (OF_FOLDER if settings.files_are_on_this_disk else {}),
     )
 
 
@@ -248,7 +248,7 @@ async def examine_encryption(settings: Settings) -> Finding:
         addresses["OIDC_ISSUER" if settings.oidc_issuer else "KEYCLOAK_URL"] = (
             settings.oidc_issuer or settings.keycloak_url
         )
-    if settings.storage_type == "s3":
+    if settings.uses_s3:
         addresses["MINIO_ENDPOINT"] = settings.minio_endpoint
     plain = [variable for variable, address in addresses.items() if not _is_safe(address)]
     if settings.broker == "rabbitmq" and not all(map(_is_safe, node_urls(settings.rabbitmq_url.get_secret_value()))):

@@ -48,7 +48,7 @@ async def running_service(
         except Unavailable as error:
             # On a full disk, stored pictures can still be served. The dispatcher finds the jobs when they are due.
             log.warning("unfinished images go on later", reason=error.reason)
-        if settings.storage_type == "local":
+        if settings.files_are_on_this_disk:
             # Creates the buckets. A read from a folder without them counts as an outage.
             with suppress(Unavailable):
                 await ports.blobs.check()

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from common.config.settings import Settings
-from common.config.storage import SHARED_BUCKET
+from common.config.storage import SHARED_BUCKET, is_on_this_disk
 from common.errors import WrongConfiguration
 from common.runtime.disk import flush_to_disk
 
@@ -56,12 +56,17 @@ def recorded_settings(data: Path) -> dict[str, Any]:
         raise WrongConfiguration("--data", f"{data / RECORD} is damaged; restore it from a backup") from None
 
 
+def names_bucket(recorded: dict[str, Any]) -> bool:
+    """Returns whether a folder's recorded settings say that its pictures are outside of it."""
+    return "storage_type" in recorded and not is_on_this_disk(recorded["storage_type"])
+
+
 def record_settings(settings: Settings) -> None:
     """Writes only a change, so that a server also starts on a full disk.
 
     Raises WrongConfiguration.
     """
-    of_bucket = OF_BUCKET & {"minio_endpoint", *settings.model_fields_set} if settings.storage_type == "s3" else set()
+    of_bucket = OF_BUCKET & {"minio_endpoint", *settings.model_fields_set} if settings.uses_s3 else set()
     record = settings.model_dump(mode="json", include={"public_url", "storage_type", *of_bucket})
     if record != recorded_settings(settings.data_dir):
         _write(settings.data_dir / RECORD, json.dumps(record, indent=2))

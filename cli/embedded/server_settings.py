@@ -4,7 +4,7 @@ import os
 from pathlib import Path
 from typing import Any
 
-from cli.embedded.served_folder import LINK_KEY, OF_BUCKET, recorded_settings, stored_link_key
+from cli.embedded.served_folder import LINK_KEY, OF_BUCKET, names_bucket, recorded_settings, stored_link_key
 from common.config.settings import Settings, load, load_draft
 from common.errors import WrongConfiguration
 
@@ -43,13 +43,13 @@ def server_settings(configured: Settings, *, prefers_record: bool = False) -> Se
     given = {name: getattr(configured, name) for name in configured.model_fields_set}
     recorded = recorded_settings(data)
     if prefers_record:
-        is_in_bucket = recorded.get("storage_type") == "s3"
+        is_in_bucket = names_bucket(recorded)
         ignored = {"storage_type", *(OF_BUCKET if is_in_bucket else ())}
         given = {name: value for name, value in given.items() if name not in ignored}
         if is_in_bucket:
             recorded = {name: Settings.model_fields[name].default for name in OF_BUCKET - {"minio_region"}} | recorded
         given["storage_type"] = recorded.get("storage_type", "local")
-    elif given.get("storage_type") == "local":
+    elif "storage_type" in given and configured.files_are_on_this_disk:
         recorded = {"public_url": recorded.get("public_url")}
     defaults: dict[str, Any] = {"storage_type": "local"}
     if os.getenv(IN_CONTAINER):

@@ -114,9 +114,7 @@ class Session:
 
     def verify(self, *, reads_data: bool, repairs: bool) -> None:
         report = printed_report()
-        raw_folder = "s3://" + "/".join(self._settings.s3_locations[Bucket.RAW])
-        if self._settings.storage_type == "local":
-            raw_folder = f"{self._settings.storage_path.absolute() / Bucket.RAW}/"
+        raw_folder = self._settings.location_of(Bucket.RAW)
 
         async def work(ports: Ports) -> Verification:
             verification = Verification(
@@ -133,7 +131,7 @@ class Session:
             f"{counted(found.checked, 'file')} checked. "
             f"Damaged: {counted(originals, 'original')}, {counted(results, 'result')}."
         )
-        if (originals or results) and self._settings.storage_type == "s3":
+        if (originals or results) and self._settings.missing_files_may_return:
             _say(
                 "A degraded cluster may deny good files. "
                 "Before you restore any, check that all its nodes are up and healed."

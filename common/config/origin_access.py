@@ -60,7 +60,7 @@ def own_folders(source: SourceFields, own: StorageSettings, data_dir: Path | Non
     """
     if not source.folder:
         return []
-    folders = [own.storage_path] if own.storage_type == "local" else []
+    folders = [own.storage_path] if own.files_are_on_this_disk else []
     return [*folders, data_dir] if data_dir and _real(data_dir) not in _real(source.folder).parents else folders
 
 

@@ -300,7 +300,7 @@ def warn_of_unused(settings: Settings) -> None:
     """Warns of settings that were changed, and that the mode or another setting turns off."""
     is_demo = settings.mode == "embedded"
     is_server = settings.mode == "server"
-    is_local = settings.storage_type != "s3"
+    is_local = not settings.uses_s3
     has_bucket = any(source.bucket for source in settings.sources.values())
     rules = (
         ("oidc_.*|jwks_.*|api_keys_only", is_demo, "with `standalone`"),
@@ -329,7 +329,7 @@ def warn_of_unused(settings: Settings) -> None:
 
 def warn_of_overridden(configured: Settings, used: Settings, when: str) -> None:
     """Compares what the operator has set with what a command in one process has made of it."""
-    has_bucket = used.storage_type == "s3" or any(source.bucket for source in used.sources.values())
+    has_bucket = used.uses_s3 or any(source.bucket for source in used.sources.values())
     for name in _changed(configured):
         value = getattr(configured, name)
         if re.fullmatch(_OF_FULL_STACK, name) or (name != "sources" and value != getattr(used, name)):

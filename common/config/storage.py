@@ -33,6 +33,11 @@ _AWS_DASH = re.compile(r"^(https?://s3)-(?!us-gov-west-1)(?=[a-z]{2}(?:-[a-z]+)+
 _BUCKET = re.compile(r"(?!.*(?:\.\.|\.-|-\.))(?![0-9]+(?:\.[0-9]+){3}$)[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]")
 
 
+def is_on_this_disk(storage_type: str) -> bool:
+    """Returns whether that kind of store keeps its files in STORAGE_PATH, where other machines can't read them."""
+    return storage_type == "local"
+
+
 class StorageSettings(BaseModel, title="Storage", defer_build=True):
     storage_type: Literal["s3", "local"] = Field(
         "s3", description="where pictures are stored: in MinIO or another S3 store (s3), or in a folder (local)"
@@ -167,13 +172,36 @@ class StorageSettings(BaseModel, title="Storage", defer_build=True):
             role: (name, f"{prefix}{role}/" if is_one or name != role else prefix) for role, name in buckets.items()
         }
 
+    # Other code asks these three questions, and never for the kind of store. So a new kind answers them only here.
+
+    @property
+    def files_are_on_this_disk(self) -> bool:
+        return is_on_this_disk(self.storage_type)
+
+    @property
+    def uses_s3(self) -> bool:
+        """Whether the store is reached at MINIO_ENDPOINT, so that the settings MINIO_* and S3_* apply."""
+        return self.storage_type == "s3"
+
+    @property
+    def missing_files_may_return(self) -> bool:
+        """Whether the store may deny a file that it has, as a cluster does while some of its nodes are down."""
+        return not self.files_are_on_this_disk
+
+    def location_of(self, role: str) -> str:
+        """Returns where an operator finds the files of RAW or PROCESSED. An object's key can be appended to it."""
+        if self.files_are_on_this_disk:
+            return f"{self.storage_path.absolute() / role}/"
+        bucket, prefix = self.s3_locations[role]
+        return f"s3://{bucket}/{prefix}"
+
     @property
     def is_aws(self) -> bool:
         return bool(_AWS.fullmatch(self.minio_endpoint))
 
     @property
     def uses_minio_keys(self) -> bool:
-        if self.storage_type != "s3" or self.s3_credentials == "aws":
+        if not self.uses_s3 or self.s3_credentials == "aws":
             return False
         has_keys = self.minio_access_key.get_secret_value() != DEVELOPMENT_KEY
         return self.s3_credentials == "keys" or has_keys or not self.is_aws

@@ -90,12 +90,12 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
     elif settings.has_issuer:
         tokens, discovery = open_login(settings, stack, SqlIssuerKeyStore(database) if shares_keys else None)
     verifier = with_api_keys(tokens, database, stack)
-    is_on_disk = settings.storage_type == "local"
+    is_on_disk = settings.files_are_on_this_disk
     watched = WatchedBlobStore(_blobs(settings, stack))
     stack.push_async_callback(watched.finish_trial)
     reserving = ReservingBlobStore(cast(BlobStore, watched), settings.data_dir / "images.db", is_on_disk=is_on_disk)
     blobs = cast(BlobStore, reserving)
-    is_shared = settings.storage_type == "s3" and (settings.data_dir / SHARED_BUCKET).exists()
+    is_shared = not is_on_disk and (settings.data_dir / SHARED_BUCKET).exists()
     return Ports(
         **vars(configured_stores(settings, database)),
         blobs=cast(BlobStore, SharedBlobStore(blobs)) if is_shared else blobs,

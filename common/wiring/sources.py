@@ -81,7 +81,7 @@ def _origin(settings: Settings, stack: AsyncExitStack, name: str) -> Origin:
             hidden,
             missing=source.missing,
             addressing_style=store.s3_addressing_style,
-            is_own_store=settings.storage_type == "s3" and store.minio_endpoint == settings.minio_endpoint,
+            is_own_store=settings.uses_s3 and store.minio_endpoint == settings.minio_endpoint,
         )
     else:
         from common.adapters.origins.web import WebOrigin

@@ -26,7 +26,7 @@ async def applying_bucket_cors(settings: Settings, blobs: BlobStore) -> AsyncIte
 
 async def apply_bucket_cors(settings: Settings, blobs: BlobStore) -> None:
     """Retries until the store accepts or refuses, and logs which it did."""
-    if settings.storage_type == "local" or settings.minio_upload_endpoint in (None, "proxy"):
+    if not settings.uses_s3 or settings.minio_upload_endpoint in (None, "proxy"):
         return
     origins = ["*"] if "*" in settings.cors_origins else sorted({*settings.cors_origins, settings.own_origin})
     pause = FIRST_PAUSE_SECONDS

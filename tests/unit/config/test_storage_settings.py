@@ -1,5 +1,8 @@
 """Which buckets, credentials and region the settings mean."""
 
+import re
+from pathlib import Path
+
 import pytest
 
 from common.adapters.minio.addressing import base_url
@@ -93,3 +96,16 @@ def test_where_a_url_names_the_bucket(endpoint, setting, of_source, expected):
     url = base_url(store.minio_endpoint, store.s3_region, store.s3_addressing_style)
 
     assert url.build(method="GET", region=store.s3_region, bucket_name="shop", object_name="a").geturl() == expected
+
+
+def test_only_the_settings_and_the_wiring_know_the_kinds_of_store():
+    root = Path(__file__).parents[3]
+    sources = [
+        path for folder in ("cli", "common", "compose", "gateway", "worker") for path in (root / folder).rglob("*.py")
+    ]
+    asks_for_kind = re.compile(r"""\.storage_type\b|storage_type"[])] *(==|!=|in)""")
+
+    askers = {path.relative_to(root).as_posix() for path in sources if asks_for_kind.search(path.read_text())}
+
+    outside = {name for name in askers if not name.startswith(("common/config/", "common/wiring/"))}
+    assert not outside, "ask a property of StorageSettings, such as files_are_on_this_disk"
