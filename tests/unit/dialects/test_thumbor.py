@@ -101,6 +101,7 @@ def test_address(path, address):
         ("fit-in/150x99999999999999999999", "resize:150"),
         ("100x100/left/smart", "resize:100x100:fill:auto"),
         ("100x100/smart/filters:focal(0x0:60x100)", "resize:100x100:fill:0.1x0.25"),
+        ("100x100/right/filters:focal(0x50:60x50):focal(60x0:60x100)", "resize:100x100:fill:right"),
         ("100x0:300x200/50x100/right/filters:focal(0x0:60x100)", "crop:200x200+100+0|resize:50x100:fill:right"),
         ("100x100/filters:stretch()", "resize:100x100:stretch"),
         ("filters:proportion(0.5):rotate(90):rotate(45)", "resize:150|rotate:270"),
@@ -151,6 +152,13 @@ def test_ignored_filters_are_named():
     requested = parse("fit-in/9x9/filters:noise(4):strip_icc():fill(blur):noise(5):mine()/a.jpg", Config())
 
     assert tuple(map(str, requested.ignored)) == ("noise", "fill(blur)", "mine")
+
+
+@pytest.mark.parametrize(("radii", "notes"), [("20", []), ("20%7C20", []), ("20%7C30", ["round_corner(a|b)"])])
+def test_round_corners_are_noted_only_if_their_radii_differ(radii, notes):
+    requested = parse(f"filters:round_corner({radii},1,2,3)/a.jpg", Config())
+
+    assert list(map(str, requested.ignored)) == notes
 
 
 @pytest.mark.parametrize(
