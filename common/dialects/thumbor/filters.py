@@ -130,38 +130,79 @@ def read_filters(text: str) -> Filters:
 
 
 def _add(filters: Filters, name: str, arguments: tuple[str, ...]) -> None:
-    match name, arguments:
-        case "format", [kind]:
-            filters.format = kind.lower() if kind.lower() in _FORMATS else None
-            if kind.lower() in ("heic", "heif"):
-                filters.ignored.append(IgnoredUse("format", "(heic)"))
-        case "quality", [quality]:
-            filters.quality = int(_between(1, whole(quality), 100))
-        case "max_bytes", [maximum]:
-            filters.max_bytes = whole(maximum) or None
-        case "focal", _:
-            left, top, right, bottom = map(whole, arguments)
-            if left < right and top < bottom:
-                filters.focal.append((left, top, right, bottom))
-        case "fill" | "background_color", ["auto" | "blur" as made, *_]:
-            filters.ignored.append(IgnoredUse(name, f"({made})"))
+    """Adds one filter to `filters`.
+
+    `arguments` has a text for each group of the filter's pattern in `_ARGUMENTS`. An omitted argument is empty.
+    """
+    match name:
+        case "format":
+            _set_format(filters, arguments[0].lower())
+        case "quality":
+            filters.quality = int(_between(1, whole(arguments[0]), 100))
+        case "max_bytes":
+            filters.max_bytes = whole(arguments[0]) or None
+        case "focal":
+            _add_focal_area(filters, arguments)
+        case "fill":
+            colour, fill_transparent = arguments
+            _add_background(filters, name, colour, covers=fill_transparent in _YES)
+        case "background_color":
+            _add_background(filters, name, arguments[0], covers=True)
+        case "round_corner":
+            _add_round_corners(filters, arguments)
+        case "grayscale" | "upscale":
             filters.effects.append(Effect(name))
-        case "fill" | "background_color", [colour, *flags]:
-            filters.effects.append(Effect(name, colour=_colour(name, colour), covers=not flags or flags[0] in _YES))
-        case "round_corner", [across, down, red, green, blue, transparent]:
-            if down and whole(down) != whole(across):
-                filters.ignored.append(IgnoredUse("round_corner", "(a|b)"))
-            levels = whole(red) % 256, whole(green) % 256, whole(blue) % 256
-            filters.effects.append(
-                Effect(name, min(whole(across), whole(down or across)), None if transparent in _YES else levels)
-            )
-        case "grayscale" | "upscale", []:
-            filters.effects.append(Effect(name))
-        case _, []:
+        case _ if not arguments:
             filters.switches.add(name)
         case _:
-            if amount := round(_amount(name, arguments), 6 if name == "proportion" else 3):
-                filters.effects.append(Effect(name, amount))
+            _add_effect_with_amount(filters, name, arguments)
+
+
+def _set_format(filters: Filters, extension: str) -> None:
+    """Sets the result's format. An unknown format cancels an earlier `format` filter."""
+    filters.format = extension if extension in _FORMATS else None
+    if extension in ("heic", "heif"):
+        filters.ignored.append(IgnoredUse("format", "(heic)"))
+
+
+def _add_focal_area(filters: Filters, edges: tuple[str, ...]) -> None:
+    """Adds an area that a crop should keep, unless the area is empty."""
+    left, top, right, bottom = map(whole, edges)
+    if left < right and top < bottom:
+        filters.focal.append((left, top, right, bottom))
+
+
+def _add_background(filters: Filters, name: str, colour: str, *, covers: bool) -> None:
+    """Adds `fill` or `background_color`. With `covers`, the colour also goes under transparent parts."""
+    if colour in ("auto", "blur"):
+        # thumbor makes these backgrounds from the picture. This service can't, so it adds no colour.
+        filters.ignored.append(IgnoredUse(name, f"({colour})"))
+        filters.effects.append(Effect(name))
+    else:
+        filters.effects.append(Effect(name, colour=_colour(name, colour), covers=covers))
+
+
+def _add_round_corners(filters: Filters, arguments: tuple[str, ...]) -> None:
+    """Adds `round_corner(RADIUS[|VERTICAL_RADIUS],RED,GREEN,BLUE[,TRANSPARENT])`."""
+    horizontal, vertical, red, green, blue, transparent = arguments
+
+    # This service draws no elliptical corners, so it uses the smaller radius for both directions.
+    horizontal_radius = whole(horizontal)
+    vertical_radius = whole(vertical or horizontal)
+    if horizontal_radius != vertical_radius:
+        filters.ignored.append(IgnoredUse("round_corner", "(a|b)"))
+    radius = min(horizontal_radius, vertical_radius)
+
+    colour = None if transparent in _YES else (whole(red) % 256, whole(green) % 256, whole(blue) % 256)
+    filters.effects.append(Effect("round_corner", radius, colour))
+
+
+def _add_effect_with_amount(filters: Filters, name: str, arguments: tuple[str, ...]) -> None:
+    """Adds a filter such as `blur` or `rotate`, unless it would leave the picture as it is."""
+    decimals = 6 if name == "proportion" else 3
+    amount = round(_amount(name, arguments), decimals)
+    if amount:
+        filters.effects.append(Effect(name, amount))
 
 
 def _amount(name: str, arguments: tuple[str, ...]) -> float:
