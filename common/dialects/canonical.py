@@ -11,9 +11,6 @@ from fractions import Fraction
 from common.dialects import Original
 from common.domain.processings.processing import Processing
 from common.domain.steps import (
-    Brightness,
-    Contrast,
-    Corners,
     Crop,
     Fit,
     Flip,
@@ -24,7 +21,6 @@ from common.domain.steps import (
     Recolor,
     Resize,
     Rotate,
-    Saturation,
     Step,
     Trim,
 )
@@ -102,13 +98,7 @@ def _does_nothing(step: Step, before: Size, after: Size) -> bool:
             return False
         case Resize() | Crop() | Pad() | Margin():
             return after == before
-        case Brightness() | Contrast() | Saturation():
-            return not step.amount
-        case Recolor():
-            return step.is_neutral
-        case Corners():
-            return not step.adds_alpha
-    return False
+    return step.is_neutral
 
 
 def _canonical_step(step: Step, before: Size, after: Size) -> Step:

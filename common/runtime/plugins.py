@@ -15,8 +15,36 @@ from common.domain.steps.plugin import PluginStep, step_class
 from common.errors import InvalidProcessing, WrongConfiguration
 
 GROUP = "image_processor.steps"
-# A plugin that was written for 1.0 may have one of these names.
-_ADDED_LATER = ("redact", "second", "overlay")
+# The steps of 1.0, so this list never grows. A plugin may have had the name of any later step first.
+_NEVER_FREE = {
+    "resize",
+    "grayscale",
+    "rotate",
+    "flip",
+    "mirror",
+    "blur",
+    "sharpen",
+    "crop",
+    "pad",
+    "trim",
+    "watermark",
+    "margin",
+    "corners",
+    "brightness",
+    "contrast",
+    "saturation",
+    "pixelate",
+    "text",
+    "recolor",
+    "background",
+    "format",
+    "quality",
+    "effort",
+    "gamut",
+    "frame",
+    "max-bytes",
+    "page",
+}
 # These mean something else where a step's name may stand: in a processing, a link, or a source's `unsigned`.
 _RESERVED = {*OUTPUT, *ALIASES, EXPIRES, "fill", "none", "original", "steps"}
 
@@ -70,7 +98,8 @@ def _add(step: type[PluginStep]) -> None:
     from common.dialects.unsigned_steps import FURTHER_STEPS  # here, because a fork server needs no dialects otherwise
 
     # A plugin keeps a name that the service took only after 1.0. That step of the service is then unavailable.
-    is_own_first = step.name in _ADDED_LATER and not issubclass(STEPS.get(step.name, object), PluginStep)
+    added_later = {*STEPS, *OUTPUT} - _NEVER_FREE
+    is_own_first = step.name in added_later and not issubclass(STEPS.get(step.name, object), PluginStep)
     if step.name in {*STEPS, *_RESERVED, *FURTHER_STEPS} and not is_own_first:
         raise ValueError(f"the name {step.name} is taken by {getattr(STEPS.get(step.name), 'package', 'the service')}")
     if step.removes_background and (other := next((each for each in plugin_steps() if each.removes_background), None)):

@@ -9,8 +9,7 @@ from functools import cache
 from PIL import Image
 
 from common.domain.processings.processing import Processing
-from common.domain.steps import Grayscale, Overlay, Recolor, Redact, Step, Text
-from common.domain.steps.plugin import PluginStep
+from common.domain.steps import Overlay, Redact, Step, Text
 from common.domain.steps.redact import BLUR, PIXELATE
 from common.formats import Format, Limits, tiff
 from common.formats.check_upload import measured_format, read_header
@@ -24,8 +23,6 @@ from worker.imaging.steps.watermark import LoadedMark
 from worker.imaging.text.drawing import prepared_text
 
 _FORMATS = (Format.JPEG, Format.PNG, Format.WEBP, Format.AVIF, Format.JXL)
-# These are defined on sRGB values, so no wider colour is left after them.
-_STEPS_IN_SRGB = (Grayscale, Recolor, PluginStep)
 
 
 def resolve_gamut(requested: Processing, data: bytes, limits: Limits) -> Processing:
@@ -35,7 +32,7 @@ def resolve_gamut(requested: Processing, data: bytes, limits: Limits) -> Process
     """
     if not requested.keeps_gamut:
         return requested
-    if not measured_format(data) and not any(isinstance(step, _STEPS_IN_SRGB) for step in requested.steps):
+    if not measured_format(data) and all(step.works_in_p3 for step in requested.steps):
         header = read_header(data, limits)
         if requested.output_format(header.kind) in _FORMATS and _has_wide_colours(data, header):
             return requested

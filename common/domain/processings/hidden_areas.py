@@ -1,7 +1,7 @@
 """Finds the parts of the original that a processing's `redact` steps hide."""
 
 from common.domain.processings.processing import Processing
-from common.domain.steps import Blur, Pixelate, Redact, Resize, Sharpen
+from common.domain.steps import Redact
 from common.domain.steps.plugin import PluginStep
 from common.domain.steps.redact import covering, is_area
 from common.domain.steps.tracing import Move, box_of, is_empty, moves_of, overlap, traced_back, whole
@@ -37,7 +37,7 @@ def hide_the_same(one: Processing, other: Processing, size: Size) -> bool:
 
 
 def _spreading(moves: list[Move]) -> list[Move]:
-    return [move for move in moves if isinstance(move.step, Resize | Blur | Sharpen | Pixelate)]
+    return [move for move in moves if not move.step.keeps_pixels_apart]
 
 
 def _up_to_last_area(processing: Processing, size: Size) -> list[Move]:

@@ -16,17 +16,13 @@ from common.domain.jobs import abilities
 from common.domain.processings.encoder_effort import Effort
 from common.domain.steps import (
     STEPS,
-    Brightness,
-    Contrast,
     Crop,
     Fit,
     Flip,
     Grayscale,
     Mirror,
-    Recolor,
     Resize,
     Rotate,
-    Saturation,
     Step,
     Trim,
     Watermark,
@@ -47,9 +43,8 @@ _OUTPUT_TEXT = 60
 MAX_STEPS = 20
 # Each is in the worker's memory, or a file in its folder for temporary files, which may be small.
 MAX_MARKS = 5
-# These change each pixel by itself, so they may wait until a vector is drawn.
-_OF_COLOURS = (Grayscale, Brightness, Contrast, Saturation, Recolor)
-_BEFORE_DRAWING = (Resize, Crop, Flip, Mirror, Rotate, *_OF_COLOURS)
+# worker/imaging/vector_steps.py makes one transform of these.
+_TRANSFORMS = (Resize, Crop, Flip, Mirror, Rotate)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -179,10 +174,10 @@ class Processing:
         Hidden areas are among the first if they are then enlarged. A reduction would spread their pixels, so it comes
         later.
         """
-        first = [*takewhile(lambda step: isinstance(step, _BEFORE_DRAWING), self.steps)]
+        first = [*takewhile(_needs_no_drawing_yet, self.steps)]
         first += self.steps[len(first) : self._enlarged_areas_end(size)]
-        framing = tuple(step for step in first if not isinstance(step, _OF_COLOURS))
-        of_colours = (step for step in first if isinstance(step, _OF_COLOURS))
+        framing = tuple(step for step in first if not step.changes_only_colours)
+        of_colours = (step for step in first if step.changes_only_colours)
         return Processing(steps=framing), replace(self, steps=(*of_colours, *self.steps[len(first) :]))
 
     def _enlarged_areas_end(self, size: Size) -> int:
@@ -191,7 +186,7 @@ class Processing:
         has_area = False
         has_colours = False
         for number, (step, after) in enumerate(self.sizes(size), 1):
-            if not (isinstance(step, _BEFORE_DRAWING) or (is_area(step) and not has_colours)):
+            if not (_needs_no_drawing_yet(step) or (is_area(step) and not has_colours)):
                 break
             if has_area and isinstance(step, Resize):
                 if (max if step.fit is Fit.FILL else min)(after[0] - size[0], after[1] - size[1]) < 0:
@@ -199,7 +194,7 @@ class Processing:
                 end = number
             size = after
             has_area = has_area or is_area(step)
-            has_colours = has_colours or isinstance(step, _OF_COLOURS)
+            has_colours = has_colours or step.changes_only_colours
         return end
 
     def sizes(self, size: Size) -> Iterator[tuple[Step, Size]]:
@@ -251,6 +246,11 @@ class Processing:
             )
         if pages and page > pages:
             raise InvalidProcessing(f"the PDF's last page is {pages}.", step=f"page:{page}")
+
+
+def _needs_no_drawing_yet(step: Step) -> bool:
+    """Whether the step becomes part of a vector's transform, or can wait until the vector is drawn."""
+    return isinstance(step, _TRANSFORMS) or step.changes_only_colours
 
 
 def _sizes_after(step: Step, possible: list[Size]) -> list[Size]:

@@ -22,8 +22,6 @@ from uuid import UUID
 from common.domain.images.image import Upload
 from common.domain.images.rendition import Rendered
 from common.domain.processings.processing import Processing
-from common.domain.steps import Resize
-from common.domain.steps.filters import Blur, Sharpen
 from common.formats import Format
 
 T = TypeVar("T")
@@ -152,6 +150,6 @@ def shows_whole_picture(upload: Upload, processing: Processing, result: Rendered
     """
     if (processing.page or 1) > 1 or (processing.second is not None and upload.duration is not None):
         return False
-    if processing.needs_faces or not all(isinstance(step, Resize | Blur | Sharpen) for step in processing.steps):
+    if processing.needs_faces or not all(step.keeps_the_look for step in processing.steps):
         return False
     return math.isclose(result.width * upload.height, result.height * upload.width, rel_tol=_SAME_SHAPE)

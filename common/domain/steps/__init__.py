@@ -1,6 +1,6 @@
 """The steps of a processing.
 
-A step's class says how it is written, which size it makes, and what it costs.
+A step's class says how it is written and described, what it does to a picture, and what it costs.
 
 To add a step, write its class and name it in STEPS. A function of its name in worker/imaging/steps/drawing.py draws it.
 """

@@ -28,8 +28,12 @@ class Pad(Step):
     """
 
     name = "pad"
+    description = "Puts the picture on a larger canvas, without scaling it."
     examples = "pad:2200x1700", "pad:2200x1700:top-left"
+    shown_examples = "pad:1200x1200", "pad:1200x1200:top-left"
     works_on_gray = True
+    works_in_p3 = True
+    keeps_pixels_apart = True
 
     width: int
     height: int
@@ -73,8 +77,12 @@ class Margin(Step):
     """Adds so many transparent pixels on each side."""
 
     name = "margin"
+    description = "Adds room around the picture."
     examples = ("margin:10:20:0",)
+    shown_examples = "margin:20", "margin:10:20:10:20"
     works_on_gray = True
+    works_in_p3 = True
+    keeps_pixels_apart = True
 
     top: int
     right: int
@@ -112,9 +120,13 @@ class Corners(Step):
     """
 
     name = "corners"
+    description = "Rounds the corners."
     examples = "corners:20", "corners:9999:0:9000:1"
+    shown_examples = "corners:20", "corners:20:20:0:0"
     cost = Cost(simd=10, stock=10)
     works_on_gray = True
+    works_in_p3 = True
+    keeps_pixels_apart = True
 
     radii: tuple[int, ...]
 
@@ -130,6 +142,10 @@ class Corners(Step):
     @property
     def canonical(self) -> str:
         return ":".join(map(str, (self.name, *(self.radii if len(set(self.radii)) > 1 else self.radii[:1]))))
+
+    @property
+    def is_neutral(self) -> bool:
+        return not self.adds_alpha
 
     @property
     def adds_alpha(self) -> bool:

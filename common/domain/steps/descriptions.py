@@ -1,30 +1,17 @@
 """Describes the steps for people, so that a client can offer a control for each.
 
-Plugins describe their own.
+A step's class has its description. The steps that describe the output have no class, so theirs are here.
 """
 
-from typing import Literal, NamedTuple
+from typing import NamedTuple
 
 import image_processor_plugin as interface
 from common.domain.processings.encoder_effort import Effort
-from common.domain.steps import STEPS, Filter
+from common.domain.steps import STEPS, Filter, Step
 from common.domain.steps.output import MAX_BYTES, MAX_PAGE, MAX_SECOND
 from common.domain.steps.plugin import Argument, PluginStep
+from common.domain.steps.step import ArgumentFacts
 from common.formats import OUTPUTS
-
-
-class ArgumentFacts(NamedTuple):
-    """One positional value.
-
-    With a `default`, it may be left out.
-    """
-
-    name: str
-    kind: Literal["integer", "number", "choice", "color"]
-    minimum: int | float | None = None
-    maximum: int | float | None = None
-    choices: tuple[str, ...] | None = None
-    default: int | float | str | None = None
 
 
 class StepFacts(NamedTuple):
@@ -40,18 +27,6 @@ class StepFacts(NamedTuple):
     is_plugin: bool = False
 
 
-def _amount(step: str, name: str) -> tuple[ArgumentFacts]:
-    kind = STEPS[step]
-    if not issubclass(kind, Filter):
-        raise TypeError(f"{step} takes no single number")
-    _, minimum, maximum = kind.takes
-    return (
-        ArgumentFacts(
-            name, "number", float(minimum), float(maximum), default=float(kind.default) if kind.default else None
-        ),
-    )
-
-
 def _integer(name: str, minimum: int, maximum: int) -> tuple[ArgumentFacts]:
     return (ArgumentFacts(name, "integer", minimum, maximum),)
 
@@ -60,46 +35,29 @@ def _choice(name: str, *words: str) -> tuple[ArgumentFacts]:
     return (ArgumentFacts(name, "choice", choices=words),)
 
 
-_OF_PIXELS = (
-    StepFacts("resize", "Scales the picture, or fills a box with it.", ("resize:800", "resize:400x300:fill:auto")),
-    StepFacts("crop", "Cuts out a part: its width and height, then its left and top.", ("crop:200x200+10+10",)),
-    StepFacts(
-        "trim", "Cuts off borders that have the corner's colour.", ("trim", "trim:30"), _amount("trim", "tolerance")
-    ),
-    StepFacts("rotate", "Turns the picture clockwise.", ("rotate:90",), _choice("degrees", "90", "180", "270")),
-    StepFacts("flip", "Swaps top and bottom.", ("flip",), ()),
-    StepFacts("mirror", "Swaps left and right.", ("mirror",), ()),
-    StepFacts("grayscale", "Removes the colours.", ("grayscale",), ()),
-    StepFacts(
-        "brightness", "Makes the picture lighter or darker.", ("brightness:20",), _amount("brightness", "percent")
-    ),
-    StepFacts("contrast", "Raises or lowers the contrast.", ("contrast:20",), _amount("contrast", "percent")),
-    StepFacts(
-        "saturation", "Makes the colours stronger or paler.", ("saturation:50",), _amount("saturation", "percent")
-    ),
-    StepFacts("recolor", "Tints or inverts the colours, or changes their hue or gamma.", STEPS["recolor"].examples),
-    StepFacts("sharpen", "Makes edges crisper.", ("sharpen:2",), _amount("sharpen", "amount")),
-    StepFacts("blur", "Blurs the picture.", ("blur:5",), _amount("blur", "sigma")),
-    StepFacts(
-        "pixelate", "Turns the picture into blocks of one colour each.", ("pixelate:8",), _integer("side", 2, 1000)
-    ),
-    StepFacts(
-        "redact", "Hides all faces, or an area.", ("redact:200x200+10+10", "redact:faces", "redact:faces:pixelate")
-    ),
-    StepFacts(
-        "pad", "Puts the picture on a larger canvas, without scaling it.", ("pad:1200x1200", "pad:1200x1200:top-left")
-    ),
-    StepFacts("margin", "Adds room around the picture.", ("margin:20", "margin:10:20:10:20")),
-    StepFacts("corners", "Rounds the corners.", ("corners:20", "corners:20:20:0:0")),
-    StepFacts(
-        "overlay", "Lays a colour or a gradient over the picture.", ("overlay:000000cc:down:0.5:1", "overlay:00000080")
-    ),
-    StepFacts("text", "Draws a text on the picture.", ('text:"Summer sale":background=00000080',)),
-    StepFacts(
-        "watermark",
-        "Lays another of your images over the picture.",
-        ("watermark:01936c2e-7b1a-7c3d-9e4f-5a6b7c8d9e0f:top-left",),
-    ),
+# The order in which people see the steps. One that isn't named here comes after them.
+_SHOWN_FIRST = (
+    "resize",
+    "crop",
+    "trim",
+    "rotate",
+    "flip",
+    "mirror",
+    "grayscale",
+    "brightness",
+    "contrast",
+    "saturation",
+    "recolor",
+    "sharpen",
+    "blur",
+    "pixelate",
+    "redact",
+    "pad",
+    "margin",
+    "corners",
+    "overlay",
+    "text",
+    "watermark",
 )
 _OF_OUTPUT = (
     StepFacts(
@@ -146,19 +104,32 @@ _OF_OUTPUT = (
 
 def described_steps() -> list[StepFacts]:
     """Returns all steps: those that change pixels, then those of plugins, then those that describe the output."""
-    of_plugins = [
-        StepFacts(
-            name,
-            step.declared.description,
-            step.examples,
-            tuple(map(_facts_of, step.declared.arguments)),
-            is_plugin=True,
-        )
-        for name, step in sorted(STEPS.items())
-        if issubclass(step, PluginStep)
-    ]
-    taken = {each.name for each in of_plugins}
-    return [each for each in (*_OF_PIXELS, *of_plugins, *_OF_OUTPUT) if each.is_plugin or each.name not in taken]
+    steps = [STEPS[name] for name in dict.fromkeys((*_SHOWN_FIRST, *STEPS))]
+    built_in = [step for step in steps if not issubclass(step, PluginStep)]
+    of_plugins = [step for _, step in sorted(STEPS.items()) if issubclass(step, PluginStep)]
+    # A plugin may have taken the name of a step that describes the output.
+    of_output = [each for each in _OF_OUTPUT if each.name not in STEPS]
+    return [*map(_described, built_in), *map(_described, of_plugins), *of_output]
+
+
+def _described(step: type[Step]) -> StepFacts:
+    return StepFacts(
+        step.name,
+        step.description,
+        step.shown_examples or step.examples,
+        _arguments_of(step),
+        is_plugin=issubclass(step, PluginStep),
+    )
+
+
+def _arguments_of(step: type[Step]) -> tuple[ArgumentFacts, ...] | None:
+    if issubclass(step, PluginStep):
+        return tuple(map(_facts_of, step.declared.arguments))
+    if issubclass(step, Filter):
+        _, minimum, maximum = step.takes
+        default = float(step.default) if step.default else None
+        return (ArgumentFacts(step.amount_name, "number", float(minimum), float(maximum), default=default),)
+    return step.described_arguments
 
 
 def _facts_of(argument: Argument) -> ArgumentFacts:

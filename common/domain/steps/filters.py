@@ -4,54 +4,85 @@ from dataclasses import dataclass
 from typing import Self
 
 from common.domain.steps.arguments import read_pixels
-from common.domain.steps.step import Cost, Filter, Step
+from common.domain.steps.step import ArgumentFacts, Cost, Filter, Step
 from common.errors import InvalidProcessing
 
 
 class Grayscale(Step):
     name = "grayscale"
+    description = "Removes the colours."
     examples = ("grayscale",)
+    described_arguments = ()
+    changes_only_colours = True
+    keeps_pixels_apart = True
 
 
 class Brightness(Filter):
     """Adds `amount` percent of white to each colour channel."""
 
     name = "brightness"
+    description = "Makes the picture lighter or darker."
     takes = "a percentage", "-100", "100"
     examples = ("brightness:20",)
+    amount_name = "percent"
+    neutral_amount = 0
+    works_in_p3 = True
+    changes_only_colours = True
+    keeps_pixels_apart = True
 
 
 class Contrast(Filter):
     """Scales each colour channel's distance from mid gray by 1 + `amount` / 100."""
 
     name = "contrast"
+    description = "Raises or lowers the contrast."
     takes = "a percentage", "-100", "300"
     examples = ("contrast:-20",)
+    shown_examples = ("contrast:20",)
+    amount_name = "percent"
+    neutral_amount = 0
+    works_in_p3 = True
+    changes_only_colours = True
+    keeps_pixels_apart = True
 
 
 class Saturation(Filter):
     """Scales each colour's distance from the gray of the same luma by 1 + `amount` / 100."""
 
     name = "saturation"
+    description = "Makes the colours stronger or paler."
     takes = "a percentage", "-100", "900"
     examples = ("saturation:50",)
+    amount_name = "percent"
     cost = Cost(simd=10, stock=10)
+    neutral_amount = 0
+    works_in_p3 = True
+    changes_only_colours = True
+    keeps_pixels_apart = True
 
 
 class Blur(Filter):
     name = "blur"
+    description = "Blurs the picture."
     takes = "a sigma in pixels", "0.1", "100"
     examples = "blur:1", "blur:100"
+    shown_examples = ("blur:5",)
+    amount_name = "sigma"
     cost = Cost(simd=15, stock=50)
     works_on_gray = True
+    works_in_p3 = True
+    keeps_the_look = True
 
 
 class Sharpen(Filter):
     name = "sharpen"
+    description = "Makes edges crisper."
     takes = "an amount", "0.1", "10"
     default = "1"
     examples = ("sharpen:2",)
     cost = Cost(simd=25, stock=55)
+    works_in_p3 = True
+    keeps_the_look = True
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -62,9 +93,13 @@ class Pixelate(Step):
     """
 
     name = "pixelate"
+    description = "Turns the picture into blocks of one colour each."
     examples = "pixelate:2", "pixelate:1000"
+    shown_examples = ("pixelate:8",)
+    described_arguments = (ArgumentFacts("side", "integer", 2, 1000),)
     cost = Cost(simd=5, stock=5)
     works_on_gray = True
+    works_in_p3 = True
 
     side: int
 

@@ -20,7 +20,7 @@ from common.domain.steps.arguments import (
     whole_pixels,
     within,
 )
-from common.domain.steps.step import Cost, Filter, Step
+from common.domain.steps.step import ArgumentFacts, Cost, Filter, Step
 from common.errors import InvalidProcessing
 from common.formats import Size
 
@@ -48,9 +48,13 @@ class Resize(Step):
     """
 
     name = "resize"
+    description = "Scales the picture, or fills a box with it."
     examples = "resize:50", "resize:7x5:fill", "resize:5x7:fill:auto", "resize:3000"
+    shown_examples = "resize:800", "resize:400x300:fill:auto"
     cost = Cost(simd=5, stock=20)
     works_on_gray = True
+    works_in_p3 = True
+    keeps_the_look = True
 
     width: int | None = None
     height: int | None = None
@@ -147,8 +151,12 @@ class Crop(Step):
     """Cuts out a part of `width` × `height` pixels, `x` from the left and `y` from the top."""
 
     name = "crop"
+    description = "Cuts out a part: its width and height, then its left and top."
     examples = ("crop:90x90+1+1",)
+    shown_examples = ("crop:200x200+10+10",)
     works_on_gray = True
+    works_in_p3 = True
+    keeps_pixels_apart = True
 
     width: int
     height: int
@@ -188,10 +196,15 @@ class Trim(Filter):
     """
 
     name = "trim"
+    description = "Cuts off borders that have the corner's colour."
     takes = "a tolerance", "0", "255"
     default = "10"
     examples = ()
+    shown_examples = "trim", "trim:30"
+    amount_name = "tolerance"
     cost = Cost(decodes=True)
+    works_in_p3 = True
+    keeps_pixels_apart = True
 
     colour: str | None = None
     equal_x: bool = False
@@ -221,8 +234,12 @@ class Rotate(Step):
     """Rotates clockwise by 90, 180 or 270 `degrees`."""
 
     name = "rotate"
+    description = "Turns the picture clockwise."
     examples = ("rotate:90",)
+    described_arguments = (ArgumentFacts("degrees", "choice", choices=("90", "180", "270")),)
     works_on_gray = True
+    works_in_p3 = True
+    keeps_pixels_apart = True
 
     degrees: int
 
@@ -242,11 +259,19 @@ class Rotate(Step):
 
 class Flip(Step):
     name = "flip"
+    description = "Swaps top and bottom."
     examples = ("flip",)
+    described_arguments = ()
     works_on_gray = True
+    works_in_p3 = True
+    keeps_pixels_apart = True
 
 
 class Mirror(Step):
     name = "mirror"
+    description = "Swaps left and right."
     examples = ("mirror",)
+    described_arguments = ()
     works_on_gray = True
+    works_in_p3 = True
+    keeps_pixels_apart = True

@@ -34,13 +34,17 @@ class Overlay(Step):
     """
 
     name = "overlay"
+    description = "Lays a colour or a gradient over the picture."
     examples = (
         "overlay:00000080",
         "overlay:000000cc:down:0.5:1",
         "overlay:ff000080:45:keep-alpha",
         "overlay:ffffff80:under",
     )
+    shown_examples = "overlay:000000cc:down:0.5:1", "overlay:00000080"
     cost = Cost(simd=20, stock=25)
+    works_in_p3 = True
+    keeps_pixels_apart = True
 
     colour: str
     degrees: int | None = None

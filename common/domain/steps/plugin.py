@@ -101,6 +101,7 @@ class AbsentStep(Step):
     """
 
     name = "absent"
+    keeps_pixels_apart = True
 
     text: str
 

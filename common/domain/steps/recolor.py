@@ -25,6 +25,7 @@ class Recolor(Step):
     """
 
     name = "recolor"
+    description = "Tints or inverts the colours, or changes their hue or gamma."
     examples = (
         "recolor:sepia",
         "recolor:invert",
@@ -33,6 +34,8 @@ class Recolor(Step):
         "recolor:duotone:400060:ffd0a0:80",
     )
     cost = Cost(simd=15, stock=15)
+    changes_only_colours = True
+    keeps_pixels_apart = True
 
     effect: Effect
     amount: Decimal = FULL
@@ -65,7 +68,6 @@ class Recolor(Step):
 
     @property
     def is_neutral(self) -> bool:
-        """Whether the step changes nothing."""
         return self.amount == (1 if self.effect == "gamma" else 0)
 
 

@@ -42,8 +42,12 @@ class Redact(Step):
     """
 
     name = "redact"
+    description = "Hides all faces, or an area."
     examples = "redact:90x90+1+1", "redact:90x90+1+1:pixelate", "redact:90x90+1+1:ff0000"
+    shown_examples = "redact:200x200+10+10", "redact:faces", "redact:faces:pixelate"
     cost = Cost(simd=8, stock=20)
+    works_in_p3 = True
+    keeps_pixels_apart = True
 
     area: Crop | None = None
     style: str = BLUR

@@ -6,8 +6,6 @@ import pytest
 
 from common.config.settings import Settings
 from common.dialects.unsigned_steps import FURTHER_STEPS
-from common.domain.processings.processing import OUTPUT
-from common.domain.steps import STEPS
 from common.errors import SignatureNeeded
 from image_processor_client import SourceUrls
 from image_processor_client.django.unsigned import needing_signature
@@ -44,7 +42,6 @@ def test_parameters_that_a_source_may_allow_are_not_reported(parameters):
     assert not request(parameters).is_signed
 
 
-def test_every_built_in_step_is_reported_but_no_plugin():
-    assert [name for name in (*STEPS, *OUTPUT) if not needing_signature({"steps": f"swirl|{name}:1"})] == []
+def test_a_plugins_step_and_a_signed_url_are_not_reported():
     assert needing_signature({"steps": 'swirl:"a|flip"|format:auto'}) is None
     assert needing_signature({"steps": "flip", "s": "signed-elsewhere"}) is None

@@ -126,6 +126,11 @@ def test_a_cost_for_each_picture_counts_whenever_the_step_draws(steps, frames, s
         assert render_seconds(parse(steps), Format.GIF, (20, 20), frames) == pytest.approx(seconds, abs=0.1)
 
 
+def test_a_plugin_keeps_the_name_of_any_new_built_in_step():
+    with patch.dict(STEPS, border=STEPS["flip"]), installed("Border"):
+        assert parse("border:2").canonical == BORDER
+
+
 @pytest.mark.parametrize("name", ["redact", "second", "overlay"])
 def test_a_plugin_keeps_a_name_that_the_service_took_later(name):
     with patch.multiple(Border, name=name, examples=(f"{name}:2",)), installed("Border"):
