@@ -8,6 +8,7 @@ import pytest
 
 from common.dialects import Original, imgix
 from common.dialects.canonical import canonical
+from common.dialects.imgix.from_processing import proposed_parameters
 from common.dialects.unsigned_sizes import bounded
 from common.domain.processings.processing import parse
 from common.errors import InvalidParameter, UnsupportedOptions
@@ -168,10 +169,33 @@ def test_only_output_may_come_with_a_preset():
         "frame=1",
         "corner-radius=2",
         "steps=flip",
+        "txt=hello",
+        "face-blur=100",
     ):
         assert not wanted(f"preset=thumb&{more}").rights.is_preset, more
     assert not wanted("q=9").rights.is_preset
     assert (wanted("steps=resize:9").rights.signed_only, wanted("w=9").rights.signed_only) == (("steps",), ())
+
+
+def test_a_crop_after_a_presets_steps_does_not_use_the_originals_focus():
+    original = Original(Format.PNG, (300, 200), focus=(Decimal(0), Decimal("0.5")))
+    query = "w=20&h=20&fit=crop"
+
+    assert wanted(query).processing(original).steps[-1].canonical == "resize:20x20:fill:left"
+    assert wanted(f"preset=thumb&{query}").processing(original).steps[-1].canonical == "resize:20x20:fill"
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("resize:x80|rotate:90", {"w": "80", "rot": "270", "rot-type": "pivot"}),
+        ("resize:90x60|pad:90x60", {"w": "90", "h": "60", "fit": "fill"}),
+        ("resize:90x60:down|pad:90x60", {"w": "90", "h": "60", "fit": "fillmax"}),
+        ("resize:90|margin:5", {"w": "100", "pad": "5"}),
+    ],
+)
+def test_a_later_step_changes_the_proposed_size(text, expected):
+    assert proposed_parameters(parse(text), picks_format=False, has_focus=False) == expected
 
 
 def test_all_that_would_draw_or_hide_is_refused():
