@@ -197,6 +197,7 @@ def _flat(job: Job) -> dict[str, Any]:
     own["deaths"] = own.pop("crashes")
     del own["has_message"], own["is_finished"]
     return {
+        "id": job.id,
         **upload,
         **own,
         "upload_id": None if job.is_first else job.image_id,

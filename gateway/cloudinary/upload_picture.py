@@ -14,6 +14,7 @@ from uuid import UUID
 
 from common.domain.images.change import Change
 from common.domain.images.image import Image, Priority, Upload
+from common.domain.images.labels import Labels
 from common.domain.images.rendition import ImageStatus
 from common.domain.images.upload_options import UploadOptions
 from common.domain.jobs.job import Account
@@ -211,8 +212,7 @@ class CloudUploads:
         options = UploadOptions(
             renditions={},
             priority=Priority.NORMAL,
-            tags=asked.tags,
-            metadata=asked.context,
+            labels=Labels(tags=asked.tags, metadata=asked.context),
             key=self._pictures.new_key(asked.public_id, "public_id"),
             replace=asked.overwrite,
             opt_ins=opt_ins_of(pdf=self._pictures.source.pdf and not preset),
@@ -283,7 +283,8 @@ class CloudUploads:
         elif image.id != new.id and (asked.tags or asked.context):
             # The same bytes are stored already.
             metadata = dict.fromkeys(image.metadata if asked.context else ()) | asked.context
-            image = await self._pictures.change(image.id, Change(tags=asked.tags or None, metadata=metadata))
+            labels = Labels(tags=asked.tags, metadata=metadata).given_labels()
+            image = await self._pictures.change(image.id, Change(labels=labels))
         if image.replaces and new.key:
             await self._pictures.trash_versions(new.key, image.replaces, image.id)
         return image

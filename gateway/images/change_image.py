@@ -1,4 +1,4 @@
-"""Change an image's file name, tags, metadata or focus, move it, trash it or restore it, whatever its status."""
+"""Change an image's file name or labels, move it, trash it or restore it, whatever its status."""
 
 import asyncio
 from dataclasses import replace
@@ -40,7 +40,7 @@ async def change_image(ports: Ports, limits: WorkLimits, principal: Principal, f
 
 
 async def _apply(ports: Ports, principal: Principal, found: Image, change: Change) -> Image:
-    if change.tags or change.metadata or change.focus:
+    if change.may_pin:
         await keep_original(ports, found)
     try:
         changed = await ports.images.change(
@@ -60,7 +60,7 @@ async def _apply(ports: Ports, principal: Principal, found: Image, change: Chang
     ]
     # Started together, so that a cancelled request doesn't lose the second entry.
     await asyncio.shield(asyncio.gather(*writes))
-    if change.sets_focus or change.may_change_key:
+    if "focus" in change.labels or change.may_change_key:
         # Gateways remember the pictures of links, and the image of a path with its focus.
         await announce_images(ports, [image, *changed.affected])
     else:

@@ -273,7 +273,7 @@ class LinkedPictures:
             job = await self._ports.images.job(image_id)
         if job is None or not job.is_first or job.upload.is_trashed:
             raise ImageNotFound
-        return LinkedPicture(job.rendition, upload=replace(job.upload, names={}, tags=(), metadata={}))
+        return LinkedPicture(job.rendition, upload=job.upload.for_pictures())
 
     async def _upload(self, image_id: UUID) -> Upload:
         return cast(Upload, (await self._get((image_id, None))).upload)

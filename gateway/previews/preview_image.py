@@ -4,7 +4,6 @@ So it costs no rendition and no quota.
 """
 
 import asyncio
-from dataclasses import replace
 from functools import partial
 from uuid import uuid4
 
@@ -79,8 +78,8 @@ class Previews:
         steps, picks_format = parse_linked(processing)
         if not picks_format:
             return steps
-        # The choices are cached by the upload, whose names and labels can take 100 kilobytes.
-        best = link_choices(steps, replace(upload, names={}, tags=(), metadata={}), accept, self._policy)[0]
+        # The choices are cached by the upload.
+        best = link_choices(steps, upload.for_pictures(), accept, self._policy)[0]
         if isinstance(best, Processing):
             return best
         async with self._limits.transfers.slot(caller.subject):

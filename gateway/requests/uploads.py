@@ -13,7 +13,7 @@ from starlette.requests import ClientDisconnect
 from common.config.settings import Settings
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import DEFAULT_NAME, NO_PROCESSING, Priority
-from common.domain.images.labels import checked_key, checked_tags, parsed_metadata
+from common.domain.images.labels import Labels, checked_key, checked_tags, parsed_metadata
 from common.domain.images.upload_options import UploadOptions, check_name, checked_priority
 from common.domain.processings.processing import Processing
 from common.errors import InvalidParameter, StalledBody, TooManyRenditions, readable_size
@@ -130,8 +130,10 @@ def options_of(form: ReceivedForm, caller: Principal, settings: Settings) -> Upl
         renditions=checked_renditions(asked, settings),
         is_default=not asked,
         priority=priority,
-        tags=checked_tags(_items(form, "tag"), "tag"),
-        metadata=parsed_metadata(_text(form, "metadata")),
+        labels=Labels(
+            tags=checked_tags(_items(form, "tag"), "tag"),
+            metadata=parsed_metadata(_text(form, "metadata")),
+        ),
         key=checked_key(_text(form, "key")),
         replace=_is_on("replace", _text(form, "replace")),
     )

@@ -24,7 +24,7 @@ import math
 import time
 from collections.abc import Collection, Hashable, Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import NamedTuple
 from uuid import UUID
@@ -195,7 +195,8 @@ class Records:
         with self.changing_path(path) as record:
             record.drop_image()
             if upload:
-                upload, subscription = replace(upload, names={}, tags=(), metadata={}), ExitStack()
+                upload = upload.for_pictures()
+                subscription = ExitStack()
                 has_changed = subscription.enter_context(self._notifier.subscribe(upload.id))
                 record.image = _CachedImage(upload, time.monotonic() + CACHED_SECONDS, has_changed, subscription)
         return upload

@@ -90,7 +90,7 @@ class PathResolver:
 
 def _is_owners(holder: Upload) -> bool:
     """An upload, or a copy that the owner has labelled, keeps its path: its focus decides what a crop shows."""
-    return not holder.is_copy or bool(holder.focus or holder.tags or holder.metadata)
+    return not holder.is_copy or holder.is_pinned_by_labels()
 
 
 def _is_usable(path: str, key_prefix: str) -> bool:

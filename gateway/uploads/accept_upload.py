@@ -188,11 +188,10 @@ def _checked_image(
         request_id=request.request_id,
         traceparent=traceparent(),
         names=names,
-        tags=options.tags,
-        metadata=options.metadata,
         key=options.key,
         copy=options.copy,
         replaces=replaces,
+        **options.labels.given_labels(),
     )
     return Image.new(upload, expected_sizes, options.priority, datetime.now(UTC))
 

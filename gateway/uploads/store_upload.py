@@ -172,6 +172,9 @@ def _fingerprint(image: Image, *, is_default: bool) -> str:
         parts.append("replace")
     if image.focus:
         parts.append(f"focus {image.focus[0]} {image.focus[1]}")
+    for name, value in sorted(image.given_labels().items()):
+        if name not in ("tags", "metadata", "focus"):
+            parts.append(json.dumps({name: value}, sort_keys=True))
     return hashlib.sha256(json.dumps(parts).encode()).hexdigest()
 
 

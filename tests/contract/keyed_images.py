@@ -20,9 +20,9 @@ on_sql = pytest.mark.parametrize("images", ["sqlite", "postgres"], indirect=True
 on_postgres = pytest.mark.parametrize("images", ["postgres"], indirect=True)
 LABELS = {"tags": ("red",), "metadata": {"alt": "A shoe"}, "focus": (Decimal("0.3"), Decimal(1))}
 WORK = {
-    "tags": lambda images, copy: images.change(copy.id, None, Change(tags=LABELS["tags"])),
-    "metadata": lambda images, copy: images.change(copy.id, None, Change(metadata=LABELS["metadata"])),
-    "focus": lambda images, copy: images.change(copy.id, None, Change(focus=LABELS["focus"], sets_focus=True)),
+    "tags": lambda images, copy: images.change(copy.id, None, Change(labels={"tags": LABELS["tags"]})),
+    "metadata": lambda images, copy: images.change(copy.id, None, Change(labels={"metadata": LABELS["metadata"]})),
+    "focus": lambda images, copy: images.change(copy.id, None, Change(labels={"focus": LABELS["focus"]})),
     "name": lambda images, copy: images.add_rendition(
         rendition_of(copy, "resize:30", asked_by=AskedBy.NAME), "own", HOUR, 10
     ),

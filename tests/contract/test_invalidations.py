@@ -29,7 +29,7 @@ async def invalidated(images):
 
 async def test_changes_of_an_upload_name_the_keys_concerned(images):
     image = await add(images, "a")
-    await change(images, image, Change(tags=("red",), filename="other.jpg"))
+    await change(images, image, Change(labels={"tags": ("red",)}, filename="other.jpg"))
     assert await invalidated(images) == []
 
     await WORK["focus"](images, image)

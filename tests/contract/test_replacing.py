@@ -235,7 +235,7 @@ async def test_a_late_worker_passes_no_key_on(images):
 async def test_a_replacement_inherits_the_labels_that_it_lacks(images, own):
     old = await add(images, "a", metadata={"a": 1})
     image = await replacing(images, "b", **own)
-    await images.change(old.id, None, Change(tags=("old",)))
+    await images.change(old.id, None, Change(labels={"tags": ("old",)}))
     await end(images, image)
     found = await images.get(image.id)
     assert {"tags": found.tags, "metadata": found.metadata} == {"tags": ("old",), "metadata": {"a": 1}} | own

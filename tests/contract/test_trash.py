@@ -56,7 +56,7 @@ async def test_a_taken_key_refuses_the_whole_change(images):
     twin = await add(images, "a")
 
     with pytest.raises(KeyTaken, match=str(twin.id)):
-        await change(images, image, Change(trashed=False, tags=("red",)))
+        await change(images, image, Change(trashed=False, labels={"tags": ("red",)}))
     assert await images.get(image.id) == trashed
     assert (await change(images, image, to(OTHER, trashed=False))).key == OTHER
     with pytest.raises(KeyTaken):

@@ -56,7 +56,7 @@ async def test_a_scan_of_variants_goes_on_after_any_of_them(images, upkeep):
 async def test_images_with_the_owners_work_are_found_together(images, upkeep):
     plain, tagged, not_asked_for = [(await completed(images)).id for _ in range(3)]
     for each in (tagged, not_asked_for):
-        await images.change(each, None, Change(tags=("cat",)))
+        await images.change(each, None, Change(labels={"tags": ("cat",)}))
 
     assert await upkeep.pinned([plain, tagged, uuid7()]) == {tagged}
 

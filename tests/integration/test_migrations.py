@@ -19,12 +19,13 @@ from alembic.migration import MigrationContext
 from sqlalchemy import Connection, column, exc, inspect, select, table
 
 from common.adapters.sql.connections.engine import open_engine
-from common.adapters.sql.images.conversions import new_row
+from common.adapters.sql.images.conversions import label_columns, new_row
 from common.adapters.sql.images.tables import FOLDERS, IMAGES
 from common.adapters.sql.schema.metadata import METADATA
 from common.adapters.sql.schema.migrate import config_for, current_revision, head_revision, upgrade
 from common.config.settings import Settings
 from common.domain.images.image import IdempotencyKey
+from common.domain.images.labels import Labels
 from common.domain.images.rendition import ImageStatus
 from common.errors import NotMigrated, Unavailable
 from common.ports.catalog import ListFilter
@@ -332,7 +333,6 @@ _SOURCES = {
     "wanted_key",
     "former_key",
     "accepted_at",
-    "focus",
     "by_source",
 }
 _SOURCES |= {"charged_to", "use_score", "trashed_at", "trashed_key"}
@@ -340,14 +340,13 @@ _LATER = {
     "attempts",
     "queued_at",
     "deaths",
-    "tags",
-    "metadata_json",
     "key",
     "is_legacy",
     "turn",
     "cost",
     *_RENDITIONS,
     *_SOURCES,
+    *label_columns(Labels()),
 }
 _LATER |= {"remade_at", "repair_asked_at", *(each.name for each in IMAGES.c if each.name.startswith("remake_"))}
 _LATER |= {"cause_code", "tried_by", "cause_at", "failed_at", "failed_fence"}

@@ -8,9 +8,10 @@ from alembic import command
 from sqlalchemy import column, table
 
 from common.adapters.sql.connections.engine import open_engine
-from common.adapters.sql.images.conversions import new_row
+from common.adapters.sql.images.conversions import label_columns, new_row
 from common.adapters.sql.images.tables import IMAGES
 from common.adapters.sql.schema.migrate import config_for, upgrade
+from common.domain.images.labels import Labels
 from common.domain.jobs.job import jobs_of
 from tests.conftest import require_url
 from tests.support.builders import image, job, several
@@ -28,7 +29,6 @@ LATER = (
     "wanted_key",
     "former_key",
     "accepted_at",
-    "focus",
     "by_source",
     "charged_to",
     "use_score",
@@ -36,6 +36,7 @@ LATER = (
     "trashed_key",
     "remade_at",
     "repair_asked_at",
+    *label_columns(Labels()),
 )
 EARLIER_IMAGES = table("images", *(column(each.name, each.type) for each in IMAGES.c if each.name not in LATER))
 

@@ -166,7 +166,7 @@ class FakeDatabase:
 
     def is_pinned(self, image_id):
         upload = self.rows[image_id].job.upload
-        return bool(upload.tags or upload.metadata or upload.focus or self.is_in_use(image_id))
+        return upload.is_pinned_by_labels() or self.is_in_use(image_id)
 
     def leave_without_key(self, image, heir):
         if not keys.stays_without_key(image, heir, is_in_use=self.is_in_use(image.id)):

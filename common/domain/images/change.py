@@ -1,16 +1,16 @@
 """A change of what a caller says about an image.
 
-That is its file name, tags, metadata, focus and key, and whether it is in the trash.
+That is its file name, labels and key, and whether it is in the trash.
 """
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from decimal import Decimal
 from typing import Any
 
 from common.domain.images import image_keys
 from common.domain.images.image import Image
-from common.domain.images.labels import checked_metadata, compact, merged
+from common.domain.images.labels import compact
 from common.errors import PreconditionFailed
 
 
@@ -18,19 +18,14 @@ from common.errors import PreconditionFailed
 class Change:
     """What a caller wants to change about an image.
 
-    `filename` and `tags` replace the image's, unless they are None. `metadata` is a merge patch, so None removes all of
-    it.
-    `focus` counts only with `sets_focus`, because None removes it, and likewise `key`. `trashed`: None leaves that as
-    it is.
+    `filename` replaces the image's, unless it is None. `labels`: those to change, as `Labels.relabelled` takes them.
+    `key` counts only with `sets_key`, because None removes it. `trashed`: None leaves that as it is.
     `versions`: the image must have one of them; None means any. `is_readable`: a worker has read the image's file.
     `overwrites`: an upload that has the new key loses it, and becomes an earlier version.
     """
 
     filename: str | None = None
-    tags: tuple[str, ...] | None = None
-    metadata: dict[str, Any] | None = field(default_factory=dict)
-    focus: tuple[Decimal, Decimal] | None = None
-    sets_focus: bool = False
+    labels: Mapping[str, Any] = field(default_factory=dict)
     key: str | None = None
     sets_key: bool = False
     trashed: bool | None = None
@@ -41,6 +36,11 @@ class Change:
     @property
     def may_change_key(self) -> bool:
         return self.sets_key or self.trashed is not None
+
+    @property
+    def may_pin(self) -> bool:
+        """Whether it gives a label a value, which pins a source's copy."""
+        return any(self.labels.values())
 
     def replaces(self, holder: Image) -> bool:
         """Whether the image takes its new key from this one without further checks."""
@@ -56,14 +56,12 @@ class Change:
             raise PreconditionFailed(
                 "The image has changed since you read it. Read it again, and send its new ETag in If-Match."
             )
-        filename = self.filename or image.filename
-        tags = image.tags if self.tags is None else self.tags
-        metadata = checked_metadata(merged(image.metadata, self.metadata))
-        focus = self.focus if self.sets_focus else image.focus
-        changed = replace(image, filename=filename, tags=tags, metadata=metadata, focus=focus)
+        changed = image.relabelled(self.labels)
+        if self.filename:
+            changed = replace(changed, filename=self.filename)
         if self.sets_key:
             changed = image_keys.moved(changed, self.key)
         if self.trashed is not None:
             changed = image_keys.trashed(changed, now) if self.trashed else image_keys.restored(changed)
         # As JSON, because true equals 1 in Python.
-        return None if changed == image and compact(metadata) == compact(image.metadata) else changed
+        return None if changed == image and compact(changed.metadata) == compact(image.metadata) else changed

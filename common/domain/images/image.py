@@ -6,11 +6,11 @@ Also an owner's usage, and how long images are kept.
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace
 from datetime import datetime, timedelta
-from decimal import Decimal
-from typing import Any, NamedTuple, Self
+from typing import NamedTuple, Self
 from uuid import UUID
 
 from common.domain.ids import uuid7
+from common.domain.images.labels import LABEL_NAMES, Labels
 from common.domain.images.rendition import AskedBy, Delay, Failure, ImageStatus, Rendition, Result
 from common.domain.images.rendition import Priority as Priority
 
@@ -21,18 +21,7 @@ NO_PROCESSING = "none"
 # The validator of a copy that its path doesn't show. It has no fingerprint, so it belongs to no origin. Rows store it.
 HIDDEN_VALIDATOR = "hidden"
 # Only the first job of an image has these fields of its upload.
-ONLY_IN_FIRST = (
-    "names",
-    "tags",
-    "metadata",
-    "key",
-    "focus",
-    "copy",
-    "wanted_key",
-    "former_key",
-    "trashed_at",
-    "trashed_key",
-)
+ONLY_IN_FIRST = (*LABEL_NAMES, "names", "key", "copy", "wanted_key", "former_key", "trashed_at", "trashed_key")
 # A rendition takes about this much in the database, however small its picture is. An owner's first ones don't count for
 # that.
 RENDITION_BYTES = 8192
@@ -76,7 +65,7 @@ class OriginCopy:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Upload:
+class Upload(Labels):
     """What a client has sent: a file, and what the client says about it.
 
     Processing changes none of this.
@@ -88,8 +77,7 @@ class Upload:
     it.
     `traceparent` identifies the trace of the upload (W3C Trace Context).
     `names` say which name means which processing, in the order in which they were given. Without any, `default` means
-    the first rendition. `tags`, `metadata` and `key` are as the checks in labels.py return them.
-    `focus`: the point that crops keep, as fractions from the left and the top.
+    the first rendition. `key` is as its check in labels.py returns it.
     `replaces`: the image that had the key when this one was accepted. Until this one is completed, the key is its
     `wanted_key`.
     `former_key`: the key that it has lost to a replacement. `trashed_key`: the key that it gets back when it leaves the
@@ -110,10 +98,7 @@ class Upload:
     duration: float | None = None
     traceparent: str | None = None
     names: dict[str, str] = field(default_factory=dict, hash=False)
-    tags: tuple[str, ...] = ()
-    metadata: dict[str, Any] = field(default_factory=dict, hash=False)
     key: str | None = None
-    focus: tuple[Decimal, Decimal] | None = None
     copy: OriginCopy | None = None
     replaces: UUID | None = None
     wanted_key: str | None = None
@@ -145,6 +130,14 @@ class Upload:
     @property
     def raw_object(self) -> RawObject:
         return RawObject(self.raw_key, self.size_bytes, self.sha256)
+
+    def for_pictures(self) -> Self:
+        """Returns the upload without its names and labels, except the focus.
+
+        No picture depends on them, and they can take 100 kilobytes of a cache.
+        """
+        empty = Labels(focus=self.focus)
+        return replace(self, names={}, **{name: getattr(empty, name) for name in LABEL_NAMES})
 
 
 UPLOAD_FIELDS = tuple(each.name for each in fields(Upload))

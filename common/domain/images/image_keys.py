@@ -124,11 +124,10 @@ def is_failed_replacement(image: Image) -> bool:
 
 
 def with_labels(image: AnyUpload, holder: Upload | None) -> AnyUpload:
-    """Returns the image with the holder's tags unless it has its own, and likewise the metadata, and a copy's focus."""
+    """Returns the image with the holder's labels wherever it has none. Only a copy passes its focus on."""
     if holder is None:
         return image
-    focus = image.focus or (holder.focus if holder.copy else None)
-    return replace(image, tags=image.tags or holder.tags, metadata=image.metadata or holder.metadata, focus=focus)
+    return image.inheriting(holder, with_focus=holder.is_copy)
 
 
 def stays_without_key(image: Upload, heir: Upload | None, *, is_in_use: bool) -> bool:
@@ -138,13 +137,7 @@ def stays_without_key(image: Upload, heir: Upload | None, *, is_in_use: bool) ->
 
     `heir`: the image that has the key afterwards. `is_in_use`: the image has a named rendition or a link.
     """
-    labels = (image.tags, image.metadata, image.focus)
-    inherited = (heir.tags, heir.metadata, heir.focus) if heir else (None, None, None)
-    return (
-        image.copy is None
-        or is_in_use
-        or any(own and own != other for own, other in zip(labels, inherited, strict=True))
-    )
+    return image.copy is None or is_in_use or image.is_pinned_by_labels(heir)
 
 
 def own_key(image: Upload) -> str | None:

@@ -1,4 +1,4 @@
-"""Tags, metadata and keys: what a caller says about an image in order to find it again.
+"""Labels, which are what a caller says about an image, and the checks of labels, keys and searches.
 
 Every check raises InvalidParameter.
 """
@@ -6,8 +6,10 @@ Every check raises InvalidParameter.
 import json
 import re
 import unicodedata
-from collections.abc import Iterable
-from typing import Any
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, fields, replace
+from decimal import Decimal
+from typing import Any, Self
 
 from common.errors import InvalidParameter
 
@@ -27,6 +29,49 @@ _A_TAG = f"a tag must have 1 to {LONGEST_TAG} characters, and no control charact
 # Control characters, and halves of surrogate pairs, which JSON can spell and UTF-8 can't.
 _NOT_TEXT = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 _AN_OBJECT = 'must be a JSON object, such as {"product": 4711}'
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Labels:
+    """What a caller says about an image. Each field is a label, and an empty one isn't set.
+
+    A change can set every label, a replacement inherits it, and it pins a source's copy. `Upload` has these fields as
+    its own, because releases that run side by side read each other's images from the status cache.
+
+    `tags` and `metadata` are as their checks return them. `focus`: the point that crops keep, as fractions from the
+    left and the top.
+    """
+
+    tags: tuple[str, ...] = ()
+    metadata: dict[str, Any] = field(default_factory=dict, hash=False)
+    focus: tuple[Decimal, Decimal] | None = None
+
+    def given_labels(self) -> dict[str, Any]:
+        """Returns the labels that are set, by their names."""
+        return {name: getattr(self, name) for name in LABEL_NAMES if getattr(self, name)}
+
+    def relabelled(self, patch: Mapping[str, Any]) -> Self:
+        """Returns a copy in which the patch's values replace the labels of their names.
+
+        Only `metadata` is merged. Raises InvalidParameter if it is then over a limit.
+        """
+        metadata = checked_metadata(merged(self.metadata, patch.get("metadata", {})))
+        return replace(self, **{**patch, "metadata": metadata})
+
+    def inheriting(self, earlier: "Labels", *, with_focus: bool) -> Self:
+        """Returns a copy that has the earlier labels wherever it has none of its own."""
+        inherited = earlier.given_labels()
+        if not with_focus:
+            inherited.pop("focus", None)
+        return replace(self, **inherited | self.given_labels())
+
+    def is_pinned_by_labels(self, heir: "Labels | None" = None) -> bool:
+        """Whether a label would be lost with this image. Those that the `heir` has too wouldn't."""
+        kept = heir.given_labels() if heir else {}
+        return any(value != kept.get(name) for name, value in self.given_labels().items())
+
+
+LABEL_NAMES = tuple(each.name for each in fields(Labels))
 
 
 def folded(text: str) -> str:

@@ -3,11 +3,11 @@
 import json
 import re
 from dataclasses import dataclass, field
-from typing import Any
 
 from common.domain.accounts.principal import Principal
 from common.domain.accounts.ticket import Ticket
 from common.domain.images.image import OriginCopy, Priority
+from common.domain.images.labels import LABEL_NAMES, Labels
 from common.domain.processings import processing
 from common.domain.processings.processing import Processing
 from common.errors import Forbidden, InvalidParameter
@@ -31,8 +31,7 @@ class UploadOptions:
     renditions: dict[str, Processing]
     priority: Priority
     is_default: bool = False
-    tags: tuple[str, ...] = ()
-    metadata: dict[str, Any] = field(default_factory=dict)
+    labels: Labels = field(default_factory=Labels)
     key: str | None = None
     replace: bool = False
     copy: OriginCopy | None = None
@@ -92,8 +91,10 @@ def options_as_text(options: UploadOptions, opt_ins: frozenset[str] = frozenset(
         "renditions": renditions,
         "is_default": options.is_default,
         "priority": options.priority,
-        "tags": options.tags,
-        "metadata": options.metadata,
+        # Earlier releases read these two even if they are empty.
+        "tags": (),
+        "metadata": {},
+        **options.labels.given_labels(),
         "key": options.key,
         "replace": options.replace,
         **{name: name in opt_ins for name in sorted(OPT_INS)},
@@ -104,13 +105,14 @@ def options_as_text(options: UploadOptions, opt_ins: frozenset[str] = frozenset(
 def stored_options(ticket: Ticket) -> UploadOptions:
     values = json.loads(ticket.terms)
     renditions = {name: processing.parse(steps) for name, steps in values["renditions"].items()}
+    labels = {name: values[name] for name in LABEL_NAMES if name in values}
+    labels["tags"] = tuple(labels["tags"])
     return UploadOptions(
         renditions=renditions,
         # A visitor repeats an upload with the same ticket, but a direct upload may be announced again.
         is_default=ticket.is_direct and values.get("is_default", False),
         priority=Priority(values["priority"]),
-        tags=tuple(values["tags"]),
-        metadata=values["metadata"],
+        labels=Labels(**labels),
         key=values["key"],
         replace=values.get("replace", False),
         opt_ins=frozenset(name for name in OPT_INS if ticket.is_direct or values.get(name)),

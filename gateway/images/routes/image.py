@@ -225,12 +225,14 @@ async def _picture_of(gateway: Gateway, caller: Principal, image: Image) -> Cont
 def _change_of(request: Request, body: ImageChange, image: Image) -> Change:
     """Checks what a PATCH asks for. A member that is null removes a value, and one that is left out keeps it."""
     given = body.model_fields_set
+    labels = {
+        "tags": checked_tags(body.tags or ()),
+        "metadata": body.metadata,
+        "focus": (_rounded(body.focus[0]), _rounded(body.focus[1])) if body.focus else None,
+    }
     return Change(
         filename=safe_name(body.filename, image.content_type) if body.filename else None,
-        tags=checked_tags(body.tags or ()) if "tags" in given else None,
-        metadata=body.metadata,
-        focus=(_rounded(body.focus[0]), _rounded(body.focus[1])) if body.focus else None,
-        sets_focus="focus" in given,
+        labels={name: value for name, value in labels.items() if name in given},
         key=checked_key(body.key),
         sets_key="key" in given,
         trashed=body.trashed if "trashed" in given else None,

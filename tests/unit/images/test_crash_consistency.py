@@ -146,7 +146,7 @@ async def upload_from_the_store(life, ports):
 
 
 async def change(life, ports):
-    await change_image(ports, GatewayLimits(DEFAULTS), ALICE, life.image, Change(tags=("new",)))
+    await change_image(ports, GatewayLimits(DEFAULTS), ALICE, life.image, Change(labels={"tags": ("new",)}))
 
 
 async def add_another(life: Life, ports: Ports) -> None:

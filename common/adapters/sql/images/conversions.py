@@ -14,7 +14,7 @@ from common.adapters.sql.columns import Row
 from common.adapters.sql.images.tables import IMAGES
 from common.domain.images import legacy_sentences, sentinels
 from common.domain.images.image import NO_PROCESSING, UPLOAD_FIELDS, OriginCopy, Priority, Upload
-from common.domain.images.labels import compact
+from common.domain.images.labels import LABEL_NAMES, Labels, compact
 from common.domain.images.rendition import AskedBy, Delay, DelayCode, Failure, FailureCode, ImageStatus, Remake, Result
 from common.domain.images.sentinels import read_copy, stored_check_time
 from common.domain.jobs.job import AttemptError, Job, JobState
@@ -29,6 +29,7 @@ _ERROR_FIELDS = ("first_error", "last_error", "cause_code", "tried_by")
 _OF_JOB = [field.name for field in fields(Job) if field.name in IMAGES.c and field.name not in _ERROR_FIELDS]
 _CONVERTED = ("id", "names", "tags", "metadata", "focus", "copy", "content_type", "frames", "pages", "duration")
 _OF_UPLOAD = [name for name in UPLOAD_FIELDS if name not in _CONVERTED]
+_PLAIN_LABELS = [name for name in LABEL_NAMES if name not in _CONVERTED]
 
 # Each field of a Result, and of a Remake, with the name of its column.
 OF_RESULT = [(field.name, f"result_{field.name}") for field in fields(Result)]
@@ -92,11 +93,13 @@ def copy_columns(copy: OriginCopy | None) -> dict[str, Any]:
     return {"copy_validator": copy.validator, "copy_checked_at": stored_check_time(copy)}
 
 
-def label_columns(upload: Upload) -> dict[str, str | None]:
+def label_columns(labels: Labels) -> dict[str, str | None]:
+    """Returns the column of every label. It is null if the label isn't set."""
     return {
-        "tags": compact(upload.tags) if upload.tags else None,
-        "metadata_json": compact(upload.metadata) if upload.metadata else None,
-        "focus": "x".join(map(str, upload.focus)) if upload.focus else None,
+        "tags": compact(labels.tags) if labels.tags else None,
+        "metadata_json": compact(labels.metadata) if labels.metadata else None,
+        "focus": "x".join(map(str, labels.focus)) if labels.focus else None,
+        **{name: getattr(labels, name) or None for name in _PLAIN_LABELS},
     }
 
 
