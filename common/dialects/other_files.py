@@ -3,7 +3,7 @@
 import re
 
 from common.dialects import Original, UrlOptions
-from common.dialects.imgix import read_expiry
+from common.dialects.imgix.expiry import read_expiry
 from common.dialects.imgix.query import Query
 from common.domain.processings.processing import Processing
 from common.domain.sources.file_types import VIDEOS, extension_of

@@ -9,6 +9,7 @@ from functools import cache
 
 from common.dialects import Original, imgix
 from common.dialects.canonical import canonical
+from common.dialects.imgix.processings import parse_steps
 from common.dialects.imgix.query import Query
 from common.dialects.imgix.redaction import read_redaction
 from common.dialects.unsigned_sizes import within_sizes
@@ -88,7 +89,7 @@ def protections_of(defaults: str) -> Protections:
     plain = imgix.parse(defaults, {})
     given = Query(defaults)
     steps = tuple(
-        step for step in imgix.read_steps(given.text("steps"))[0].steps if isinstance(step, Redact | Watermark)
+        step for step in parse_steps(given.text("steps")).processing.steps if isinstance(step, Redact | Watermark)
     )
     return Protections(read_redaction(given), plain.marks, steps, plain.processing)
 
@@ -101,5 +102,5 @@ def replaces_hiding(query: str, *, is_description: bool) -> bool:
     if (text := Query(query).rest.get("steps")) is None:
         return False
     return not text or (
-        not is_description and any(isinstance(step, Redact) for step in imgix.read_steps(text)[0].steps)
+        not is_description and any(isinstance(step, Redact) for step in parse_steps(text).processing.steps)
     )

@@ -15,7 +15,7 @@ from common.dialects.cloudinary.layers import Caption, layer_path, read_layer
 from common.dialects.cloudinary.parameters import Parameters, checked_number
 from common.dialects.cloudinary.sizing import Sizing, read_sizing
 from common.dialects.cloudinary.url import Url, delivery_path, is_signed, split
-from common.dialects.imgix import merged
+from common.dialects.imgix.output import merged
 from common.dialects.notes import IgnoredUse, Note
 from common.dialects.unsigned_chains import checked_chain
 from common.dialects.values import on_white

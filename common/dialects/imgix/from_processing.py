@@ -54,7 +54,7 @@ def proposed_parameters(processing: Processing, *, picks_format: bool, has_focus
     """
     found: Parameters = {}
     for step in processing.steps:
-        found |= _resize(step, has_focus) if isinstance(step, Resize) else _step(step, found)
+        found = _with_step(found, step, has_focus)
     output = {
         "page": processing.page,
         "video-thumbnail": processing.second is not None and f"{processing.second.normalize():f}",
@@ -72,6 +72,24 @@ def proposed_parameters(processing: Processing, *, picks_format: bool, has_focus
 def format_word(kind: Format) -> str:
     """Returns the value of `fm` for a format."""
     return "jpg" if kind is Format.JPEG else kind.label
+
+
+def _with_step(before: Parameters, step: Step, has_focus: bool) -> Parameters:
+    """Returns the parameters of the earlier steps and this one together. Some steps change the earlier values."""
+    match step:
+        case Resize():
+            return before | _resize(step, has_focus)
+        case Flip():
+            return _with_flip(before, "v")
+        case Mirror():
+            return _with_flip(before, "h")
+        case Rotate():
+            return _with_rotation(before, step)
+        case Pad():
+            return _with_canvas(before, step)
+        case Margin() if step.top == step.right == step.bottom == step.left:
+            return _with_margin(before, step.top)
+    return before | _step(step)
 
 
 def _resize(step: Resize, has_focus: bool) -> Parameters:
@@ -105,25 +123,13 @@ def _recolor(step: Recolor) -> Parameters:
     return {step.effect: plain(step.amount)}
 
 
-def _step(step: Step, before: Parameters) -> Parameters:
-    """`w` and `h` are the sides of the result, so a turn, a canvas and a margin change those that came before."""
+def _step(step: Step) -> Parameters:
+    """Returns the parameters for a step that doesn't depend on earlier ones. They are empty if imgix has none."""
     match step:
         case Crop():
             return {"rect": f"{step.x},{step.y},{step.width},{step.height}"}
         case Trim():
             return {"trim": "color", "trim-tol": plain(step.amount)}
-        case Flip() | Mirror():
-            return {"flip": before.get("flip", "") + ("v" if isinstance(step, Flip) else "h")}
-        case Rotate(degrees=180):
-            return {"rot": "180"}
-        case Rotate():
-            turned = {
-                "w": before.pop("h", ""),
-                "h": before.pop("w", ""),
-                "rot": str(360 - step.degrees),
-                "rot-type": "pivot",
-            }
-            return {name: value for name, value in turned.items() if value}
         case Grayscale():
             return {"sat": "-100"}
         case Brightness() | Contrast() | Saturation() | Sharpen() | Blur():
@@ -135,13 +141,38 @@ def _step(step: Step, before: Parameters) -> Parameters:
             return {PARAMETERS[step.style]: "100"}
         case Pixelate():
             return {"px": str(step.side)}
-        case Pad():
-            keeps_size = before.get("fit") == "max" or not before.keys() & {"w", "h"}
-            return {"w": str(step.width), "h": str(step.height), "fit": "fillmax" if keeps_size else "fill"}
-        case Margin() if step.top == step.right == step.bottom == step.left:
-            return {name: str(int(before[name]) + 2 * step.top) for name in "wh" if name in before} | {
-                "pad": str(step.top)
-            }
         case Corners():
-            return {"corner-radius": ",".join(map(str, step.radii[:1] if len(set(step.radii)) == 1 else step.radii))}
+            are_alike = len(set(step.radii)) == 1
+            radii = step.radii[:1] if are_alike else step.radii
+            return {"corner-radius": ",".join(map(str, radii))}
     return {}
+
+
+def _with_flip(before: Parameters, axis: str) -> Parameters:
+    return before | {"flip": before.get("flip", "") + axis}
+
+
+def _with_rotation(before: Parameters, step: Rotate) -> Parameters:
+    """Adds `rot`, which turns anticlockwise. `w` and `h` are the result's sides, so a quarter turn swaps them."""
+    if step.degrees == 180:
+        return before | {"rot": "180"}
+
+    turned = {name: value for name, value in before.items() if name not in ("w", "h")}
+    if "h" in before:
+        turned["w"] = before["h"]
+    if "w" in before:
+        turned["h"] = before["w"]
+    return turned | {"rot": str(360 - step.degrees), "rot-type": "pivot"}
+
+
+def _with_canvas(before: Parameters, step: Pad) -> Parameters:
+    """Makes `w` and `h` the canvas's sides. The picture is enlarged to them only if an earlier resize may enlarge."""
+    is_resized = "w" in before or "h" in before
+    may_enlarge = is_resized and before.get("fit") != "max"
+    return before | {"w": str(step.width), "h": str(step.height), "fit": "fill" if may_enlarge else "fillmax"}
+
+
+def _with_margin(before: Parameters, margin: int) -> Parameters:
+    """Adds `pad`. It lies within `w` and `h`, so they grow by it on both sides."""
+    grown = {name: str(int(before[name]) + 2 * margin) for name in ("w", "h") if name in before}
+    return before | grown | {"pad": str(margin)}

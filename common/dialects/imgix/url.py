@@ -1,10 +1,11 @@
 """Finds the signature in a URL of a source, and the address in one of imgix's web proxy paths."""
 
+import hashlib
+import hmac
 import re
 from typing import NamedTuple
 from urllib.parse import quote, unquote_to_bytes
 
-from common.dialects import imgix
 from common.dialects.imgix.query import MAX_QUERY
 from common.domain.delivery.link import is_signed
 from common.domain.sources.source import PREFIX, Source
@@ -57,11 +58,17 @@ def read_signing(source: Source, within: str, query: str, link_keys: tuple[bytes
             has_old_key = len(link_keys) > 1 and not is_signed(link_keys[:1], signature, root + signed)
             return Signing(covered, is_signed=True, has_old_key=has_old_key)
         # imgix's clients sign the path from their host's root, which may or may not be the source's.
-        if token is not None and any(imgix.is_signed(token, signature, each) for each in (signed, root + signed)):
+        if token is not None and any(is_signed_by_token(token, signature, each) for each in (signed, root + signed)):
             return Signing(covered, is_signed=True, token=token)
     if untracked and token is None:
         raise InvalidLink("The signature `s` must be the last parameter. A signed URL can't be changed.")
     raise InvalidLink(WRONG_SIGNATURE)
+
+
+def is_signed_by_token(token: str, signature: str, path_and_query: str) -> bool:
+    """Returns whether the signature is imgix's: the MD5 of token, path and query, as they were sent and without `s`."""
+    digest = hashlib.md5((token + path_and_query).encode(errors="surrogatepass")).hexdigest()  # noqa: S324  # nosec B324
+    return signature.isascii() and hmac.compare_digest(digest, signature.lower())
 
 
 def proxied_address(within: str) -> str | None:

@@ -9,6 +9,7 @@ import pytest
 from common.dialects import Original, imgix
 from common.dialects.canonical import canonical
 from common.dialects.imgix.from_processing import proposed_parameters
+from common.dialects.imgix.url import is_signed_by_token
 from common.dialects.unsigned_sizes import bounded
 from common.domain.processings.processing import parse
 from common.errors import InvalidParameter, UnsupportedOptions
@@ -284,7 +285,7 @@ def test_signature_is_that_of_imgix():
     signature = "c7b86f666a832434dd38577e38cf86d1"
     signed = "/users/1.png?w=400&h=300"
 
-    assert imgix.is_signed("FOO123bar", signature, signed)
-    assert not imgix.is_signed("FOO123bar", signature, signed + "0")
-    assert not imgix.is_signed("other", signature, signed)
-    assert not imgix.is_signed("FOO123bar", "é", "/\udc80")
+    assert is_signed_by_token("FOO123bar", signature, signed)
+    assert not is_signed_by_token("FOO123bar", signature, signed + "0")
+    assert not is_signed_by_token("other", signature, signed)
+    assert not is_signed_by_token("FOO123bar", "é", "/\udc80")

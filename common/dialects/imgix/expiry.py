@@ -1,0 +1,20 @@
+"""Reads `expires`, the time from which a URL no longer works."""
+
+import re
+from datetime import UTC, datetime
+
+from common.dialects.imgix.query import Query
+from common.errors import InvalidParameter
+
+
+def read_expiry(given: Query) -> datetime | None:
+    """Takes `expires` out of the query.
+
+    Raises InvalidParameter.
+    """
+    text = given.text("expires")
+    if not text:
+        return None
+    if not re.fullmatch(r"[0-9]{1,11}(\.[0-9]{1,9})?", text):
+        raise InvalidParameter("expires", "takes the seconds since 1970, as in expires=1893456000")
+    return datetime.fromtimestamp(int(text.partition(".")[0]), UTC)

@@ -1,0 +1,163 @@
+"""Reads all parameters that say what the picture looks like, and makes one processing of them.
+
+Many steps depend on the original's size and format. So the query is read first, with all errors that it alone can show,
+and the steps are made later, when the original is known.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+
+from common.dialects import Original
+from common.dialects.background_removal import background_remover
+from common.dialects.imgix.colours import read_recolors
+from common.dialects.imgix.layers import read_marks, read_text_steps
+from common.dialects.imgix.layout import read_edges, read_face_zoom, read_layout
+from common.dialects.imgix.output import Output, read_output
+from common.dialects.imgix.processings import find_preset, parse_steps
+from common.dialects.imgix.query import Query
+from common.dialects.imgix.redaction import read_redaction
+from common.dialects.imgix.steps import Layout, steps_for
+from common.dialects.imgix.unsupported import refuse_unsupported
+from common.dialects.notes import IgnoredUse, Note
+from common.dialects.watermarks import Mark
+from common.domain.processings.processing import MAX_STEPS, Processing
+from common.domain.steps import Recolor, Step, Trim
+from common.errors import InvalidParameter
+from common.formats import Format
+
+# For each fit that never enlarges, the one that does.
+_ENLARGING_FITS = {"max": "clip", "min": "crop", "fillmax": "fill"}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Picture:
+    """The picture that a query asks for, whatever the original is."""
+
+    # These become steps, in this order.
+    background_removal: tuple[Step, ...]
+    preset: Processing
+    layout: Layout
+    overlays: tuple[Step, ...]  # a text, and the hiding of faces
+    custom: Processing  # the parameter `steps`
+
+    has_preset: bool
+    has_custom: bool
+    marks: tuple[Mark, ...]
+    output: Output
+    ignored: tuple[Note, ...]  # supported parameters that have no effect in this query
+
+    def processing_for(self, original: Original) -> Processing:
+        """Returns the processing that makes this picture of an original.
+
+        Raises InvalidParameter if it has too many steps.
+        """
+        processing = replace(self.output.for_original(original.kind), steps=self._steps_for(original))
+        processing = processing.with_faces_first()
+        self._check_length(processing)
+
+        if self.output.is_made_lossless(processing, original.kind):
+            return replace(processing, lossless=True, quality=None)
+        return processing
+
+    def _steps_for(self, original: Original) -> tuple[Step, ...]:
+        before = Processing(steps=(*self.background_removal, *self.preset.steps))
+        layout = self.layout
+        if original.kind.is_drawn:
+            # A vector is sharp at any size, so it may always be enlarged.
+            before = before.applied_to(original.kind)
+            layout = replace(layout, fit=_ENLARGING_FITS.get(layout.fit, layout.fit))
+
+        size = before.size_after(original.size)
+        # The focus is a point of the original. Any step but the background's removal may have moved it.
+        keeps_focus = all(step.removes_background for step in before.steps)
+        focus = original.focus if keeps_focus else None
+        return (*before.steps, *steps_for(layout, size, focus), *self.overlays, *self.custom.steps)
+
+    def _check_length(self, processing: Processing) -> None:
+        """Refuses a processing that is too long for a worker, and names the parameter that is most likely to blame."""
+        advice = f"may make {MAX_STEPS} steps with the other parameters; use fewer"
+        if self.overlays or self.custom.steps:
+            blamed = "steps"
+        elif self.background_removal or self.preset.steps:
+            blamed = "preset"
+        elif processing.keeps_gamut or any(isinstance(step, Recolor) for step in self.layout.filters):
+            blamed = "query"
+            advice = f"may make {MAX_STEPS} steps; use fewer parameters"
+        else:
+            return  # The usual URL is spared the time that the check takes.
+
+        # The format may be picked later, so leave room for one.
+        text = replace(processing, format=Format.AVIF).canonical
+        if len(text) > processing.max_text or text.count("|") >= MAX_STEPS:
+            raise InvalidParameter(blamed, advice)
+
+
+def read_picture(given: Query, presets: Mapping[str, Processing], *, is_signed: bool) -> Picture:
+    """Takes the picture's parameters out of the query.
+
+    Raises InvalidParameter for the first wrong one, in the order in which they are read here.
+    """
+    # Parameters that draw or hide are refused unless they have been read, so the supported ones come first.
+    marks = read_marks(given)
+    overlays = _read_overlays(given)
+    background_removal = _read_background_removal(given)
+    refuse_unsupported(given.rest)
+
+    ignored: list[Note] = []
+    layout = read_layout(given, read_edges(given), read_face_zoom(given), read_recolors(given), ignored)
+    ignored += _ignored_in(layout)
+
+    preset_name = given.text("preset")
+    preset = find_preset(preset_name, presets)
+    custom_text = given.text("steps")
+    custom = parse_steps(custom_text)
+    _check_size_is_known(preset, layout)
+
+    output = read_output(given, layout, preset, custom, is_signed=is_signed)
+    return Picture(
+        background_removal=background_removal,
+        preset=preset,
+        layout=layout,
+        overlays=overlays,
+        custom=custom.processing,
+        has_preset=bool(preset_name),
+        has_custom=bool(custom_text),
+        marks=marks,
+        output=output,
+        ignored=(*ignored, *output.ignored),
+    )
+
+
+def _read_overlays(given: Query) -> tuple[Step, ...]:
+    redaction = read_redaction(given)
+    texts = read_text_steps(given)
+    return (*texts, redaction) if redaction else texts
+
+
+def _read_background_removal(given: Query) -> tuple[Step, ...]:
+    """Reads `bg-remove`. Without a plugin for it, the parameter stays in the query, and is refused."""
+    if "bg-remove" not in given.rest:
+        return ()
+    remover = background_remover()
+    if remover and given.switch("bg-remove"):
+        return (remover,)
+    return ()
+
+
+def _ignored_in(layout: Layout) -> list[Note]:
+    """Returns the parameters that have no effect with the size that is asked for."""
+    ignored: list[Note] = []
+    has_shape = layout.ratio or (layout.width and layout.height)
+    if layout.face_zoom and not has_shape:
+        ignored.append(IgnoredUse("fit", "=facearea", " without a shape"))
+    if layout.edges.trim and not layout.can_trim:
+        ignored.append(IgnoredUse("trim", condition=" with a size that depends on it"))
+    return ignored
+
+
+def _check_size_is_known(preset: Processing, layout: Layout) -> None:
+    """Refuses parameters that need the picture's size after a trim, because only the worker learns that size."""
+    if layout.needs_size and any(isinstance(step, Trim) for step in preset.steps):
+        raise InvalidParameter(
+            "preset", "trims the picture, so it can't go with parameters that need its size; leave those out"
+        )

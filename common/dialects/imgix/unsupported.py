@@ -1,0 +1,35 @@
+"""Refuses or ignores the parameters that imgix has and this service lacks. names.py says which is which."""
+
+import re
+from collections.abc import Mapping
+
+from common.dialects.background_removal import refusal_of
+from common.dialects.imgix.names import is_ignored, is_refused
+from common.dialects.values import number_in
+from common.domain.steps.arguments import printable
+
+_UNSUPPORTED_FORMATS = ("jp2", "jxr", "mp4", "webm", "spritesheet")
+
+
+def refuse_unsupported(unread: Mapping[str, str]) -> None:
+    """Raises UnsupportedOptions with all parameters without which the picture would be wrong."""
+    names = []
+    for name, value in unread.items():
+        match name, value.lower():
+            case _, "":
+                pass  # An empty value counts as none.
+            case ("mask", "corners") | ("mask-bg", _):
+                pass  # Round corners are the only mask that is supported.
+            case "fm", kind if kind in _UNSUPPORTED_FORMATS:
+                names.append(f"fm={kind}")
+            case "frame", frames if re.fullmatch("[0-9,-]+", frames) and number_in(frames) not in (0, 1):
+                names.append("frame other than 1")
+            case _ if is_refused(name, value):
+                names.append(printable(name))
+    if names:
+        raise refusal_of(names)
+
+
+def ignored_among(unread: Mapping[str, str]) -> list[str]:
+    """Returns the names of the parameters that would have an effect at imgix."""
+    return [name for name, value in unread.items() if value and is_ignored(name, value)]
