@@ -7,8 +7,11 @@ from unittest.mock import Mock
 import pytest
 
 from common.errors import TooLarge, UnsupportedMedia
+from common.formats import Format, Limits
 from common.formats import jpeg as jpeg_format
-from common.formats.jpeg import find_marker
+from common.formats.exif import LONGEST_EXIF
+from common.formats.header import FileBytes
+from common.formats.jpeg import find_marker, read_jpeg
 from tests.support.hostile_files import jpeg_with_frame
 from tests.support.pictures import exif_block, jpeg, jpeg_segment, photo, photo_jpeg, with_exif, with_segments
 from tests.unit.formats.conftest import Inspect
@@ -144,6 +147,28 @@ _FRAME = jpeg_segment(0xC0, bytes((8, 0, 16, 0, 16, 1, 1, 0x11, 0)))
 def test_a_malformed_header_is_refused(content: bytes, inspected: Inspect) -> None:
     with pytest.raises(UnsupportedMedia):
         inspected(content)
+
+
+def test_a_segment_shorter_than_its_length_field_is_refused(inspected: Inspect) -> None:
+    with pytest.raises(UnsupportedMedia, match="a segment is shorter"):
+        inspected(with_segments(jpeg_with_frame(), b"\xff\xfe\0\1"))
+
+
+@pytest.mark.parametrize("part", [b"\xff\xd0", jpeg_segment(0xFE, b"")], ids=["restarts", "comments"])
+def test_a_header_with_too_many_markers_is_refused(part: bytes, inspected: Inspect) -> None:
+    with pytest.raises(UnsupportedMedia, match="more parts than any honest file"):
+        inspected(with_segments(jpeg_with_frame(), part * 25_000))
+
+
+def test_exif_and_profile_are_collected_only_up_to_their_limits() -> None:
+    half_of_exif = jpeg_segment(0xE1, b"Exif\0\0" + bytes(LONGEST_EXIF // 2))
+    profile_piece = jpeg_segment(0xE2, b"ICC_PROFILE\0\1\1")
+    content = with_segments(jpeg_with_frame(), half_of_exif * 3, profile_piece * 256)
+
+    found = read_jpeg(FileBytes(Format.JPEG, content, Limits()))
+
+    assert len(found.exif) == LONGEST_EXIF
+    assert len(found.profile_pieces) == 255
 
 
 def test_a_picture_that_is_cut_before_its_pixels_is_refused(inspected: Inspect) -> None:

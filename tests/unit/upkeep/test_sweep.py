@@ -543,13 +543,50 @@ async def test_variants_hide_no_wrong_database(world):
     assert ((await swept(world)).is_doubtful, left(world)) == (True, before)
 
 
-async def test_variants_stay_in_a_shared_bucket(world):
+async def test_objects_and_variants_stay_in_a_shared_bucket(world):
+    await litter(world, Bucket.RAW, str(uuid7()))
     await variant_of(world, uuid7(), 1, is_recorded=False)
 
     world.blobs.is_shared = lambda: True
     await swept(world)
 
-    assert len(left(world)) == 1
+    assert len(left(world)) == 2
+
+
+async def test_a_variant_that_is_recorded_during_the_grace_stays(world):
+    image = await world.image_in(ImageStatus.COMPLETED)
+    late = await variant_of(world, image.id, 1, is_recorded=False)
+
+    await swept(world, meanwhile=lambda: record(world, late))
+
+    assert await world.ports.upkeep.scan_variants(None, 99) == [late]
+    assert (Bucket.PROCESSED, late.key) in left(world)
+
+
+async def test_a_variant_keeps_its_record_if_its_image_appears_during_the_grace(world):
+    image = await world.image_in(ImageStatus.COMPLETED)
+    variant = await variant_of(world, image.id, 1)
+    row = world.images.rows.pop(image.id)
+
+    async def commit():
+        world.images.rows[image.id] = row
+
+    found = await swept(world, meanwhile=commit, however_many=True)
+
+    assert found.variants_forgotten == 0
+    assert await world.ports.upkeep.scan_variants(None, 99) == [variant]
+
+
+async def test_a_doubtful_sweep_names_what_it_has_seen(world):
+    damaged = await world.image_in(ImageStatus.FAILED)
+    del world.blobs.objects[Bucket.RAW, damaged.upload.raw_key]
+    unknown = {await litter(world, Bucket.RAW, str(uuid7())) for _ in range(FEW + 1)}
+
+    found = await swept(world)
+
+    assert found.is_doubtful
+    assert set(found.superfluous) == unknown
+    assert (found.without_object, found.damaged_images) == ([damaged.id], {damaged.id})
 
 
 async def test_removals_overlap(world):
