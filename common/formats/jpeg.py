@@ -34,8 +34,9 @@ _UNSUPPORTED = (
     | dict.fromkeys((0xC3, 0xCB, 0xF7), "lossless coding")
     | dict.fromkeys((0xC5, 0xC6, 0xC7, 0xCD, 0xCE, 0xCF, 0xDE, 0xDF), "hierarchical coding")
 )
-# Tables, the number of lines, the restart interval, application data and comments.
-_SEGMENTS = (0xC4, 0xCC, 0xDB, 0xDC, RESTART_INTERVAL, *range(0xE0, 0xF0), 0xFE)
+# What may come before the first scan: the frame, tables, the number of lines, the restart interval, application data
+# and comments.
+_SEGMENTS = frozenset((*FRAMES, 0xC4, 0xCC, 0xDB, 0xDC, RESTART_INTERVAL, *range(0xE0, 0xF0), 0xFE))
 _MARKER = re.compile(rb"\xff[\x01-\xfe]")
 # In bytes. A search copies them, and no other thread can run meanwhile. Most markers are near.
 _SEARCHED_FIRST = 1024
@@ -67,57 +68,128 @@ class JpegHeader(Header):
     profile_pieces: tuple[Extent, ...]
 
 
+@dataclass(slots=True)
+class _Frame:
+    """What the frame segment says. `JpegHeader` explains the fields."""
+
+    size: Size
+    samplings: dict[int, Size]
+    table_numbers: bytes
+    is_progressive: bool
+    height_at: int
+
+
 def read_jpeg(data: FileBytes) -> JpegHeader:
-    at = 2
-    interval = 0
+    """Reads the segments before the first scan.
+
+    Raises UnsupportedMedia or TooLarge.
+    """
+    frame: _Frame | None = None
+    restart_interval = 0
     exif = b""
-    frame: tuple[Size, dict[int, Size], bytes, bool, int] | None = None
-    profile: list[Extent] = []
+    profile_pieces: list[Extent] = []
+
+    # A segment is a marker, a length and the contents. `at` points to the length, which counts its own two bytes.
+    marker, at = _next_segment(data, 2)
+    while marker != SCAN:
+        length = _segment_length(data, marker, at)
+
+        if marker in FRAMES:
+            if frame:
+                raise data.damaged("it gives the size of the picture twice")
+            frame = _read_frame(data, marker, at, length)
+        elif marker == RESTART_INTERVAL:
+            (restart_interval,) = data.unpack(">H", at + 2)
+        elif marker == _APP1 and len(exif) < LONGEST_EXIF:
+            # EXIF that is too long for one segment continues in the next one.
+            exif += _read_exif(data, at, length)
+        elif marker == _APP2 and len(profile_pieces) < _MAX_PROFILE_PIECES:
+            name_end = at + 2 + len(_PROFILE)
+            if data.content[at + 2 : name_end] == _PROFILE:
+                profile_pieces.append((name_end, at + length))
+
+        marker, at = _next_segment(data, at + length)
+
+    if not frame:
+        raise data.damaged("it does not say how large the picture is")
+    return JpegHeader(
+        kind=data.kind,
+        size=frame.size,
+        orientation=orientation_in(exif),
+        samplings=frame.samplings,
+        table_numbers=frame.table_numbers,
+        is_progressive=frame.is_progressive,
+        scans_at=at - 2,
+        height_at=frame.height_at,
+        restart_interval=restart_interval,
+        exif=exif,
+        profile_pieces=tuple(profile_pieces),
+    )
+
+
+def _next_segment(data: FileBytes, at: int) -> tuple[int, int]:
+    """Returns the next segment's marker, and the position after that marker.
+
+    Restart markers begin no segment, so this skips them. Every marker counts against the file's limit of steps.
+    """
     while True:
         data.spend(_STEPS_A_SEGMENT)
         found = find_marker(data.content, at)
         if found is None:
             raise data.cut_off()
         marker, at = found
-        if marker == SCAN:
-            break
-        if marker in _UNSUPPORTED:
-            raise data.unsupported(_UNSUPPORTED[marker], _INSTEAD)
-        if marker in _RESTARTS:
-            continue
-        if marker not in FRAMES and marker not in _SEGMENTS:
-            raise data.damaged(f"the marker {marker:02X} must not come before the pixels")
-        (length,) = data.unpack(">H", at)
-        if length < 2:
-            raise data.damaged("a segment is shorter than the number that says how long it is")
-        if marker in FRAMES:
-            if frame:
-                raise data.damaged("it gives the size of the picture twice")
-            frame = *_read_frame(data, at, length), marker == _PROGRESSIVE, at + 3
-        elif marker == RESTART_INTERVAL:
-            (interval,) = data.unpack(">H", at + 2)
-        elif marker == _APP1 and len(exif) < LONGEST_EXIF and length > 8 and data.take(at + 2, 6) == PREFIX:
-            # EXIF that is too long for one segment continues in the next one, after the same six bytes.
-            exif += data.take(at + 8, length - 8)
-        elif marker == _APP2 and len(profile) < _MAX_PROFILE_PIECES and data.content[at + 2 : at + 14] == _PROFILE:
-            profile.append((at + 14, at + length))
-        at += length
-    if not frame:
-        raise data.damaged("it does not say how large the picture is")
-    size, samplings, table_numbers, is_progressive, height_at = frame
-    return JpegHeader(
-        kind=data.kind,
-        size=size,
-        orientation=orientation_in(exif),
-        samplings=samplings,
-        table_numbers=table_numbers,
-        is_progressive=is_progressive,
-        scans_at=at - 2,
-        height_at=height_at,
-        restart_interval=interval,
-        exif=exif,
-        profile_pieces=tuple(profile),
-    )
+        if marker not in _RESTARTS:
+            return found
+
+
+def _segment_length(data: FileBytes, marker: int, at: int) -> int:
+    """Checks that the segment may come before the first scan, and returns its length in bytes."""
+    if marker in _UNSUPPORTED:
+        raise data.unsupported(_UNSUPPORTED[marker], _INSTEAD)
+    if marker not in _SEGMENTS:
+        raise data.damaged(f"the marker {marker:02X} must not come before the pixels")
+
+    length = int.from_bytes(data.take(at, 2))
+    if length < 2:
+        raise data.damaged("a segment is shorter than the number that says how long it is")
+    return length
+
+
+def _read_frame(data: FileBytes, marker: int, at: int, length: int) -> _Frame:
+    """Reads and checks the segment that gives the picture's size and its colour components."""
+    _, bits, height, width, count = data.unpack(">HBHHB", at)
+    if bits != 8:
+        raise data.unsupported(f"{bits} bits a sample", _INSTEAD)
+    if count not in (1, 3, 4):
+        raise data.unsupported(f"{count} colour components", "gray, YCbCr, RGB or CMYK")
+    data.check_size((width, height))
+
+    # Each component has three bytes: its number, its sampling (four bits across, four down), and its table's number.
+    components = data.take(at + 8, 3 * count)
+    samplings = {name: divmod(sampling, 16) for name, sampling in zip(components[::3], components[1::3], strict=True)}
+    across, down = zip(*samplings.values(), strict=True)
+    if length != 8 + 3 * count or len(samplings) != count or not all(1 <= samples <= 4 for samples in across + down):
+        raise data.damaged("its colour components make no sense")
+    if not (_all_divide_largest(across) and _all_divide_largest(down)):
+        raise data.unsupported("colours sampled in a ratio that is no whole number", _INSTEAD)
+
+    table_numbers = components[2::3]
+    is_progressive = marker == _PROGRESSIVE
+    height_at = at + 3
+    return _Frame((width, height), samplings, table_numbers, is_progressive, height_at)
+
+
+def _all_divide_largest(numbers: tuple[int, ...]) -> bool:
+    largest = max(numbers)
+    return not any(largest % number for number in numbers)
+
+
+def _read_exif(data: FileBytes, at: int, length: int) -> bytes:
+    """Returns the EXIF in an APP1 segment, or no bytes if the segment holds something else, such as XMP."""
+    # The EXIF follows two bytes of length and six of prefix.
+    if length > 8 and data.take(at + 2, 6) == PREFIX:
+        return data.take(at + 8, length - 8)
+    return b""
 
 
 def find_marker(content: Content, at: int) -> tuple[int, int] | None:
@@ -165,21 +237,3 @@ def leading_segments(jpeg: bytes) -> Iterator[tuple[int, bytes]]:
         marker, start = found
         at = start if marker in _RESTARTS else start + int.from_bytes(jpeg[start : start + 2])
         yield marker, jpeg[start + 2 : at]
-
-
-def _read_frame(data: FileBytes, at: int, length: int) -> tuple[Size, dict[int, Size], bytes]:
-    """Returns the picture's size, and the samplings and quantization tables of its components."""
-    _, bits, height, width, count = data.unpack(">HBHHB", at)
-    if bits != 8:
-        raise data.unsupported(f"{bits} bits a sample", _INSTEAD)
-    if count not in (1, 3, 4):
-        raise data.unsupported(f"{count} colour components", "gray, YCbCr, RGB or CMYK")
-    data.check_size((width, height))
-    components = data.take(at + 8, 3 * count)
-    samplings = {name: divmod(sampling, 16) for name, sampling in zip(components[::3], components[1::3], strict=True)}
-    across, down = zip(*samplings.values(), strict=True)
-    if length != 8 + 3 * count or len(samplings) != count or not all(1 <= samples <= 4 for samples in across + down):
-        raise data.damaged("its colour components make no sense")
-    if any(max(across) % samples for samples in across) or any(max(down) % samples for samples in down):
-        raise data.unsupported("colours sampled in a ratio that is no whole number", _INSTEAD)
-    return (width, height), samplings, components[2::3]
