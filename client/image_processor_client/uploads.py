@@ -214,9 +214,8 @@ class Uploads:
         return await self.complete_upload(upload_id, idempotency_key=once)
 
     async def _send_form(self, file: BinaryIO, name: str, terms: dict[str, Any], once: str) -> Image:
-        fields = given(
-            tag=terms.get("tags"), **{each: terms.get(each) for each in ("processing", "priority", "key", "replace")}
-        )
+        plain = {each: value for each, value in terms.items() if each not in ("tags", "renditions", "metadata")}
+        fields = given(tag=terms.get("tags"), **plain)
         if any(str(tag).lstrip().startswith("[") for tag in fields.get("tag", ())):
             fields["tag[]"] = fields.pop("tag")  # so that a tag which looks like a list stays one tag
         fields["rendition"] = [f"{each}={steps}" for each, steps in terms.get("renditions", {}).items()]
