@@ -4,16 +4,22 @@ import re
 from pathlib import Path
 
 import pytest
+from PIL import Image, ImageChops
 
 from common.domain.processings.processing import parse
 from common.domain.steps import STEPS, Filter, Step, Trim, Watermark
 from common.domain.steps.output import OUTPUT
 from common.domain.steps.plugin import AbsentStep, PluginStep
+from common.domain.steps.tracing import Move
 from image_processor_client.django.unsigned import needing_signature
 from tests.support.pictures import photo
 from worker.imaging.steps.drawing import FUNCTIONS, carried_out
 
-MANUAL = Path(__file__).parents[3] / "docs/reference/processing.md"
+ROOT = Path(__file__).parents[3]
+MANUAL = ROOT / "docs/reference/processing.md"
+CLIENTS_LISTS = ("client/image_processor_client/steps.py", "client/js/steps.js")
+# A blur or a mosaic spreads a mark, which shifts its middle by less than this share of a side.
+SPREAD = 0.1
 
 
 def subclasses_of(base):
@@ -77,3 +83,32 @@ def test_a_step_that_changes_only_colours_may_come_before_or_after_a_crop(exampl
     after = carried_out(parse(f"crop:40x30+51+23|{example}"), picture, picture.size)
 
     assert before == after, f"{example} depends on other pixels. Remove changes_only_colours from its class."
+
+
+def middle_of(box, size):
+    """Returns the middle of a box, as shares of the picture's width and height."""
+    return [float(start + end) / 2 / side for (start, end), side in zip(box, size, strict=True)]
+
+
+@pytest.mark.parametrize("example", [step.examples[0] for step in STEPS.values() if step.examples])
+def test_a_step_that_moves_pixels_is_followed(example):
+    blank = Image.new("RGB", (160, 120), "black")
+    marked = blank.copy()
+    marked.paste("white", (48, 32, 64, 48))
+    mark = [(48, 64), (32, 48)]
+    processing = parse(example)
+
+    without_mark = carried_out(processing, blank, blank.size).convert("RGB")
+    with_mark = carried_out(processing, marked, marked.size).convert("RGB")
+
+    left, top, right, bottom = ImageChops.difference(without_mark, with_mark).getbbox()
+    found = middle_of([(left, right), (top, bottom)], with_mark.size)
+    step = processing.steps[0]
+    followed = Move(step, blank.size, with_mark.size).forward(mark)
+    assert found == pytest.approx(middle_of(followed, with_mark.size), abs=SPREAD), (
+        f"{example} moves pixels. Add a case for it to Move, in common/domain/steps/tracing.py."
+    )
+    if found != pytest.approx(middle_of(mark, blank.size), abs=SPREAD):
+        for file in CLIENTS_LISTS:
+            moving = re.search(r"[a-z|]*\|rotate\|[a-z|]*", (ROOT / file).read_text())[0].split("|")
+            assert step.name in moving, f"{example} moves the focus. Add its name beside rotate in {file}."
