@@ -27,6 +27,12 @@ EXAMPLES = {
     "metadata": {"alt": "A shoe"},
     "focus": [0.25, 0.75],
 }
+# A value of each label that has the right type, and that its check refuses.
+INVALID = {
+    "tags": ["line\nbreak"],
+    "metadata": {"alt": "x" * 5000},
+    "focus": [2, 2],
+}
 # Only a change can set the focus.
 UPLOADED = [name for name in LABEL_NAMES if name != "focus"]
 TYPESCRIPT = Path(__file__).parents[2] / "client/js/index.d.ts"
@@ -36,8 +42,8 @@ def form_field(name):
     return "tag" if name == "tags" else name
 
 
-def form_with(name):
-    value = EXAMPLES[name]
+def form_with(name, values=EXAMPLES):
+    value = values[name]
     return {form_field(name): json.dumps(value) if isinstance(value, dict) else value}
 
 
@@ -62,6 +68,7 @@ async def shown(world, image_id, name):
 def test_a_label_is_named_wherever_it_must_be(name):
     places = {
         "EXAMPLES in tests/contract/test_every_label.py": EXAMPLES,
+        "INVALID in tests/contract/test_every_label.py": INVALID,
         "ImageResource in common/resources.py": ImageResource.model_fields,
         "ImageChange in gateway/images/routes/image.py": ImageChange.model_fields,
         "Image in client/image_processor_client/resources.py": resources.Image.__annotations__,
@@ -124,6 +131,35 @@ async def test_a_ticket_sets_a_label(world, name):
     image_id = UUID(response.raise_for_status().json()["id"])
 
     assert await shown(world, image_id, name) == EXAMPLES[name], "See `checked` in gateway/requests/options.py"
+
+
+@pytest.mark.parametrize("images", ["fake"], indirect=True)
+@pytest.mark.parametrize("name", LABEL_NAMES)
+async def test_every_request_checks_a_label(world, name):
+    image_id = await world.uploaded(processing="none")
+    wrong = {name: INVALID[name]}
+
+    responses = {"_change_of": await world.http.patch(f"/api/v1/images/{image_id}", json=wrong, headers=ALICE)}
+    if name in UPLOADED:
+        responses["options_of"] = await world.upload(processing="none", **form_with(name, INVALID))
+        responses["OptionsRequest.checked"] = await world.http.post("/api/v1/tickets", json=wrong, headers=ALICE)
+
+    unchecked = [function for function, response in responses.items() if response.status_code != 422]
+    assert not unchecked, f"Call the check of `{name}` in {unchecked}"
+
+
+@pytest.mark.parametrize("images", ["fake"], indirect=True)
+@pytest.mark.parametrize("name", LABEL_NAMES)
+async def test_the_python_client_sends_a_label(world, name):
+    label = {name: EXAMPLES[name]}
+    client = AsyncClient("http://localhost", lambda: ALICE["Authorization"].split()[1], http=world.http)
+
+    changed = await client.update(str(await world.uploaded(processing="none")), **label)
+    assert changed[name] == EXAMPLES[name], "Put it into the request of `update`"
+
+    if name in UPLOADED:
+        uploaded = await client.upload(PICTURE, processing="none", **label)
+        assert uploaded[name] == EXAMPLES[name], "Put it into the request of `upload`"
 
 
 @pytest.mark.parametrize("name", LABEL_NAMES)

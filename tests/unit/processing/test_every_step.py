@@ -94,14 +94,16 @@ def middle_of(box, size):
 def test_a_step_that_moves_pixels_is_followed(example):
     blank = Image.new("RGB", (160, 120), "black")
     marked = blank.copy()
-    marked.paste("white", (48, 32, 64, 48))
+    marked.paste((230, 160, 90), (48, 32, 64, 48))
     mark = [(48, 64), (32, 48)]
     processing = parse(example)
 
     without_mark = carried_out(processing, blank, blank.size).convert("RGB")
     with_mark = carried_out(processing, marked, marked.size).convert("RGB")
 
-    left, top, right, bottom = ImageChops.difference(without_mark, with_mark).getbbox()
+    difference = ImageChops.difference(without_mark, with_mark).getbbox()
+    assert difference, f"{example} leaves nothing of an orange mark on black. Put a milder one first in `examples`."
+    left, top, right, bottom = difference
     found = middle_of([(left, right), (top, bottom)], with_mark.size)
     step = processing.steps[0]
     followed = Move(step, blank.size, with_mark.size).forward(mark)
