@@ -248,7 +248,7 @@ The old image
     from cli.push.command import requested_renditions, requested_tags
     from common.config.settings import load
     from common.domain.delivery.link import with_bars
-    from common.domain.images.labels import MAX_TAGS
+    from common.domain.images.label_checks import MAX_TAGS
     from common.formats import opt_ins_of
 
     settings = load()

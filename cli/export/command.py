@@ -19,7 +19,7 @@ from cli.messages import RequestFailed, WrongUsage
 from cli.running import finishes
 from cli.session import exit_if_incomplete, logged_in, own_account
 from common.config.settings import Settings
-from common.domain.images.labels import compared_tag
+from common.domain.images.label_checks import compared_tag
 from common.runtime.overlap import results_ahead
 from image_processor_client import AsyncClient, Image, ImageProcessorError, Refused
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from cli.importing.cells import column_name
-from common.domain.images.labels import MAX_TAGS
+from common.domain.images.label_checks import MAX_TAGS
 
 USUAL_URLS = re.compile(r"((additional|main|product|variant) ?)?(image|picture|photo)s? ?\d* ?((src|url|link)s?)? ?\d*")
 USUAL_PRODUCTS = ("handle", "url handle", "sku")

@@ -10,7 +10,7 @@ from cli.importing.cells import NEXT_URL, PICTURE_NAME, URL, composed, hides_a_p
 from cli.importing.columns import SHOPIFY_METADATA, SHOPIFY_VARIANT, WOOCOMMERCE_METADATA, Columns
 from cli.importing.entry import Entry
 from cli.importing.image_keys import ListItem, key_of_url, keys_within, shortened
-from common.domain.images.labels import LONGEST_TAG, MAX_METADATA_BYTES, checked_tags, compact
+from common.domain.images.label_checks import LONGEST_TAG, MAX_METADATA_BYTES, checked_tags, compact
 from common.errors import InvalidParameter
 
 

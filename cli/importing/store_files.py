@@ -16,7 +16,7 @@ from cli.importing.manifest import sha256_of
 from cli.importing.report import FileOutcome, ImportReport
 from cli.push.find_files import format_of, missing_option
 from cli.push.send_files import HOPELESS_STATUSES, UPLOADS_AT_ONCE, WAIT_SECONDS
-from common.domain.images.labels import checked_key, checked_metadata, checked_tags
+from common.domain.images.label_checks import checked_key, checked_metadata, checked_tags
 from common.errors import InvalidParameter, Unreadable
 from common.formats import opt_ins_of
 from image_processor_client import AsyncClient, Image, NotFinished, ProcessingFailed, Refused

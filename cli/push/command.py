@@ -11,7 +11,7 @@ from cli.push.send_files import PushOptions, push
 from cli.session import check_steps, exit_if_incomplete, logged_in
 from common.config.settings import Settings
 from common.domain.images.image import DEFAULT_NAME, NO_PROCESSING
-from common.domain.images.labels import checked_tags
+from common.domain.images.label_checks import checked_tags
 from common.domain.images.upload_options import check_name
 from common.domain.processings.processing import DEFAULT
 from common.errors import InvalidParameter

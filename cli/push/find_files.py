@@ -11,7 +11,7 @@ from itertools import pairwise
 from pathlib import Path, PurePath
 
 from cli.messages import counted
-from common.domain.images.labels import folded
+from common.domain.images.label_checks import folded
 from common.domain.sources.file_types import extension_of
 from common.formats import Format, opt_ins_of
 from common.formats.check_upload import FileWindow, recognize

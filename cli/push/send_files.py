@@ -19,7 +19,7 @@ from cli.push.report import PushReport
 from cli.refused_names import detecting_refused_name
 from cli.running import finishes
 from common.domain.images.image import DEFAULT_NAME
-from common.domain.images.labels import folded
+from common.domain.images.label_checks import folded
 from common.domain.images.rendition import FailureCode
 from common.errors import StalledBody, Unreadable
 from common.formats import Format, opt_ins_of

@@ -17,7 +17,7 @@ from cli.renditions.selection import Selection
 from cli.renditions.verify_files import Verification
 from common.adapters.memory import MemoryQueue
 from common.domain.images.image import Priority
-from common.domain.images.labels import checked_key, checked_tags
+from common.domain.images.label_checks import checked_key, checked_tags
 from common.domain.images.upload_options import check_name
 from common.domain.jobs.message import JobMessage
 from common.domain.processings.processing import Processing

@@ -14,7 +14,14 @@ from pydantic import BaseModel, ConfigDict, Field, WithJsonSchema
 from common.domain.accounts.api_key import hash_of
 from common.domain.accounts.principal import Principal
 from common.domain.confirmed_reads import confirmed_reads
-from common.domain.images.labels import LONGEST_KEY, LONGEST_SEARCH, MAX_TAGS, checked_key, checked_tags, checked_words
+from common.domain.images.label_checks import (
+    LONGEST_KEY,
+    LONGEST_SEARCH,
+    MAX_TAGS,
+    checked_key,
+    checked_tags,
+    checked_words,
+)
 from common.domain.images.rendition import ImageStatus
 from common.errors import InvalidParameter
 from common.ports.catalog import ListFilter

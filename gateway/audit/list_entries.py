@@ -10,7 +10,7 @@ from uuid import UUID
 from pydantic import BaseModel, Field
 
 from common.domain.accounts.principal import Principal
-from common.domain.images.labels import checked_key
+from common.domain.images.label_checks import checked_key
 from common.errors import Forbidden, InvalidParameter
 from common.ports import Ports
 from common.ports.audit_log import AuditFilter, AuditPosition

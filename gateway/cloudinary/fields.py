@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable
 from urllib.parse import quote
 
-from common.domain.images.labels import checked_metadata
+from common.domain.images.label_checks import checked_metadata
 from common.domain.sources.source import decoded_path
 from common.errors import ImageNotFound, InvalidParameter
 from gateway.http.list_names import json_list

@@ -13,7 +13,7 @@ from common.dialects.protections import protections_of
 from common.domain.accounts.principal import Principal
 from common.domain.images.change import Change
 from common.domain.images.image import Image, Upload
-from common.domain.images.labels import checked_key, checked_tags
+from common.domain.images.label_checks import checked_key, checked_tags
 from common.domain.processings.processing import Processing
 from common.domain.sources.cloudinary import Cloud, version_of
 from common.domain.sources.source import Source, SourcePath

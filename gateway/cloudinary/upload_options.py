@@ -6,7 +6,7 @@ import string
 from dataclasses import dataclass, field
 
 from common.domain.images.filenames import safe_name
-from common.domain.images.labels import checked_tags
+from common.domain.images.label_checks import checked_tags
 from common.domain.sources.cloudinary import Cloud, UploadPreset
 from common.errors import BadRequest, InvalidParameter
 from gateway.cloudinary.fields import Fields, checked_public_id, parsed_context

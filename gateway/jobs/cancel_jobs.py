@@ -6,7 +6,7 @@ from uuid import UUID
 
 from common.domain.accounts.audit import Action
 from common.domain.accounts.principal import Actor, Principal
-from common.domain.images.labels import checked_tags
+from common.domain.images.label_checks import checked_tags
 from common.domain.jobs.job_selection import JobSelection
 from common.errors import Forbidden, InvalidParameter
 from common.observability.telemetry import log

@@ -15,7 +15,7 @@ from uuid import UUID
 from pydantic import TypeAdapter
 
 from common.domain.accounts.principal import is_subject
-from common.domain.images.labels import checked_key, checked_tags
+from common.domain.images.label_checks import checked_key, checked_tags
 from common.errors import InvalidParameter
 from common.ports.report_store import JobPosition
 

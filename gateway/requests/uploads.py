@@ -13,7 +13,8 @@ from starlette.requests import ClientDisconnect
 from common.config.settings import Settings
 from common.domain.accounts.principal import Principal
 from common.domain.images.image import DEFAULT_NAME, NO_PROCESSING, Priority
-from common.domain.images.labels import Labels, checked_key, checked_tags, parsed_metadata
+from common.domain.images.label_checks import checked_key, checked_tags, parsed_metadata
+from common.domain.images.labels import Labels
 from common.domain.images.upload_options import UploadOptions, check_name, checked_priority
 from common.domain.processings.processing import Processing
 from common.errors import InvalidParameter, StalledBody, TooManyRenditions, readable_size

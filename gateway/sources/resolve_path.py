@@ -7,7 +7,7 @@ from urllib.parse import quote
 
 from common.domain.accounts.principal import VISITORS
 from common.domain.images.image import Upload
-from common.domain.images.labels import LONGEST_KEY
+from common.domain.images.label_checks import LONGEST_KEY
 from common.domain.sources.source import NO_PICTURE, SourcePath, decoded_path
 from common.errors import ImageNotFound, OriginFailed
 from common.ports import Ports

@@ -11,7 +11,7 @@ const LONGEST_SEARCH = 255
 const ID = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/i
 const WITHOUT_DASHES = /^(\w{8})(\w{4})(\w{4})(\w{4})(\w{12})$/
 
-// As the service compares them: see common/domain/images/labels.py.
+// As the service compares them: see common/domain/images/label_checks.py.
 const folded = (text) => text.toLowerCase().normalize()
 const comparedName = (name) => folded(name).toUpperCase().replaceAll("I\u0307", "I")
 export const comparedTag = (tag) => folded(tag.trim()).replaceAll("i\u0307", "i").replaceAll("ς", "σ")

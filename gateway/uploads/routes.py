@@ -7,7 +7,7 @@ from fastapi.exceptions import RequestValidationError
 
 from common.domain.accounts.principal import Principal
 from common.domain.confirmed_reads import confirmed_reads
-from common.domain.images import labels
+from common.domain.images import label_checks
 from common.domain.images.image import Image, Priority
 from common.domain.images.upload_options import UploadOptions
 from common.errors import TooLarge
@@ -153,7 +153,8 @@ def _form_documentation() -> dict[str, Any]:
             "items": {"type": "string"},
             "examples": [["example"]],
             "description": (
-                f"Up to {labels.MAX_TAGS} tags of up to {labels.LONGEST_TAG} characters. Repeat the field for each."
+                f"Up to {label_checks.MAX_TAGS} tags of up to {label_checks.LONGEST_TAG} characters. "
+                "Repeat the field for each."
             ),
         },
         "metadata": {
@@ -164,7 +165,7 @@ def _form_documentation() -> dict[str, Any]:
         "key": {
             "type": "string",
             "default": "",
-            "maxLength": labels.LONGEST_KEY,
+            "maxLength": label_checks.LONGEST_KEY,
             "description": "Your own, unique name for it.",
         },
         "replace": {"type": "boolean", "default": False, "description": REPLACE},

@@ -5,7 +5,7 @@ import random
 from itertools import product
 
 from common.domain.ids import uuid7
-from common.domain.images.labels import folded
+from common.domain.images.label_checks import folded
 from common.domain.images.search_text import searched_form
 from common.ports.catalog import ListFilter
 from tests.contract.labelled_images import listed

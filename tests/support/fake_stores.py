@@ -19,7 +19,7 @@ from common.domain.images import image_keys as moving
 from common.domain.images.change import Change
 from common.domain.images.image import HIDDEN_VALIDATOR, ONLY_IN_FIRST, IdempotencyKey, Image, Priority, Usage
 from common.domain.images.image_edit import ImageEdit, give_name
-from common.domain.images.labels import compared_name, compared_tag
+from common.domain.images.label_checks import compared_name, compared_tag
 from common.domain.images.rendition import (
     CANCELLATION,
     AskedBy,

@@ -16,7 +16,7 @@ from common.config.value_parsing import YEAR_SECONDS, AddressingStyle, understoo
 from common.dialects import imgix
 from common.dialects.imgix.query import Query
 from common.dialects.unsigned_steps import FURTHER_STEPS
-from common.domain.images.labels import LONGEST_KEY
+from common.domain.images.label_checks import LONGEST_KEY
 from common.domain.sources.file_types import FILE_TYPES, RUN_BY_BROWSERS
 from common.domain.sources.source import decoded_path
 from common.errors import ImageNotFound, InvalidParameter

@@ -9,7 +9,7 @@ import hmac
 from collections.abc import Sequence
 from uuid import UUID
 
-from common.domain.images.labels import LONGEST_KEY
+from common.domain.images.label_checks import LONGEST_KEY
 from common.domain.sources.source import DIGEST_MARK
 
 # The key of a copy by query or by written form keeps this much of its path's key. A separator and 32 digits follow.

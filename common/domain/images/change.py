@@ -10,7 +10,7 @@ from typing import Any
 
 from common.domain.images import image_keys
 from common.domain.images.image import Image
-from common.domain.images.labels import compact
+from common.domain.images.label_checks import checked_metadata, compact
 from common.errors import PreconditionFailed
 
 
@@ -57,6 +57,7 @@ class Change:
                 "The image has changed since you read it. Read it again, and send its new ETag in If-Match."
             )
         changed = image.relabelled(self.labels)
+        checked_metadata(changed.metadata)
         if self.filename:
             changed = replace(changed, filename=self.filename)
         if self.sets_key:

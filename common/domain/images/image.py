@@ -77,7 +77,7 @@ class Upload(Labels):
     it.
     `traceparent` identifies the trace of the upload (W3C Trace Context).
     `names` say which name means which processing, in the order in which they were given. Without any, `default` means
-    the first rendition. `key` is as its check in labels.py returns it.
+    the first rendition. `key` is as its check in label_checks.py returns it.
     `replaces`: the image that had the key when this one was accepted. Until this one is completed, the key is its
     `wanted_key`.
     `former_key`: the key that it has lost to a replacement. `trashed_key`: the key that it gets back when it leaves the

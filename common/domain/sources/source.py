@@ -10,7 +10,7 @@ from typing import NamedTuple
 from urllib.parse import quote, unquote
 
 from common.domain.images.image import Upload
-from common.domain.images.labels import LONGEST_KEY
+from common.domain.images.label_checks import LONGEST_KEY
 from common.domain.sources.cloudinary import Cloud
 from common.domain.sources.file_types import extension_of
 from common.errors import InvalidPath

@@ -12,7 +12,7 @@ from common.domain.accounts.principal import Principal
 from common.domain.images.change import Change
 from common.domain.images.filenames import safe_name
 from common.domain.images.image import Image
-from common.domain.images.labels import checked_key, checked_tags
+from common.domain.images.label_checks import checked_key, checked_tags
 from common.domain.processings import processing
 from common.domain.steps.arguments import plain
 from common.errors import InvalidParameter

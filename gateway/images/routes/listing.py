@@ -7,7 +7,14 @@ from fastapi import APIRouter, Query, Request, Response
 from pydantic import BaseModel
 
 from common.domain.accounts.principal import Role
-from common.domain.images.labels import LONGEST_KEY, LONGEST_SEARCH, MAX_WORDS, checked_key, checked_tags, checked_words
+from common.domain.images.label_checks import (
+    LONGEST_KEY,
+    LONGEST_SEARCH,
+    MAX_WORDS,
+    checked_key,
+    checked_tags,
+    checked_words,
+)
 from common.domain.images.rendition import ImageStatus
 from common.ports.catalog import ListFilter
 from common.resources import IMAGES, ImageResource

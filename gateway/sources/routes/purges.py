@@ -4,7 +4,7 @@ from fastapi import APIRouter, Request, Response
 from pydantic import BaseModel, ConfigDict, Field
 
 from common.dialects.file_at_url import file_at
-from common.domain.images.labels import LONGEST_KEY
+from common.domain.images.label_checks import LONGEST_KEY
 from common.errors import ImageNotFound, InvalidParameter
 from gateway.auth import Caller
 from gateway.http.json_bodies import describes_json, json_body

@@ -12,7 +12,7 @@ from cli.importing.columns import ListOptions
 from cli.importing.entry import Entry
 from cli.importing.url_lists import read_list
 from cli.messages import WrongUsage
-from common.domain.images.labels import checked_metadata, checked_tags
+from common.domain.images.label_checks import checked_metadata, checked_tags
 
 FILES = "http://127.0.0.1:1/demo/image/upload/v17"
 

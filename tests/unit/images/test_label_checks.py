@@ -14,7 +14,8 @@ from hypothesis import strategies as st
 from cli.importing.cells import LONGEST_COMPOSED
 from cli.importing.columns import ListOptions
 from cli.importing.url_lists import read_list
-from common.domain.images.labels import checked_tags, merged
+from common.domain.images.label_checks import checked_tags
+from common.domain.images.labels import merged
 from tests.support.gateway import ALICE, slug
 
 NOT_METADATA = ["[]", "null", "{", '{"a":NaN}', '{"a":1e999}', r'{"a":"\ud800"}', "[" * 5000, '{"a":[[[[[[[[]]]]]]]]}']

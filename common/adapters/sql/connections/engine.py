@@ -20,7 +20,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, create_async_en
 from common.adapters.sql.connections.postgres_connections import Connector
 from common.adapters.sql.connections.postgres_url import read_url
 from common.adapters.sql.connections.sqlite_files import check_version
-from common.domain.images.labels import compared_name
+from common.domain.images.label_checks import compared_name
 from common.domain.images.search_text import searched_form
 from common.errors import Unavailable, WrongConfiguration
 

@@ -14,7 +14,8 @@ from common.adapters.sql.columns import Row
 from common.adapters.sql.images.tables import IMAGES
 from common.domain.images import legacy_sentences, sentinels
 from common.domain.images.image import NO_PROCESSING, UPLOAD_FIELDS, OriginCopy, Priority, Upload
-from common.domain.images.labels import LABEL_NAMES, Labels, compact
+from common.domain.images.label_checks import compact
+from common.domain.images.labels import LABEL_NAMES, Labels
 from common.domain.images.rendition import AskedBy, Delay, DelayCode, Failure, FailureCode, ImageStatus, Remake, Result
 from common.domain.images.sentinels import read_copy, stored_check_time
 from common.domain.jobs.job import AttemptError, Job, JobState

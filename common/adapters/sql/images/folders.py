@@ -17,7 +17,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.images.paging import Order, Paging, written_out
 from common.adapters.sql.images.tables import FOLDERS, IMAGES
-from common.domain.images.labels import LONGEST_KEY
+from common.domain.images.label_checks import LONGEST_KEY
 
 _F = FOLDERS.c
 # As in migrations/versions/0022_folders.py: how many levels of folders have rows, and the owner of the rows for admins.

@@ -29,7 +29,7 @@ from sqlalchemy.dialects.postgresql import ARRAY
 
 from common.adapters.sql.images.paging import written_out
 from common.adapters.sql.images.tables import IMAGES
-from common.domain.images.labels import compared_name
+from common.domain.images.label_checks import compared_name
 from common.domain.images.search_text import ACCENTS, ACUTE, REPLACED, searched_form, searched_words, stacked_marks
 
 _C = IMAGES.c

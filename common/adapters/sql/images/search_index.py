@@ -28,7 +28,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.images.paging import Paging, written_out
 from common.adapters.sql.images.tables import IMAGES, TEXTS
-from common.domain.images.labels import compared_name
+from common.domain.images.label_checks import compared_name
 from common.domain.images.search_text import searched_words
 from common.ports.catalog import ListFilter
 

@@ -11,7 +11,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.images.paging import Order, Paging, written_out
 from common.adapters.sql.images.tables import IMAGES, TAGS
-from common.domain.images.labels import OTHER_LOWER_CASE, compared_tag
+from common.domain.images.label_checks import OTHER_LOWER_CASE, compared_tag
 
 # How many images of each tag are sampled to tell which tag is the rarest.
 _SAMPLE = 100

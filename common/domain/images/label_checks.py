@@ -1,0 +1,142 @@
+"""Checks labels, keys and searches, and brings them into the form in which they are compared.
+
+Every check raises InvalidParameter.
+"""
+
+import json
+import re
+import unicodedata
+from collections.abc import Iterable
+from typing import Any
+
+from common.errors import InvalidParameter
+
+MAX_TAGS = 20
+LONGEST_TAG = 64
+MAX_METADATA_BYTES = 4096
+MAX_METADATA_LEVELS = 8
+LONGEST_KEY = 512
+LONGEST_SEARCH = 255
+MAX_WORDS = 16
+# NFC makes one character of at most this many.
+_MAX_COMPOSED = 4
+# Lower case writes these letters in a second way: İ becomes an i with one more dot, and Σ becomes ς at the end of a
+# word.
+OTHER_LOWER_CASE = {"i": "i\u0307", "σ": "ς"}
+_A_TAG = f"a tag must have 1 to {LONGEST_TAG} characters, and no control characters"
+# Control characters, and halves of surrogate pairs, which JSON can spell and UTF-8 can't.
+_NOT_TEXT = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
+_AN_OBJECT = 'must be a JSON object, such as {"product": 4711}'
+
+
+def folded(text: str) -> str:
+    """Returns the text in lower case and NFC.
+
+    Limit its length first: NFC takes quadratic time for a run of combining marks.
+    """
+    return unicodedata.normalize("NFC", text.lower())
+
+
+def compared_name(name: str) -> str:
+    """Returns the form in which file names are searched.
+
+    It is in capitals, where σ and ς, ß and ss, or ı and i don't differ.
+    """
+    return folded(name).upper().replace("I\u0307", "I")
+
+
+def compared_tag(tag: str) -> str:
+    """Returns the form in which two checked tags are compared."""
+    for letter, other in OTHER_LOWER_CASE.items():
+        tag = tag.replace(other, letter)
+    return tag
+
+
+def checked_tags(given: Iterable[str], field: str = "tags") -> tuple[str, ...]:
+    """Returns the tags trimmed and folded, each once, in their order.
+
+    `field`: what an error calls them.
+    """
+    tags = tuple(dict.fromkeys(_checked_tag(tag.strip(), field) for tag in given))
+    if len(tags) > MAX_TAGS:
+        raise InvalidParameter(field, f"an image may have {MAX_TAGS} tags, and these are {len(tags)}")
+    return tags
+
+
+def _checked_tag(text: str, field: str) -> str:
+    if len(text) > _MAX_COMPOSED * LONGEST_TAG:
+        raise InvalidParameter(field, _A_TAG)
+    tag = folded(text)
+    if not 1 <= len(tag) <= LONGEST_TAG or _NOT_TEXT.search(tag):
+        raise InvalidParameter(field, _A_TAG)
+    return tag
+
+
+def checked_key(key: str | None, field: str = "key") -> str | None:
+    """Returns the key exactly as it was given.
+
+    An empty one counts as none. `field`: what an error calls it.
+    """
+    if key and (len(key) > LONGEST_KEY or _NOT_TEXT.search(key)):
+        raise InvalidParameter(field, f"may have {LONGEST_KEY} characters, and no control characters")
+    return key or None
+
+
+def checked_words(search: str) -> tuple[str, ...]:
+    """Returns the words of a search, each once.
+
+    White space separates them.
+    """
+    if len(search) > LONGEST_SEARCH:
+        raise InvalidParameter("q", f"may have {LONGEST_SEARCH} characters")
+    words = tuple(dict.fromkeys(search.split()))
+    if len(words) > MAX_WORDS or any(map(_NOT_TEXT.search, words)):
+        raise InvalidParameter("q", f"may have {MAX_WORDS} words, and no control characters")
+    return words
+
+
+def parsed_metadata(text: str) -> dict[str, Any]:
+    """Reads and checks metadata that is still JSON text.
+
+    An empty text counts as none.
+    """
+    try:
+        value = json.loads(text) if text.strip() else {}
+    except (ValueError, RecursionError):
+        value = None
+    if value is None:
+        raise InvalidParameter("metadata", _AN_OBJECT)
+    return checked_metadata(value)
+
+
+def checked_metadata(value: object) -> dict[str, Any]:
+    """Checks a value that was read from JSON.
+
+    None counts as none. Its size is that of `compact`, in UTF-8.
+    """
+    if value is None:
+        return {}
+    if not isinstance(value, dict):
+        raise InvalidParameter("metadata", _AN_OBJECT)
+    if _is_deeper(value, MAX_METADATA_LEVELS):
+        raise InvalidParameter("metadata", f"may have {MAX_METADATA_LEVELS} levels of objects and arrays")
+    try:
+        size = len(compact(value).encode())
+    except ValueError:
+        raise InvalidParameter("metadata", "may only have finite numbers and valid Unicode text") from None
+    if size > MAX_METADATA_BYTES:
+        raise InvalidParameter("metadata", f"may have {MAX_METADATA_BYTES} bytes as JSON, and would have {size}")
+    return value
+
+
+def compact(value: object) -> str:
+    """Returns JSON without spaces or needless escapes."""
+    return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+
+
+def _is_deeper(value: object, levels: int) -> bool:
+    if not isinstance(value, dict | list):
+        return False
+    return levels == 0 or any(
+        _is_deeper(each, levels - 1) for each in (value.values() if isinstance(value, dict) else value)
+    )
