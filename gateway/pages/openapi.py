@@ -109,17 +109,17 @@ NO_JSON = {
     "description": "Not JSON. Read the body as bytes or as a stream.",
 }
 
-# What /docs begins with: the method, the path, the summary and the aliases.
 # This upload takes only a form. Where JSON is allowed too, most generated clients send that, without the file.
+FORM_UPLOAD = "/api/v1/upload"
+# What /docs begins with: the method, the path, the summary and the aliases.
 FIRST_STEPS = (
-    ("post", "/api/v1/upload", "Upload a picture", ("/upload",)),
+    ("post", "/api/v1/images", "Upload or import a picture", (FORM_UPLOAD, "/upload")),
     ("get", "/api/v1/images/{id}/status", "Read its status", ("/status/{id}",)),
     ("get", "/api/v1/images/{id}/content", "Download the result", ("/image/{id}",)),
 )
 # A summary is the name of the route's function, as a sentence. These names say too little, but are part of published
 # ids.
 SUMMARIES = {
-    "upload_api_v1_images": "Import from a URL, or upload",
     "list_page_": "List images",
     "delete_api_v1_images": "Delete image",
     "tag_page_": "List tags",
@@ -190,13 +190,15 @@ def _arrange(document: Json) -> None:
     tags = dict.fromkeys(
         tag for operations in paths.values() for each in operations.values() for tag in each.get("tags", ())
     )
-    paths["/api/v1/upload"]["post"]["tags"] = ["Aliases"]  # as published: generators name modules and classes after it
     for method, path, summary, aliases in FIRST_STEPS:
         # Only /docs makes a tag of this. With a second tag, generators declare the operation twice.
         paths[path][method] |= {"summary": summary, "x-docs-tag": "First steps"}
         for alias in aliases:
             paths[alias][method] |= {"summary": f"Alias of {path}", "tags": ["Aliases"]}
-    document["paths"] = {path: paths[path] for _, path, _, _ in FIRST_STEPS} | paths
+    # Postman and Bruno ignore the first steps. They begin with the first path, and name a request after its summary.
+    paths[FORM_UPLOAD]["post"]["summary"] = "Upload a picture"
+    first = [FORM_UPLOAD, *(path for _, path, _, _ in FIRST_STEPS)]
+    document["paths"] = {path: paths[path] for path in first} | paths
     document["tags"] = [
         {"name": name} for name in dict.fromkeys(("First steps", "Uploads", "Images", *tags, "Aliases"))
     ]

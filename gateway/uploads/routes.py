@@ -45,7 +45,10 @@ async def upload(caller: Caller, request: Request, key: KeyHeader = None) -> Res
     """Send a picture. After a `202` it is safe, and always ends as `completed` or `failed`.
 
     With an `Idempotency-Key`, the same upload can be repeated for 24 hours, and returns the first one's image.
-    `Prefer: wait=N` waits for the results."""
+    `Prefer: wait=N` waits for the results.
+
+    `POST /api/v1/images`, `/api/v1/upload` and `/upload` are the same operation.
+    Only the first also takes JSON, to import a picture from a URL."""
     gateway = await gateway_of(request)  # This takes less CPU time than a FastAPI dependency.
     is_import = request.scope["route"].path == IMAGES and is_json(request)
 

@@ -17,7 +17,7 @@ STOP_ANIMATIONS = """() => {
 
 
 def execute(operation):
-    with operation.page.expect_response("**/api/v1/upload") as upload:
+    with operation.page.expect_response("**/api/v1/images") as upload:
         operation.get_by_role("button", name="Execute").click()
     assert upload.value.status == 202, upload.value.text()
     return upload.value.json()
@@ -43,10 +43,10 @@ def test_the_docs_begin_with_an_upload_whose_examples_and_lists_work(page, stack
     page.evaluate(STOP_ANIMATIONS)
     first = page.locator(".opblock-tag-section").first
     expect(first.locator(".opblock-summary-description")).to_have_text(
-        ["Upload a picture", "Read its status", "Download the result"]
+        ["Upload or import a picture", "Read its status", "Download the result"]
     )
 
-    first.get_by_text("Upload a picture").click()
+    first.get_by_text("Upload or import a picture").click()
     first.get_by_role("button", name="Try it out").click()
     first.locator("input[type=file]").set_input_files(file("cat.jpg"))
 

@@ -13,8 +13,9 @@ from worker.imaging.decoding.jpeg_scans import Scan, Scans, max_sampling
 _QUANTIZATION = 0xDB
 # Damage inside a scan is noticed only by decoding it. Smaller pictures would save too little time to give that up.
 _LEAST_PIXELS = 1_000_000
-# The largest value of a bit that is left out, in levels, times the result's scale. At this limit, a photo loses up to
-# one point of SSIMULACRA2. At 3, small text loses nearly two.
+# The largest value of a bit that is left out, in levels, times the result's scale. At this limit, a photo's lossy
+# result loses up to one point of SSIMULACRA2. At 3, small text loses nearly two. A lossless result near a third of the
+# size fell from 100 to 90 at this limit, though no difference was seen.
 _MAX_ERROR = 1.9
 # A larger result shows higher frequencies, whose steps are coarser.
 _MAX_SCALE = 1 / 3
