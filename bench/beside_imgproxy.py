@@ -39,8 +39,8 @@ from bench.server import one_server
 from bench.visits import BEHIND_SECONDS, Cpu, Meter, ask, check_alike, measure_idle
 
 OURS = "serve"
-STOCK = "serve on stock Pillow"
-PILLOWS = {OURS: "pillow-simd", STOCK: "stock Pillow"}
+STOCK = "serve without the kernels"
+RATIO_TITLES = {OURS: "ratio", STOCK: "ratio without the kernels"}
 KEY = secrets.token_bytes(32)
 SALT = secrets.token_bytes(32)
 
@@ -117,9 +117,9 @@ def _report(console: Console, out: Path, found: dict[Origin, dict[Row, Turns]], 
         ratios = {name: {title: _ratio(turns, name) for title, turns in new.items()} for name in names}
         if new:
             findings.append(_summary(origin, ratios))
-            title = "CPU time as a multiple of imgproxy's. Bars: pillow-simd." + (
-                " Dots: stock Pillow." if STOCK in names else ""
-            )
+            title = "CPU time as a multiple of imgproxy's."
+            if STOCK in names:
+                title += " Dots: without the kernels."
             chart = ratio_chart(title, ratios[OURS], ratios.get(STOCK, {}))
             (out / f"path-imgproxy-{origin}.svg").write_text(chart, encoding="utf-8")
         findings.append(_table(origin, own, names))
@@ -268,12 +268,12 @@ def _summary(origin: Origin, ratios: dict[str, dict[str, float]]) -> Table:
     for name, own in ratios.items():
         values = [*own.values()]
         figures = statistics.geometric_mean(values), min(values), max(values)
-        table.add_row(PILLOWS[name], *(f"{each:.2f}" for each in figures))
+        table.add_row(RATIO_TITLES[name], *(f"{each:.2f}" for each in figures))
     return table
 
 
 def _table(origin: Origin, found: dict[Row, Turns], names: list[str]) -> Table:
-    titles = ["imgproxy", "ours", *(f"ratio, {PILLOWS[name]}" for name in names), "ratio of bytes"]
+    titles = ["imgproxy", "ours", *(RATIO_TITLES[name] for name in names), "ratio of bytes"]
     title = f"CPU ms for each picture, from {origin.label}"
     table = Table("", *(Column(each, justify="right") for each in titles), title=title, title_justify="left")
     for row, turns in found.items():

@@ -28,7 +28,7 @@ def run(out: Path, *, quick: bool) -> None:
     # Only ratios, because `steps` shows pillow-simd's times.
     columns = (Column(simd["picture"], justify="right") for simd, _ in found[:: len(STEPS)])
     table = Table(
-        "processing", *columns, title="Stock Pillow's CPU time, divided by pillow-simd's", title_justify="left"
+        "processing", *columns, title="CPU time without the kernels, divided by that with them", title_justify="left"
     )
     for number, steps in enumerate(STEPS):
         table.add_row(f"`{steps}`", *(f"{other['ratio']:.2f}" for _, other in found[number :: len(STEPS)]))
