@@ -1,4 +1,4 @@
-"""Images, renditions, processings, links, events and webhooks.
+"""The service's types and rules, in a folder for each subject.
 
 No I/O.
 """
