@@ -9,6 +9,7 @@ docs/operations/machines.md shows their configuration, so change both together.
 import asyncio
 import json
 import os
+from collections.abc import AsyncIterator
 from uuid import uuid4
 
 import aio_pika
@@ -220,15 +221,26 @@ class MinIO(Cluster):
         assert (await self._ask(self.machines[0], "PUT", "probe")).status_code in (200, 409)
 
     async def heal(self) -> None:
-        """Gives a machine its share of the objects that it has missed, as `mc admin heal --recursive` does."""
-        first = self.machines[0]
+        """Gives a machine its share of the objects that it has missed, as `mc admin heal --recursive` does.
+
+        For some seconds after its health check passes, a node may still count the returned drives as offline. Its
+        healing then finishes without having written to them. So this fails until every node finds every object whole.
+        """
+        for machine in self.machines:
+            async for item in self._healed_items(machine):
+                states = {drive["state"] for drive in item["after"]["drives"] or ()}
+                is_deleted = not states
+                assert is_deleted or (states == {"ok"} and not item.get("detail")), f"{machine.name}: {item}"
+
+    async def _healed_items(self, machine: Machine) -> AsyncIterator[dict]:
         path = "minio/admin/v3/heal/"
-        begun = (
-            await self._ask(first, "POST", f"{path}?forceStart=true", b'{"recursive": true, "scanMode": 1}')
-        ).raise_for_status()
-        query = httpx.QueryParams(clientToken=begun.json()["clientToken"])
-        while (state := (await self._ask(first, "POST", f"{path}?{query}")).raise_for_status().json())[
-            "Summary"
-        ] != "finished":
+        begun = await self._ask(machine, "POST", f"{path}?forceStart=true", b'{"recursive": true, "scanMode": 1}')
+        query = httpx.QueryParams(clientToken=begun.raise_for_status().json()["clientToken"])
+        while True:
+            state = (await self._ask(machine, "POST", f"{path}?{query}")).raise_for_status().json()
             assert state["Summary"] != "stopped", state
+            for item in state["Items"] or ():
+                yield item
+            if state["Summary"] == "finished":
+                return
             await asyncio.sleep(0.5)
