@@ -57,7 +57,7 @@ def recorded_settings(data: Path) -> dict[str, Any]:
 
 
 def names_bucket(recorded: dict[str, Any]) -> bool:
-    """Returns whether a folder's recorded settings say that its pictures are outside of it."""
+    """Returns whether a folder's recorded settings say that its pictures are in a bucket."""
     return "storage_type" in recorded and not is_on_this_disk(recorded["storage_type"])
 
 

@@ -185,7 +185,7 @@ class StorageSettings(BaseModel, title="Storage", defer_build=True):
 
     @property
     def missing_files_may_return(self) -> bool:
-        """Whether the store may deny a file that it has, as a cluster does while some of its nodes are down."""
+        """Whether the store may report a stored file as missing, as a cluster does while some nodes are down."""
         return not self.files_are_on_this_disk
 
     def location_of(self, role: str) -> str:

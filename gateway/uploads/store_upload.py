@@ -172,6 +172,7 @@ def _fingerprint(image: Image, *, is_default: bool) -> str:
         parts.append("replace")
     if image.focus:
         parts.append(f"focus {image.focus[0]} {image.focus[1]}")
+    # The three labels above keep their released form. Any label that is added later counts here.
     for name, value in sorted(image.given_labels().items()):
         if name not in ("tags", "metadata", "focus"):
             parts.append(json.dumps({name: value}, sort_keys=True))

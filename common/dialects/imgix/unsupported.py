@@ -12,7 +12,10 @@ _UNSUPPORTED_FORMATS = ("jp2", "jxr", "mp4", "webm", "spritesheet")
 
 
 def refuse_unsupported(unread: Mapping[str, str]) -> None:
-    """Raises UnsupportedOptions with all parameters without which the picture would be wrong."""
+    """Refuses a query whose picture would be wrong without one of these parameters.
+
+    Raises UnsupportedOptions, which names all such parameters.
+    """
     names = []
     for name, value in unread.items():
         match name, value.lower():
