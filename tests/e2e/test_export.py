@@ -1,5 +1,6 @@
 """`image-processor export`, and `import` of what it wrote."""
 
+import csv
 import errno
 import json
 from unittest.mock import Mock
@@ -78,6 +79,49 @@ def test_import_restores_an_export_once(library):
     assert "9 there already" in again
     assert "renditions update" in again
     assert library.empty() == before
+
+
+def import_report(library):
+    with (library.out.parent / "imported.csv").open() as file:
+        return {row["key"]: row for row in csv.DictReader(file)}
+
+
+def steps_of(library, image_id):
+    return {name: each["processing"] for name, each in library.client.get(image_id)["renditions"].items()}
+
+
+@pytest.mark.parametrize("hiding", ["redact:20x20+0+0", "blur:9"])
+def test_import_shows_nothing_that_a_rendition_hid(library, hiding):
+    hidden = steps_of(library, library.add("hidden", processing=hiding))
+    library.client.add_rendition(library.add("plain", DOG, processing="resize:9"), "placeholder", "resize:9|blur:9")
+    library.run("export")
+    library.empty()
+
+    for status in ("2 imported", "2 there already"):
+        said = library.run("import", "--rendition", "web=resize:30")
+
+        report = import_report(library)
+        assert status in said
+        assert "hidden: Its rendition default hides something" in said
+        assert (report["hidden"]["link"], steps_of(library, report["hidden"]["id"])) == ("", hidden)
+        assert httpx.get(report["plain"]["link"]).status_code == 200
+        assert list(steps_of(library, report["plain"]["id"])) == ["web"]
+
+
+@pytest.mark.parametrize("steps", ["redact:20x20+0+0|plugin-of-the-old-service", "redact:20x"])
+def test_import_keeps_the_original_if_a_hiding_rendition_cannot_be_made(library, steps):
+    library.add("hidden")
+    library.run("export")
+    library.empty()
+    line = json.loads((library.out / MANIFEST).read_text())
+    (library.out / MANIFEST).write_text(json.dumps({**line, "renditions": {"card": steps}}))
+
+    said = library.run("import", "--rendition", "web=resize:30")
+
+    row = import_report(library)["hidden"]
+    assert "Its rendition card hid something, and can't be made here" in said
+    assert (row["link"], steps_of(library, row["id"])) == ("", {})
+    assert library.client.download(row["id"], original=True) == CAT
 
 
 def test_only_its_own_unedited_files_are_replaced(library, tmp_path):

@@ -22,6 +22,7 @@ class Entry:
         focus: Only an export knows the focus.
         twin_count: For an exported image without a key, the number of such images with these bytes, including itself.
             The new image gets no key either, and `key` only names the file in reports. Otherwise 0.
+        hiding_renditions: For an exported original, the steps of its renditions that hide something, by name.
     """
 
     key: str
@@ -35,6 +36,7 @@ class Entry:
     sha256: str = ""
     focus: tuple[float, float] | None = None
     twin_count: int = 0
+    hiding_renditions: dict[str, str] = field(default_factory=dict)
 
     @property
     def is_keyless(self) -> bool:

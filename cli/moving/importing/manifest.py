@@ -19,6 +19,7 @@ from pydantic import BaseModel, ValidationError
 from cli.messages import RequestFailed, WrongUsage
 from cli.moving.importing.entry import BadFile, Entry, ImportSource
 from cli.moving.push.find_files import is_left_out
+from common.domain.images.step_losses import hiding_renditions
 
 MANIFEST = "image-processor-export.jsonl"
 # Lists the files that an earlier run wrote and the manifest no longer names, to tell them from the user's own files.
@@ -200,4 +201,5 @@ def _entry_for(line: Line, twin_count: int) -> Entry:
         sha256=line.sha256,
         focus=line.focus,
         twin_count=twin_count,
+        hiding_renditions={} if line.rendition else hiding_renditions(line.renditions),
     )

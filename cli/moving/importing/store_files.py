@@ -18,6 +18,7 @@ from uuid import uuid4
 from cli.moving.importing.entry import BadFile, Entry, ImportSource, NoPicture
 from cli.moving.importing.manifest import sha256_of
 from cli.moving.importing.report import FileOutcome, ImportReport
+from cli.moving.importing.restore_hiding import restore_hiding
 from cli.moving.importing.restore_labels import restore_labels
 from cli.moving.importing.stored_images import Candidate, StoredImages
 from cli.moving.push.find_files import format_of, missing_option_message
@@ -160,6 +161,9 @@ class Importer:
 
         if image["status"] != "completed":
             await self._client.wait(image["id"], WAIT_SECONDS)
+        if entry.hiding_renditions:
+            hiding_message = await restore_hiding(self._client, entry, image)
+            return FileOutcome(status, candidate.key, image["id"], warning=f"{hiding_message} {warning}".strip())
         try:
             link = await self._link(image["id"], old_with_link)
         except _LinkStepsRefused as error:
@@ -217,7 +221,7 @@ class Importer:
                 )
             replacement = await self._waiting_replacement(old, sha256)
             if replacement is None:
-                replacement = await self._upload(entry, key, file, self._options.renditions, replace=True)
+                replacement = await self._upload(entry, key, file, self._renditions_for(entry), replace=True)
             return await self._wait_for_key(replacement, key), "replaced"
         finally:
             scratch.unlink(missing_ok=True)
@@ -263,13 +267,17 @@ class Importer:
     async def _upload_new(self, entry: Entry, key: str, file: Path) -> tuple[Image, SuccessStatus]:
         """Uploads a file whose key was free at the lookup. Another upload may have taken the key since."""
         try:
-            return await self._upload(entry, key, file, self._options.renditions), "imported"
+            return await self._upload(entry, key, file, self._renditions_for(entry)), "imported"
         except Refused as error:
             if error.slug != "key-taken" or not self._options.renditions:
                 raise
         # The key's image may have the same file with other renditions. An upload without renditions is compared by
         # its bytes alone, so it succeeds in that case, and is refused again if the file differs.
         return await self._upload(entry, key, file, renditions={}), "there already"
+
+    def _renditions_for(self, entry: Entry) -> Mapping[str, str]:
+        """Returns the renditions that the options ask for, unless they would show what an exported rendition hid."""
+        return {} if entry.hiding_renditions else self._options.renditions
 
     async def _upload(
         self, entry: Entry, key: str, file: Path, renditions: Mapping[str, str], *, replace: bool = False

@@ -1,10 +1,13 @@
 """What a picture would lose if its name got new steps."""
 
+from collections.abc import Mapping
+
 from common.domain.images.image import Image
 from common.domain.images.rendition import Rendition
 from common.domain.processings.processing import Processing, parse
 from common.domain.steps import Blur, Crop, Pixelate, Redact, Resize, Rotate, Text, Watermark
 from common.domain.steps.arguments import POSITIONS
+from common.errors import InvalidProcessing
 
 
 def loss_from(image: Image, name: str, new: Processing) -> str | None:
@@ -30,6 +33,22 @@ def loss_from_new_name(image: Image) -> str | None:
         return "another rendition has a redact step"
     step = hiding_step(image.first) if image.first else None
     return f"its first rendition has a {step} step" if step else None
+
+
+def hiding_renditions(steps_by_name: Mapping[str, str]) -> dict[str, str]:
+    """Returns those of an image's renditions that hide something, by the rule of `loss_from_new_name`.
+
+    Steps that can't be read count too, because nobody can tell what they would show.
+    """
+    hiding = {}
+    for index, (name, steps) in enumerate(steps_by_name.items()):
+        try:
+            hides = bool(_hiding_step(steps)) if index == 0 else _redacts(steps)
+        except InvalidProcessing:
+            hides = True
+        if hides:
+            hiding[name] = steps
+    return hiding
 
 
 def content_left_by(image: Image, name: str) -> Rendition | None:
