@@ -44,6 +44,8 @@ UPLOADS = re.compile("/api/v1/images$")
 
 
 def refuse_once(page: Page, address: re.Pattern[str]) -> None:
+    # When a page's last route expires, Playwright may lose the event of the next request. So one route stays.
+    page.route(address, lambda route: route.continue_())
     page.route(address, lambda route: route.fulfill(status=401, body="{}"), times=1)
 
 
