@@ -124,6 +124,18 @@ def test_import_keeps_the_original_if_a_hiding_rendition_cannot_be_made(library,
     assert library.client.download(row["id"], original=True) == CAT
 
 
+def test_import_says_that_a_stored_rendition_differs_from_the_hiding_one(library):
+    library.add("hidden", processing="redact:20x20+0+0")
+    library.run("export")
+    library.empty()
+    stored = library.add("hidden", processing="resize:30")
+
+    said = library.run("import")
+
+    assert "Its rendition default has other steps here, and may show what the exported one hid" in said
+    assert (import_report(library)["hidden"]["link"], steps_of(library, stored)) == ("", {"default": "resize:30"})
+
+
 def test_only_its_own_unedited_files_are_replaced(library, tmp_path):
     library.out.mkdir()
     (library.out / "foreign").write_text("mine")
