@@ -226,7 +226,7 @@ def import_(
         typer.Option("--replace", help="fetch files that were imported before, and replace those that have changed"),
     ] = False,
     encoding: Annotated[
-        str | None, typer.Option(metavar="NAME", help="the list's encoding if it isn't UTF-8, as in cp1252 or utf-16")
+        str | None, typer.Option(metavar="NAME", help="the list's encoding if it isn't UTF-8 or UTF-16, as in cp1252")
     ] = None,
     url_column: Annotated[
         list[str] | None, typer.Option(metavar="NAME", help="a list's column of URLs; may be repeated")

@@ -77,7 +77,7 @@ def requests_in(file: io.BufferedReader) -> Iterator[LogEntry | None]:
     """Yields a request for each line, or None for a line that has no readable GET or HEAD request.
 
     Skips empty lines and comments. Raises OSError, EOFError and zlib.error if the file is damaged, and UnicodeError if
-    it isn't UTF-8.
+    it is in UTF-16.
     """
     columns = _CLOUDFRONT_COLUMNS.split()
     for line in _read_lines(file):
@@ -92,7 +92,8 @@ def requests_in(file: io.BufferedReader) -> Iterator[LogEntry | None]:
 def _read_lines(file: io.BufferedReader) -> Iterator[str | None]:
     """Yields each line without its surrounding spaces, or None for a line that is too long to hold in memory."""
     uncompressed = gzip.GzipFile(fileobj=file) if file.peek(2).startswith(_GZIP_MAGIC) else file
-    with io.TextIOWrapper(uncompressed, "utf-8-sig") as text:
+    # Any visitor can put a stray byte into a log.
+    with io.TextIOWrapper(uncompressed, "utf-8-sig", errors="replace") as text:
         while line := text.readline(LONGEST_LINE):
             if _UTF16_LETTERS.search(line):
                 raise UnicodeError("the letters have NULs between them")

@@ -186,7 +186,7 @@ class UrlReport:
 def run_check_urls(settings: Settings, files: Sequence[Path], dialect: str | None) -> bool:
     """Prints the report. Returns False if a file was damaged, or if there were no picture URLs.
 
-    Raises WrongUsage if a file can't be opened or isn't UTF-8.
+    Raises WrongUsage if a file can't be opened or is in UTF-16.
     """
     report = UrlReport()
     are_all_intact = True
@@ -217,10 +217,7 @@ def _open_log(path: Path) -> io.BufferedReader:
 
 
 def _not_utf8(path: Path) -> WrongUsage:
-    message = (
-        f"{path} is not text in UTF-8. Convert it, as with `iconv -f UTF-16 -t UTF-8`, "
-        "or drop stray bytes with `iconv -c -f UTF-8 -t UTF-8`."
-    )
+    message = f"{path} is not text in UTF-8. Convert it, as with `iconv -f UTF-16 -t UTF-8`."
     return WrongUsage(printable(message))
 
 

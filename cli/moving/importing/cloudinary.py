@@ -60,7 +60,7 @@ def read_json(file: TextIO, max_tags: int) -> Iterator[ListItem]:
 
     If the last page points to a further page, the export is incomplete, and a final item reports that as an error.
     """
-    text = file.read(LONGEST_JSON + 1)
+    text = file.read(LONGEST_JSON + 1).lstrip("\ufeff")
     if len(text) > LONGEST_JSON:
         raise csv.Error(f"JSON may have {LONGEST_JSON:,} characters; export it in parts, or with `cld search --csv`")
     number = 0

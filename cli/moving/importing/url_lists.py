@@ -6,6 +6,7 @@ row of a table is in memory at a time.
 Inside this package, csv.Error stands for any fault that makes the whole list unusable.
 """
 
+import codecs
 import csv
 import re
 from collections.abc import Callable, Iterator
@@ -13,6 +14,8 @@ from functools import partial
 from itertools import chain, islice, repeat
 from pathlib import Path
 from typing import TextIO
+
+import webencodings
 
 from cli.messages import WrongUsage
 from cli.moving.importing import cloudinary
@@ -54,7 +57,7 @@ def read_list(path: Path, options: ListOptions) -> Iterator[Entry]:
     except UnicodeError:
         raise WrongUsage(
             f'{path} is not text in {encoding or "UTF-8"}; save it as "CSV UTF-8", or name its encoding, '
-            "as in --encoding cp1252, --encoding utf-16 or --encoding utf-16-le"
+            "as in --encoding cp1252 or --encoding utf-16-le"
         ) from None
     except LookupError:
         raise WrongUsage(f"--encoding: {encoding} is unknown; Windows uses cp1252 for western languages") from None
@@ -66,10 +69,13 @@ def read_list(path: Path, options: ListOptions) -> Iterator[Entry]:
 
 def _read_file(path: Path, options: ListOptions) -> Iterator[ListItem]:
     """Yields the file's pictures. Raises csv.Error at the end if the file has rows, but no row has a URL."""
-    _refuse_workbook(path)
+    with path.open("rb") as stored:
+        first_bytes = stored.read(4)
+    _refuse_workbook(first_bytes)
+
     has_rows = False
     has_url_or_error = False
-    with path.open(encoding=options.encoding or "utf-8-sig") as file:
+    with path.open(encoding=_encoding_of(first_bytes, options.encoding or "utf-8")) as file:
         for picture in _read_text(file, options):
             has_rows = True
             if picture.entry.has_file or picture.entry.error:
@@ -79,10 +85,15 @@ def _read_file(path: Path, options: ListOptions) -> Iterator[ListItem]:
         raise csv.Error("no row has a URL; name the column of the pictures with --url-column")
 
 
-def _refuse_workbook(path: Path) -> None:
-    with path.open("rb") as file:
-        head = file.read(4)
-    if head.startswith(WORKBOOK_SIGNATURES):
+def _encoding_of(first_bytes: bytes, named: str) -> str:
+    """Returns the encoding that the file's byte order mark stands for, or else the named one."""
+    fallback = webencodings.Encoding(named, codecs.lookup("latin-1"))
+    _, encoding = webencodings.decode(first_bytes, fallback)
+    return str(encoding.name)
+
+
+def _refuse_workbook(first_bytes: bytes) -> None:
+    if first_bytes.startswith(WORKBOOK_SIGNATURES):
         raise csv.Error(
             "this is a workbook or an archive; save the sheet as CSV, or unpack the archive and import its folder"
         )
@@ -100,7 +111,7 @@ def _reject_nul(text: str) -> str:
 
 def _read_text(file: TextIO, options: ListOptions) -> Iterator[ListItem]:
     """Finds out which kind of list the file is, and returns its pictures."""
-    is_json = cloudinary.is_json_export(_reject_nul(file.read(HEAD_CHARACTERS)))
+    is_json = cloudinary.is_json_export(_reject_nul(file.read(HEAD_CHARACTERS)).lstrip("\ufeff"))
     file.seek(0)
     is_from_cloudinary = is_json or options.cloudinary
     if is_from_cloudinary and (options.url_columns or options.key_column):

@@ -335,10 +335,21 @@ def test_standard_input(tmp_path, monkeypatch):
     assert run_command("check-urls", "-", cwd=tmp_path).stdout.startswith("1 of 1 ")
 
 
-@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be", "cp1252"])
-def test_a_log_in_another_encoding_is_refused(check, tmp_path, encoding):
-    name = "Köln" if encoding == "cp1252" else "Bonn"
-    (tmp_path / "other.log").write_text(f"/{name}.jpg?w=1\n", encoding)
+def test_a_visitors_stray_byte_costs_no_line_of_the_log(check, tmp_path):
+    lines = [
+        json.dumps({"request_uri": THUMBOR, "agent": agent}, ensure_ascii=False) for agent in ("a", "Caf\xe9", "b")
+    ]
+    (tmp_path / "stray.log").write_text("\n".join(lines), "latin-1")
+
+    ended = check([], "stray.log")
+
+    assert ended.returncode == 0
+    assert ended.stdout.startswith("3 of 3 ")
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be"])
+def test_a_log_in_utf_16_is_refused(check, tmp_path, encoding):
+    (tmp_path / "other.log").write_text("/Bonn.jpg?w=1\n", encoding)
 
     ended = check([], "other.log")
 

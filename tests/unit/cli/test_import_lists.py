@@ -2,6 +2,7 @@
 
 import csv
 import io
+import json
 import random
 import sys
 from collections import Counter
@@ -19,6 +20,7 @@ from common.formats import Format
 
 A = "https://shop.example/w_1,h_2/%C3%96l.jpg"
 B = "https://shop.example/b.png?v=1;2"
+ASSET = {"public_id": "Öl", "secure_url": B, "resource_type": "image", "type": "upload"}
 
 
 @pytest.fixture
@@ -97,7 +99,6 @@ def test_bad_rows_name_their_line(read):
         (f"url,Key,key\n{B},1,2", "two columns are named 'key'"),
         (f'url,key\n{B},"a\n{B},b', "line 2: a cell that begins with a quote"),
         (b"url,key\nx,\xd6l", "--encoding cp1252"),
-        (f"url\n{B}".encode("utf-16"), "--encoding utf-16"),
         (f"url\n{B}".encode("utf-16-le"), "not text in UTF-8"),
         ('[{"public_id": "a"}]'.encode("utf-16-le"), "not text in UTF-8"),
         pytest.param(f"{B}\n".encode() * 200 + B.encode("utf-16-le"), "not text in UTF-8", id="appended"),
@@ -199,6 +200,15 @@ def test_the_work_grows_with_the_columns_not_with_their_square(read, monkeypatch
 @pytest.mark.parametrize("encoding", ["cp1252", "utf-16", "utf-16-le"])
 def test_another_encoding_can_be_named(read, encoding):
     assert read(f"url,key\n{B},Öl".encode(encoding), encoding)[0].key == "Öl"
+
+
+@pytest.mark.parametrize("named", [None, "cp1252", "utf-16", "utf-8"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
+@pytest.mark.parametrize("text", [f"key\turl\r\nÖl\t{B}\r\n", json.dumps([ASSET], ensure_ascii=False)])
+def test_a_byte_order_mark_decides_the_encoding(read, text, encoding, named):
+    marked = read(f"\ufeff{text}".encode(encoding), named)
+
+    assert [(each.key, each.address) for each in marked] == [("Öl", B)]
 
 
 @pytest.mark.parametrize("delimiter", ",;\t")
