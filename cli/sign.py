@@ -20,6 +20,7 @@ from cli.messages import WrongUsage
 from common.config.settings import Settings
 from common.config.source_fields import NAME
 from common.dialects import imgix
+from common.dialects.imgix.query import with_plain_separators
 from common.domain.delivery.link import canonical_link_steps, signature_of, slashes_to_bars
 from common.domain.sources.source import PREFIX, decoded_path
 from common.errors import ImageNotFound
@@ -106,7 +107,7 @@ def _pairs_to_sign(query: str, expires: int | None) -> list[str]:
     """
     dropped_names = ("s",) if expires is None else ("s", "expires")
     pairs = []
-    for pair in query.split("&"):
+    for pair in with_plain_separators(query).split("&"):
         name, _, _ = pair.partition("=")
         if pair and name not in dropped_names:
             pairs.append(_encode_pair(pair))

@@ -19,7 +19,7 @@ from typing import NamedTuple
 from urllib.parse import unquote
 
 from common.dialects import UrlOptions, cloudinary, imgix, imgproxy, thumbor
-from common.dialects.imgix.query import unescaped
+from common.dialects.imgix.query import with_plain_separators
 from common.dialects.imgix.url import WRONG_SIGNATURE, Signing, proxied_address, read_signing
 from common.dialects.imgproxy.info import INFO
 from common.dialects.other_files import read_file_options
@@ -107,7 +107,7 @@ class UrlParser:
             return self._apply_source_rules(self._parse_imgix(path, query))
 
         # In the other dialects, the query holds at most a version.
-        query = unescaped(query)
+        query = with_plain_separators(query)
         if path.startswith(CLOUDINARY):
             return self._apply_rules_in_cloud(self._parse_cloudinary(path, query))
         if path.startswith(IMGPROXY):

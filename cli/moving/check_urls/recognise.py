@@ -35,12 +35,12 @@ _CLOUDINARY_HOST = re.compile(r"(?:(?P<cloud>[\w-]+)-)?res(?:-[1-5])?\.cloudinar
 # The two segments after the cloud's name in a usual Cloudinary URL, as in `/demo/image/upload/cat.jpg`.
 _CLOUDINARY_TYPE = re.compile(r"/image/(upload|fetch|private|authenticated)/")
 # A parameter that is typical of imgix, such as `w=300` or `auto=format`.
-IMGIX_PARAMETER = re.compile(r"(^|&)((w|h|dpr)=[0-9.]|(fit|fm|ixlib|rect|ar)=|auto=(format|compress))")
+IMGIX_PARAMETER = re.compile(r"(^|[&?])((w|h|dpr)=[0-9.]|(fit|fm|ixlib|rect|ar)=|auto=(format|compress))")
 _PICTURE_FILE = re.compile(rf"\.({'|'.join(EXTENSIONS)})\Z", re.IGNORECASE)
 # Other services show these files, but this service may not be able to read them.
 UNREADABLE_FILE = re.compile(r"\.(pdf|psd|ai|eps|jp2|mp4|mov|webm)\Z", re.IGNORECASE)
 # The signature `s=…` in a query, which imgix's URLs and this service's own links both have.
-SIGNATURE_PARAMETER = re.compile(r"(?:^|&)s=[\w-]{20,}(?=&|\Z)", re.ASCII)
+SIGNATURE_PARAMETER = re.compile(r"(?:^|[&?])s=[\w-]{20,}(?=[&?]|\Z)", re.ASCII)
 
 
 class SplitUrl(NamedTuple):

@@ -50,17 +50,24 @@ _REFUSED = re.compile(
     re.VERBOSE | re.DOTALL,
 )
 # These change the look or the file, and the picture is still right without them. Some count here only with a value that
-# isn't read.
-_IGNORED = re.compile(
+# isn't read. ignored_names.py puts matching names into a response header, so add no wildcard.
+IGNORED = re.compile(
     r"""
       exp | high | shad | usm(rad)? | vib | nrs? | min-(w|h|width|height) | trim-?(alpha|color|md|sd)
-    | fill-(gen|generative|gradient|max)(-.*)? | grid-(colors|size) | transparency | faces
+    | fill-gen(erative)?(-(fallback|neg(ative)?-prompt|pos(ition)?|prompt|seed))? | fill-max
+    | fill-gradient(-(cs|linear(-direction)?|radial(-(radius|x|y))?|type))?
+    | grid-(colors|size) | transparency | faces
     | face(index|pad) | upscale(-fallback)?
     | ch | chromasub | colorquant | cs | dpi | iptc | jpe?g-progressive | colors | prefix
-    | fps | interval | loop | skip | (pdf-)?annotation | rasterize-bypass | svg-sanitize | video-.*
+    | fps | interval | loop | skip | (pdf-)?annotation | rasterize-bypass | svg-sanitize
+    | video-(bitrate|clip-(duration|end|start)|codec|generate-subtitles|renditions|subtitle-translations|thumbnail)
+    | video-spritesheet-(columns|format|h|interval|smart-crop|w)
+    | video-wave(-(align|amplitude|(bg-)?color|h|mode|pad|scale|split|thickness|w|x|y))?
     """,
-    re.VERBOSE | re.DOTALL,
+    re.VERBOSE,
 )
+# imgix does these unless a URL turns them off, so even `false` asks for something.
+_ON_BY_DEFAULT = ("jpg-progressive", "jpeg-progressive", "pdf-annotation", "annotation", "svg-sanitize")
 # Templates write these where a variable has no value.
 _NO_VALUE = ("undefined", "null", "nan", "none", "nil", "false", "default", "auto")
 _OPTIONAL = re.compile(
@@ -68,9 +75,19 @@ _OPTIONAL = re.compile(
     "|txt-(align|color|font|pad|size|width)|gam|hue|sepia|duotone-alpha|pad(-(top|right|bottom|left))?|max-[wh]"
     "|trim-(tol|pad)|facepad"
 )
+# The parameters that no pattern above names. `v` and `cb` are a URL's version, and `s` is its signature.
+_FURTHER = re.compile(
+    "crop|fill|trim|page|orient|rot-type|invert|duotone|monochrome|face-(blur|pixel)|lossless|auto|dl|expires"
+    "|preset|steps|v|cb|s"
+)
 _SWITCHED_OFF = ("0", "false")
 # Their value is a text or an address, so even `0` is drawn.
 _DRAW_ANY_VALUE = ("mark", "m", "blend", "b")
+
+
+def is_known(name: str) -> bool:
+    """Whether a standard name is a parameter of imgix or of this service, unlike a tracker such as `mc_cid`."""
+    return any(pattern.fullmatch(name) for pattern in (_OPTIONAL, _FURTHER, _REFUSED, IGNORED))
 
 
 def is_refused(name: str, value: str) -> bool:
@@ -92,4 +109,4 @@ def is_off(value: str) -> bool:
 
 
 def is_ignored(name: str, value: str) -> bool:
-    return _IGNORED.fullmatch(name) is not None and value.lower() not in _SWITCHED_OFF
+    return IGNORED.fullmatch(name) is not None and (name in _ON_BY_DEFAULT or value.lower() not in _SWITCHED_OFF)

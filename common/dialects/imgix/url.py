@@ -6,14 +6,15 @@ import re
 from typing import NamedTuple
 from urllib.parse import quote, unquote_to_bytes
 
-from common.dialects.imgix.query import MAX_QUERY, unescaped
+from common.dialects.imgix.names import is_known
+from common.dialects.imgix.query import MAX_PARAMETERS, MAX_QUERY, decoded_pair, unescaped, with_plain_separators
+from common.dialects.imgix.slips import HIDING_SLIPS
+from common.dialects.imgix.times import time_in
 from common.domain.delivery.link import is_signed
 from common.domain.sources.source import PREFIX, Source
 from common.errors import InvalidLink
 
 WRONG_SIGNATURE = "The URL's signature is wrong. A signed URL can't be changed; sign another one instead."
-# Mail programs and social networks append these to a finished URL.
-_TRACKER = re.compile(r"(?:utm_[a-z]+|fbclid|gclid)=")
 _PLAIN_SIGNATURE = re.compile(r"(?:^|&)s=[^&]*(?:$|&(?!amp(?:;|%3[Bb])))")
 _ADDRESS = re.compile(r"https?(?:(://)|(?::|%3A)%2F%2F)", re.IGNORECASE)
 
@@ -21,7 +22,7 @@ _ADDRESS = re.compile(r"https?(?:(://)|(?::|%3A)%2F%2F)", re.IGNORECASE)
 class Signing(NamedTuple):
     """Whether and how a URL is signed.
 
-    `query` is what the signature covers, with `&` for `&amp;`.
+    `query` is what the signature covers, with `&` for `&amp;` and for a second `?`.
     `token`: the source's `imgix_token`, if the signature is imgix's.
     """
 
@@ -40,30 +41,50 @@ def read_signing(source: Source, within: str, query: str, link_keys: tuple[bytes
 
     Raises InvalidLink if a signature is wrong.
 
-    Ours comes last. imgix's may stand anywhere, and covers all other parameters in their order.
+    Ours comes last. imgix's may stand anywhere, and covers all other parameters in their order. Trackers may follow
+    both, and are left out of the result.
     """
     # A query is escaped either before it is signed, or afterwards, together with its `&s=`.
-    if _PLAIN_SIGNATURE.search(query):
-        signing = _verified(source, within, query, link_keys)
-        return signing._replace(query=unescaped(signing.query))
-    query = unescaped(query)
-    return _verified(source, within, query, link_keys) if "&s=" in f"&{query}" else Signing(query)
+    if not _PLAIN_SIGNATURE.search(query):
+        query = unescaped(query)
+    if not _has_signature(query):
+        query = with_plain_separators(query)
+    if not _has_signature(query):
+        return Signing(query)
+    signing = _verified(source, within, query, link_keys)
+    return signing._replace(query=with_plain_separators(signing.query))
+
+
+def _has_signature(query: str) -> bool:
+    return "&s=" in f"&{query}"
+
+
+def _is_tracker(appended: str) -> bool:
+    """Whether a part of a query names no parameter, so that nobody expects it to have an effect.
+
+    Mail programs and social networks append ever new names to finished URLs, so there is no list of them.
+    """
+    pairs = with_plain_separators(f"&{appended}").split("&")
+    names = (decoded_pair(pair)[0] for pair in pairs if not time_in(pair))
+    return not any(is_known(name) or name in HIDING_SLIPS for name in names)
 
 
 def _verified(source: Source, within: str, query: str, link_keys: tuple[bytes, ...]) -> Signing:
-    if len(query) > 2 * MAX_QUERY:
+    if len(query) > 2 * MAX_QUERY or query.count("&") > 2 * MAX_PARAMETERS:
         raise InvalidLink(WRONG_SIGNATURE)
     pairs = query.split("&")
     at = max(index for index, pair in enumerate(pairs) if pair.startswith("s="))
-    signature = pairs[at].removeprefix("s=")
+    signature, *appended = pairs[at].removeprefix("s=").split("?", 1)
     before = pairs[:at]
-    after = pairs[at + 1 :]
-    untracked = after[: max((count for count, pair in enumerate(after, 1) if not _TRACKER.match(pair)), default=0)]
+    after = appended + pairs[at + 1 :]
+    untracked = max((count for count, pair in enumerate(after, 1) if not _is_tracker(pair)), default=0)
     root = f"{PREFIX}{source.name}"
     token = source.imgix_token
-    for covered in dict.fromkeys(("&".join(before + untracked), "&".join(before + after))):
+    # imgix's signature may also cover some of the names that look like trackers, such as `ixlib`.
+    for count in range(untracked, len(after) + 1):
+        covered = "&".join(before + after[:count])
         signed = f"/{within}?{covered}" if covered else f"/{within}"
-        if covered == "&".join(before) and not untracked and is_signed(link_keys, signature, root + signed):
+        if count == 0 and is_signed(link_keys, signature, root + signed):
             has_old_key = len(link_keys) > 1 and not is_signed(link_keys[:1], signature, root + signed)
             return Signing(covered, is_signed=True, has_old_key=has_old_key)
         # imgix's clients sign the path from their host's root, which may or may not be the source's.

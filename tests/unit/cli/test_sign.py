@@ -56,6 +56,10 @@ def test_characters_that_clients_encode_are_encoded_first():
     assert (read(url).path, read(url).options.filename) == ("Zoë 100%.jpg", "it's [1]")
 
 
+def test_a_second_question_mark_is_signed_as_an_ampersand():
+    assert sign("/s/photos/a.jpg?w=9?1736089200") == sign("/s/photos/a.jpg?w=9&1736089200")
+
+
 def test_url_is_that_of_the_clients_so_a_crawler_has_nothing_to_encode(monkeypatch):
     monkeypatch.setenv("LINK_KEYS", key := "ab" * 32)
     parameters = {"auto": "format,compress", "ar": "16:9", "dl": "a/b@(c)=d;.jpg"}
