@@ -68,6 +68,7 @@ def _build_source(name: str, fields: SourceFields, owner: str, all_prefixes: Beg
         video=fields.video,
         raw=fields.raw,
         files=frozenset(fields.files),
+        dot_folders=frozenset(fields.dot_folders),
         host=fields.host,
         max_age_seconds=fields.max_age,
         fallback=fields.fallback,

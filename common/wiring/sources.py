@@ -63,7 +63,7 @@ def _origin(settings: Settings, stack: AsyncExitStack, name: str) -> Origin:
         folders = own_folders(source, settings, settings.embedded_dir) + private_folders(
             source, settings.sources.values()
         )
-        origin = FolderOrigin(source.folder, limit, folders)
+        origin = FolderOrigin(source.folder, limit, folders, source.dot_folders)
     elif source.bucket:
         from common.adapters.origins.s3 import S3Origin
 

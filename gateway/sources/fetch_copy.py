@@ -20,7 +20,6 @@ import structlog
 from common.domain.images.image import Image, OriginCopy, Priority, Upload
 from common.domain.images.upload_options import UploadOptions
 from common.domain.sources.fetch import Finding
-from common.domain.sources.hidden_files import is_hidden_path
 from common.domain.sources.source import NO_PICTURE, SourcePath
 from common.domain.sources.variant import SMALL_BYTES
 from common.errors import (
@@ -70,7 +69,7 @@ def belongs_at_path(path: SourcePath, upload: Upload) -> bool:
     """
     if upload.copy is None:
         return True
-    if path.source.origin is None or (path.source.is_folder and is_hidden_path(path.path)):
+    if path.source.origin is None or path.source.hides(path.path):
         return False
     return upload.copy.validator.startswith(path.fingerprint)
 

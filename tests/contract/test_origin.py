@@ -296,6 +296,29 @@ async def test_a_name_is_found_in_either_unicode_form(tmp_path, written, asked):
         assert await read(origin, unicodedata.normalize(asked, "été/café.jpg"))
 
 
+@pytest.mark.parametrize("forms", [("NFC", "NFC", "NFD"), ("NFD", "NFC", "NFD"), ("NFD", "NFD", "NFC")])
+async def test_each_part_of_a_path_may_have_either_unicode_form(tmp_path, forms):
+    names = ("Küche", "Geräte", "Kühlschrank.jpg")
+    write(tmp_path.joinpath(*map(unicodedata.normalize, forms, names)), b"content")
+    for form in ("NFC", "NFD"):  # A folder may exist in both forms, and only one of them has the file.
+        write(tmp_path / unicodedata.normalize(form, "Küche/Geräte/Herd.jpg"), b"other")
+
+    async with origin_at(tmp_path) as origin:
+        for form in ("NFC", "NFD"):
+            path = unicodedata.normalize(form, "/".join(names))
+            assert (await read(origin, path))[0] == b"content"
+            assert await origin.resolve(path) == unicodedata.normalize("NFC", path)
+
+
+async def test_links_in_both_unicode_forms_do_not_multiply_the_search(tmp_path):
+    for form in ("NFC", "NFD"):
+        (tmp_path / unicodedata.normalize(form, "é")).symlink_to(".")
+
+    async with origin_at(tmp_path) as origin:
+        with pytest.raises(ImageNotFound):
+            await read(origin, "é/" * 35 + "a.jpg")
+
+
 @pytest.mark.parametrize("change", [lambda file: file.write_bytes(LARGE + b"more"), lambda file: file.unlink()])
 async def test_a_file_that_changes_while_it_is_read_is_a_failure(tmp_path, change):
     write(tmp_path / "a.jpg", LARGE)

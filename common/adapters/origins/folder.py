@@ -41,10 +41,19 @@ class _Piece(NamedTuple):
 
 
 class FolderOrigin:
-    """Implements the port `LocalOrigin`. The files in the `excluded_folders` count as missing."""
+    """Implements the port `LocalOrigin`. The files in the `excluded_folders` count as missing.
 
-    def __init__(self, root: Path, time_limit_seconds: float, excluded_folders: Collection[Path] = ()) -> None:
-        self._root = FolderRoot(root, excluded_folders)
+    So do hidden files, unless only one of the `dot_folders` hides them.
+    """
+
+    def __init__(
+        self,
+        root: Path,
+        time_limit_seconds: float,
+        excluded_folders: Collection[Path] = (),
+        dot_folders: Collection[str] = (),
+    ) -> None:
+        self._root = FolderRoot(root, excluded_folders, dot_folders)
         self._time_limit_seconds = time_limit_seconds
         self._threads = ThreadPoolExecutor(THREADS, thread_name_prefix="folder")
 
@@ -106,7 +115,7 @@ class FolderOrigin:
     async def has_folder(self, path: str) -> bool:
         with suppress(OriginFailed):
             async with time_limit(self._time_limit_seconds):
-                return await self._in_thread(os.path.isdir, self._root.path / path)
+                return await self._in_thread(self._root.has_folder, path)
         return False
 
     async def check(self) -> None:

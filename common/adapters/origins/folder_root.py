@@ -31,6 +31,8 @@ _MISSING_FILE_ERRORS = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.ENAMETOO
 _ROOT_FLAGS = getattr(os, "O_PATH", os.O_RDONLY) | os.O_DIRECTORY
 _FOLDER_FLAGS = _ROOT_FLAGS | os.O_NOFOLLOW
 _FILE_FLAGS = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK
+# A folder may exist in several Unicode forms. Without a bound, each name in a path could double the search.
+_MAX_SPELLINGS = 8
 
 
 class FolderRoot:
@@ -46,16 +48,17 @@ class FolderRoot:
     - The files in a backup of this service.
     """
 
-    def __init__(self, path: Path, excluded_folders: Collection[Path]) -> None:
+    def __init__(self, path: Path, excluded_folders: Collection[Path], dot_folders: Collection[str]) -> None:
         self.path = path
         self._excluded_folders = excluded_folders
+        self._dot_folders = dot_folders
 
     def use_file(self, path: str, use: Callable[[int, str], T]) -> T:
         """Opens a file, returns the result of `use`, and closes the file. Raises ImageNotFound.
 
         `use` gets the file's descriptor, and the Unicode form of the path under which the file was found.
         """
-        for form in _unicode_forms(path):
+        for form in self._spellings(path):
             with _ignore_missing_file(), ExitStack() as stack:
                 descriptor = self._open_following_links(form, stack)
                 if descriptor is not None:
@@ -91,6 +94,10 @@ class FolderRoot:
             return composed
         return real_path
 
+    def has_folder(self, path: str) -> bool:
+        # `Path.is_dir` would raise an error for a name that is too long.
+        return any(os.path.isdir(self.path / form) for form in self._spellings(path))  # noqa: PTH112
+
     def check_not_empty(self) -> None:
         """Raises OriginFailed if the root is empty, as a mount point is while its drive isn't mounted.
 
@@ -111,12 +118,29 @@ class FolderRoot:
     def _real_path(self, path: str) -> str | None:
         """Returns a file's real path, relative to the root. Returns None if it is missing or outside the root."""
         real_root = self._real_root()
-        for form in _unicode_forms(path):
+        for form in self._spellings(path):
             real_path = os.path.realpath(self.path / form)
             # `Path.is_file` would raise an error for a name that is too long.
             if real_path.startswith(real_root) and os.path.isfile(real_path):  # noqa: PTH113
                 return real_path.removeprefix(real_root)
         return None
+
+    def _spellings(self, path: str) -> Iterator[str]:
+        """Yields the Unicode forms of a whole path, and then those that exist with a form of its own for each name.
+
+        The forms are mixed when a Mac has copied a file into a folder that another system has made.
+        """
+        whole_forms = _unicode_forms(path)
+        yield from whole_forms
+        if len(whole_forms) == 1:
+            return
+
+        found = [""]
+        for name in path.split("/"):
+            longer = [f"{start}/{form}" for start in found for form in _unicode_forms(name)]
+            found = [each for each in longer if os.path.lexists(f"{self.path}{each}")][:_MAX_SPELLINGS]
+        mixed_forms = (each.removeprefix("/") for each in found)
+        yield from (form for form in mixed_forms if form not in whole_forms)
 
     def _real_root(self) -> str:
         return os.path.realpath(self.path).rstrip("/") + "/"
@@ -145,7 +169,7 @@ class FolderRoot:
 
         Returns a descriptor that `stack` closes, or None if the file counts as missing or isn't a regular file.
         """
-        if is_hidden_path(path):
+        if is_hidden_path(path, self._dot_folders):
             return None
         *folders, name = path.split("/")
         excluded = self._stat_excluded_folders()

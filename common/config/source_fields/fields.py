@@ -18,10 +18,12 @@ from common.config.cloudinary import PRESET_NAME, OnePreset, credentials
 from common.config.source_fields.addresses import ENDPOINT, HostName, normalize_origin
 from common.config.value_parsing import YEAR_SECONDS, AddressingStyle, parse_value, strip_quotes
 from common.dialects import imgix
-from common.dialects.imgix.query import Query
+from common.dialects.imgix.query import Query, with_plain_separators
+from common.dialects.imgix.times import time_in
 from common.dialects.unsigned_steps import FREE_STEPS, FURTHER_STEPS
-from common.domain.images.label_checks import LONGEST_KEY
+from common.domain.images.label_checks import LONGEST_KEY, folded
 from common.domain.sources.file_types import FILE_TYPES, RUN_BY_BROWSERS
+from common.domain.sources.hidden_files import can_be_shown
 from common.domain.sources.source import decoded_path
 from common.errors import ImageNotFound, InvalidParameter
 from common.formats import EXTENSIONS
@@ -42,6 +44,7 @@ class SourceFields(BaseModel, extra="forbid", frozen=True, defer_build=True, coe
         origin: The folder, bucket or web server that has the pictures. Without one, the source shows uploads.
         public: Whether URLs work without a signature.
         files: The extensions of other files, which are sent as they are.
+        dot_folders: The folders that are shown although their names begin with a dot.
         fallback: The path of the picture that is shown in place of a missing one.
         unsigned: The further steps that a URL may use without a signature.
         defaults: A query that applies to every URL, as in `auto=format&q=70`.
@@ -55,6 +58,7 @@ class SourceFields(BaseModel, extra="forbid", frozen=True, defer_build=True, coe
     video: bool = False
     raw: bool = False
     files: tuple[str, ...] = ()
+    dot_folders: tuple[str, ...] = ()
     owner: str | None = None
     key_prefix: str | None = None
     host: HostName | None = None
@@ -172,6 +176,16 @@ class SourceFields(BaseModel, extra="forbid", frozen=True, defer_build=True, coe
         for extension in extensions:
             _check_file_extension(extension)
         return _without_duplicates(extensions)
+
+    @field_validator("dot_folders")
+    @classmethod
+    def _normalize_dot_folders(cls, value: tuple[str, ...]) -> tuple[str, ...]:
+        names = [folded(written.strip("/")) for written in value]
+        if not all(can_be_shown(name) and not re.search("[/*]", name) for name in names):
+            raise ValueError(
+                "takes whole names of folders that begin with a dot, as in .renditions, but no recycle bin or snapshot"
+            )
+        return _without_duplicates(names)
 
     @field_validator("unsigned")
     @classmethod
@@ -330,6 +344,9 @@ def _check_default_query(query: str) -> None:
     is_well_formed = all("=" in pair for pair in query.split("&") if pair)
     if not is_well_formed or Query(query).unread.keys() & _PER_URL_PARAMETERS:
         raise ValueError("must be a query without preset and s, as in auto=format&q=70")
+    # The operator means a text, which may be a protection, and a time would draw nothing.
+    if any(map(time_in, with_plain_separators(query).split("&"))):
+        raise ValueError("can't have a time in t, which draws nothing; write txt in place of t")
     # A URL could override `orient`. The picture would then turn beneath an area that the defaults hide, and show it.
     has_orient = imgix.parse(query, {}).as_stored
     if has_orient:

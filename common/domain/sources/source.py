@@ -21,6 +21,7 @@ from common.domain.images.label_checks import LONGEST_KEY
 from common.domain.processings.processing import Processing
 from common.domain.sources.cloudinary import Cloud, is_free, is_overwritten
 from common.domain.sources.file_types import extension_of
+from common.domain.sources.hidden_files import is_hidden_path, without_dot_folders
 from common.errors import InvalidPath
 from common.formats import MEASURED_EXTENSIONS, opt_ins_of
 
@@ -53,6 +54,7 @@ class Source:
         public: The source's URLs work without a signature.
         pdf: The source also renders the pages of PDFs. `video` and `raw` do the same for videos and camera raw files.
         files: The extensions of the files that the source sends unchanged, such as `mp4`.
+        dot_folders: The folders that are shown although their names begin with a dot, in lower case and NFC.
         fallback: The path of the picture that stands in for a missing picture.
         widths: The widths that unsigned requests get, ascending. Empty if any width is allowed.
         new_per_minute: The budget for the fetches and renders that unsigned requests cause.
@@ -78,6 +80,7 @@ class Source:
     video: bool = False
     raw: bool = False
     files: frozenset[str] = frozenset()
+    dot_folders: frozenset[str] = frozenset()
     host: str | None = None
     max_age_seconds: int = 3600
     fallback: str | None = None
@@ -117,6 +120,10 @@ class Source:
         """Whether a decoded path lies within a private source."""
         return bool(self.private_paths) and normalize_for_matching(path).startswith(self.private_paths)
 
+    def hides(self, path: str) -> bool:
+        """Whether the origin is a folder, and its file at a decoded path is a dot file, recycled or the like."""
+        return self.is_folder and is_hidden_path(path, self.dot_folders)
+
     def has_listed_extension(self, path: str) -> bool:
         """Whether the extension of a decoded path is listed in `files`."""
         return bool(self.files) and extension_of(path) in self.files
@@ -132,8 +139,8 @@ class Source:
         name = path.rpartition("/")[2]
         if self.is_web and not self.has_listed_extension(name.partition(";")[0]):
             return False
-        has_hidden_segment = path.startswith(".") or "/." in path
-        return not has_hidden_segment and not self.is_private_path(path)
+        has_dot_name = any(each.startswith(".") for each in without_dot_folders(path, self.dot_folders))
+        return not (has_dot_name or self.hides(path) or self.is_private_path(path))
 
     def can_rasterize(self, path: str) -> bool:
         """Whether a decoded path names a PDF, a video or a raw file of which the source shows pictures."""
