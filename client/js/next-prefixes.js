@@ -7,7 +7,7 @@ import { isInSource, sourceAddress } from "./sources.js"
 
 // Stands for the site's own address, which the loader doesn't know.
 const SITE = new URL("https://site.invalid")
-const PICTURE = /\.(jpe?g|jfif|png|webp|avif|gif|tiff?|bmp|hei[cf]|jxl)$/i
+const PICTURE = /\.(jpe?g|jpe|jfif|a?png|webp|avif|gif|tiff?|bmp|hei[cf]|hif|jxl)$/i
 const NOT_RESIZED = /\.(svg|ico)$/i
 const SITE_PARAMETER = /^(v|ar|fit|crop|fp-[xy]|rect|bg|q|fm|auto)$/
 
@@ -71,8 +71,7 @@ export function locateByPrefix(prefixes, src) {
   // A path of the site without such an ending is a route, which may need the visitor's cookies.
   if (!prefix.address || NOT_RESIZED.test(url.pathname) || (isOwn && !PICTURE.test(url.pathname))) return null
   // Next.js adds its deploymentId only to get past caches. The source wouldn't pass any other query on.
-  url.searchParams.delete("dpl")
-  const query = readQuery(url.search)
+  const { dpl: _, ...query } = readQuery(url.search)
   if (!Object.keys(query).every((name) => (isOwn ? SITE_PARAMETER.test(name) : name === "v"))) return null
   // The path keeps its spelling, because a web server may tell + from %2B.
   const rest = url.pathname.split("/").slice(prefix.segments.length + 1)

@@ -152,6 +152,11 @@ class Traits:
     """
     decoding_milliseconds: int = DECODING_MILLISECONDS
     """The CPU time to decode a megapixel."""
+    long_decoding_milliseconds: int = 10
+    """The same for the later frames of a very long animation, which must mostly repeat each other to fit into a file.
+
+    It is low for a format whose decoder only touches the part that changes.
+    """
     sample: bytes = b""
     """For the workers' self-test, if the format isn't written: a square whose quarters are red, green / blue, white."""
 
@@ -206,7 +211,7 @@ _VIDEO = Traits(
 
 _TRAITS = {
     Format.JPEG: Traits(
-        extensions=("jpg", "jpeg", "jfif"),
+        extensions=("jpg", "jpeg", "jpe", "jfif"),
         signature=rb"\xff\xd8\xff",
         reader="common.formats.jpeg:read_jpeg",
         decoder="worker.imaging.decoding.jpeg:decode_jpeg",
@@ -215,11 +220,12 @@ _TRAITS = {
         bytes_per_pixel=0.7,
     ),
     Format.PNG: Traits(
-        extensions=("png",),
+        extensions=("png", "apng"),
         signature=rb"\x89PNG\r\n\x1a\n",
         reader="common.formats.png:read_png",
         decoder="worker.imaging.decoding.png:decode_png",
         loads=("worker.imaging.decoding.png:load_crate",),
+        long_decoding_milliseconds=2,
         is_animated=True,
         high_effort_milliseconds=700,
         high_effort_moving_milliseconds=200,
@@ -243,6 +249,7 @@ _TRAITS = {
         signature=rb"GIF8[79]a",
         reader="common.formats.gif:read_gif",
         decoder="worker.imaging.decoding.gif:decode_gif",
+        long_decoding_milliseconds=2,
         is_animated=True,
         high_effort_milliseconds=300,
         high_effort_moving_milliseconds=150,
@@ -266,7 +273,7 @@ _TRAITS = {
     ),
     # No free HEIC encoder may be included, and browsers don't show HEIC.
     Format.HEIC: Traits(
-        extensions=("heic", "heif"),
+        extensions=("heic", "heif", "hif"),
         reader="common.formats.heif:read_heif",
         decoder="worker.imaging.decoding.heif:decode_heif",
         default_output=Format.JPEG,

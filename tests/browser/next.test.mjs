@@ -77,7 +77,7 @@ test("a time in the query becomes the version", () => {
 
 test("a time goes with a version and other parameters", () => {
   const loader = createLoader(`${S}/photos`, { prefixes })
-  for (const src of ["a.jpg?1774433472&v=2&ar=1:1", "/a.jpg?v=2&t=1774433472&ar=1:1"]) {
+  for (const src of ["a.jpg?1774433472&v=2&ar=1:1", "/a.jpg?v=2&t=1774433472&ar=1:1", "/a.jpg?v=2&ar=1:1?1774433472", "a.jpg?1774433472?v=2&ar=1:1"]) {
     assert.deepEqual(Object.fromEntries(new URL(loader({ src, width: 1 }), S).searchParams), { auto: "format", fit: "min", ar: "1:1", v: "2,1774433472", w: "1" }, src)
   }
 })
@@ -92,7 +92,7 @@ test("a query that may be a token is no time", () => {
 
 test("a file with a rarer extension is a picture too", () => {
   const loader = createLoader({ prefixes })
-  for (const extension of ["jfif", "heif", "JPEG"]) {
+  for (const extension of ["jfif", "jpe", "apng", "heif", "hif", "JPEG"]) {
     assert.equal(loader({ src: `/hero.${extension}`, width: 640 }), `${S}/site/hero.${extension}${REST}`)
   }
 })

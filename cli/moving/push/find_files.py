@@ -24,10 +24,7 @@ from common.formats.check_upload import FileWindow, recognize
 
 # The folders with a photo library's originals. Apple's Photos called them "Masters" before macOS 10.15.
 _ORIGINALS_FOLDERS = ("originals", "masters")
-# Some cameras give HEIC files the extension "hif".
-_FORMATS_BY_EXTENSION = {extension: kind for kind in Format for extension in kind.traits.extensions} | {
-    "hif": Format.HEIC
-}
+_FORMATS_BY_EXTENSION = {extension: kind for kind in Format for extension in kind.traits.extensions}
 # The extensions of the pictures whose results get another format by default.
 _CONVERTED_EXTENSIONS = {
     name for name, kind in _FORMATS_BY_EXTENSION.items() if kind.traits.default_output and kind is not Format.PDF

@@ -7,6 +7,7 @@ import re
 from pathlib import Path
 
 from common.formats import EXTENSIONS, MEASURED, MEASURED_EXTENSIONS, Format
+from image_processor_client.django import recognition
 from image_processor_client.django.recognition import has_picture_extension, option_for_name, option_for_type
 
 
@@ -19,6 +20,7 @@ async def test_the_page_offers_every_extension(world):
 
 def test_the_django_storage_knows_every_extension():
     assert [each for each in EXTENSIONS if not has_picture_extension(f"a.{each}")] == []
+    assert {each.removeprefix(".") for each in recognition.EXTENSIONS} == set(EXTENSIONS)
     assert all(option_for_name(f"a.{each}") == kind.traits.opt_in for each, kind in MEASURED_EXTENSIONS.items())
     assert all(option_for_type(each) == kind.traits.opt_in for each, kind in MEASURED.items())
 
