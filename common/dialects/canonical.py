@@ -55,6 +55,7 @@ def canonical(processing: Processing, original: Original, *, picks_format: bool 
         background=processing.background if shows_background else None,
         format=None if output is default_output else output,
         first_frame=processing.first_frame and original.frames > 1,
+        frame_stride=processing.frame_stride if original.frames > 1 and not processing.first_frame else 1,
         keeps_gamut=processing.keeps_gamut and not original.kind.is_drawn,
     )
     return result if picks_format else _for_format(result, output, original.kind)

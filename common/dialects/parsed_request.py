@@ -22,6 +22,7 @@ from common.dialects.unsigned_sizes import bounded, within_sizes
 from common.dialects.upload_hiding import with_upload_detail_hidden, with_upload_parts_hidden
 from common.dialects.watermarks import with_marks
 from common.domain.images.image import Upload
+from common.domain.processings.largest_animation import url_names_exact_size
 from common.domain.processings.processing import Processing, parse
 from common.domain.sources.optimizations import Optimizations
 from common.domain.sources.source import Source, SourcePath
@@ -36,7 +37,7 @@ class ParsedRequest:
     """A URL's request for a picture, which the picture's source allows.
 
     Attributes:
-        version: The URL's cache buster: the value of `v` or `cb`, or an address's query that the origin doesn't get.
+        version: The URL's cache buster: `v`, `cb`, a time, or an address's query that the origin doesn't get.
         mark_paths: The file of each watermark in `options.marks`.
         fallback: The request for the picture that is shown if this one is missing.
         lifts: The places whose hiding steps a signed URL turns off or replaces.
@@ -108,6 +109,13 @@ class ParsedRequest:
         if protected != within_bounds:
             _check_workers_can_parse(protected)
         return lighter_canonical(protected, original, self.options)
+
+    def may_shrink(self, original: Original) -> bool:
+        """Whether the URL takes a smaller picture, if its own is beyond the limits. Raises what `processing` does."""
+        if original.frames == 1:
+            return False
+        stored = as_stored(original)
+        return not url_names_exact_size(self._requested_processing(stored), stored.size)
 
     def _requested_processing(self, original: Original) -> Processing:
         """Returns the dialect's processing, after checking its page and format against the original."""

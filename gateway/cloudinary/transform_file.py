@@ -30,6 +30,7 @@ from common.ports.work_limits import Client, ReceivedFile, WorkLimits
 from gateway.cloudinary.manage_pictures import CloudPictures
 from gateway.images.add_rendition import check_models
 from gateway.images.call_worker import WorkerCall, read_on_worker, render_on_worker
+from gateway.sources.choose_processing import possible_processing
 from gateway.sources.opt_in_formats import check_format_enabled
 from gateway.sources.show_picture import ShownPicture, SourcePictures
 from gateway.uploads.accept_upload import UploadPolicy, receive_file
@@ -136,7 +137,7 @@ class Transformer:
 
         original = Original.of_file(image)
         path = self._pictures.url_path(image, public_id, transformation, extension)
-        processing = self._parse_path(path, public_id).processing(original)
+        processing = possible_processing(self._parse_path(path, public_id), original, image, self._policy.renditions)
         size = check_size(processing, original.kind, original.size, original.frames, self._policy.renditions.limits)
         return EagerVariant(transformation=eager, path=path, kind=processing.output_format(original.kind), size=size)
 

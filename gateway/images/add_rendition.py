@@ -12,6 +12,7 @@ from common.domain.images.rendition import AskedBy, ImageStatus, Rendition
 from common.domain.images.room import RoomRequest, make_room, pictures_to_free
 from common.domain.jobs.job import Job, new_job
 from common.domain.processings.cost import MarkSizes, check_cost, result_bytes
+from common.domain.processings.largest_animation import Animation, largest_animation, names_exact_size
 from common.domain.processings.processing import Processing, parse
 from common.domain.processings.size_limits import check_size
 from common.domain.steps import Watermark
@@ -79,9 +80,36 @@ def expected_bytes(
     frames = max(1, frames)
     steps.check_page(kind, pages)
     if (steps.page or 1) == 1:  # only a worker learns the size of a later page
-        check_size(steps, kind, size, frames, policy.limits)
-        check_cost(steps, kind, size, frames, policy.render_seconds, marks)
+        try:
+            check_size(steps, kind, size, frames, policy.limits)
+            check_cost(steps, kind, size, frames, policy.render_seconds, marks)
+        except InvalidProcessing as error:
+            original = Animation(kind, size, frames, policy.limits, policy.render_seconds)
+            error.detail += _advice_on_largest(steps, original)
+            raise
     return min(result_bytes(steps, kind, size, frames), policy.limits.result_bytes)
+
+
+def _advice_on_largest(steps: Processing, original: Animation) -> str:
+    """Returns a sentence that names the largest result of a refused animation, or nothing if there is none."""
+    largest = largest_animation(steps, original)
+    if largest == steps:
+        return ""
+    width, height = largest.size_after(original.size)
+    fewer_frames = f", with frame:every:{largest.frame_stride}" if largest.frame_stride != steps.frame_stride else ""
+    return f" The largest that can be made is {width} × {height}{fewer_frames}."
+
+
+def largest_within_limits(steps: Processing, upload: Upload, policy: RenditionPolicy) -> Processing:
+    """Returns the steps, or if they exceed the limits, the steps for the largest result that doesn't."""
+    size = upload.width, upload.height
+    original = Animation(Format(upload.content_type), size, upload.frames, policy.limits, policy.render_seconds)
+    return largest_animation(steps, original)
+
+
+def shrink_unless_exact(steps: Processing, upload: Upload, policy: RenditionPolicy) -> Processing:
+    """Does what `largest_within_limits` does, but leaves steps alone that name an exact size."""
+    return steps if names_exact_size(steps) else largest_within_limits(steps, upload, policy)
 
 
 def expected_bytes_of(
@@ -98,6 +126,7 @@ async def check_with_marks(ports: Ports, upload: Upload, steps: Processing, poli
     Raises InvalidProcessing if the upload's owner lacks one of the marks, or if the processing takes too long with
     them.
     """
+    steps = shrink_unless_exact(steps, upload, policy)
     expected_bytes_of(upload, steps, policy, sizes_of(await check_marks(ports, upload.owner, [steps])))
 
 
@@ -109,6 +138,7 @@ def further_rendition(
     Raises InvalidProcessing.
     """
     check_models(steps, policy)
+    steps = shrink_unless_exact(steps, upload, policy)
     now = datetime.now(UTC)
     rendition = Rendition(
         id=uuid7(),

@@ -7,13 +7,14 @@ from common.dialects import Original
 from common.dialects.svg_output import CLEANED, only_scales
 from common.domain.delivery.accept_header import best_match, media_ranges, ranked_types
 from common.domain.images.image import Upload
+from common.domain.processings.largest_animation import names_exact_size
 from common.domain.processings.processing import Processing
 from common.domain.processings.quality import same_look
 from common.errors import InvalidProcessing
 from common.formats import Format
 from common.formats.photo_detection import HEAD_BYTES, is_opaque_and_lossy
 from common.ports import Ports
-from gateway.images.add_rendition import RenditionPolicy, expected_bytes
+from gateway.images.add_rendition import RenditionPolicy, expected_bytes, largest_within_limits
 from gateway.images.copy_files import read_start
 
 SHOWN_EVERYWHERE = (Format.JPEG, Format.PNG, Format.GIF)
@@ -43,29 +44,41 @@ def picture_formats(accept: str, usual: Format, *, with_jxl: bool = False) -> li
 
 
 @lru_cache(maxsize=512)
-def choices(steps: Processing, upload: Upload, accept: str, policy: RenditionPolicy) -> tuple[Processing | Choice, ...]:
+def choices(
+    steps: Processing, upload: Upload, accept: str, policy: RenditionPolicy, *, may_shrink: bool = False
+) -> tuple[Processing | Choice, ...]:
     """Returns the processing in each format that the client takes and this picture can have.
 
-    The best comes first, and there is at least one.
+    The best comes first, and there is at least one. With `may_shrink`, a picture that is beyond the limits in all of
+    those formats gets the largest size that each allows.
 
     Cached, because to check twenty steps takes milliseconds.
     """
     own = steps.output_format(Format(upload.content_type))
     fallback, photo_fallback = _fallbacks(steps, upload, accept, own)
 
+    offered = picture_formats(accept, fallback) or [fallback]
+    must_shrink = may_shrink and not any(is_possible(steps, upload, kind, policy) for kind in offered)
+
+    def sized(output: Format) -> Processing:
+        in_format = _in_format(steps, output, own)
+        return largest_within_limits(in_format, upload, policy) if must_shrink else in_format
+
     def ranked(usual: Format, *, with_jxl: bool = False) -> list[Format]:
         taken = picture_formats(accept, usual, with_jxl=with_jxl)
-        return [kind for kind in taken if kind is usual or is_possible(steps, upload, kind, policy)]
+        return [kind for kind in taken if kind is usual or is_possible(sized(kind), upload, kind, policy)]
 
     def translated(output: Format) -> Processing:
-        return replace(_in_format(steps, output, own), quality=steps.quality and same_look(steps.quality, output))
+        return replace(sized(output), quality=steps.quality and same_look(steps.quality, output))
 
     def choice(output: Format) -> Processing | Choice:
         usual = translated(output)
         for_photo = translated(photo_fallback) if output is fallback and output is not photo_fallback else None
         return Choice(usual, for_photo, legacy) if for_photo or legacy not in (None, usual) else usual
 
-    legacy = None if steps.lossless else next((_in_format(steps, kind, own) for kind in ranked(own)), None)
+    legacy = None
+    if not (steps.lossless or must_shrink):
+        legacy = next((_in_format(steps, kind, own) for kind in ranked(own)), None)
     return tuple(map(choice, ranked(fallback, with_jxl=policy.auto_jxl and not steps.lossless) or [fallback]))
 
 
@@ -80,7 +93,7 @@ def link_choices(
         and only_scales(steps, Original.of_file(upload))
     ):
         return (CLEANED,)
-    return choices(steps, upload, accept, policy)
+    return choices(steps, upload, accept, policy, may_shrink=not names_exact_size(steps))
 
 
 async def is_photo(ports: Ports, upload: Upload) -> bool:

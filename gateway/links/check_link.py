@@ -20,7 +20,13 @@ from common.domain.visibility.missed_areas import check_new_areas
 from common.errors import ImageNotFound, ImageTrashed, InvalidLink
 from common.ports import Ports
 from common.ports.work_limits import WorkLimits
-from gateway.images.add_rendition import RenditionPolicy, check_models, check_with_marks, expected_bytes_of
+from gateway.images.add_rendition import (
+    RenditionPolicy,
+    check_models,
+    check_with_marks,
+    expected_bytes_of,
+    shrink_unless_exact,
+)
 from gateway.images.check_watermarks import keep_marks
 from gateway.images.copy_files import keep_original
 from gateway.images.get_image import image_id_of
@@ -50,6 +56,7 @@ async def check_link(
     if not is_preset:
         check_new_areas(steps, image)
     steps = processing_to_check(steps, picks_format=picks_format)
+    steps = shrink_unless_exact(steps, image, policy)
     check_models(steps, policy)
     expected_bytes_of(image, steps, policy)
     if steps.marks:

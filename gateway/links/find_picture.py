@@ -34,7 +34,7 @@ from common.runtime.cache import Cache
 from common.runtime.coalescer import Coalescer
 from common.usecases.read_object import read_object
 from gateway.client_wait import LONGEST_WAIT_SECONDS, WaitingClient, waiting_client
-from gateway.images.add_rendition import RenditionPolicy, add_rendition, further_rendition
+from gateway.images.add_rendition import RenditionPolicy, add_rendition, further_rendition, shrink_unless_exact
 from gateway.images.copy_files import keep_original
 from gateway.links.auto_format import Choice, is_photo, link_choices
 from gateway.links.retry_picture import retry_picture
@@ -232,14 +232,22 @@ class LinkedPictures:
             steps = (
                 parse(stale.rendition.processing, keeps_unknown=True) if stale else await self._choose(image_id, steps)
             )
+        find = partial(self._ports.renditions.linked, image_id)
         async with self._limits.reads.slot(VISITORS):
-            linked = await self._ports.renditions.linked(image_id, steps.canonical)
+            linked = await find(steps.canonical)
+        if linked is None:  # a picture that is beyond the limits is stored under smaller steps
+            upload = await self._upload(image_id)
+            possible_steps = shrink_unless_exact(steps, upload, self._policy)
+            if possible_steps != steps:
+                steps = possible_steps
+                async with self._limits.reads.slot(VISITORS):
+                    linked = await find(steps.canonical)
         if linked is None and stale:
             # The picture gave way. Choose its steps afresh, as a gateway does that never saw it.
             self._cache.discard(key)
             return await self._query(key)
         if linked is None:
-            raise _RenditionNeeded(_NewLink(key, await self._upload(image_id), steps))
+            raise _RenditionNeeded(_NewLink(key, upload, steps))
 
         rendition, standing = linked
         _check_anybody_may_see(standing)

@@ -12,12 +12,13 @@ from common.dialects import Original
 from common.dialects.canonical import canonical
 from common.dialects.url_parser import ParsedRequest
 from common.domain.delivery.accept_header import best_match, media_ranges
+from common.domain.images.image import Upload
 from common.domain.processings.processing import Processing
 from common.domain.sources.optimizations import Optimizations
 from common.domain.steps import Crop, Flip, Mirror, Resize, Rotate, Trim
 from common.domain.visibility.viewers import Viewed
 from common.formats import Format
-from gateway.images.add_rendition import RenditionPolicy
+from gateway.images.add_rendition import RenditionPolicy, largest_within_limits
 from gateway.links.auto_format import MODERN, Choice, choices, is_possible
 from gateway.sources.file_facts import FileFacts
 from gateway.sources.unsigned_budget import Visitor
@@ -134,20 +135,41 @@ def _candidates(
 ) -> Sequence[Processing | Choice]:
     """Returns what may serve the request, the best first. A Choice depends on whether the file is a photo."""
     original = replace(Original.of(upload), orientation=orientation)
-    processing = request.processing(original, marks)
     if request.options.auto_formats:
-        return _in_accepted_formats(processing, upload, request.options.auto_formats, accept, policy)
+        processing = request.processing(original, marks)
+        offered = request.options.auto_formats
+        return _in_accepted_formats(
+            processing, upload, offered, accept, policy, may_shrink=request.may_shrink(original)
+        )
+    processing = possible_processing(request, original, upload, policy, marks)
     if original.kind in MODERN:
         # Not every browser shows a modern format, so the URL may mean a JPEG if the file is a photo. Reading the file
         # is slow, so that is left to the caller, and only if the answer would change the processing.
-        for_photo = request.processing(replace(original, is_photo=True), marks)
+        for_photo = possible_processing(request, replace(original, is_photo=True), upload, policy, marks)
         if for_photo != processing:
             return [Choice(processing, for_photo, legacy=None)]
     return [processing]
 
 
+def possible_processing(
+    request: ParsedRequest, original: Original, upload: Upload, policy: RenditionPolicy, marks: tuple[Upload, ...] = ()
+) -> Processing:
+    """Returns the URL's canonical processing, at a smaller size if the limits need that and the URL allows it."""
+    processing = request.processing(original, marks)
+    if not request.may_shrink(original):
+        return processing
+    largest = largest_within_limits(processing, upload, policy)
+    return processing if largest == processing else canonical(largest, original)
+
+
 def _in_accepted_formats(
-    processing: Processing, upload: Viewed, offered: frozenset[Format], accept: str, policy: RenditionPolicy
+    processing: Processing,
+    upload: Viewed,
+    offered: frozenset[Format],
+    accept: str,
+    policy: RenditionPolicy,
+    *,
+    may_shrink: bool,
 ) -> Sequence[Processing | Choice]:
     """Returns the processing in the formats that the URL offers and the client accepts, the best first."""
     if processing.format is Format.SVG:
@@ -155,7 +177,7 @@ def _in_accepted_formats(
     if Format.JXL in offered or (policy.auto_jxl and Format.AVIF in offered):
         offered = offered | {Format.JXL}
         policy = replace(policy, auto_jxl=True)
-    candidates = choices(processing, upload, _without_unoffered(accept, offered), policy)
+    candidates = choices(processing, upload, _without_unoffered(accept, offered), policy, may_shrink=may_shrink)
     # Usually only the best format is needed. A picture with watermarks keeps the other formats as fallbacks: once a
     # watermark is deleted, no new variant can be rendered, but a variant in another format may still be stored.
     if not processing.marks:

@@ -15,6 +15,7 @@ from common.domain.images.rendition import Measured
 from common.domain.images.upload_options import UploadOptions
 from common.domain.jobs.job import Account
 from common.domain.processings.cost import MarkSizes
+from common.domain.processings.largest_animation import Animation, largest_animation, names_exact_size
 from common.domain.processings.processing import Processing
 from common.domain.steps import Resize
 from common.domain.visibility.missed_areas import check_areas
@@ -165,6 +166,12 @@ def _checked_image(
     for processing in renditions.values():
         check_models(processing, rules)
 
+    animation = Animation(header.kind, size, header.frames, rules.limits, rules.render_seconds)
+    renditions = {
+        name: _possible_animation(processing, animation, is_default=options.is_default)
+        for name, processing in renditions.items()
+    }
+
     def checked_sizes(processings: Iterable[Processing]) -> dict[str, int]:
         # Two names for the same processing share a rendition.
         return {
@@ -208,6 +215,17 @@ def _checked_image(
         **options.labels.given_labels(),
     )
     return Image.new(upload, expected_sizes, options.priority, datetime.now(UTC))
+
+
+def _possible_animation(processing: Processing, original: Animation, *, is_default: bool) -> Processing:
+    """Makes an animation smaller if it is beyond the limits, unless the client has named its exact size."""
+    if original.frames == 1 or original.allows(processing):
+        return processing
+    if is_default:
+        processing = _without_enlarging(processing)
+    elif names_exact_size(processing):
+        return processing
+    return largest_animation(processing, original)
 
 
 def _without_enlarging(processing: Processing) -> Processing:

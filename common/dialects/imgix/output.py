@@ -144,6 +144,7 @@ def merged(base: Processing, override: Processing) -> Processing:
         keeps_gamut=override.keeps_gamut or base.keeps_gamut,
         effort=base.effort if override.effort is Effort.NORMAL else override.effort,
         first_frame=override.first_frame or base.first_frame,
+        frame_stride=max(override.frame_stride, base.frame_stride),
         max_bytes=override.max_bytes or base.max_bytes,
     )
 

@@ -19,7 +19,7 @@ from common.domain.processings.encoder_effort import Effort
 from common.domain.processings.step_sizes import sizes_after_steps
 from common.domain.steps import STEPS, Grayscale, Hidden, Resize, Step, Trim, Watermark
 from common.domain.steps.arguments import decode_quoted_texts, encode_quoted_texts, printable, words_of
-from common.domain.steps.output import LOSSLESS, OUTPUT
+from common.domain.steps.output import LOSSLESS, OUTPUT, read_frame_stride
 from common.domain.steps.plugin import AbsentStep, PluginStep
 from common.domain.steps.redact import redacts_faces
 from common.errors import InvalidProcessing
@@ -55,6 +55,7 @@ class Processing:
         format: The result's format. With None, `output_format` picks it from the original's.
         quality: None means the format's default. It is also None if `lossless` is set.
         first_frame: Whether an animation becomes a still picture.
+        frame_stride: An animation keeps one of every so many frames, which is shown for as long as all of them were.
         max_bytes: A lossy format's quality is lowered until the file is no larger, as far as that is possible.
         keeps_gamut: Whether colours beyond sRGB stay, in Display P3.
     """
@@ -67,6 +68,7 @@ class Processing:
     quality: int | None = None
     effort: Effort = Effort.NORMAL
     first_frame: bool = False
+    frame_stride: int = 1
     max_bytes: int | None = None
     lossless: bool = False
     keeps_gamut: bool = False
@@ -90,6 +92,8 @@ class Processing:
     def _file_steps(self) -> Iterator[str]:
         if self.first_frame:
             yield "frame:1"
+        elif self.frame_stride > 1:
+            yield f"frame:every:{self.frame_stride}"
         if self.background:
             yield f"background:{self.background}"
         if self.keeps_gamut:
@@ -214,7 +218,7 @@ class Processing:
         """Returns how many frames are rendered, for an original of that format and number of frames."""
         if self.first_frame or not self.output_format(input_format).keeps_frames_of(input_format):
             return 1
-        return frames
+        return -(-frames // self.frame_stride)
 
     def check_page(self, input_format: Format, pages: int | None) -> None:
         """Raises InvalidProcessing if the original lacks the page. `pages` is a PDF's number of pages, if known."""
@@ -312,6 +316,8 @@ def _unknown_step_error(name: str) -> InvalidProcessing:
 def _with_output_step(processing: Processing, name: str, arguments: list[str]) -> Processing:
     if name == "quality" and arguments == [LOSSLESS]:
         return replace(processing, lossless=True)
+    if name == "frame" and arguments[:1] == ["every"]:
+        return replace(processing, frame_stride=read_frame_stride(arguments[1:]))
     field, read = OUTPUT[name]
     return replace(processing, **{field: read(arguments)})
 

@@ -56,8 +56,17 @@ def _gamut(arguments: list[str]) -> bool:
 
 def _frame(arguments: list[str]) -> bool:
     if len(arguments) != 1 or arguments[0].lstrip("0") != "1":
-        raise InvalidProcessing("only the first frame can be chosen, as in frame:1.")
+        raise InvalidProcessing(
+            "only the first frame can be chosen, as in frame:1, or fewer frames, as in frame:every:2."
+        )
     return True
+
+
+def read_frame_stride(arguments: list[str]) -> int:
+    """Reads what follows `frame:every`."""
+    if len(arguments) != 1 or not re.fullmatch("[0-9]{1,9}", arguments[0]):
+        raise InvalidProcessing("takes a number of frames after every, as in frame:every:2.")
+    return within(int(arguments[0]), "the number of frames", 1, 999_999)
 
 
 def _page(arguments: list[str]) -> int:
