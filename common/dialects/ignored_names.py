@@ -5,15 +5,12 @@ The names come from fixed lists, so a header never holds a visitor's text.
 
 from common.dialects import UrlOptions
 from common.dialects.cloudinary.parameters import IGNORED as CLOUDINARY_NAMES
+from common.dialects.imgix.names import IGNORED as IMGIX_NAMES
 from common.dialects.imgix.slips import HIDING_SLIPS, MISTAKEN_FITS, SLIP_REASONS
 from common.dialects.notes import IgnoredUse, Note, UnknownValue
 
 _IMGIX = (
-    "fit crop fill auto page exp high shad usm usmrad vib nr nrs min-w min-h min-width min-height "
-    "trim-alpha trim-color trim-md trim-sd fill-max faceindex facepad upscale transparency chromasub colorquant cs dpi "
-    "fps loop skip lossless trim "
-    # With these, imgix sends another type of file.
-    "colors faces rasterize-bypass "
+    "fit crop fill auto page lossless trim "
     # These are ignored only for one of a source's `files`.
     "w h dpr ar fp-x fp-y fp-z rect flip rot bg fill-color blur sharp bri con sat px corner-radius frame q fm mark "
     "txt preset steps orient pad max-w max-h gam hue invert duotone monochrome sepia video-thumbnail"
@@ -22,16 +19,15 @@ _IMGPROXY = (
     "strip_metadata keep_copyright preserve_hdr enforce_thumbnail color_profile resizing_algorithm unsharp_masking "
     "autoquality fallback_image_url jpeg_options png_options webp_options avif_options format_quality"
 )
-_THUMBOR = "background_color equalize focal format noise red_eye rgb round_corner"
-_CLOUDINARY = "b_auto b_blurred dpr_auto g_custom w_auto"
+_THUMBOR = "autojpg background_color equalize extract_focal focal format max_age noise red_eye rgb round_corner"
+_CLOUDINARY = "b_auto b_blurred dpr_auto g_custom l_text q w_auto"
 _NAMES = frozenset({*HIDING_SLIPS, *f"{_IMGIX} {_IMGPROXY} {_THUMBOR} {_CLOUDINARY}".split()})
 
 
 def ignored_names(options: UrlOptions) -> list[str]:
     """Returns the sorted names of the parameters that were ignored although they would change the picture."""
     noted = [_name_of(note) for note in options.ignored]
-    listed = [name for name in noted if name in _NAMES or CLOUDINARY_NAMES.fullmatch(name)]
-    return sorted({*options.slips, *listed})
+    return sorted({*options.slips, *filter(_is_listed, noted)})
 
 
 def ignored_reasons(options: UrlOptions, fit: str) -> list[str]:
@@ -47,6 +43,10 @@ def ignored_reasons(options: UrlOptions, fit: str) -> list[str]:
         else:
             reasons.append(_explain(name, notes[name], fit.lower()))
     return reasons
+
+
+def _is_listed(name: str) -> bool:
+    return name in _NAMES or any(names.fullmatch(name) for names in (IMGIX_NAMES, CLOUDINARY_NAMES))
 
 
 def _name_of(note: Note) -> str:

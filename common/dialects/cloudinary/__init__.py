@@ -7,6 +7,7 @@ url.py splits the path, transformations.py reads the chain, and picture.py makes
 parameters that apply to the whole URL, such as the format, and puts the results together.
 """
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from fractions import Fraction
@@ -18,11 +19,12 @@ from common.dialects.cloudinary.picture import Picture
 from common.dialects.cloudinary.transformations import Chain
 from common.dialects.cloudinary.url import Url, delivery_path, is_signed, split
 from common.dialects.imgix.output import merged
-from common.dialects.notes import Note
+from common.dialects.notes import IgnoredUse, Note
 from common.domain.processings.processing import Processing
 from common.domain.sources.optimizations import Optimizations
+from common.domain.steps.arguments import printable
 from common.domain.steps.output import MAX_PAGE
-from common.errors import InvalidParameter
+from common.errors import UnsupportedOptions
 from common.formats import EXTENSIONS, OUTPUTS, Format
 
 __all__ = ["Url", "delivery_path", "is_signed", "parse", "split"]
@@ -31,6 +33,8 @@ __all__ = ["Url", "delivery_path", "is_signed", "parse", "split"]
 AUTO_QUALITIES = {"best": 90, "good": 80, "eco": 65, "low": 50}
 _AUTO_FORMATS = frozenset({Format.AVIF, Format.WEBP})
 _MAX_DPR = 10
+# Several pages as in `pg_1;5-7`, or a Photoshop file's layers as in `pg_name:logo`.
+_PAGE_SELECTION = re.compile(r"[0-9][;-]|\A(name|embedded):")
 
 
 def parse(url: Url, presets: Mapping[str, Processing], *, is_signed: bool) -> UrlOptions:
@@ -42,6 +46,8 @@ def parse(url: Url, presets: Mapping[str, Processing], *, is_signed: bool) -> Ur
         ignored.append("dpr_auto")
     if url_wide.fallback and url.is_fetch:
         ignored.append("d with image/fetch")
+    if _has_quality_options(url_wide.quality or ""):
+        ignored.append(IgnoredUse("q", condition="'s options after the quality"))
 
     chain = Chain(presets, _parse_dpr(url_wide.dpr))
     chain.read(transformations)
@@ -131,12 +137,24 @@ def _combine_output(chain_output: Processing, url_wide: _UrlWideParameters, exte
     if _is_auto(url_wide.format):
         output = replace(output, format=None)
     elif url_wide.format:
-        output = replace(output, format=_parse_format("f", url_wide.format))
+        output = replace(output, format=_parse_format("f_", url_wide.format))
     elif extension and not output.format:
-        output = replace(output, format=_parse_format(f".{extension}", extension))
+        output = replace(output, format=_parse_format(".", extension))
     if url_wide.page:
-        output = replace(output, page=round(checked_number("pg", url_wide.page, 1, MAX_PAGE)))
+        output = replace(output, page=_parse_page(url_wide.page))
     return output
+
+
+def _parse_page(text: str) -> int:
+    if _PAGE_SELECTION.search(text):
+        raise UnsupportedOptions(["pg other than one page"])
+    return round(checked_number("pg", text, 1, MAX_PAGE))
+
+
+def _has_quality_options(text: str) -> bool:
+    """Whether `q_` says more than the quality, as `q_70:444` and `q_auto:good:sensitive` do."""
+    _, *options = text.split(":")
+    return any(option not in AUTO_QUALITIES for option in options)
 
 
 def _parse_quality(text: str) -> int | None:
@@ -145,15 +163,18 @@ def _parse_quality(text: str) -> int | None:
     if quality == "auto":
         level = arguments.partition(":")[0]
         return AUTO_QUALITIES.get(level, AUTO_QUALITIES["good"])
+    if quality == "jpegmini":
+        raise UnsupportedOptions(["q_jpegmini"])
     return round(checked_number("q", quality, 1, 100)) if quality else None
 
 
-def _parse_format(parameter: str, word: str) -> Format | None:
+def _parse_format(prefix: str, word: str) -> Format | None:
     """Returns the format with this extension, or None if the service can read that format but not write it."""
+    names = [f"{prefix}{printable(word)}"]
     if word == "pdf":
-        raise InvalidParameter(parameter, "originals are never sent; ask for a page as a picture, as in pg_1/NAME.jpg")
+        raise UnsupportedOptions(names, "Originals are never sent; ask for a page as a picture, as in pg_1/NAME.jpg")
     if word not in EXTENSIONS:
-        raise InvalidParameter(parameter, f"takes auto or one of {', '.join(EXTENSIONS)}")
+        raise UnsupportedOptions(names, f"f takes auto or one of {', '.join(EXTENSIONS)}")
     return OUTPUTS.get(EXTENSIONS[word].label)
 
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from fractions import Fraction
 from typing import NamedTuple
 
-from common.dialects.cloudinary.parameters import Parameters, checked_number, parse_rgba
+from common.dialects.cloudinary.parameters import Parameters, checked_number, parse_rgba, refuse_expression
 from common.dialects.cloudinary.sizing import COMPASS, MODES, anchored_start
 from common.dialects.values import Length, number_in, thousandths
 from common.domain.steps import (
@@ -32,7 +32,7 @@ from common.domain.steps import (
 )
 from common.domain.steps.arguments import MAX_SIDE, Point, four_sides
 from common.domain.steps.redact import BLUR, PIXELATE, covering
-from common.errors import InvalidParameter
+from common.errors import InvalidParameter, UnsupportedOptions
 from common.formats import Size
 
 # `e_blur:40` becomes a blur with a sigma of 1 pixel, and `e_sharpen:100` a sharpening with an amount of 1.
@@ -66,6 +66,8 @@ _EFFECTS = {
     "e_saturation": _LevelRange(-100, 100, default=80),
     "e_trim": _LevelRange(0, 100, default=10),
 }
+# `e_contrast:level_150;type_linear` names the share of the contrast that stays, in percent.
+_LINEAR_CONTRAST = _LevelRange(1, 200, default=100)
 # These effects all become a `Recolor` step.
 _RECOLORS = {
     "e_sepia": _LevelRange(0, 100, default=80),
@@ -100,12 +102,22 @@ def _read_angle(parameters: Parameters) -> list[Step]:
         if word in _FLIPS:
             steps.append(_FLIPS[word])
             continue
-        angle = number_in(word)
-        if angle is None or angle % 90 != 0:
-            raise InvalidParameter("a", "takes a right angle, hflip, vflip or ignore, as in a_90 or a_hflip.180")
-        if angle % 360 != 0:
-            steps.append(Rotate(degrees=int(angle % 360)))
+        if degrees := _parse_degrees(word):
+            steps.append(Rotate(degrees=degrees))
     return steps
+
+
+def _parse_degrees(word: str) -> int:
+    """Reads a right angle, and returns 0, 90, 180 or 270."""
+    refuse_expression("a", word)
+    if word in ("auto_left", "auto_right"):
+        raise UnsupportedOptions([f"a_{word}"])
+    angle = number_in(word)
+    if angle is None:
+        raise InvalidParameter("a", "takes a right angle, hflip, vflip or ignore, as in a_90 or a_hflip.180")
+    if angle % 90 != 0:
+        raise UnsupportedOptions(["a other than a right angle"])
+    return int(angle % 360)
 
 
 def _read_effect(parameters: Parameters) -> list[Step]:
@@ -114,12 +126,12 @@ def _read_effect(parameters: Parameters) -> list[Step]:
         return []
     # Only `e_trim` has a second argument, as in `e_trim:10:white`.
     level_text, _, trim_colour = parameters.text(name).partition(":")
-    level = _EFFECTS[name].parse(name, level_text)
+    level = _parse_contrast(level_text) if name == "e_contrast" else _EFFECTS[name].parse(name, level_text)
     match name:
         case "e_grayscale":
             return [Grayscale()]
         case "e_trim":
-            colour = parse_rgba(name, trim_colour)[:6] if trim_colour else None
+            colour = _parse_border_colour(trim_colour) if trim_colour else None
             tolerance = level * 255 / 100  # from percent to a colour level
             return [Trim(amount=thousandths(tolerance), colour=colour)]
         case _ if level == 0:  # the remaining effects do nothing at this level
@@ -138,6 +150,21 @@ def _read_effect(parameters: Parameters) -> list[Step]:
             return [Saturation(amount=thousandths(level))]
         case _:  # e_brightness and e_brightness_hsb
             return [Brightness(amount=thousandths(level))]
+
+
+def _parse_contrast(text: str) -> Fraction:
+    """Reads `20` or `level_120;type_linear`, and returns by how many percent the contrast rises."""
+    level_text, _, curve = text.partition(";")
+    if curve == "type_linear":
+        return _LINEAR_CONTRAST.parse("e_contrast", level_text) - 100
+    if curve not in ("", "type_sigmoidal"):
+        raise InvalidParameter("e_contrast", "takes type_sigmoidal or type_linear after its level")
+    return _EFFECTS["e_contrast"].parse("e_contrast", level_text)
+
+
+def _parse_border_colour(text: str) -> str:
+    rgba = parse_rgba("e_trim", text)
+    return "transparent" if rgba.endswith("00") else rgba[:6]
 
 
 def _read_recolor(parameters: Parameters) -> list[Step]:

@@ -12,9 +12,10 @@ from fractions import Fraction
 from urllib.parse import quote, unquote
 
 from common.dialects.cloudinary.caption import EDGE_ANCHORS, Caption
-from common.dialects.cloudinary.parameters import Parameters
+from common.dialects.cloudinary.parameters import Parameters, refuse_expression
 from common.dialects.cloudinary.sizing import COMPASS, LIMIT_MODES, MODES, NO_OFFSET
 from common.dialects.cloudinary.url import without_extension
+from common.dialects.notes import IgnoredUse
 from common.dialects.values import Length
 from common.dialects.watermarks import Mark
 from common.domain.steps import Text
@@ -65,6 +66,8 @@ def read_layer(parameters: Parameters, dpr: Fraction) -> Mark | Caption:
     name = parameters.text("l")
     if unsupported := _UNSUPPORTED_LAYER.match(name):
         raise UnsupportedOptions([f"l_{unsupported['kind']}"])
+    if name.startswith("$"):
+        refuse_expression("l", name)
     layer = _Layer(
         name=name,
         gravity=COMPASS[parameters.choice("g", COMPASS) or "center"],
@@ -94,7 +97,9 @@ def _read_opacity(parameters: Parameters) -> Fraction:
 def _read_caption(layer: _Layer, parameters: Parameters, dpr: Fraction) -> Caption:
     x, y = layer.offset
     if (layer.width or layer.height) and layer.mode != "fit":
-        parameters.ignored.append("the size of l_text without c_fit")
+        parameters.ignored.append(IgnoredUse("l_text", condition="'s size without c_fit"))
+    elif layer.height:
+        parameters.ignored.append(IgnoredUse("l_text", condition="'s height"))
     # A text step has one padding for all edges, so unequal offsets from two edges can only be approximated.
     is_in_corner = all(anchor in EDGE_ANCHORS for anchor in layer.gravity)
     if is_in_corner and x != y:
@@ -114,14 +119,13 @@ def _read_caption(layer: _Layer, parameters: Parameters, dpr: Fraction) -> Capti
 def _read_text(layer: _Layer, parameters: Parameters, dpr: Fraction) -> Text:
     """Returns the text step with its font and colours, but without its position."""
     parts = _TEXT_LAYER.fullmatch(layer.name)
-    has_variable = "$(" in layer.name
-    if not parts or has_variable:
-        raise InvalidParameter(
-            "l_text", "takes a font, a size and a text, as in l_text:Arial_40:Hello; variables aren't supported"
-        )
+    if "$(" in layer.name or layer.name.startswith("text:$"):
+        raise UnsupportedOptions(["a variable in l_text"])
+    if not parts:  # Cloudinary would take the style from a stored text.
+        raise UnsupportedOptions(["l_text without a font and a size"], advice="Write it as in l_text:Arial_40:Hello")
     styles = parts["styles"].lower().split("_")[1:]
     if not _KNOWN_STYLES.issuperset(styles):
-        parameters.ignored.append("styles of l_text other than bold and alignment")
+        parameters.ignored.append(IgnoredUse("l_text", condition="'s styles other than bold and alignment"))
 
     font = _FONT_SUFFIX.sub("", parts["font"].rpartition(":")[2])
     font_size = min(max(round(int(parts["size"]) * dpr), 1), MAX_SIDE)
@@ -153,7 +157,7 @@ def _read_watermark(layer: _Layer, parameters: Parameters, dpr: Fraction) -> Mar
     if "ar" in parameters.unread or layer.mode == "crop" or fills_or_pads:
         raise UnsupportedOptions(["a crop or pad of a layer"])
     if has_both_sides and layer.mode == "scale":
-        parameters.ignored.append("c_scale of a layer, which keeps its shape")
+        parameters.ignored.append(IgnoredUse("c", "_scale", " of a layer, which keeps its shape"))
 
     if parameters.flag("fl_tiled"):
         x = y = Place(Align.TILE)

@@ -16,7 +16,8 @@ from dataclasses import dataclass
 from decimal import Decimal
 from fractions import Fraction
 
-from common.dialects.cloudinary.parameters import Parameters
+from common.dialects.cloudinary.parameters import Parameters, refuse_expression, unsupported_word
+from common.dialects.notes import IgnoredUse
 from common.dialects.values import Length, clamped, number_in, thousandths
 from common.domain.steps import Crop, Fit, Pad, Resize, Step
 from common.domain.steps.arguments import CENTER, MAX_KEPT_SIDE, MAX_SIDE, POSITIONS, Point, whole_pixels
@@ -47,6 +48,8 @@ _MODES_WITH_GRAVITY = ("crop", *_FILL_MODES, *_PAD_MODES)
 _FACE_GRAVITIES = ("face", "faces", "adv_face", "adv_faces")
 # For these gravities, the worker searches the pixels for the subject.
 _DETECTED_GRAVITIES = ("auto", "face", "faces")
+# After a colon, as in `g_auto:faces` or `g_face:center`, these words ask for what the worker's search does anyway.
+_USUAL_PREFERENCES = frozenset({"subject", "classic", "auto", "center", *_FACE_GRAVITIES})
 # This zoom keeps the most around a face.
 _WIDEST_ZOOM = 10
 _MAX_RATIO = 10_000
@@ -257,7 +260,9 @@ def _refuse_crop_without_size(parameters: Parameters, mode: str) -> None:
 
 
 def _read_gravity(parameters: Parameters) -> str:
-    word = parameters.text("g").partition(":")[0]
+    word, *preferences = parameters.text("g").split(":")
+    if word != "custom" and not _USUAL_PREFERENCES.issuperset(preferences):
+        parameters.ignored.append(IgnoredUse("g", condition=" after its colon"))
     if word in ("", "auto", "xy_center", *COMPASS):
         return word
     if word in _FACE_GRAVITIES:
@@ -265,7 +270,7 @@ def _read_gravity(parameters: Parameters) -> str:
     if word == "custom":
         parameters.ignored.append("g_custom")
         return ""
-    raise InvalidParameter("g", f"takes auto, face, faces, xy_center or one of {', '.join(COMPASS)}")
+    raise unsupported_word("g", word, (*_DETECTED_GRAVITIES, "xy_center", *COMPASS))
 
 
 def _read_face_zoom(parameters: Parameters, mode: str) -> Decimal:
@@ -284,6 +289,7 @@ def _parse_ratio(text: str) -> Fraction | None:
     """Reads `16:9` or `1.5` as the ratio of width to height."""
     if not text:
         return None
+    refuse_expression("ar", text)
     width_text, _, height_text = text.partition(":")
     width = number_in(width_text)
     height = number_in(height_text or "1")

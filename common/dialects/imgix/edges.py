@@ -7,7 +7,7 @@ from common.dialects.imgix.steps import Edges
 from common.dialects.values import clamped, thousandths
 from common.domain.steps import Trim
 from common.domain.steps.arguments import MAX_SIDE
-from common.errors import InvalidParameter
+from common.errors import InvalidParameter, UnsupportedOptions
 
 
 def read_edges(query: Query) -> Edges:
@@ -26,7 +26,9 @@ def _read_padding(query: Query, *, is_trimmed: bool) -> tuple[Fraction, ...]:
 
     `pad-top` and the like override `pad`. If the picture is trimmed, `trim-pad` is added on every side.
     """
-    trim_padding = _read_pixels(query, "trim-pad") or 0
+    trim_padding = query.number("trim-pad", -MAX_SIDE, MAX_SIDE, "20") or 0
+    if trim_padding < 0:
+        raise UnsupportedOptions(["trim-pad below 0"])
     extra_padding = trim_padding if is_trimmed else 0
     default = _read_pixels(query, "pad") or Fraction(0)
 
@@ -45,8 +47,12 @@ def _read_trim(query: Query) -> Trim | None:
     kind = query.text_unless_off("trim")
     if not kind:
         return None
-    if kind != "color":
-        raise InvalidParameter("trim", "takes auto or color")
+    if kind == "alpha":
+        max_alpha = query.number("trim-alpha", 0, 255, "20") or Fraction(0)
+        return Trim(amount=thousandths(max_alpha), colour="transparent")
+    # The step takes the border's colour from the corner, even a transparent one. So it serves for both kinds.
+    if kind not in ("color", "colorunlessalpha"):
+        raise InvalidParameter("trim", "takes auto, color, alpha or colorunlessalpha")
     return Trim(amount=thousandths(clamped(tolerance, 0, 255)))
 
 

@@ -144,6 +144,8 @@ def _independent_parameters(step: Step) -> Parameters:
     match step:
         case Crop():
             return {"rect": f"{step.x},{step.y},{step.width},{step.height}"}
+        case Trim(colour="transparent"):
+            return {"trim": "alpha", "trim-alpha": plain(step.amount)}
         case Trim():
             return {"trim": "color", "trim-tol": plain(step.amount)}
         case Grayscale():

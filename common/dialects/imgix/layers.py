@@ -35,6 +35,7 @@ _HORIZONTAL = {"left": Align.START, "center": Align.MIDDLE, "right": Align.END}
 _VERTICAL = {"top": Align.START, "middle": Align.MIDDLE, "bottom": Align.END}
 _WHOLE_SIDE = Extent.percent(100)
 _MAX_OFFSET = 100_000
+_UNSUPPORTED_MARK_FITS = ("crop", "fill", "scale")
 
 # imgix's defaults. Lengths are in pixels.
 _DEFAULT_MARK_PADDING = Fraction(5)
@@ -64,7 +65,9 @@ def read_marks(query: Query) -> tuple[Mark, ...]:
 
     x, y = _read_mark_position(query)
     requested_width, requested_height = _read_mark_size(query)
-    fit = query.choice("mark-fit", ("clip", "max"))
+    fit = query.choice("mark-fit", ("clip", "max", *_UNSUPPORTED_MARK_FITS))
+    if fit in _UNSUPPORTED_MARK_FITS:
+        raise UnsupportedOptions([f"mark-fit={fit}"])
     # A watermark without a size keeps its file's size, unless it is larger than the picture.
     only_shrinks = fit == "max" or (requested_width is None and requested_height is None)
     width = requested_width or _MarkSide()
@@ -121,9 +124,11 @@ def _read_mark_size(query: Query) -> tuple[_MarkSide | None, _MarkSide | None]:
 
 def _read_mark_side(query: Query, name: str) -> _MarkSide | None:
     """Reads `mark-w` or `mark-h`: up to 1 a fraction of the watermark's own side, and above 1 pixels."""
-    number = query.number(name, 0, MAX_MARK_SIDE, "160")
+    number = query.number(name, 0, MAX_SIDE, "160")
     if not number:
         return None
+    if number > MAX_MARK_SIDE:
+        raise UnsupportedOptions([f"{name} above {MAX_MARK_SIDE}"])
     if number <= 1:
         return _MarkSide(fraction_of_mark=float(number))
     return _MarkSide(Extent.pixels(float(number)))

@@ -17,7 +17,7 @@ from common.dialects.notes import IgnoredUse, Note, UnknownValue
 from common.dialects.values import Length, clamped, number_in, thousandths
 from common.domain.steps import Flip, Mirror, Step
 from common.domain.steps.arguments import CENTER, POSITIONS, Point
-from common.errors import InvalidParameter
+from common.errors import InvalidParameter, UnsupportedOptions
 
 _SUPPORTED_FITS = ("clip", "max", "crop", "min", "scale", "fill", "fillmax")
 # The service replaces each of these fits with the nearest one that it has.
@@ -192,7 +192,7 @@ def _read_degrees(query: Query) -> int:
     """Reads `rot`, which turns anticlockwise, and returns the angle clockwise."""
     angle = query.number("rot", -360, 360, "90") or 0
     if angle % 90:
-        raise InvalidParameter("rot", "takes a right angle: 0, 90, 180 or 270")
+        raise UnsupportedOptions(["rot other than a right angle"])
     return int(-angle % 360)
 
 

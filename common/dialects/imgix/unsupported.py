@@ -8,7 +8,7 @@ from common.dialects.imgix.names import is_ignored, is_refused
 from common.dialects.values import number_in
 from common.domain.steps.arguments import printable
 
-_UNSUPPORTED_FORMATS = ("jp2", "jxr", "mp4", "webm", "spritesheet")
+_UNSUPPORTED_FORMATS = ("jp2", "jxr", "mp4", "webm", "hls", "dash", "spritesheet")
 
 
 def refuse_unsupported(unread: Mapping[str, str]) -> None:

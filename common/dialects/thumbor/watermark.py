@@ -9,10 +9,10 @@ from urllib.parse import quote
 from common.dialects.thumbor.syntax import URL_PUNCTUATION, restore_slashes
 from common.dialects.watermarks import Mark
 from common.domain.steps.placement import Align, Extent, Place, Placement
-from common.errors import InvalidParameter
+from common.errors import InvalidParameter, UnsupportedOptions
 
 _PLACE = "(-?[0-9]{1,9}p?|center|repeat)"  # `10`, `-10` or `25p`
-_RATIO = "(?:,(?:(100|[0-9]{1,2})|none))?"  # an optional percentage of the picture's side
+_RATIO = "(?:,(?:(-?[0-9]{1,9})|none))?"  # an optional percentage of the picture's side
 _MARK = re.compile(f"('[^']+'|[^,]+),{_PLACE},{_PLACE},([0-9]{{1,9}}){_RATIO}{_RATIO}")
 
 
@@ -28,6 +28,8 @@ def read_watermark(arguments: str) -> Mark:
             "takes an address, x, y, a transparency and up to two percentages, as in watermark(logo.png,-10,-10,50,20)",
         )
     address, x, y, transparency, width, height = match.groups("0")
+    if not all(0 <= int(percent) <= 100 for percent in (width, height)):
+        raise UnsupportedOptions(["a watermark's size outside 0 to 100 percent"])
     url = quote(address.strip("'"), safe=f"{URL_PUNCTUATION}%", errors="replace")
     return Mark(
         address=restore_slashes(url),

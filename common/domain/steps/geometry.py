@@ -227,7 +227,7 @@ class Trim(Filter):
     `size_after` returns the untrimmed size, and limits apply to that.
 
     Attributes:
-        colour: The border's colour as RRGGBB, or None for the colour of the top left corner.
+        colour: The border's colour as RRGGBB or `transparent`, or None for the colour of the top left corner.
         equal_x: Whether the left and the right side lose the same number of pixels.
         equal_y: The same for the top and the bottom.
     """
@@ -252,7 +252,7 @@ class Trim(Filter):
         tolerance, *options = arguments or [cls.default]
         amount = read_decimal(tolerance, *cls.takes)
         colours = [each.removeprefix("#") for each in options if each not in ("equal-x", "equal-y")]
-        if len(colours) > 1 or not all(re.fullmatch("[0-9a-f]{6}", colour) for colour in colours):
+        if len(colours) > 1 or not all(re.fullmatch("[0-9a-f]{6}|transparent", colour) for colour in colours):
             raise InvalidProcessing(
                 "takes a tolerance; a colour, equal-x and equal-y may follow, as in trim:10:ffffff:equal-x."
             )

@@ -281,9 +281,9 @@ def test_output():
     [
         ("image/private/a.jpg", InvalidParameter, "image/private: isn't supported"),
         ("video/upload/a.mp4", InvalidParameter, "video/upload: isn't supported"),
-        ("a.pdf", InvalidParameter, "originals are never sent"),
+        ("a.pdf", InvalidParameter, "Originals are never sent"),
         ("folder/v1/a", InvalidParameter, "folder isn't one"),
-        ("w_iw_div_2/a", InvalidParameter, "expressions aren't supported"),
+        ("w_iw_div_2/a", InvalidParameter, "an expression in w: is not supported"),
         ("a_45/a", InvalidParameter, "right angle"),
         ("t_other/a", InvalidParameter, "add it to PRESETS"),
         (

@@ -223,7 +223,7 @@ def test_other_options_are_listed_as_ignored():
 @pytest.mark.parametrize(
     "query",
     "w=-1 w=wide w=1e999 h=inf w=٤ w64=%25 dpr=11 ar=0:1 ar=1:0 ar=1:2:3 fp-x=2 rect=1,2,3 rect=0,0,0,9 flip=x "  # noqa: SIM905 (shorter)
-    "rot=45 bg=fffff blur=-1 bri=101 corner-radius=1,2 frame=a q=101 "
+    "rot=left bg=fffff blur=-1 bri=101 corner-radius=1,2 frame=a q=101 "
     "fm=heic expires=soon preset=none steps=blur steps=flip||flip "
     "preset=tight&w=9".split(),
 )
