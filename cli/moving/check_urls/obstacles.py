@@ -21,6 +21,8 @@ HIDDEN_FILE = "a hidden file, as one whose name begins with a dot, or one in a r
 PRIVATE_SOURCE = "no signature, and the source isn't public: set its `public`"
 PRESETS_ONLY = "no signature and no preset: turn PRESETS_ONLY and IMGPROXY_ONLY_PRESETS off"
 
+# Scanners ask for these, so they are in many logs. The report doesn't advise showing them.
+_SECRET_FOLDERS = frozenset((".git", ".svn", ".hg", ".env", ".ssh", ".aws"))
 _KEY_SETTINGS = {
     "imgproxy": "IMGPROXY_KEY",
     "thumbor": "THUMBOR_SECURITY_KEY",
@@ -71,7 +73,7 @@ def hidden_file(file: SourcePath) -> str:
     """Describes a file that its source leaves out, and names the setting if that would show it."""
     folders = dict.fromkeys(folded(name) for name in file.path.split("/")[:-1] if can_be_shown(name))
     unlisted = [name for name in folders if name not in file.source.dot_folders]
-    if not unlisted or is_hidden_path(file.path, folders):
+    if not unlisted or _SECRET_FOLDERS.intersection(unlisted) or is_hidden_path(file.path, folders):
         return HIDDEN_FILE
     return f"a hidden folder: if visitors may see it, add {', '.join(unlisted)} to the source's `dot_folders`"
 

@@ -60,7 +60,7 @@ async def test_check_urls_names_the_setting_only_if_it_helps():
         for url in urls_of(MAGENTO):
             [obstacle] = obstacles_of(world, url)
             assert "add .renditions to the source's `dot_folders`" in obstacle
-        for stem in ".Trash-1000/a", ".renditions/.a", "@Recycle/a":
+        for stem in ".Trash-1000/a", ".git/a", ".renditions/.a", "@Recycle/a":
             [obstacle] = obstacles_of(world, f"/s/shop/{stem}.jpg")
             assert "dot_folders" not in obstacle
 
