@@ -56,7 +56,7 @@ VALUES = {
         "orient": "1 2 5 90 180 270",
         "trim": "auto color",
         "steps": " flip",
-        "corner-radius": "#",
+        "mask": "corners&corner-radius=#",
         "bri": "-100 -80 80",
         "con": "-100 -90 100",
         "monochrome": "000000 ffffff",

@@ -162,7 +162,7 @@ def _independent_parameters(step: Step) -> Parameters:
         case Corners():
             are_all_equal = len(set(step.radii)) == 1
             radii = step.radii[:1] if are_all_equal else step.radii
-            return {"corner-radius": ",".join(map(str, radii))}
+            return {"mask": "corners", "corner-radius": ",".join(map(str, radii))}
     return {}
 
 

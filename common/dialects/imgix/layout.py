@@ -207,9 +207,11 @@ def _read_radii(query: Query) -> tuple[Length, ...]:
             "corner-radius", "takes one radius, or four from the top left on, as in corner-radius=20,20,0,0"
         )
 
+    if not is_masked:
+        return ()
     if any(radius.number for radius in radii):
         return tuple(radii * 4 if len(radii) == 1 else radii)
     # `mask=corners` has a default radius, unless the URL sets all four to 0.
-    if is_masked and len(radii) < 4:
+    if len(radii) < 4:
         return (_DEFAULT_MASK_RADIUS,) * 4
     return ()

@@ -13,7 +13,7 @@ from common.errors import InvalidParameter
 _MEANT = {
     "fm": "format output", "q": "quality", "w": "size resize", "dpr": "scale zoom", "fit": "mode", "ar": "ratio aspect",
     "crop": "gravity position", "rot": "rotate", "flip=h": "mirror flop", "bg": "background", "pad": "padding",
-    "corner-radius": "radius", "txt": "text", "sharp": "sharpen",
+    "mask=corners&corner-radius": "radius", "txt": "text", "sharp": "sharpen",
     "bri": "brightness", "con": "contrast", "sat": "saturation", "sat=-100": "grayscale greyscale",
 }  # fmt: skip
 _MISTAKEN_NAMES = {name: meant for meant, names in _MEANT.items() for name in names.split()}
@@ -57,6 +57,7 @@ SLIP_REASONS = {
     **dict.fromkeys(("crop", "ar"), "it needs `fit=crop`"),
     **dict.fromkeys(("fp-x", "fp-y", "fp-z"), "it needs `fit=crop&crop=focalpoint`"),
     "fill-color": "it needs `fit=fill`",
+    "corner-radius": "it needs `mask=corners`",
     "auto": "only `format` and `compress` have an effect",
 }
 _NEUTRAL = ("", "0", "false")
@@ -81,6 +82,8 @@ def find_slips(parameters: Mapping[str, str], layout: Layout, crop: str) -> tupl
         in_vain |= {"crop"} if layout.fit in PADDING_FITS else {"crop", "ar", "fill-color"}
     if not (is_cut and crop.lower().startswith("focalpoint")):
         in_vain |= {"fp-x", "fp-y", "fp-z"}
+    if not layout.radii and parameters.get("mask", "").lower() != "corners":
+        in_vain.add("corner-radius")
     if {word.strip() for word in parameters.get("auto", "").lower().split(",")} - _AUTO_WORDS:
         in_vain.add("auto")
     return tuple(name for name, value in parameters.items() if name in in_vain and value.lower() not in _NEUTRAL)

@@ -79,7 +79,7 @@ def test_unsigned_recolors_are_bounded():
 
 
 def test_too_many_steps_are_refused():
-    others = "rect=1,1,99,99&w=50&flip=h&rot=90&bri=1&con=1&sat=1&sharp=1&blur=1&px=2&pad=1&corner-radius=2&q=5&bg=red"
+    others = "rect=1,1,99,99&w=50&flip=h&rot=90&bri=1&con=1&sat=1&sharp=1&blur=1&px=2&pad=1&mask=corners&q=5&bg=red"
     with pytest.raises(InvalidParameter, match="fewer parameters"):
         steps(signed("/a.png", f"{others}&{ALL}"))
 

@@ -62,7 +62,7 @@ def test_further_steps_keep_every_canvas_bounded():
                     f"/s/p/a.png?w={width}&h={height}&pad={pad}&fit={fit}&"
                     f"rot={turn}&rot-type=pivot&trim={random.choice(('', 'auto'))}"
                 ),
-                f"/s/p/a.png?w={width}&max-h={height}&fit={fit}&rot={turn}&corner-radius={pad}&blur=9&dpr=3",
+                f"/s/p/a.png?w={width}&max-h={height}&fit={fit}&rot={turn}&mask=corners&corner-radius={pad}&blur=9&dpr=3",
                 f"/imgproxy/_/t:1/rs:fit:{width % 16001}:{height % 16001}:1:1/pd:{pad % 16001}/plain/http://localhost/p/a.png",
                 f"/thumbor/unsafe/trim/fit-in/{width % 4001}x{height % 4001}/filters:fill(red)/localhost/p/a.png",
             )

@@ -2,7 +2,7 @@
 
 import pytest
 
-from common.dialects.ignored_names import ignored_names
+from common.dialects.ignored_names import ignored_names, ignored_reasons
 from common.errors import InvalidParameter, UnsupportedOptions
 from tests.unit.dialects.test_asked_or_refused import request, steps
 
@@ -116,3 +116,15 @@ def test_wrong_value_is_not_called_a_missing_feature(dialect, options):
         request(dialect, options, unsigned=["all"])
 
     assert not isinstance(refused.value, UnsupportedOptions)
+
+
+def test_corner_radius_rounds_only_with_its_mask():
+    assert steps("imgix", "mask=corners&corner-radius=7") == "corners:7"
+    assert steps("imgix", "corner-radius=7", defaults="mask=corners") == "corners:7"
+    assert steps("imgix", "corner-radius=7") == ""
+
+
+def test_corner_radius_without_its_mask_is_explained():
+    reasons = ignored_reasons(request("imgix", "corner-radius=7").options, fit="")
+
+    assert reasons == ["Ignored `corner-radius`: it needs `mask=corners`."]

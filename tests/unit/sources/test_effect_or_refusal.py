@@ -17,7 +17,7 @@ from tests.support.sources import CAT, shop, shown, signed
 FREE = [
     *("sepia=80", "gam=20", "hue=90", "invert=true", "duotone=navy,red", "monochrome=red", "bri=20", "con=20"),
     *("sat=-100", "sharp=20", "pad=5", "pad-left=5", "fit=crop&max-w=10", "fit=crop&max-h=10", "flip=h", "flip=v"),
-    *("rot=180", "orient=90", "orient=5&flip=h&rot=90&rot-type=pivot", "corner-radius=5", "fm=webp&lossless=1"),
+    *("rot=180", "orient=90", "orient=5&flip=h&rot=90&rot-type=pivot", "mask=corners", "fm=webp&lossless=1"),
 ]
 
 
