@@ -67,6 +67,12 @@ class RedisClient(Redis):
         self._working: set[Connection] = set()
         self._stale: set[Connection] = set()
         self._ended_by_failover: set[asyncio.Timeout] = set()
+        self._is_closed = False
+
+    async def aclose(self, close_connection_pool: bool | None = None) -> None:
+        """Closes the connections. A round trip that outlives its callers closes its own when it ends."""
+        self._is_closed = True
+        await super().aclose(close_connection_pool)
 
     @asynccontextmanager
     async def until_failover(self) -> AsyncIterator[None]:
@@ -166,6 +172,8 @@ class RedisClient(Redis):
             finally:
                 await self.connection_pool.release(connection)
             raise
+        if self._is_closed:
+            await connection.disconnect(nowait=True)
         self._working.add(connection)
         if self._cached is None and not connection.should_reconnect():
             self._cached = connection

@@ -101,6 +101,9 @@ class RedisServers:
     async def _sentinel_at(self, address: Address) -> AsyncIterator[Redis]:
         """Yields a client of one sentinel, and turns its errors into ones that tell the operator what is wrong."""
         pool = self._pool(partial(_open, address), self._sentinel_options)
+        # The pool's only connection. `pool.aclose` would leave it open if the attempt were cancelled during that call.
+        connection = pool.get_available_connection()  # type: ignore[no-untyped-call]  # redis-py doesn't annotate it
+        await pool.release(connection)
         where = f"{address.host}:{address.port}"
         try:
             yield Redis(connection_pool=pool)
@@ -116,7 +119,7 @@ class RedisServers:
             # If all sentinels fail, another one's refusal is reported in preference to a network error such as this.
             raise ConnectionError(f"no sentinel responds: {error}") from None
         finally:
-            await pool.aclose()
+            await connection.disconnect(nowait=True)
 
 
 class _MovingPrimary:

@@ -1,8 +1,10 @@
 """Redis on several real servers: with Sentinel, behind a name with a silent address, and in cluster mode."""
 
+import asyncio
 import signal
 import subprocess
 from contextlib import AsyncExitStack, ExitStack, suppress
+from itertools import count
 from types import SimpleNamespace
 from typing import NamedTuple
 from uuid import uuid4
@@ -12,7 +14,9 @@ import trustme
 from redis import Redis, ResponseError
 
 from cli.server.doctor.advice import advice_on
+from common.adapters.addresses import Address
 from common.adapters.redis import RedisClient, RedisStatusCache, RedisStatusNotifier, cluster_mode
+from common.adapters.redis.connections import RedisServers
 from common.adapters.redis.render_queue import RedisCallQueue
 from common.config.settings import load
 from common.errors import Unavailable
@@ -146,6 +150,42 @@ async def test_a_sentinels_refusal_is_reported_without_the_password(servers):
             await check(url_of(sentinels, **wrong))
         assert said in failed.value.reason
         assert PASSWORD not in failed.value.reason
+
+
+def has_no_client(node):
+    # The one connection is the one that asks.
+    return node.command("INFO", "clients")["connected_clients"] == 1
+
+
+async def test_a_question_to_a_sentinel_may_be_cancelled_at_any_moment(start):
+    sentinel = start(f"sentinel monitor main 127.0.0.1 {start().port} 1", is_sentinel=True)
+    address = Address("127.0.0.1", sentinel.port, "127.0.0.1")
+    for turns in count():
+        asking = asyncio.create_task(RedisServers(url_of([sentinel]), None)._ask_for_primary(address))
+        for _ in range(turns):
+            await asyncio.sleep(0)
+            # The sentinel has then responded to what was sent, so each round takes the same turns.
+            sentinel.command("PING")
+        was_running = asking.cancel()
+        await asyncio.wait([asking])
+
+        await until(lambda: has_no_client(sentinel), "the connection to close", 5)
+        if not was_running:
+            break
+
+
+async def test_a_closed_client_leaves_no_round_trip_that_connects_later(start):
+    node = start()
+    client = RedisClient(f"redis://127.0.0.1:{node.port}", 20)
+    before = asyncio.all_tasks()
+    command = asyncio.create_task(client.exists("key"))
+    await asyncio.sleep(0)
+    command.cancel()
+
+    await client.aclose(close_connection_pool=True)
+
+    await until(lambda: asyncio.all_tasks() <= before, "the round trip to end", 5)
+    await until(lambda: has_no_client(node), "the connection to close", 5)
 
 
 def url_with_rights(sentinel, rights, **parts):
