@@ -1,6 +1,7 @@
 """`image-processor claim-bucket`: makes a database the only user of its object store."""
 
 import asyncio
+import sys
 from pathlib import Path
 
 import typer
@@ -12,8 +13,14 @@ from cli.messages import RequestFailed, counted
 from common.config.settings import Settings
 from common.config.storage import SHARED_BUCKET
 from common.ports import Ports
-from common.usecases.mark_store import Ownership, claim_store, read_ownership
+from common.usecases.mark_store import Ownership, claim_store, keep_only_own_marker, read_ownership, write_claim
 from common.wiring import open_ports
+
+_QUESTION = (
+    "This database will carry out its waiting deletions in the store, and clear away the pictures that it doesn't "
+    "know. Any other database stops deleting there. Never do this for staging on production's store.\n"
+    "Claim the store? (--force skips this question)"
+)
 
 
 def run_claim_bucket(data: Path | None, *, force: bool) -> None:
@@ -22,13 +29,16 @@ def run_claim_bucket(data: Path | None, *, force: bool) -> None:
     Raises WrongConfiguration, NotMigrated, Unavailable or RequestFailed.
     """
     settings = quiet_settings(data)
+    # Scripts can't respond, so only a person is asked.
+    if sys.stdin.isatty() and not force:
+        typer.confirm(_QUESTION, abort=True)
     if settings.is_one_process:
         removed = asyncio.run(_claim_for_folder(settings, force=force))
     else:
         removed = run_with_ports(settings, lambda ports: _claim_for_database(ports, force=force))
     typer.echo(
         f"The store belongs to this database, whose sweep clears away the pictures that it doesn't know. "
-        f"Removed {counted(removed, 'marker')} of other databases."
+        f"No other database deletes there from now on. Removed {counted(removed, 'marker')} of other databases."
     )
 
 
@@ -36,9 +46,10 @@ async def _claim_for_folder(settings: Settings, *, force: bool) -> int:
     """Needs no migration, because a restored folder gets that only when it is served."""
     async with open_ports(settings) as ports:
         await _check_may_claim(ports, force=force)
+        await write_claim(ports)
         with file_errors():
             (settings.data_dir / SHARED_BUCKET).unlink(missing_ok=True)
-        return await claim_store(ports)
+        return await keep_only_own_marker(ports)
 
 
 async def _claim_for_database(ports: Ports, *, force: bool) -> int:

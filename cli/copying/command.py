@@ -69,9 +69,7 @@ def claim_bucket(
     data: DATA = None,
     force: Annotated[
         bool,
-        typer.Option(
-            "--force", help="claim a store that has another database's pictures, although this one has no images"
-        ),
+        typer.Option("--force", help="don't ask, and claim another database's store even if this one has no images"),
     ] = False,
 ) -> None:
     """Confirm that this database is its object store's only user.
@@ -84,7 +82,8 @@ def claim_bucket(
     a restored or transferred server's folder.
 
     This command gives the store to this database, and lifts those restrictions. The sweep then clears away every
-    picture that this database doesn't know, so make sure that no other installation uses the store."""
+    picture that this database doesn't know, so make sure that no other installation uses the store.
+    Every other database stops deleting there. In a terminal, the command asks first."""
     from cli.copying.claim_bucket import run_claim_bucket
 
     run_claim_bucket(data, force=force)

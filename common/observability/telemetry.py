@@ -261,9 +261,7 @@ UNDELIVERED_SECONDS = _unknown(
         "image_processor_webhook_undelivered_seconds", "Age of the oldest event that a webhook is still to get"
     )
 )
-STORE_UNCLAIMED = _unknown(
-    _system_wide("image_processor_store_unclaimed", "1 while the database is a copy, which deletes no object")
-)
+STORE_UNCLAIMED = _unknown(_system_wide("image_processor_store_unclaimed", "1 while deletions wait for claim-bucket"))
 JWKS_FETCHES = _counter(
     "image_processor_jwks_fetches_total", "Fetches of the realm's keys by how they ended", result=["ok", "failed"]
 )

@@ -11,6 +11,10 @@ CHUNK_BYTES = 64 * 1024
 # Callers keep a file in memory up to this size, and a larger one on disk.
 IN_MEMORY_BYTES = 4 * 1024 * 1024
 LINK_SECONDS = 15 * 60
+# The object of Bucket.RAW that holds the random token of the last `claim-bucket`. It lies among the databases' markers,
+# which no sweep removes. The hyphen tells it from a marker.
+CLAIM_KEY = "used-by/last-claim"
+CLAIM_BYTES = 32
 
 
 class Bucket(StrEnum):
@@ -193,8 +197,10 @@ class BlobStore(Protocol):
         """
 
     async def is_shared(self, *, refresh: bool = False) -> bool:
-        """Returns whether the database is a copy, whose original may need the objects. If so, `delete` leaves them.
+        """Returns whether another database may need the objects. If so, `delete` leaves them.
+
+        That is so if this database is a copy, or if another one has made the store's last claim.
 
         A caller that would forget an object after deleting it asks first, so that the deletion stays due.
-        Once the result was False, this costs no query, except with `refresh`. Raises Unavailable.
+        Once the result was False, this costs no request, except with `refresh`. Raises Unavailable.
         """

@@ -129,6 +129,12 @@ class Upkeep(Protocol):
     async def record_place(self) -> None:
         """Records that the database belongs where it is now, so that it no longer counts as a copy."""
 
+    async def record_claim(self, token: bytes) -> None:
+        """Records the token of a claim of the object store, beside the earlier ones."""
+
+    async def has_claim(self, token: bytes) -> bool:
+        """Returns whether the token was recorded."""
+
     async def was_transferred(self) -> bool:
         """Returns whether `transfer` has copied a server's rows into this database."""
 

@@ -76,7 +76,7 @@ async def finish_deletion(ports: Ports, deletions: list[Deletion]) -> bool:
 
     `deletions` are one rendition's, or one image's, beginning with its own.
 
-    Returns False if they stay due, because the database is a copy that hasn't claimed the store.
+    Returns False if they stay due, because the database has to claim the store first.
     Raises Unavailable; then the deletions that are left are still due.
     """
     first = deletions[0]

@@ -4,12 +4,14 @@ Such a database isn't migrated, was transferred without its server's link key, o
 """
 
 import asyncio
+import math
+from collections.abc import Callable
 from contextlib import suppress
 
 from common.errors import NotMigrated, Unavailable, WrongConfiguration
 from common.observability.telemetry import log
 from common.ports import Ports
-from common.usecases.mark_store import check_store_at_start
+from common.usecases.mark_store import COPY_ADVICE, COPY_FINDING, check_store_at_start
 
 WATCH_SECONDS = 2.0
 MAKE_KEY = "Set LINK_KEYS to a key of your own, as `openssl rand -hex 32` makes one."
@@ -70,11 +72,22 @@ class DatabaseGuard:
         log.error("requests are refused", reason=f"LINK_KEYS: {self.refusal}")
 
 
-async def watch_for_copy(ports: Ports) -> None:
-    """Notices if a copy replaces the database of a running gateway. Runs until it is cancelled."""
+async def watch_for_copy(ports: Ports, report: Callable[[float], None] = lambda _: None) -> None:
+    """Notices if a copy replaces a running program's database, or another database claims the store.
+
+    Runs until it is cancelled. `report` gets 1 while nothing may be deleted, else 0, and NaN if that isn't known.
+    """
+    was_shared = False
     while True:
-        with suppress(NotMigrated, Unavailable):
-            await ports.blobs.is_shared(refresh=True)
+        try:
+            is_shared = await ports.blobs.is_shared(refresh=True)
+        except (NotMigrated, Unavailable):
+            report(math.nan)
+        else:
+            report(is_shared)
+            if is_shared and not was_shared:
+                log.warning(COPY_FINDING, advice=COPY_ADVICE)
+            was_shared = is_shared
         await asyncio.sleep(COPY_WATCH_SECONDS)
 
 

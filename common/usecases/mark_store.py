@@ -7,16 +7,18 @@ A second database that has images adds its marker too. Its pictures may be in th
 stop sweeping as well.
 
 A copy of a database has its id, and so its marker. `BlobStore.is_shared` tells the copy from the original.
+A claim writes a new random token to both the database and the store, and only a database with that token may delete.
 """
 
 import asyncio
+import secrets
 from contextlib import suppress
 from enum import Enum, auto
 
 from common.errors import Full, Unavailable, WrongConfiguration
 from common.observability.telemetry import log
 from common.ports import Ports
-from common.ports.blob_store import BlobStore, Bucket
+from common.ports.blob_store import CLAIM_BYTES, CLAIM_KEY, BlobStore, Bucket
 
 MARKERS = "used-by"
 # How long a start waits for the markers.
@@ -25,7 +27,7 @@ ADVICE = (
     "Give each installation its own S3_PREFIX, or its own folder. "
     "If the other database is gone for good, run `image-processor claim-bucket` with the same settings or --data."
 )
-COPY_FINDING = "this database is a copy, and its original may still use the store, so nothing is deleted or swept"
+COPY_FINDING = "this database is a copy, or another database has claimed the store, so nothing is deleted or swept"
 COPY_ADVICE = (
     "Once no other installation uses the store, run `image-processor claim-bucket` with the same settings or --data. "
     "Until then, deletions and erasures wait."
@@ -76,14 +78,12 @@ async def knows_objects(ports: Ports) -> bool:
 async def check_store_at_start(ports: Ports) -> None:
     """Marks the store for a program that starts. If the store fails or is slow, the next sweep does that.
 
-    It also finds out whether the database is a copy, so that no request has to.
+    It also finds out whether the database may delete, so that no request has to.
 
     Raises WrongConfiguration if the store belongs to another database, and this one has no images.
     """
     try:
         async with asyncio.timeout(START_SECONDS):
-            if await ports.blobs.is_shared():
-                log.warning(COPY_FINDING, advice=COPY_ADVICE)
             ownership = await mark_store(ports)
     except Unavailable as error:
         log.warning("the store's marker isn't checked", service=error.service, reason=error.reason)
@@ -100,16 +100,36 @@ async def check_store_at_start(ports: Ports) -> None:
         )
     if ownership is Ownership.SHARED:
         log.warning(f"Another database uses the object store too, so nothing is swept. {ADVICE}")
+    with suppress(Unavailable, TimeoutError):
+        async with asyncio.timeout(START_SECONDS):
+            await ports.blobs.is_shared()
 
 
 async def claim_store(ports: Ports) -> int:
-    """Lets this database delete, and leaves only its marker.
+    """Lets only this database delete, and leaves only its marker.
 
     Returns how many other markers it has removed. Raises Unavailable.
     """
-    await _create_buckets(ports.blobs)
     # First, because a copy can't delete a marker.
+    await write_claim(ports)
+    return await keep_only_own_marker(ports)
+
+
+async def write_claim(ports: Ports) -> None:
+    """Stops every other database from deleting, and then lets this one delete. Raises Unavailable.
+
+    Wherever it is interrupted, no more databases may delete than before.
+    """
+    await _create_buckets(ports.blobs)
+    token = secrets.token_hex(CLAIM_BYTES // 2).encode()
+    await ports.upkeep.record_claim(token)
+    await ports.blobs.put(Bucket.RAW, CLAIM_KEY, token, "text/plain")
     await ports.upkeep.record_place()
+
+
+async def keep_only_own_marker(ports: Ports) -> int:
+    """Adds this database's marker, and returns how many others it has removed. Raises Unavailable."""
+    await _create_buckets(ports.blobs)
     own = _marker_of(await ports.upkeep.database_id())
     markers = await _markers(ports.blobs)
     if own not in markers:

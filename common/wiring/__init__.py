@@ -107,9 +107,10 @@ def _embedded(settings: Settings, issuer: DevIssuer | None, stack: AsyncExitStac
     async def is_copy() -> bool:
         return (settings.data_dir / SHARED_BUCKET).exists()
 
+    stores = configured_stores(settings, database)
     return Ports(
-        **vars(configured_stores(settings, database)),
-        blobs=blobs if is_on_disk else cast(BlobStore, GuardedBlobStore(blobs, is_copy)),
+        **vars(stores),
+        blobs=blobs if is_on_disk else cast(BlobStore, GuardedBlobStore(blobs, stores.upkeep, is_copy)),
         queue=queue,
         messages=queue,
         gauge=queue,
@@ -166,9 +167,10 @@ def _distributed(settings: Settings, stack: AsyncExitStack, shares_keys: bool, f
     keys = SqlIssuerKeyStore(database) if shares_keys else None
     tokens, discovery = (None, None) if for_worker or not settings.has_issuer else open_login(settings, stack, keys)
     verifier = with_api_keys(tokens, database, stack)
+    stores = configured_stores(settings, database)
     return Ports(
-        **vars(configured_stores(settings, database)),
-        blobs=cast(BlobStore, GuardedBlobStore(blobs, partial(is_in_another_place, database))),
+        **vars(stores),
+        blobs=cast(BlobStore, GuardedBlobStore(blobs, stores.upkeep, partial(is_in_another_place, database))),
         queue=queue,
         messages=queue,
         gauge=queue if isinstance(queue, QueueGauge) else None,

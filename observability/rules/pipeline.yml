@@ -206,9 +206,9 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "No file is deleted: the database is a copy, or has moved"
+          summary: "No file is deleted: the database is a copy, or another has claimed the store"
           description: >-
-            Deletions, erasures and the sweep wait, because the original database may still use the object store. If no other
+            Deletions, erasures and the sweep wait, because another database may use the object store. If no other
             installation uses it, run `image-processor claim-bucket`. Never do that for staging on production's store.
           runbook: docs/operations/runbook.md#restore
       - alert: ResultsLost

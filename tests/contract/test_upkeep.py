@@ -232,6 +232,14 @@ async def test_the_rows_are_estimated(images):
     assert await images.estimated_rows() == 3
 
 
+async def test_a_database_knows_only_its_own_claims(upkeep):
+    for token in (b"first", b"second"):
+        await upkeep.record_claim(token)
+
+    known = [token for token in (b"first", b"second", b"other", b"", b"\0\xff") if await upkeep.has_claim(token)]
+    assert known == [b"first", b"second"]
+
+
 async def test_programs_that_start_at_once_get_one_database_id(upkeep):
     [database_id] = set(await asyncio.gather(*(upkeep.database_id() for _ in range(AT_ONCE))))
 

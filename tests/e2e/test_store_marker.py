@@ -1,6 +1,7 @@
 """Two databases on one object store: the second neither starts empty, nor loses its pictures to the first."""
 
 import asyncio
+import io
 import json
 import shutil
 from contextlib import AsyncExitStack, ExitStack, closing
@@ -160,9 +161,11 @@ def test_a_second_server_is_refused_and_a_backup_is_not(bucket, server_in, tmp_p
     assert (sweep(copy).returncode, sweep(first).returncode) == (1, 0)
     assert "is a copy" in marker_line(copy)["detail"]
 
-    first.stop()
     assert command(copy, "claim-bucket").returncode == 0
-    assert sweep(copy).returncode == 0
+    assert (sweep(copy).returncode, sweep(first).returncode) == (0, 1)
+    wait_until(lambda: "another database has claimed" in first.log(), "the warning", 30)
+    assert first.http.delete(f"/api/v1/images/{image_id}", headers=first.as_user("admin-user")).status_code == 200
+    assert copy.http.get(f"/api/v1/images/{image_id}/original", headers=first.as_user()).content == PHOTO
 
 
 @pytest.fixture
@@ -200,6 +203,23 @@ def test_staging_says_that_its_erasure_waits_for_a_claim(services, copy_database
     assert command(staging, "claim-bucket").returncode == 0
     assert marker_line(staging)["level"] == "ok"
     assert "waits_for_claim" not in staging.http.get(f"/api/v1/accounts/{account}", headers=admin).json()
+    assert "another database has claimed" in marker_line(production)["detail"]
+    wait_until(lambda: "another database has claimed" in production.log(), "production's warning", 30)
+
+
+@pytest.mark.parametrize(("response", "exit_code", "level"), [("n", 1, "ok"), ("y", 0, "warning")])
+def test_a_claim_in_a_terminal_asks_first(response, exit_code, level, services, copy_database, stack_in, monkeypatch):
+    production = stack_in("production", services)
+    assert command(production, "claim-bucket").returncode == 0
+    staging = stack_in("staging", services | {"POSTGRES_URL": copy_database(services["POSTGRES_URL"])})
+    terminal = io.StringIO(f"{response}\n")
+    monkeypatch.setattr(terminal, "isatty", lambda: True)
+    monkeypatch.setattr("sys.stdin", terminal)
+
+    ended = command(staging, "claim-bucket")
+
+    assert (ended.returncode, "Claim the store?" in ended.stdout) == (exit_code, True)
+    assert marker_line(production)["level"] == level
 
 
 def test_a_transferred_backup_is_a_copy(services, bucket, server_in, stack_in, tmp_path):
@@ -217,10 +237,13 @@ def test_a_transferred_backup_is_a_copy(services, bucket, server_in, stack_in, t
     assert "claim-bucket" in transferred.stdout
 
 
-def test_transfer_hands_the_bucket_over(services, bucket, server_in, stack_in):
+@pytest.mark.parametrize("has_claimed", [False, True])
+def test_transfer_hands_the_bucket_over(has_claimed, services, bucket, server_in, stack_in):
     server = server_in("server", bucket)
     server.start()
     upload(server)
+    if has_claimed:
+        assert command(server, "claim-bucket").returncode == 0
     assert marker_line(server)["level"] == "ok"
     server.stop()
     stack = stack_in("stack", services | {"LINK_KEYS": (server.folder / "data/link.key").read_text().strip()})

@@ -1234,6 +1234,10 @@ class FakeDispatchStore:
             row.job, row.due = row.job.changed(version=row.job.rendition.version + 1), self._db.clock()
         return [row.job for row in rows]
 
+    async def waiting_for_others(self, image_id):
+        jobs = [row.job for row in self._db.rows.values() if _is_pausing(row, self._db.clock())]
+        return [job.id for job in jobs if job.image_id == image_id and job.cause_code is DelayCode.OTHER_RENDITION]
+
     async def make_all_due(self) -> int:
         unfinished = [row for row in self._db.rows.values() if row.due and not row.waits_with_message]
         for row in unfinished:
@@ -1365,6 +1369,12 @@ class FakeUpkeep:
 
     async def record_place(self):
         """Does nothing, as on SQLite."""
+
+    async def record_claim(self, token):
+        self._db.chores[f"claim {token.hex()}"] = self._db.clock()
+
+    async def has_claim(self, token):
+        return f"claim {token.hex()}" in self._db.chores
 
     async def was_transferred(self):
         return any(name.startswith("transferred ") for name in self._db.chores)

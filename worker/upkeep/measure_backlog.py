@@ -15,7 +15,6 @@ from common.observability.telemetry import (
     DISPATCH_LAG_SECONDS,
     OLDEST_SECONDS,
     QUEUE_DEPTH,
-    STORE_UNCLAIMED,
     UNDELIVERED_SECONDS,
     UNFINISHED,
     WORKERS_WANTED,
@@ -35,15 +34,12 @@ async def measure(ports: Ports, tally: Tally) -> int:
     """
     unfinished = None
     try:
-        # This is also how a running worker notices that a copy has replaced its database.
-        STORE_UNCLAIMED.set(await ports.blobs.is_shared(refresh=True))
         backlog = await ports.upkeep.backlog()
         render_calls = await ports.renders.waiting()
         await _measure_need(ports, tally, backlog.claimable, render_calls)
     except Unavailable as error:
         log.debug("backlog not measured", reason=error.reason)
         WORKERS_WANTED.set(0)
-        STORE_UNCLAIMED.set(math.nan)
         UNDELIVERED_SECONDS.set(math.nan)
         DISPATCH_LAG_SECONDS.set(math.nan)
         for status in UNFINISHED:

@@ -13,7 +13,7 @@ from common.usecases.mark_store import (
     read_ownership,
 )
 
-_RIGHTS_ADVICE = f"The service must be able to list and write {MARKERS}/ beside the originals."
+_RIGHTS_ADVICE = f"The service must be able to list, read and write {MARKERS}/ beside the originals."
 
 
 async def examine_marker(ports: Ports) -> Finding:
@@ -22,13 +22,14 @@ async def examine_marker(ports: Ports) -> Finding:
     await ports.blobs.check()
     try:
         ownership = await read_ownership(ports)
+        is_shared = await ports.blobs.is_shared()
     except Unavailable as error:
         detail = f"it can't be read, so nothing is swept: {error.reason}"
         return Finding(level=Grade.WARNING, detail=detail, advice=_RIGHTS_ADVICE)
     has_images = await knows_objects(ports)
 
     is_refused = ownership is Ownership.FOREIGN and not has_images
-    if not is_refused and await ports.blobs.is_shared():
+    if not is_refused and is_shared:
         return Finding(level=Grade.WARNING, detail=COPY_FINDING, advice=COPY_ADVICE)
     match ownership:
         case Ownership.OWN:

@@ -136,7 +136,7 @@ async def a_file_that_was_set_aside(ports, _url):
 
 
 async def do_due_work(ports, url):
-    await execute(url, f"UPDATE deletions SET due_at = {LONG_AGO}; DELETE FROM chores")
+    await execute(url, f"UPDATE deletions SET due_at = {LONG_AGO}; DELETE FROM chores WHERE name NOT LIKE 'claim %'")
     await finish_due_deletions(ports)
     await delete_expired_results(ports)
     await erase_accounts(ports, asyncio.Event())
@@ -177,6 +177,29 @@ async def test_the_original_deletes_beside_its_copy_without_a_further_query(prod
         assert not await deletes_objects(copy)
         monkeypatch.delattr(Database, "execute")
         assert await deletes_objects(ports)
+
+
+async def test_only_the_database_that_claimed_last_deletes(production, staging, tmp_path):
+    async with started(production, tmp_path) as original, started(staging, tmp_path) as copy:
+        for claimant, other in [(copy, original), (original, copy), (copy, original)]:
+            await claim_store(claimant)
+
+            assert await other.blobs.is_shared(refresh=True)
+            assert not await deletes_objects(other)
+            assert await deletes_objects(claimant)
+
+
+async def test_a_claim_stops_the_original_of_a_copy_in_the_same_place(production, postgres_url, tmp_path):
+    async with started(production, tmp_path) as ports:
+        await claim_store(ports)
+    async with postgres_database(postgres_url, copy_of=production) as clone:
+        # Like a disk's snapshot, it then can't be told from its original.
+        await execute(clone, "UPDATE database_id SET place = NULL")
+        async with started(clone, tmp_path) as ports:
+            await claim_store(ports)
+
+    async with started(production, tmp_path) as ports:
+        assert not await deletes_objects(ports)
 
 
 async def test_an_upgraded_database_needs_no_claim_and_its_copy_does(production, postgres_url, tmp_path):

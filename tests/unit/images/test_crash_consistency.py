@@ -650,6 +650,7 @@ READ_ONLY = {
     *("upkeep.due_work", "upkeep.estimated_rows", "upkeep.connection_usage", "images.oldest_snapshot"),
     "upkeep.databases_with_changed_collation",
     "upkeep.database_id",
+    "upkeep.has_claim",
     *("hidden_files.blocking", "images.bearing_mark", "renditions.linked"),
     "upkeep.known_images",
     "upkeep.has_search_index",
@@ -688,7 +689,7 @@ APART |= {"keys.discard_copy"}
 # A first request by path is swept in test_new_copies.py.
 APART |= {"images.add_source_copy"}
 # If this is lost, the pauses end by themselves.
-APART |= {"dispatch.end_outage_pauses", "dispatch.end_pauses"}
+APART |= {"dispatch.end_outage_pauses", "dispatch.end_pauses", "dispatch.waiting_for_others"}
 # This touches no file and leaves nothing to do, see test_cancellations.py.
 APART |= {"jobs.cancel"}
 # If this is lost, the caller gets no link.
@@ -705,7 +706,7 @@ APART |= {"images.lend_placeholders"}
 # This touches no image. If it is lost, the next round of chores sets it.
 APART |= {"upkeep.set_retention_clock"}
 # This touches no image. If it is lost, the operator repeats `claim-bucket`.
-APART |= {"upkeep.record_place"}
+APART |= {"upkeep.record_place", "upkeep.record_claim"}
 # tests/chaos/test_process_faults.py kills workers before and after this.
 APART |= {"jobs.complete_batch"}
 

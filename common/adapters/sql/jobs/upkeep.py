@@ -48,6 +48,8 @@ _LACKS_FIRST_RENDITION = select(_R.id).where(_R.id == _C.id).scalar_subquery().i
 _UNFINISHED = (ImageStatus.UPLOADED, ImageStatus.QUEUED, ImageStatus.PROCESSING)
 # `transfer` records a chore as its receipt. This is the prefix of that chore's name.
 TRANSFERRED = "transferred "
+# A claim of the object store is such a row too.
+CLAIM = "claim "
 # Every role may read these. `reserved_connections` came with PostgreSQL 16.
 _CONNECTIONS = text("""
 SELECT sum(numbackends) AS used,
@@ -173,6 +175,13 @@ class SqlUpkeep:
 
     async def record_place(self) -> None:
         await record_place(self._db)
+
+    async def record_claim(self, token: bytes) -> None:
+        await self._db.execute(self._db.insert(CHORES).values(name=CLAIM + token.hex(), due_at=self._db.current_time()))
+
+    async def has_claim(self, token: bytes) -> bool:
+        claims = select(CHORES.c.name).where(CHORES.c.name == CLAIM + token.hex())
+        return (await self._db.execute(claims)).first() is not None
 
     async def was_transferred(self) -> bool:
         receipts = select(CHORES.c.name).where(CHORES.c.name.startswith(TRANSFERRED)).limit(1)

@@ -14,7 +14,7 @@ from uuid import UUID, uuid4
 import asyncpg
 
 from common.adapters.sql.connections.engine import connected, open_engine
-from common.adapters.sql.jobs.upkeep import TRANSFERRED
+from common.adapters.sql.jobs.upkeep import CLAIM, TRANSFERRED
 from common.adapters.sql.schema.migrate import current_revision, head_revision
 from common.adapters.sql.schema.snapshot import Snapshot
 from common.errors import NotMigrated, Unavailable
@@ -135,7 +135,12 @@ class TransferTarget:
         )
         await self._postgres.execute("UPDATE renditions SET due_at = now() WHERE state IS NOT NULL")
         await self._postgres.execute("UPDATE deletions SET due_at = now()")
-        await self._postgres.execute("INSERT INTO chores (name, due_at) VALUES ($1, now())", self._receipt)
+        # With the server's claims, this database may delete in its bucket if the server could.
+        claims = self._snapshot.rows("name", f"chores WHERE name LIKE '{CLAIM}%'").fetchall()
+        for name in [self._receipt, *(claim[0] for claim in claims)]:
+            await self._postgres.execute(
+                "INSERT INTO chores (name, due_at) VALUES ($1, now()) ON CONFLICT DO NOTHING", name
+            )
         return counts
 
     async def mark_as_copy(self) -> None:
