@@ -13,7 +13,7 @@ from datetime import datetime
 from pathlib import Path
 
 from cli.copying.folder import KEY_AND_SETTINGS_FILES, TIME_IN_NAMES, files_in
-from cli.embedded.earlier_backups import record_location
+from cli.embedded.earlier_backups import KEPT_DAYS, record_location
 from cli.embedded.served_folder import BLOBS, DATABASE, EARLIER_BACKUPS, VERSION_1_BACKUPS
 from common.adapters.files.store import BACKUP_ID
 from common.adapters.sql.connections.sqlite_files import revision_of
@@ -22,7 +22,6 @@ from common.config.storage import SHARED_BUCKET
 from common.errors import Unavailable
 from common.runtime.disk import sync
 
-KEPT_DAYS = 7
 _STATE_NAME = re.compile(r"[0-9]+-before-[0-9-]{10}T[0-9]{6}")
 
 

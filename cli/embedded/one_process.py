@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager, suppress
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
-from cli.embedded.earlier_backups import discard_earlier_backups
+from cli.embedded.earlier_backups import expiring_earlier_backups
 from cli.embedded.example_url import example_url
 from cli.embedded.source_options import record_sources
 from common.config.settings import Settings
@@ -16,7 +16,7 @@ from common.observability.telemetry import log
 from common.ports import Ports
 from common.runtime.http_server import listen, serve
 from common.runtime.stop_signals import mark_working
-from common.usecases.mark_store import check_store_at_start, claim_store
+from common.usecases.mark_store import check_store_at_start, keep_only_own_marker
 from common.wiring import open_ports
 from gateway.app import create_app
 from gateway.http.metrics_port import listen_for_metrics
@@ -54,10 +54,9 @@ async def running_service(
     ):
         await _resume_jobs(settings, ports)
         await _prepare_store(settings, ports)
-        # Only now, because whoever can't start on a restored database needs an earlier one.
-        await asyncio.to_thread(discard_earlier_backups, settings.data_dir)
         LimitedProtocol.max_memory_bytes = settings.max_connections_bytes
-        async with asyncio.TaskGroup() as tasks:
+        # The days count only from here, because whoever can't start on a restored database needs an earlier one.
+        async with expiring_earlier_backups(settings.data_dir), asyncio.TaskGroup() as tasks:
             # The worker stops only after the gateway, because the gateway's last requests may still need renders.
             gateway_drained = asyncio.Event()
             tasks.create_task(run_worker(settings, ports, renderer, gateway_drained, with_health=False))
@@ -101,10 +100,10 @@ async def _prepare_store(settings: Settings, ports: Ports) -> None:
     if settings.mode == "server":
         await check_store_at_start(ports)
         return
-    # `standalone` claims the store without checking whose it is. Its pictures are always in its own data folder, so
+    # `standalone` takes the store without checking whose it is. Its pictures are always in its own data folder, so
     # another database's marker only means that a developer has deleted the database.
     with suppress(Unavailable):
-        await claim_store(ports)
+        await keep_only_own_marker(ports)
 
 
 def address_of(settings: Settings) -> str:

@@ -7,16 +7,19 @@ import re
 import shutil
 import subprocess
 from datetime import UTC, datetime, timedelta
+from itertools import count
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from cli.copying import backup, history
-from cli.embedded.earlier_backups import discard_earlier_backups
+from cli.embedded import earlier_backups
 from cli.messages import RequestFailed
 from common.adapters.sql.schema.migrate import upgrade
 from tests.support.commands import run_command
 from tests.support.data_folders import DataFolder, files_in, query
+from tests.support.deliveries import until
 from tests.support.old_databases import LAST_OF_1
 from tests.support.released import LAST_RELEASE_OF_1
 from tests.support.released.archives import unpack
@@ -59,6 +62,11 @@ def command(folder, *words):
 
 def back_up(folder, target, day):
     backup.run_backup(folder, target, NIGHT + timedelta(days=day))
+
+
+def serve_on(folder, days):
+    for day in days:
+        earlier_backups.expire_earlier_backups(folder, (NIGHT + timedelta(days=day)).date())
 
 
 def states_in(target):
@@ -153,7 +161,7 @@ def test_an_earlier_state_has_its_link_key_and_the_guard_of_its_bucket(data, tar
 
 @pytest.mark.slow
 @pytest.mark.parametrize("place", ["copy", "target", "renamed target"])
-def test_only_a_server_on_a_copy_discards_the_earlier_states(data, target, tmp_path, place):
+def test_a_server_keeps_the_earlier_states_at_first_and_names_them(data, target, tmp_path, place):
     (data.path / "serve.json").unlink()
     image = data.add(b"deleted")
     command(data.path, "backup", str(target))
@@ -168,7 +176,65 @@ def test_only_a_server_on_a_copy_discards_the_earlier_states(data, target, tmp_p
     ended = command(served, "standalone", "--once", "--port", "0")
 
     assert str(served / "earlier-backups") in ended.stdout + ended.stderr
+    assert holds(served, b"deleted")
+    serve_on(served, range(8))
     assert (served / "earlier-backups").exists() == holds(served, b"deleted") == (place != "copy")
+
+
+@pytest.fixture
+def off_site(data, target, tmp_path):
+    """A copy of a backup, whose earlier states have a deleted picture."""
+    image = data.add(b"deleted")
+    back_up(data.path, target, 0)
+    data.delete(image)
+    back_up(data.path, target, 1)
+    return shutil.copytree(target, tmp_path / "off-site")
+
+
+@pytest.mark.parametrize(
+    "days",
+    [
+        pytest.param([100, 101, 102, 103, 104, 105, 106, 107], id="a week"),
+        pytest.param([1, 1, 1, 1, 1, 1, 1, 1, 2, 3, 4, 5, 6, 7, 8], id="restarts"),
+        pytest.param([1, 4000, -4000, 4, 5, 6, 7, 8], id="a trial long ago, or a wrong clock"),
+    ],
+)
+def test_a_copy_keeps_the_earlier_states_for_seven_days_of_serving(off_site, days):
+    serve_on(off_site, days[:-1])
+    assert holds(off_site, b"deleted")
+
+    serve_on(off_site, days[-1:])
+    assert not (off_site / "earlier-backups").exists()
+
+
+def test_the_days_begin_again_when_the_copy_gets_a_newer_state(off_site, data, target):
+    serve_on(off_site, range(7))
+    back_up(data.path, target, 2)
+    shutil.copytree(target, off_site, dirs_exist_ok=True)
+
+    serve_on(off_site, range(7, 14))
+
+    assert holds(off_site, b"deleted")
+
+
+@pytest.mark.parametrize("damage", ["{", "[]", '{"newest_state": 1, "days": 2}'])
+def test_a_damaged_count_of_days_begins_again(off_site, damage):
+    (off_site / "earlier-backups/.served.json").write_text(damage)
+
+    serve_on(off_site, range(7))
+    assert holds(off_site, b"deleted")
+
+    serve_on(off_site, [7])
+    assert not holds(off_site, b"deleted")
+
+
+async def test_a_server_that_never_restarts_discards_the_earlier_states(off_site, monkeypatch):
+    days = (NIGHT + timedelta(days=day) for day in count())
+    monkeypatch.setattr(earlier_backups, "datetime", SimpleNamespace(now=lambda _: next(days)))
+    monkeypatch.setattr(earlier_backups, "CHECK_SECONDS", 0)
+
+    async with earlier_backups.expiring_earlier_backups(off_site):
+        await until(lambda: not (off_site / "earlier-backups").exists(), "the removal", 10)
 
 
 @pytest.mark.parametrize("same", ["path", "inode", "changed_ns", "nothing", "damaged record"])
@@ -182,7 +248,7 @@ def test_one_sign_of_the_backup_itself_keeps_the_earlier_states(data, target, sa
         elsewhere[same] = here[same]
     record.write_text("{" if same == "damaged record" else json.dumps(elsewhere))
 
-    discard_earlier_backups(target)
+    serve_on(target, range(8))
 
     assert len(states_in(target)) == (0 if same == "nothing" else 1)
 
