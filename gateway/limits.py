@@ -177,6 +177,8 @@ class GatewayLimits:
         self.reads = Limit("reads", Shares(16, queue=LONG_QUEUE))
         self.changes = Limit("changes", Shares(6, queue=2000))
         self.searches = Limit("searches", Shares(4, queue=1000))
+        # Deletions, cancellations and retries take seconds, so they must not hold a slot that a list needs.
+        self.bulk_changes = Limit("changes of many images", Shares(4, queue=1000, size_each=2))
         self.scrapes = Limit("requests for metrics", Shares(1, queue=100))
 
 

@@ -2,6 +2,8 @@
 
 Each image goes as it does by its own request, with the same events and audit entries. Those that are only found through
 it go first, so the same call finishes one that was cut short.
+
+A slot of `searches`, `reads` or `changes` is held for one step only, so other requests get their turn in between.
 """
 
 from contextlib import suppress
@@ -20,6 +22,7 @@ from gateway.images.change_image import change_image
 from gateway.images.delete_image import delete_image
 
 # Each takes a transaction and some requests to the object store, and a call should end within seconds.
+# Earlier versions and waiting replacements count too.
 MAX_IMAGES = 200
 
 
@@ -32,6 +35,27 @@ class Progress:
 
 
 @dataclass(frozen=True, slots=True)
+class _Group:
+    """A matching image, and those that go with it."""
+
+    image: Image
+    replacements: list[Upload]
+    versions: list[Upload]
+
+    @property
+    def members(self) -> list[Upload]:
+        """Returns all in the order of their deletion.
+
+        Versions are found through a chain that begins at the image. Its far ends go first, so that the next call still
+        finds the rest.
+        """
+        by_age = sorted(self.versions, key=lambda version: version.id)
+        older = [each for each in by_age if each.id < self.image.id]
+        newer = [each for each in by_age if each.id > self.image.id]
+        return [*self.replacements, *older, *reversed(newer), self.image]
+
+
+@dataclass(frozen=True, slots=True)
 class SelectionDeleter:
     ports: Ports
     limits: WorkLimits
@@ -39,41 +63,67 @@ class SelectionDeleter:
     selection: ImageSelection
 
     async def run_page(self, before: UUID | None, *, forever: bool, dry_run: bool) -> Progress:
-        """Raises Unavailable. What was done until then stays done."""
-        image_ids = await self.ports.catalog.candidate_ids(self.selection, before=before, limit=MAX_IMAGES)
+        """Takes up to MAX_IMAGES images.
+
+        A picture is trashed or counted together with its versions. If they are too many for any page, they get one
+        for themselves.
+
+        Raises Unavailable. What was done until then stays done.
+        """
+        async with self.limits.searches.slot(self.caller.subject):
+            image_ids = await self.ports.catalog.candidate_ids(self.selection, before=before, limit=MAX_IMAGES)
         images = 0
         for image_id in image_ids:
             # Read only now, because it may have been changed, or have gone with another image.
-            image = await self.ports.images.get(image_id)
-            if image is None or not self.selection.matches(image):
+            async with self.limits.reads.slot(self.caller.subject):
+                group = await self._group_of(image_id, for_trash=not forever and not dry_run)
+            if group is None:
                 continue
-            if dry_run:
-                images += await self._count(image)
-            elif forever:
-                images += await self._delete(image)
+            room = MAX_IMAGES - images
+            size = self._count(group) if dry_run else len(group.members)
+
+            if forever and not dry_run:
+                images += await self._delete(group.members[:room])
+                if size > room:
+                    return Progress(images, _position_at(image_id))
+            elif images and size > room:
+                return Progress(images, _position_at(image_id))
             else:
-                images += await self._trash(image)
+                images += size if dry_run else await self._trash(group)
         return Progress(images, image_ids[-1] if len(image_ids) == MAX_IMAGES else None)
 
-    async def _count(self, image: Image) -> int:
-        """Counts the image, and those that go with it but don't match by themselves."""
-        others = [*await self._versions(image), *await self._replacements(image)]
-        return 1 + sum(not self.selection.matches(each) for each in others)
+    async def _group_of(self, image_id: UUID, *, for_trash: bool) -> _Group | None:
+        """Returns None if the image doesn't match."""
+        image = await self.ports.images.get(image_id)
+        if image is None or not self.selection.matches(image):
+            return None
+        if for_trash:
+            # An earlier version goes with its key's holder if that matches too, so that both are restored together.
+            image = await self._matching_holder(image) or image
+        return _Group(image, await self._replacements(image), await self._versions(image))
 
-    async def _delete(self, image: Image) -> int:
+    async def _matching_holder(self, version: Image) -> Image | None:
+        holder = await self.ports.keys.by_key(version.owner, version.former_key) if version.former_key else None
+        if holder is None or not self.selection.matches(holder):
+            return None
+        return await self.ports.images.get(holder.id)
+
+    def _count(self, group: _Group) -> int:
+        """Counts the image, and those that go with it but don't match by themselves."""
+        return 1 + sum(not self.selection.matches(each) for each in [*group.replacements, *group.versions])
+
+    async def _delete(self, images: list[Upload]) -> int:
         deleted = 0
-        for each in [*await self._replacements(image), *await self._versions(image), image]:
+        for each in images:
             with suppress(ImageNotFound):
-                await delete_image(self.ports, self.caller, each.id)
+                async with self.limits.changes.slot(self.caller.subject):
+                    await delete_image(self.ports, self.caller, each.id)
                 deleted += 1
         return deleted
 
-    async def _trash(self, image: Image) -> int:
-        # An earlier version goes with its key's holder if that matches too, so that both are restored together.
-        holder = await self.ports.keys.by_key(image.owner, image.former_key) if image.former_key else None
-        target = holder if holder and self.selection.matches(holder) else image
+    async def _trash(self, group: _Group) -> int:
         trashed = 0
-        for each in [*await self._replacements(target), target]:
+        for each in [*group.replacements, group.image]:
             trashed += await self._trash_with_versions(each.id)
         return trashed
 
@@ -97,3 +147,8 @@ class SelectionDeleter:
             return []
         waiting = await self.ports.keys.waiting_uploads(image.owner, image.key)
         return [each for each in waiting if self.selection.matches(with_labels(each, image))]
+
+
+def _position_at(image_id: UUID) -> UUID:
+    """Returns the `before` of a page that begins with this image."""
+    return UUID(int=image_id.int + 1)

@@ -71,7 +71,7 @@ async def cancel_jobs(caller: Caller, gateway: InGateway, request: Request) -> R
     check_may_cancel(caller)
     body = await json_body(request, CancellationRequest)
     query = body.model_dump_json(exclude={"cursor"})
-    async with gateway.limits.searches.slot(caller.subject):
+    async with gateway.limits.bulk_changes.slot(caller.subject):
         start, before = (
             (await gateway.ports.upkeep.now(), None) if body.cursor is None else json_in(body.cursor, _PASS, query)
         )

@@ -38,13 +38,17 @@ async def versions(images, *tags_of_each):
     return made
 
 
-async def total(world, headers=ALICE, **body):
+async def counts_of_calls(world, headers=ALICE, **body):
     response = await world.http.post(DELETIONS, headers=headers, json=body)
     assert response.status_code == 202, response.text
     page = response.json()
     if page["next_cursor"] is None:
-        return page["images"]
-    return page["images"] + await total(world, headers, **body | {"cursor": page["next_cursor"]})
+        return [page["images"]]
+    return [page["images"], *await counts_of_calls(world, headers, **body | {"cursor": page["next_cursor"]})]
+
+
+async def total(world, headers=ALICE, **body):
+    return sum(await counts_of_calls(world, headers, **body))
 
 
 async def places(images, some):
@@ -157,3 +161,46 @@ async def test_a_tag_in_any_case_may_fill_the_trash(world, images):
     await add(images)
 
     assert await total(world, tag="User:4") == 1
+
+
+@each_filter
+@pytest.mark.parametrize(
+    ("options", "pages"),
+    [({"forever": True}, [3, 3, 3, 1]), ({"dry_run": True, "forever": True}, None), ({}, [5, 5])],
+    ids=["delete", "count", "trash"],
+)
+async def test_earlier_versions_count_towards_a_calls_limit(world, images, wanted, options, pages, monkeypatch):
+    """Only a picture that goes to the trash, or is counted, can't be parted from its versions."""
+    monkeypatch.setattr("gateway.images.delete_selection.MAX_IMAGES", 3)
+    matching = await versions(images, *[("old",)] * 4, TAGS)
+    await images.change(matching[-1].id, None, Change(key="users/4/b.jpg", sets_key=True))
+    matching += await versions(images, *[("old",)] * 4, TAGS)
+
+    counts = await counts_of_calls(world, **wanted, **options)
+
+    assert sum(counts) == 10
+    if pages:
+        assert [count for count in counts if count] == pages
+        assert await places(images, matching) == {"gone" if options else "trash"}
+    else:
+        assert max(counts) <= 5
+
+
+async def test_a_picture_whose_versions_do_not_fit_is_trashed_by_the_next_call(world, images, monkeypatch):
+    monkeypatch.setattr("gateway.images.delete_selection.MAX_IMAGES", 3)
+    await versions(images, ("old",), ("old",), TAGS)
+    await add(images, "newer.jpg")
+
+    assert await counts_of_calls(world, tag="user:4") == [1, 3]
+
+
+async def test_calls_find_all_versions_that_came_after_a_picture_that_has_its_key_back(world, images, monkeypatch):
+    monkeypatch.setattr("gateway.images.delete_selection.MAX_IMAGES", 1)
+    first, *later, last = await versions(images, TAGS, ("old",), ("old",), ("old",))
+    await images.change(last.id, None, Change(trashed=True))
+    for each in later:
+        await images.change(each.id, None, Change(trashed=False))
+    await images.change(first.id, None, Change(trashed=False, key=KEY, sets_key=True))
+
+    assert await total(world, tag="user:4", forever=True) == 3
+    assert await places(images, [first, *later]) == {"gone"}

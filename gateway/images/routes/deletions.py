@@ -40,7 +40,7 @@ def deletions_router() -> APIRouter:
 
 
 async def delete_images(caller: Caller, gateway: InGateway, request: Request) -> Response:
-    """Trash or delete up to 200 of your own images by `tag` or `key_prefix`, with their earlier versions.
+    """Trash or delete up to 200 of your own images by `tag` or `key_prefix`. Their earlier versions go and count too.
 
     Send `cursor` to go on.
     """
@@ -50,7 +50,7 @@ async def delete_images(caller: Caller, gateway: InGateway, request: Request) ->
     before = None if body.cursor is None else position_in(body.cursor, *query)
 
     deleter = SelectionDeleter(gateway.ports, gateway.limits, caller, selection)
-    async with gateway.limits.searches.slot(caller.subject):
+    async with gateway.limits.bulk_changes.slot(caller.subject):
         progress = await deleter.run_page(before, forever=body.forever, dry_run=body.dry_run)
     cursor = cursor_of(progress.last, *query) if progress.last else None
     return json_response(DeletionResource(images=progress.images, next_cursor=cursor), status=202)

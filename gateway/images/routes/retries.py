@@ -72,7 +72,7 @@ async def retry_failed_jobs(caller: Caller, gateway: InGateway, request: Request
     selection = JobSelection(
         state=body.state, owner=body.owner, code=code, failed_since=body.failed_since, failed_until=body.failed_until
     )
-    async with gateway.limits.searches.slot(caller.subject):
+    async with gateway.limits.bulk_changes.slot(caller.subject):
         jobs, last = await retry_all(gateway.ports, caller, selection, before)
     gateway.overview.invalidate()
     return json_response(

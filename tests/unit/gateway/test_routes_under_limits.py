@@ -8,6 +8,7 @@ from unittest.mock import Mock
 import pytest
 from prometheus_client import REGISTRY
 
+from common.domain.images.change import Change
 from common.formats import Limits
 from common.formats.check_upload import inspect
 from common.formats.header import Header
@@ -100,6 +101,38 @@ async def test_a_busy_account_waits_and_another_does_not(monkeypatch, world, nam
         assert await ask(ADMIN, second) == status
         assert not waiting.done()
     assert (await waiting, limit.running) == (status, 0)
+
+
+@pytest.mark.parametrize(
+    ("path", "body", "store", "method"),
+    [
+        ("/api/v1/deletions", {"tag": "old", "forever": True}, "images", "mark_deleted"),
+        ("/api/v1/deletions", {"tag": "old"}, "images", "change"),
+        ("/api/v1/cancellations", {"owner": "alice"}, "catalog", "job_ids"),
+        ("/api/v1/retries", {"state": "delayed"}, "catalog", "job_ids"),
+    ],
+)
+async def test_lists_do_not_wait_for_a_change_of_many_images(monkeypatch, world, path, body, store, method):
+    caller = ALICE if "tag" in body else ADMIN
+    await world.images.change(await world.completed(), None, Change(labels={"tags": ("old",)}))
+    searches = world.app.state.gateway.limits.searches = Limit("searches", Shares(1, queue=0))
+    port = getattr(world.ports, store)
+    original = getattr(port, method)
+    has_begun = asyncio.Event()
+    may_end = asyncio.Event()
+
+    async def stalling(*arguments, **options):
+        has_begun.set()
+        await may_end.wait()
+        return await original(*arguments, **options)
+
+    monkeypatch.setattr(port, method, stalling)
+    changing = asyncio.create_task(world.http.post(path, headers=caller, json=body))
+    await has_begun.wait()
+    listed = await world.http.get("/api/v1/images?name=cat", headers=caller)
+    may_end.set()
+
+    assert (listed.status_code, (await changing).status_code, searches.running) == (200, 202, 0)
 
 
 async def test_only_the_first_downloads_read_ahead(world, monkeypatch):
