@@ -71,6 +71,9 @@ class DispatchStore(Protocol):
         Leaves out those that another call is changing.
         """
 
+    async def waiting_for_others(self, image_id: UUID) -> list[UUID]:
+        """Returns the ids of the image's jobs that pause until another of its jobs ends."""
+
     async def make_all_due(self) -> int:
         """Makes every unfinished job due now, except those that wait with a message, and returns how many.
 

@@ -13,6 +13,7 @@ from common.observability.telemetry import log
 from common.ports import Ports
 from common.usecases.announce import notify
 from common.usecases.record_action import record_action
+from common.usecases.resume_remakes import resume_remakes
 from common.usecases.retry_jobs import BATCH, MAX_JOBS, update_cache
 
 MAX_COUNTED = 20_000
@@ -53,6 +54,8 @@ async def cancel_page(
             await record_action(ports, actor, Action.JOBS_CANCEL, jobs[0].owner)
         await update_cache(ports, jobs)
         await asyncio.gather(*(notify(ports, image_id) for image_id in {job.image_id for job in jobs}))
+        for image_id in {job.image_id for job in jobs if job.has_others}:
+            await resume_remakes(ports, image_id)
         cancelled += len(jobs)
     log.info("jobs cancelled", jobs=cancelled)
     return cancelled, last

@@ -12,15 +12,12 @@ from hashlib import sha256
 from unittest.mock import Mock, patch
 
 import pytest
-from sqlalchemy import select
 
-from common.adapters.sql.events.tables import EVENTS
 from common.domain.ids import uuid7
 from common.domain.images.change import Change
 from common.domain.images.image import Image, Priority
-from common.domain.images.rendition import AskedBy, FailureCode, ImageStatus
+from common.domain.images.rendition import FailureCode, ImageStatus
 from common.domain.jobs.job import Account
-from common.domain.jobs.report import Tally
 from common.domain.processings.processing import parse
 from common.errors import (
     FileLost,
@@ -32,71 +29,20 @@ from common.errors import (
     Unavailable,
 )
 from common.ports.blob_store import Bucket
-from common.usecases.finish_deletion import finish_deletion, finish_due_deletions
+from common.usecases.finish_deletion import finish_deletion
 from common.usecases.free_results import delete_expired_results
-from gateway.images.add_rendition import add_named_rendition, add_rendition, further_rendition
 from gateway.images.delete_image import delete_image, delete_rendition
 from gateway.images.remake_rendition import free_rendition, repair_result
 from tests.support import builders
 from tests.support.disturbed import Killed
-from tests.support.remakes import Library
+from tests.support.shelf import A, B, C, Shelf
 from tests.support.store_image import store_image
-from tests.support.world import ALICE, DISPATCH, LEASE, RENDITIONS, STALE
-from worker.jobs.dispatch_due import dispatch_due
+from tests.support.world import ALICE, LEASE, RENDITIONS, STALE
 
 pytestmark = pytest.mark.parametrize(
     "images", ["sqlite", pytest.param("postgres", marks=pytest.mark.slow)], indirect=True
 )
-# The upload's two renditions are named after their first steps.
-A = "resize:10"
-B = "resize:20"
-C = "resize:30"
 FACES = parse("redact:faces").canonical
-
-
-class Shelf(Library):
-    async def stored(self, first=A):
-        image = await self.submit(replace(self.upload, processing=parse(first), further=(B,)))
-        await self.work()
-        return await self.images.get(image.id)
-
-    async def add(self, image, name, steps):
-        if name:
-            return await add_named_rendition(self.ports, image, name, parse(steps), Priority.NORMAL, RENDITIONS)
-        job = further_rendition(image, parse(steps), RENDITIONS, Priority.HIGH, AskedBy.LINK)
-        return await add_rendition(self.ports, job, None, RENDITIONS)
-
-    async def drain(self):
-        """Works until nothing is left, as if every lease and pause had ended."""
-        for _ in range(20):
-            await self.work()
-            if not await self.images.make_all_due():
-                return
-            await dispatch_due(self.ports, Tally(), DISPATCH)
-            await finish_due_deletions(self.ports)
-        pytest.fail("a job never ends")
-
-    async def steps(self, image):
-        return {name: each.processing for name, each in (await self.images.get(image.id)).named().items()}
-
-    async def pictures(self):
-        """Returns the steps of all results by their keys, after checking their bytes."""
-        jobs = [row.job for row in await self.images.scan(None, 100) if row.result]
-        for job in jobs:
-            content = self.results()[job.rendition.result.key]
-            assert (sha256(content).hexdigest(), job.rendition.processing.encode() in content) == (
-                job.rendition.result.sha256,
-                True,
-            )
-            assert job.rendition.result.key.startswith(f"{job.id}/")
-        return {job.rendition.result.key: job.rendition.processing for job in jobs}
-
-    async def events(self):
-        return list((await self.images.execute(select(EVENTS.c.type).order_by(EVENTS.c.position))).scalars())
-
-    async def an_hour_later(self):
-        with patch("common.usecases.free_results.KEEP_RETIRED_FOR", timedelta(0)):
-            await delete_expired_results(self.ports)
 
 
 @pytest.fixture

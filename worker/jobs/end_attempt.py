@@ -17,6 +17,7 @@ from common.ports.blob_store import Bucket
 from common.ports.job_store import EndedJob
 from common.usecases.announce import announce, announce_images
 from common.usecases.finish_deletion import is_job_deleted
+from common.usecases.resume_remakes import resume_remakes
 from worker.jobs.completions import Completions
 from worker.jobs.end_remake import fail_remake
 from worker.jobs.fitness import Fitness
@@ -63,7 +64,7 @@ async def complete_job(
 
 
 async def announce_end(ports: Ports, claimed: Job, ended: EndedJob) -> None:
-    """Updates the cached status, and wakes the readers who wait for it. Also measures the job."""
+    """Updates the cached status, and wakes the readers who wait for it, and the remakes. Also measures the job."""
     rendition = ended.job.rendition
     ATTEMPTS.labels(rendition.status).observe(rendition.attempts)
     if not claimed.is_retried:  # its turnaround was measured when it first failed
@@ -71,6 +72,8 @@ async def announce_end(ports: Ports, claimed: Job, ended: EndedJob) -> None:
 
     await announce_images(ports, ended.affected)
     await announce(ports, ended.job)
+    if ended.job.has_others:
+        await resume_remakes(ports, ended.job.image_id)
 
 
 class ErrorRecorder:

@@ -3,10 +3,11 @@
 A postponed attempt doesn't count towards the job's limit of attempts.
 """
 
+import math
 from dataclasses import replace
 from datetime import timedelta
 
-from common.domain.images.remake import changes_steps
+from common.domain.images.remake import changes_steps, has_to_wait
 from common.domain.images.rendition import AskedBy, Cause, DelayCode, Failure, FailureCode
 from common.domain.jobs.job import FILE_DENIED, Job, RetryPolicy
 from common.domain.jobs.report import Tally
@@ -14,6 +15,7 @@ from common.errors import Archived, PassedOn, Unreadable
 from common.observability.telemetry import PROCESSED, log
 from common.ports import Ports
 from common.usecases.announce import announce
+from common.usecases.resume_remakes import resume_remakes
 from worker.jobs.end_remake import fail_remake, read_all_jobs
 
 # How long a job waits for a file that seems missing, or for an unfit worker that has the font or package it needs.
@@ -22,25 +24,31 @@ ASK_FOR_FILE_EVERY = timedelta(seconds=15)
 
 
 async def postpone(ports: Ports, job: Job, retry: RetryPolicy, cause: Cause) -> None:
-    """Queues the job again, after a pause that grows with each claim."""
-    # The pause normally grows with the attempts, which don't count here. The fence counts every claim.
-    delay = retry.delay(job.changed(attempts=job.fence))
-    await _release(ports, job, delay, cause)
+    """Queues the job again, after a pause of at most as long as it has been delayed already."""
+    await _release(ports, job, retry.delay_up_to(max(retry.first_delay, _delayed_for(job))), cause)
+
+    if cause.code is DelayCode.OTHER_RENDITION:
+        # The other job ends this pause, unless it has ended before the pause was stored.
+        edit = await read_all_jobs(ports, job)
+        if edit and not has_to_wait(edit, job):
+            await resume_remakes(ports, job.image_id)
 
 
 async def pass_on(ports: Ports, job: Job, retry: RetryPolicy, error: PassedOn) -> None:
     """Leaves the job to other workers.
 
-    Any worker may claim it next, so it may take many claims to reach the right one. The pauses therefore grow slowly.
+    Any worker may claim it next, so it may take many claims to reach the right one. The pauses therefore grow slowly:
+    with the root of the delay so far, which adds about the same time to each.
     """
-    longest = min(retry.longest_delay, retry.first_delay * job.fence / 4)
+    seconds = math.sqrt(retry.first_delay.total_seconds() * _delayed_for(job).total_seconds())
+    longest = max(retry.first_delay / 4, timedelta(seconds=seconds))
     cause = Cause(DelayCode.PASSED_ON, error.reason, error.tried_by)
     if error.is_for_unfit:
         cause = replace(cause, code=DelayCode.UNFIT_WORKER, since=job.delayed_since(DelayCode.UNFIT_WORKER))
         time_left = MAX_WAIT - _waited(job, DelayCode.UNFIT_WORKER)
         longest = min(longest, max(retry.first_delay, time_left))
 
-    await postpone(ports, job, replace(retry, longest_delay=longest), cause)
+    await _release(ports, job, retry.delay_up_to(longest), cause)
 
 
 def may_wait_for_unfit(job: Job) -> bool:
@@ -90,6 +98,13 @@ async def _may_wait_for_file(ports: Ports, job: Job, retry: RetryPolicy) -> bool
     if edit:
         return changes_steps(edit, job)
     return job.rendition.asked_by is not AskedBy.LINK
+
+
+def _delayed_for(claimed: Job) -> timedelta:
+    """Returns the time from the job's first error to its claim. A retry or a remake begins without errors."""
+    if claimed.first_error is None:
+        return timedelta(0)
+    return max(timedelta(0), claimed.rendition.updated_at - claimed.first_error.at)
 
 
 def _waited(claimed: Job, code: DelayCode) -> timedelta:

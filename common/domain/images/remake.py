@@ -21,12 +21,14 @@ A remake has three stages. The functions here only change an `ImageEdit`, which 
 3. `swap_result` changes the name's steps and picture at once. After a failure, `end_remake` leaves both as they are.
 """
 
+from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
 from typing import NamedTuple, cast
 from uuid import UUID
 
 from common.domain.events.event import EventType
+from common.domain.ids import uuid7
 from common.domain.images.image_edit import ImageEdit, cancel_remake_of
 from common.domain.images.rendition import AskedBy, Failure, ImageStatus, Priority, Remake, Rendition, Result
 from common.domain.jobs.job import THROTTLED_FOR, Job, new_job
@@ -233,6 +235,19 @@ def swap_result(
         _swap_with_same_steps(edit, remade, id_for_old_content)
     else:
         _swap_with_new_steps(edit, remade, id_for_picture, id_for_old_content, may_free=may_free, lost=lost)
+
+
+def has_to_wait(edit: ImageEdit, claimed: Job) -> bool:
+    """Whether `swap_result` would raise RemakePending now. It tries that with the old picture, and undoes the edit."""
+    old_picture = cast(Result, claimed.rendition.result)
+    try:
+        with suppress(PictureRefused):
+            swap_result(edit, claimed, old_picture, (uuid7(), uuid7()), may_free=False)
+    except RemakePending:
+        return True
+    finally:
+        edit.undo()
+    return False
 
 
 def _swap_with_same_steps(edit: ImageEdit, remade: _Remade, id_for_old_content: UUID) -> None:

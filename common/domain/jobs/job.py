@@ -109,7 +109,7 @@ class Job:
         has_others: The image has other jobs too.
         has_stale_upload: The image changed while a statement waited for this job, so `upload` is out of date.
         fence: Grows with each claim. A worker's writes carry the fence of its claim, so they fail once another worker
-            has claimed the job.
+            has claimed the job. Retries and remakes raise it too, so it says nothing about how long a job has waited.
         outages: The number of attempts that failed through no fault of the picture: a service was unavailable, the
             program had an error, or the worker crashed.
         crashes: The number of attempts in a row in which the worker crashed.
@@ -336,5 +336,8 @@ class RetryPolicy:
         """
         doublings = min(max(job.rendition.attempts - 1, 0), _MAX_DOUBLINGS)
         factor: int = 2**doublings
-        ceiling = min(self.longest_delay, self.first_delay * factor)
-        return ceiling * random.random()  # noqa: S311 - spreads load, guards nothing
+        return self.delay_up_to(self.first_delay * factor)
+
+    def delay_up_to(self, ceiling: timedelta) -> timedelta:
+        """Returns a random delay below the ceiling, and below `longest_delay`."""
+        return min(self.longest_delay, ceiling) * random.random()  # noqa: S311 - spreads load, guards nothing

@@ -3,7 +3,7 @@
 import asyncio
 from dataclasses import replace
 from datetime import timedelta
-from unittest.mock import AsyncMock, Mock, patch
+from unittest.mock import Mock, patch
 
 import pytest
 
@@ -11,14 +11,14 @@ from common.config.settings import load
 from common.domain.images.rendition import Cause, DelayCode, FailureCode, ImageStatus
 from common.domain.jobs.job import RetryPolicy
 from common.domain.jobs.message import JobMessage
-from common.errors import Full, RenderInterrupted, Unavailable, Unreadable
+from common.errors import Full, PassedOn, RenderInterrupted, Unavailable, Unreadable
 from common.ports.blob_store import Bucket
 from tests.support.job_runner import process_job
 from tests.support.virtual_time import in_virtual_time
 from tests.support.world import LEASE, STALE, World
 from worker.app import retry_policy
 from worker.jobs.policy import ProcessPolicy
-from worker.jobs.postpone_job import postpone
+from worker.jobs.postpone_job import pass_on, postpone
 from worker.jobs.resume_jobs import Recovery
 
 OUTAGE = Unavailable("object store", "refused")
@@ -153,10 +153,31 @@ async def test_one_check_resumes_more_than_a_batch(world, monkeypatch):
         assert (await work(world, image, 5, is_fit=False)).rendition.status is ImageStatus.COMPLETED
 
 
-async def test_a_postponed_jobs_pause_grows_with_its_claims(world, monkeypatch):
-    submitted = await world.images.job((await world.submit()).id)
-    monkeypatch.setattr(world.ports.jobs, "release", release := AsyncMock(return_value=[]))
+async def pauses_of(world, postponing, count):
+    """Returns the seconds of the pauses of a job that had many claims before, and is now postponed again and again."""
+    job = await world.submit()
+    for _ in range(20):
+        await world.images.release([await world.images.claim(job.id, LEASE)])
+    pauses = []
+    for _ in range(count):
+        with patch.object(world.ports.jobs, "release", wraps=world.ports.jobs.release) as release:
+            await postponing(await world.images.claim(job.id, LEASE))
+        pause = release.call_args.args[1]
+        pauses.append(pause.total_seconds())
+        world.let_pass(pause)
+    return pauses
 
-    await postpone(world.ports, submitted.changed(attempts=1, fence=3), RETRY, Cause(DelayCode.PASSED_ON, ""))
 
-    assert release.call_args.args[1] == 4 * RETRY.first_delay
+async def test_a_postponed_jobs_pause_grows_with_its_wait(world):
+    cause = Cause(DelayCode.MISSING_ABILITY, "")
+
+    pauses = await pauses_of(world, lambda job: postpone(world.ports, job, RETRY, cause), 12)
+
+    assert pauses == pytest.approx([1, 1, 2, 4, 8, 16, 32, 64, 128, 256, 300, 300], rel=0.2)
+
+
+async def test_the_pause_of_a_job_that_is_passed_on_grows_slowly(world):
+    pauses = await pauses_of(world, lambda job: pass_on(world.ports, job, RETRY, PassedOn("fonts", "")), 20)
+
+    assert pauses[0] == pytest.approx(0.25, abs=0.1)
+    assert 5 < pauses[-1] < 10

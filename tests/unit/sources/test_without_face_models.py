@@ -70,7 +70,7 @@ async def test_rendition_is_postponed_however_often(tmp_path):
 
     # The fourth message comes before the job is due.
     delays = [timedelta(0), timedelta(0), timedelta(hours=1)]
-    with capture_logs() as logs, patch.object(RetryPolicy, "delay", side_effect=delays):
+    with capture_logs() as logs, patch.object(RetryPolicy, "delay_up_to", side_effect=delays):
         assert [(await world.process(image, retry=retry)).status for _ in range(4)] == [ImageStatus.QUEUED] * 4
 
     assert [each["reason"] for each in logs if "postponed" in each["event"]] == ["Install them."] * 3

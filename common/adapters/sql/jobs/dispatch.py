@@ -22,6 +22,7 @@ from common.adapters.sql.jobs.states import (
     MET_OUTAGE,
     NEEDS_DISPATCH,
     NOT_QUARANTINED,
+    OF_IMAGE,
     State,
     crash_columns,
     delayed_columns,
@@ -33,7 +34,7 @@ from common.adapters.sql.jobs.states import (
     new_version_where,
     queued_columns,
 )
-from common.domain.images.rendition import AskedBy
+from common.domain.images.rendition import AskedBy, DelayCode
 from common.domain.jobs.job import Job
 
 _C = RENDITIONS.c
@@ -112,6 +113,9 @@ class SqlDispatchStore:
         ids = select(_C.id).where(_C.id.in_(job_ids))
         return await self._change(ids, is_pausing(self._db), due_at=self._db.current_time(), version=_C.version + 1)
 
+    async def waiting_for_others(self, image_id: UUID) -> list[UUID]:
+        return [row["id"] for row in await self._db.rows(self._waiting_for_others, {"of_image": image_id})]
+
     async def _change(self, ids: Select[Any], condition: ColumnElement[bool], **values: object) -> list[Job]:
         """Updates those of the rows that meet the condition and aren't locked."""
         # The ids are read first, because the planner might join them with the whole backlog.
@@ -133,6 +137,11 @@ class SqlDispatchStore:
         jobs = await self._db.execute(making_due.where(NEEDS_DISPATCH))
         deletions = await self._db.execute(update(DELETIONS).values(due_at=self._db.current_time()))
         return jobs.rowcount + deletions.rowcount
+
+    @cached_property
+    def _waiting_for_others(self) -> PreparedStatement:
+        is_waiting = is_pausing(self._db) & (_C.cause_code == DelayCode.OTHER_RENDITION)
+        return self._db.prepared(select(_C.id).where(_C.image_id == OF_IMAGE, unindexed(is_waiting)))
 
     @cached_property
     def _marking_queued(self) -> JobChange:

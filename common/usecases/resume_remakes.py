@@ -1,0 +1,19 @@
+"""End the pauses of remakes that wait for another job of their image."""
+
+from uuid import UUID
+
+from common.errors import Unavailable
+from common.observability.telemetry import log
+from common.ports import Ports
+from common.usecases.retry_jobs import end_pauses
+
+
+async def resume_remakes(ports: Ports, image_id: UUID) -> None:
+    """Makes the image's waiting remakes due. One that still has to wait is postponed again.
+
+    Call this after a job of an image with several has ended, was removed, or got other steps.
+    """
+    try:
+        await end_pauses(ports, await ports.dispatch.waiting_for_others(image_id))
+    except Unavailable as error:  # the pauses also end by themselves
+        log.warning("resuming remakes postponed", service=error.service, reason=error.reason)
