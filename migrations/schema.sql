@@ -1,4 +1,4 @@
--- The PostgreSQL schema at revision 0069, for reading. scripts/schema writes this file from migrations/versions/.
+-- The PostgreSQL schema at revision 0070, for reading. scripts/schema writes this file from migrations/versions/.
 -- common/adapters/sql/images/tables.py explains the columns.
 
 CREATE TABLE api_keys (
@@ -308,6 +308,15 @@ CREATE INDEX names_by_beginning ON names USING btree (folded, subject);
 
 CREATE INDEX names_by_due_time ON names USING btree (due_at);
 
+CREATE TABLE partly_ended (
+    image_id uuid NOT NULL,
+    id uuid NOT NULL,
+    owner text NOT NULL,
+    CONSTRAINT partly_ended_pkey PRIMARY KEY (image_id, id)
+);
+
+CREATE INDEX partly_ended_owner ON partly_ended USING btree (owner, image_id);
+
 CREATE TABLE purges (
     key_digest text NOT NULL,
     purged_at timestamp with time zone NOT NULL,
@@ -415,9 +424,15 @@ CREATE INDEX jobs_account_urgency ON renditions USING btree (account, urgency DE
 
 CREATE INDEX jobs_dispatch ON renditions USING btree (due_at, id) WHERE state <> 'queued'::text;
 
+CREATE INDEX jobs_owner ON renditions USING btree (owner, id) WHERE account IS NOT NULL;
+
 CREATE INDEX jobs_owner_dispatch ON renditions USING btree (owner, due_at, id) WHERE state <> 'queued'::text;
 
 CREATE INDEX jobs_owner_due ON renditions USING btree (owner, due_at, id) WHERE account IS NOT NULL;
+
+CREATE INDEX jobs_owner_queued ON renditions USING btree (owner, image_id) WHERE asked_by = 'upload'::text AND outcome IS NULL AND (state <> ALL (ARRAY['new'::text, 'running'::text]));
+
+CREATE INDEX jobs_queued ON renditions USING btree (image_id) WHERE asked_by = 'upload'::text AND outcome IS NULL AND (state <> ALL (ARRAY['new'::text, 'running'::text]));
 
 CREATE INDEX jobs_state ON renditions USING btree (state, id) WHERE state IS NOT NULL;
 
@@ -829,6 +844,33 @@ BEGIN
     RETURN NULL;
 END $function$;
 
+CREATE OR REPLACE FUNCTION public.track_partly_ended()
+ RETURNS trigger
+ LANGUAGE plpgsql
+ SET enable_seqscan TO 'off'
+AS $function$
+BEGIN
+    IF TG_OP = 'DELETE' THEN
+        DELETE FROM partly_ended WHERE image_id = OLD.image_id AND NOT (
+    SELECT count(outcome) BETWEEN 1 AND count(*) - 1
+    FROM renditions WHERE image_id = OLD.image_id AND asked_by = 'upload'
+);
+    ELSIF NOT EXISTS (SELECT 1 FROM renditions WHERE image_id = OLD.image_id AND id <> OLD.id AND asked_by = 'upload') THEN
+        RETURN NULL;
+    ELSIF NOT pg_try_advisory_xact_lock(7240115, hashtext(OLD.image_id::text)) OR (
+    SELECT count(outcome) BETWEEN 1 AND count(*) - 1
+    FROM renditions WHERE image_id = OLD.image_id AND asked_by = 'upload'
+) AND NOT EXISTS (SELECT 1 FROM partly_ended WHERE image_id = OLD.image_id) THEN
+        INSERT INTO partly_ended (image_id, id, owner) VALUES (OLD.image_id, gen_random_uuid(), OLD.owner);
+    ELSE
+        DELETE FROM partly_ended WHERE image_id = OLD.image_id AND NOT (
+    SELECT count(outcome) BETWEEN 1 AND count(*) - 1
+    FROM renditions WHERE image_id = OLD.image_id AND asked_by = 'upload'
+);
+    END IF;
+    RETURN NULL;
+END $function$;
+
 CREATE OR REPLACE FUNCTION public.write_deliveries()
  RETURNS trigger
  LANGUAGE plpgsql
@@ -871,5 +913,9 @@ CREATE TRIGGER images_texts_removed AFTER DELETE ON images FOR EACH ROW WHEN (NO
 CREATE TRIGGER renditions_counted AFTER INSERT OR DELETE OR UPDATE OF is_check, by_source, outcome, reserved_bytes, result_size_bytes ON renditions FOR EACH ROW EXECUTE FUNCTION count_rendition();
 
 CREATE TRIGGER renditions_event AFTER UPDATE OF outcome ON renditions FOR EACH ROW WHEN (old.outcome IS NULL AND new.outcome IS NOT NULL AND new.asked_by <> 'link'::text) EXECUTE FUNCTION rendition_ended();
+
+CREATE TRIGGER renditions_partly_ended AFTER UPDATE OF outcome, asked_by ON renditions FOR EACH ROW WHEN (('upload'::text = old.asked_by OR 'upload'::text = new.asked_by) AND ((old.outcome IS NULL) <> (new.outcome IS NULL) OR old.asked_by <> new.asked_by)) EXECUTE FUNCTION track_partly_ended();
+
+CREATE TRIGGER renditions_partly_ended_deleted AFTER DELETE ON renditions FOR EACH ROW WHEN (old.asked_by = 'upload'::text) EXECUTE FUNCTION track_partly_ended();
 
 CREATE CONSTRAINT TRIGGER total_changes_fold AFTER INSERT ON total_changes DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (mod(new.id, 64::bigint) = 0) EXECUTE FUNCTION fold_totals();

@@ -31,6 +31,7 @@ TABLES = [
     "image_tags",
     "image_texts",
     "image_folders",
+    "partly_ended",
     "idempotency_keys",
     "hidden_files",
     "trashed_files",

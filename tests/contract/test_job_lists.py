@@ -123,3 +123,15 @@ async def test_the_busiest_accounts_are_stored_with_the_count(images, monkeypatc
         assert list((await images.figures()).accounts.items()) == [("shop", 3), ('a"b', 2)]
         await queued(images, owner="shop")
     assert "rare" not in (await images.database.execute(select(BACKLOG_COUNTS.c.job_groups))).scalar_one()
+
+
+@pytest.mark.parametrize("query", [{}, {"owner": "a"}], ids=["all", "of one account"])
+async def test_waiting_jobs_are_listed_once_while_their_due_times_change(images, http, query):
+    first, *others, last = [await queued(images, owner="a") for _ in range(5)]
+    page = (await http.get(JOBS, params={"state": "waiting", "limit": 2} | query)).json()
+
+    await images.mark_queued(first.id, first.fence, 100 * HOUR)
+    await images.mark_queued(last.id, last.fence, PAST)
+
+    jobs = page["items"] + await listed(http, "waiting", cursor=page["next_cursor"], **query)
+    assert [each["id"] for each in jobs] == [str(job.id) for job in (first, *others, last)]

@@ -7,10 +7,8 @@ out, too.
 
 import re
 import sqlite3
-from collections import Counter
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Iterator
 from contextlib import closing
-from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from hashlib import md5
@@ -47,6 +45,7 @@ from common.ports.variant_store import VariantUse
 from tests.support.builders import cause, image, job, rendition_of, several
 from tests.support.databases import OTHERS as SESSIONS
 from tests.support.databases import execute, opened, poll, postgres_database, recorded
+from tests.support.plans import Call, explained
 from tests.support.replicas import own_server
 from tests.support.stored_rows import END_JOB
 from tests.support.stores import SqlStores
@@ -56,78 +55,6 @@ pytestmark = pytest.mark.slow
 HOUR = timedelta(hours=1)
 RESULT = Result(key="a/1", content_type="image/jpeg", size_bytes=1, sha256="0" * 64, width=1, height=1)
 FAILURE = Failure(code=FailureCode.CORRUPT_IMAGE, detail="It ends before its end.")
-_SCAN = re.compile(r" Scan .*?on (?P<table>\S+).*\(actual .*rows=(?P<rows>\S+) loops=(?P<loops>\d+)\)")
-Call = Callable[[SqlStores], Awaitable[object]]
-
-
-@dataclass(frozen=True, slots=True)
-class Explained:
-    """How the database runs a statement.
-
-    `plan` is the one that a connection comes to keep for a statement; `rows_read` is the most that it reads of any
-    one table, directly or through its indexes.
-
-    `is_kept` is false if PostgreSQL plans each call again.
-    """
-
-    plan: str
-    rows_read: float
-    is_kept: bool
-
-
-async def explained(url: str, call: Call, *, without: str | None = None) -> list[Explained]:
-    """For each of the call's statements; `without` this index."""
-    async with opened(url, 1) as store:
-        await store.restore_order()  # a process's first check reads more events than its later ones
-        ran = recorded(store)
-        await call(store)
-    # A new event or deletion reads nothing, and its id is taken by now.
-    ran = [asked for asked in ran if not asked[0].startswith(("INSERT INTO events", "INSERT INTO deletions"))]
-    assert ran, "no statement was recorded"
-    connection = await asyncpg.connect(url)
-    try:
-        async with connection.transaction():
-            if without is not None:
-                await connection.execute(f"DROP INDEX {without}")
-            found = [await _explain(connection, f"asked_{number}", *asked) for number, asked in enumerate(ran)]
-            # What was explained was carried out as well.
-            raise _Undone
-    except _Undone:
-        return found
-    finally:
-        await connection.close()
-
-
-class _Undone(Exception):
-    pass
-
-
-async def _explain(connection: Any, name: str, statement: str, parameters: tuple[Any, ...]) -> Explained:
-    plain = ["{" + ",".join(map(str, value)) + "}" if isinstance(value, list) else value for value in parameters]
-    values = ", ".join("NULL" if value is None else "'" + str(value).replace("'", "''") + "'" for value in plain)
-    execution = f"EXECUTE {name}({values})" if values else f"EXECUTE {name}"
-    await connection.execute(f"PREPARE {name} AS {statement}")
-    # PostgreSQL makes five plans for the very values before it thinks of one for all values.
-    for _ in range(6):
-        await connection.execute(f"SAVEPOINT before; {execution}; ROLLBACK TO before")
-    lines = [row[0] for row in await connection.fetch(f"EXPLAIN ANALYZE {execution}")]
-    is_kept = await connection.fetchval("SELECT generic_plans > 0 FROM pg_prepared_statements WHERE name = $1", name)
-    return Explained("\n".join(lines), max(_rows_read(lines).values(), default=0), is_kept)
-
-
-def _rows_read(lines: list[str]) -> Counter[str]:
-    """Adds up what the scans of each table found and discarded."""
-    found: Counter[str] = Counter()
-    scan = None
-    for line in lines:
-        if "->" in line or line == lines[0]:
-            # `one_row` is InIndexOrder's constant, which is in no table.
-            scan = None if " one_row" in line else _SCAN.search(line)
-            if scan:
-                found[scan["table"]] += float(scan["rows"]) * int(scan["loops"])
-        elif scan and "Rows Removed by" in line:
-            found[scan["table"]] += float(line.rpartition(" ")[2]) * int(scan["loops"])
-    return found
 
 
 # 100,000 images of 200 owners, one a second, of which 3 failed and 100 wait; 50 of these are due.
@@ -508,7 +435,7 @@ async def test_the_trash_and_earlier_versions_are_found_without_reading_other_im
 
 RARE: list[tuple[str, dict[str, Any]]] = [
     ("renditions_failed", {"status": ImageStatus.FAILED}),
-    ("jobs_state", {"status": ImageStatus.PROCESSING}),
+    ("jobs_state", {"status": ImageStatus.UPLOADED}),
     ("images_former_key", {"only_earlier": True}),
 ]
 
@@ -534,11 +461,12 @@ async def test_rare_images_are_listed_without_reading_those_with_renditions(empt
 async def test_a_backlog_is_listed_without_reading_the_completed_images(empty: str, monkeypatch) -> None:
     monkeypatch.setattr("common.adapters.sql.images.rare_images.MAX_RARE_ROWS", 50)
     monkeypatch.setattr("common.adapters.sql.images.catalog.NEXT_IMAGES", 50)
-    await execute(empty, _MANY_ROWS.replace("100000", "6000").replace("n % 1000 = 7", "n > 4000"))
+    rows = _MANY_ROWS.replace("100000", "6000").replace("n % 1000 = 7", "n > 4000")
+    await execute(empty, rows.replace("'queued' AS state", "'new' AS state"))
     await execute(empty, "ANALYZE images, renditions")
 
-    queued = methodcaller("page", ListFilter(status=ImageStatus.QUEUED), before=None, limit=21)
-    for found in await explained(empty, queued):
+    uploaded = methodcaller("page", ListFilter(status=ImageStatus.UPLOADED), before=None, limit=21)
+    for found in await explained(empty, uploaded):
         assert found.rows_read <= 200, found.plan
 
 

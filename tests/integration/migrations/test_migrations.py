@@ -23,11 +23,13 @@ from common.adapters.sql.schema.metadata import METADATA
 from common.adapters.sql.schema.migrate import config_for, current_revision, head_revision, upgrade
 from common.domain.images.image import IdempotencyKey
 from common.domain.images.rendition import ImageStatus
+from common.domain.jobs.job import jobs_of
 from common.errors import NotMigrated, Unavailable
 from common.ports.catalog import ListFilter
-from tests.support.builders import image
+from tests.support.builders import image, several
 from tests.support.databases import opened, postgres_database
 from tests.support.earlier_rows import add_old_row, insert_row, old_row, old_table, on
+from tests.support.image_stores import HOUR
 from tests.support.old_databases import upgrade_to
 from tests.support.sockets import free_port
 
@@ -84,6 +86,7 @@ async def test_the_revisions_make_the_tables(migrated: str) -> None:
         "issuer_keys",
         "api_keys",
         "linked_copies",
+        "partly_ended",
         "variants",
         "render_calls",
         "purges",
@@ -344,3 +347,17 @@ def _images(connection: Connection) -> list[dict[str, Any]]:
     """Every row, with the columns that have the same name in all revisions before the split."""
     rows = connection.execute(select(old_table(_KEPT_COLUMNS)).order_by("id"))
     return [dict(row) for row in rows.mappings()]
+
+
+async def test_images_that_were_partly_ended_before_0070_stay_listed(migrated: str) -> None:
+    async with opened(migrated) as store:
+        await store.add(several("flip", "mirror"), HOUR)
+        first, _ = jobs_of((await store.add(several("flip", "mirror"), HOUR)).image)
+        await store.cancel(first.id)
+
+    await on(migrated, lambda connection: command.downgrade(config_for(connection), "0069"))
+    await on(migrated, lambda connection: command.upgrade(config_for(connection), "head"))
+
+    async with opened(migrated) as store:
+        page = await store.page(ListFilter(status=ImageStatus.PROCESSING), before=None, limit=5)
+    assert [image.id for image in page] == [first.id]

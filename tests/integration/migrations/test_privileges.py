@@ -19,7 +19,7 @@ from tests.support.old_databases import LAST_OF_1, add_images, upgrade_to
 pytestmark = pytest.mark.slow
 
 LAST_OF_2_0 = "0063"
-NEW_TABLES = {"images", "renditions", "deletions", "database_id", "hidden_files", "trashed_files"}
+NEW_TABLES = {"images", "renditions", "deletions", "database_id", "hidden_files", "trashed_files", "partly_ended"}
 # For an advisory lock. Roles belong to the whole server, so tests take turns with those whose names are fixed.
 SUPABASE_LOCK = 7_240_999
 

@@ -16,6 +16,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from common.adapters.sql.columns import Row
 from common.adapters.sql.connections.database import Database
+from common.adapters.sql.images.backlog_images import BACKLOG_STATUSES, next_candidates
 from common.adapters.sql.images.conversions import rows_by_image, to_image, to_jobs, to_joined_job, to_upload
 from common.adapters.sql.images.folders import Matches, bytes_under, entries_in, folders_in, ids_in_folder, matches
 from common.adapters.sql.images.joins import select_images, select_jobs
@@ -158,6 +159,8 @@ class SqlCatalog:
                 return rows
         if not search.is_narrow and (candidates := rare_ids(search.wanted)) is not None:
             return await self._find_rare(connection, search, candidates)
+        if not search.is_narrow and search.wanted.status in BACKLOG_STATUSES:
+            return await self._find_in_backlog(connection, search, search.wanted.status)
         search = await self._narrow_by_text(connection, search)
 
         keys = await _keys_to_read(connection, search)
@@ -179,9 +182,9 @@ class SqlCatalog:
         return rows if is_whole_page else None
 
     async def _find_rare(self, connection: AsyncConnection, search: _Search, candidates: Select[Any]) -> Sequence[Row]:
-        """Reads a page of failed or unfinished images, or of earlier versions.
+        """Reads a page of failed or just uploaded images, or of earlier versions.
 
-        If there are many candidates, as in a backlog, it first tries to fill the page from the next images.
+        If there are many candidates, it first tries to fill the page from the next images.
         """
         if not await are_few(connection, candidates):
             next_ids = self._in_order(search).with_only_columns(_C.id).limit(written_out(NEXT_IMAGES))
@@ -189,6 +192,19 @@ class SqlCatalog:
             if len(rows) == search.paging.limit:
                 return rows
         return await self._find_among(connection, search, candidates)
+
+    async def _find_in_backlog(self, connection: AsyncConnection, search: _Search, status: ImageStatus) -> list[Row]:
+        """Reads a page of queued or processing images, from ever larger batches of the next candidates."""
+        limit = search.paging.limit
+        batch = search.paging
+        rows: list[Row] = []
+        while True:
+            ids, last = await next_candidates(connection, status, batch)
+            if ids:
+                rows += await self._find_among(connection, search, select(_C.id).where(_C.id.in_(ids)))
+            if last is None or len(rows) >= limit:
+                return rows[:limit]
+            batch = replace(batch, before=last, limit=min(4 * batch.limit, NEXT_IMAGES))
 
     async def _find_among(self, connection: AsyncConnection, search: _Search, ids: Select[Any]) -> Sequence[Row]:
         is_candidate = is_among(ids, is_postgres=self._db.is_postgres)

@@ -1,4 +1,4 @@
-"""Narrows a list to failed or unfinished images, or to earlier versions.
+"""Narrows a list to failed or just uploaded images, or to earlier versions.
 
 Their partial indexes lack the list's order, so each finds all candidates. The list's other conditions still decide.
 """
@@ -11,7 +11,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from common.adapters.sql.images.paging import written_out
 from common.adapters.sql.images.tables import IMAGES, RENDITIONS
 from common.adapters.sql.images.trash_and_versions import HAS_FORMER_KEY
-from common.adapters.sql.jobs.states import HAS_FAILED, HAS_JOB, State, is_in
+from common.adapters.sql.jobs.states import HAS_FAILED, State, is_in
 from common.domain.images.rendition import ImageStatus
 from common.ports.catalog import ListFilter
 
@@ -23,13 +23,10 @@ NEXT_IMAGES = 1000
 _RARE = IMAGES.alias("rare")
 _EARLIER = select(_RARE.c.id).where(HAS_FORMER_KEY)
 _R = RENDITIONS.c
-# Without the order of the partial index, PostgreSQL would count a large backlog by reading the table from its start.
-_WITH_JOB = select(_R.image_id).order_by(_R.state)
 # An image with the status has at least one such rendition.
+# Without the order of the partial index, PostgreSQL would count many of them by reading the table from its start.
 _BY_STATUS = {
-    ImageStatus.UPLOADED: _WITH_JOB.where(is_in(State.NEW)),
-    ImageStatus.QUEUED: _WITH_JOB.where(is_in(State.QUEUED, State.OFFERED, State.DELAYED)),
-    ImageStatus.PROCESSING: _WITH_JOB.where(HAS_JOB),
+    ImageStatus.UPLOADED: select(_R.image_id).where(is_in(State.NEW)).order_by(_R.state),
     ImageStatus.FAILED: select(_R.image_id).where(HAS_FAILED).order_by(_R.id),
 }
 

@@ -221,6 +221,19 @@ class FolderRow(SQLModel, table=True):
     rest: str = Field(sa_type=Text)
 
 
+class PartlyEndedRow(SQLModel, table=True):
+    """An image whose upload may have both ended and unfinished renditions. It can have several rows.
+
+    Triggers write these rows: see migrations/versions/0070_backlog_pages.py.
+    """
+
+    __tablename__ = "partly_ended"
+
+    image_id: UUID = Field(primary_key=True)
+    id: UUID = Field(primary_key=True)
+    owner: str = Field(sa_type=Text)
+
+
 class _Total(SQLModel):
     """How many of an owner's images have a tag.
 
@@ -313,6 +326,7 @@ TRASHED_FILES: Table = SQLModel.metadata.tables["trashed_files"]
 TAGS: Table = SQLModel.metadata.tables["image_tags"]
 TEXTS: Table = SQLModel.metadata.tables["image_texts"]
 FOLDERS: Table = SQLModel.metadata.tables["image_folders"]
+PARTLY_ENDED: Table = SQLModel.metadata.tables["partly_ended"]
 TOTALS: Table = SQLModel.metadata.tables["totals"]
 TOTAL_CHANGES: Table = SQLModel.metadata.tables["total_changes"]
 RETIRED_RESULTS: Table = SQLModel.metadata.tables["retired_results"]

@@ -1,11 +1,11 @@
 """Lists the jobs in one state.
 
-Each list has the order of an index that workers need anyway, so no page sorts the backlog.
+Each list has the order of an index, so no page sorts the backlog.
 """
 
 from typing import Any
 
-from sqlalchemy import ColumnElement, Select, null, select, tuple_
+from sqlalchemy import Select, literal, null, select, tuple_
 
 from common.adapters.sql.columns import Row
 from common.adapters.sql.connections.database import Database
@@ -13,7 +13,7 @@ from common.adapters.sql.images.conversions import to_joined_job
 from common.adapters.sql.images.joins import select_jobs
 from common.adapters.sql.images.paging import written_out
 from common.adapters.sql.images.tables import RENDITIONS
-from common.adapters.sql.index_order import unindexed
+from common.adapters.sql.index_order import IndexColumns, InIndexOrder, LeadingKey, unindexed
 from common.adapters.sql.jobs.states import HAS_ACCOUNT, HAS_FAILED, HAS_JOB, NEEDS_DISPATCH, State, listed_state
 from common.domain.jobs.job import Job
 from common.domain.jobs.report import ListedState
@@ -47,11 +47,11 @@ def _ranges(db: Database, state: ListedState, owner: str | None, start: JobPosit
         case ListedState.RUNNING:
             return [_by_id(State.RUNNING, start)]
         case ListedState.DELAYED:
-            later = _by_time(NEEDS_DISPATCH, start).where(_C.due_at > db.current_time())
+            later = _by_time(start).where(_C.due_at > db.current_time())
             return [later.where(_C.owner == owner) if owner else later]
         case ListedState.WAITING:
             if owner:
-                return [_by_time(HAS_ACCOUNT, start).where(_C.owner == owner)]
+                return [_of_owner(owner, start)]
             return [_by_id(each, start) for each in _MAY_WAIT]
 
 
@@ -60,9 +60,16 @@ def _failed(start: JobPosition | None) -> Select[Any]:
     return rows.where(_C.id <= start.id) if start else rows
 
 
-def _by_time(is_indexed: ColumnElement[bool], start: JobPosition | None) -> Select[Any]:
-    rows = select(RENDITIONS, _C.due_at.label("position")).where(is_indexed).order_by(_C.due_at, _C.id)
+def _by_time(start: JobPosition | None) -> Select[Any]:
+    rows = select(RENDITIONS, _C.due_at.label("position")).where(NEEDS_DISPATCH).order_by(_C.due_at, _C.id)
     return rows.where(tuple_(_C.due_at, _C.id) >= start) if start and start.due_at else rows
+
+
+def _of_owner(owner: str, start: JobPosition | None) -> Select[Any]:
+    """Returns a range of `jobs_owner`. Unlike a due time, an id doesn't change between two pages."""
+    rows = select(RENDITIONS, null().label("position")).select_from(InIndexOrder(RENDITIONS))
+    rows = rows.where(HAS_ACCOUNT, _C.owner == LeadingKey(literal(owner))).order_by(IndexColumns(_C.owner, _C.id))
+    return rows.where(_C.id >= start.id) if start else rows
 
 
 def _by_id(state: State, start: JobPosition | None) -> Select[Any]:

@@ -77,7 +77,7 @@ def is_in(*states: State) -> ColumnElement[bool]:
 
 # The conditions of the partial indexes, which a query must repeat to use one.
 HAS_JOB = _C.state.is_not(None)  # jobs_state
-HAS_ACCOUNT = _C.account.is_not(None)  # jobs_owner_due. The same rows, but no other condition leads the planner there.
+HAS_ACCOUNT = _C.account.is_not(None)  # jobs_owner and jobs_owner_due. The same rows, but only this leads there.
 NEEDS_DISPATCH = _C.state != _quoted(State.QUEUED)  # jobs_dispatch and jobs_owner_dispatch
 HAS_FAILED = _C.failure_code.is_not(None)  # renditions_failed
 

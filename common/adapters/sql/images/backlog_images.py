@@ -1,0 +1,60 @@
+"""Finds the next images that may be queued or processing, however large the backlog is.
+
+Each query reads an index in the list's order. The list's conditions still decide.
+"""
+
+from typing import Any
+from uuid import UUID
+
+from sqlalchemy import ColumnElement, FromClause, Select, Text, bindparam, literal_column, select, text
+from sqlalchemy.ext.asyncio import AsyncConnection
+
+from common.adapters.sql.images.paging import Paging, written_out
+from common.adapters.sql.images.tables import PARTLY_ENDED, RENDITIONS
+from common.adapters.sql.index_order import IndexColumns, InIndexOrder, LeadingKey, unindexed
+from common.adapters.sql.jobs.states import HAS_JOB, State
+from common.domain.images.rendition import ImageStatus
+
+BACKLOG_STATUSES = (ImageStatus.QUEUED, ImageStatus.PROCESSING)
+
+_R = RENDITIONS.c
+_OF_OWNER = bindparam("of_owner", type_=Text)
+# Written as in `jobs_queued` and `jobs_owner_queued`, because SQLite compares the texts.
+_IS_QUEUED = text("asked_by = 'upload' AND outcome IS NULL AND state NOT IN ('new', 'running')")
+
+
+async def next_candidates(
+    connection: AsyncConnection, status: ImageStatus, paging: Paging
+) -> tuple[list[UUID], UUID | None]:
+    """Returns up to `paging.limit` ids, and the next call's `before` if more may follow."""
+    if status is ImageStatus.QUEUED:
+        queries = [_next_ids(RENDITIONS, paging).where(_IS_QUEUED)]
+    else:
+        queries = [_running(paging), _next_ids(PARTLY_ENDED, paging)]
+
+    found: list[UUID] = []
+    for query in queries:
+        found += await connection.scalars(query.limit(written_out(paging.limit)), paging.parameters)
+    # An image may be found several times. Its repeats count, so that no query's last row lies before the cut.
+    ids = sorted(found, reverse=not paging.oldest_first)[: paging.limit]
+    return ids, ids[-1] if len(ids) == paging.limit else None
+
+
+def _next_ids(table: FromClause, paging: Paging) -> Select[Any]:
+    """Reads the table's index on `image_id`, or that on (owner, image_id)."""
+    image_id = table.c.image_id
+    ids = paging.order.applied(select(image_id).select_from(InIndexOrder(table)), image_id)
+    if paging.owner is None:
+        return ids
+    in_order = IndexColumns(paging.order.by(table.c.owner), paging.order.by(image_id))
+    return ids.where(table.c.owner == LeadingKey(_OF_OWNER)).order_by(None).order_by(in_order)
+
+
+def _running(paging: Paging) -> Select[Any]:
+    """Sorts all running jobs, which are only as many as the workers can hold."""
+    is_running: ColumnElement[bool] = _R.state == LeadingKey(literal_column(f"'{State.RUNNING}'"))
+    jobs = select(_R.image_id).select_from(InIndexOrder(RENDITIONS)).where(HAS_JOB, is_running)
+    if paging.owner is not None:
+        jobs = jobs.where(unindexed(_R.owner == _OF_OWNER))
+    running = jobs.order_by(IndexColumns(_R.state, _R.id)).cte("running").prefix_with("MATERIALIZED")
+    return paging.order.applied(select(running.c.image_id), running.c.image_id)
