@@ -57,8 +57,14 @@ def choices(
     own = steps.output_format(Format(upload.content_type))
     fallback, photo_fallback = _fallbacks(steps, upload, accept, own)
 
+    def has_full_size(output: Format) -> bool:
+        in_format = _in_format(steps, output, own)
+        if _moves(steps, upload) and largest_within_limits(in_format, upload, policy) != in_format:
+            return False
+        return is_possible(steps, upload, output, policy)
+
     offered = picture_formats(accept, fallback) or [fallback]
-    must_shrink = may_shrink and not any(is_possible(steps, upload, kind, policy) for kind in offered)
+    must_shrink = may_shrink and not any(map(has_full_size, offered))
 
     def sized(output: Format) -> Processing:
         in_format = _in_format(steps, output, own)

@@ -166,7 +166,7 @@ def _checked_image(
     for processing in renditions.values():
         check_models(processing, rules)
 
-    animation = Animation(header.kind, size, header.frames, rules.limits, rules.render_seconds)
+    animation = Animation(header.kind, size, header.frames, rules.limits, rules.render_seconds, file.size_bytes)
     renditions = {
         name: _possible_animation(processing, animation, is_default=options.is_default)
         for name, processing in renditions.items()
@@ -219,12 +219,10 @@ def _checked_image(
 
 def _possible_animation(processing: Processing, original: Animation, *, is_default: bool) -> Processing:
     """Makes an animation smaller if it is beyond the limits, unless the client has named its exact size."""
-    if original.frames == 1 or original.allows(processing):
+    if original.frames == 1 or (names_exact_size(processing) and not is_default):
         return processing
-    if is_default:
+    if is_default and not original.allows(processing):
         processing = _without_enlarging(processing)
-    elif names_exact_size(processing):
-        return processing
     return largest_animation(processing, original)
 
 

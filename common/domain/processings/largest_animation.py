@@ -20,6 +20,9 @@ from common.formats import Format, Limits, Size
 _MIN_SIDE = 320
 # The part of the time that is left for decoding watermarks, whose sizes aren't known here.
 _SHARE_FOR_MARKS = 0.1
+# The estimate for a very long animation assumes that its frames mostly repeat each other. The larger its file is, the
+# less they do, so this much time is set aside for each megabyte.
+_SECONDS_PER_MEGABYTE = 0.25
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,6 +34,7 @@ class Animation:
     frames: int
     limits: Limits
     render_seconds: float
+    size_bytes: int = 0
 
     def allows(self, processing: Processing) -> bool:
         """Whether the processing can be done within the limits of pixels and time."""
@@ -40,6 +44,13 @@ class Animation:
         except InvalidProcessing:
             return False
         return True
+
+    def with_time_to_spare(self) -> "Animation":
+        """Returns the original with a shorter limit of time, if its render may take longer than estimated."""
+        width, height = self.size
+        if width * height * self.frames <= Limits().total_pixels:
+            return self
+        return replace(self, render_seconds=self.render_seconds - _SECONDS_PER_MEGABYTE * self.size_bytes / 1e6)
 
 
 def names_exact_size(processing: Processing) -> bool:
@@ -72,14 +83,20 @@ def largest_animation(processing: Processing, original: Animation) -> Processing
 
     It stays as it is if it is within the limits, if its result is a still picture, or if no smaller size would help.
     """
-    if processing.output_frames(original.kind, original.frames) <= 1 or original.allows(processing):
+    if processing.output_frames(original.kind, original.frames) <= 1:
+        return processing
+    return _largest(processing, original.with_time_to_spare()) or _largest(processing, original) or processing
+
+
+def _largest(processing: Processing, original: Animation) -> Processing | None:
+    if original.allows(processing):
         return processing
     if processing.marks:
         original = replace(original, render_seconds=original.render_seconds * (1 - _SHARE_FOR_MARKS))
     try:
-        return _search(processing, original) or processing
+        return _search(processing, original)
     except InvalidProcessing:  # a step doesn't fit the picture, which the caller's own check reports
-        return processing
+        return None
 
 
 def _search(processing: Processing, original: Animation) -> Processing | None:

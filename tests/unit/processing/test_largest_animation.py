@@ -74,6 +74,16 @@ def test_frames_are_left_out_only_if_a_smaller_size_does_not_help():
     assert stride((3840, 2160)) > 1
 
 
+@pytest.mark.parametrize("steps", ["format:gif", "resize:560:down"])
+def test_a_large_file_is_left_time_for_frames_that_change_much(steps):
+    original = Animation(Format.GIF, (1920, 1080), 1000, LIMITS, 30, size_bytes=50_000_000)
+
+    largest = largest_animation(parse(steps), original)
+
+    assert cost.render_seconds(largest, Format.GIF, original.size, 1000) <= 20
+    assert largest_animation(largest, original) == largest
+
+
 def test_a_format_that_compresses_less_keeps_within_the_limit_of_bytes():
     largest = largest_animation(parse("format:png"), RECORDING)
 
